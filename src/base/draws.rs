@@ -95,15 +95,21 @@ impl Key {
         fold_product(x, x ^ STIR)
     }
 
-    /// All words from the first of this attempt on: the same as [`Key::word`] gives, for half the work.
+    /// Whether one of the words of `COUNT` attempts, from this one on, is at most `bound`.
     #[inline]
-    pub(crate) fn words(self, attempt: u32) -> impl Iterator<Item = u64> {
+    pub(crate) fn has_word_upto<const COUNT: u32>(self, attempt: u32, bound: u64) -> bool {
         let mut product = self.0.wrapping_add(u64::from(attempt) << 3).wrapping_mul(GOLDEN);
-        std::iter::repeat_with(move || {
-            let x = product ^ self.0;
-            product = product.wrapping_add(GOLDEN);
-            fold_product(x, x ^ STIR)
-        })
+        let step = std::hint::black_box(GOLDEN); // One register instead of a constant for each word.
+        for _ in 0..COUNT {
+            for _ in 0..8 {
+                let x = product ^ self.0;
+                if fold_product(x, x ^ STIR) <= bound {
+                    return true;
+                }
+                product = product.wrapping_add(step);
+            }
+        }
+        false
     }
 }
 
@@ -144,23 +150,23 @@ impl Attempts {
     }
 
     /// The number of this attempt at a decision, from 0.
-    #[inline]
+    #[inline(always)]
     pub fn next(&mut self, key: Key) -> u32 {
         let mask = self.cells.len() - 1;
         let mut place = key.0 as usize & mask;
         loop {
             let cell = &mut self.cells[place];
-            if cell.run != self.run {
-                *cell = Cell { key: key.0, run: self.run, count: 1 };
-                self.used += 1;
-                if self.used * 2 > mask {
+            // Whether a name is new cannot be predicted, so only a collision branches.
+            let is_new = cell.run != self.run;
+            let taken = u64::from(is_new).wrapping_sub(1);
+            if std::hint::black_box((cell.key ^ key.0) & taken) == 0 {
+                let count = cell.count & taken as u32;
+                *cell = Cell { key: key.0, run: self.run, count: count + 1 };
+                self.used = self.used.wrapping_add(usize::from(is_new));
+                if self.used > mask / 2 {
                     self.grow();
                 }
-                return 0;
-            }
-            if cell.key == key.0 {
-                cell.count += 1;
-                return cell.count - 1;
+                return count;
             }
             place = (place + 1) & mask;
         }

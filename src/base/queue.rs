@@ -18,6 +18,11 @@
 
 // Buckets of time, for thousands.
 mod wheel;
+// Events with their keys, as the engine keeps them.
+mod agenda;
+mod tournament;
+
+pub(crate) use agenda::Agenda;
 
 use super::time::Time;
 use wheel::{Fit, Wheel};
@@ -48,7 +53,7 @@ pub enum Class {
 }
 
 /// The low half of a key: unique among all entries of a run, and the slot of the payload.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Tag(u64);
 
 impl Tag {
@@ -151,7 +156,7 @@ impl Queue {
         self.keys.insert(place, key);
     }
 
-    #[inline(never)]
+    #[inline]
     fn push_among_many(&mut self, key: u128) {
         if self.shape == Shape::Wheel {
             let fit = self.wheel.as_mut().expect(TURNING).push(key);
@@ -164,7 +169,7 @@ impl Queue {
         }
     }
 
-    #[inline(never)]
+    #[inline]
     fn pop_from_wheel(&mut self) -> Option<u128> {
         let (key, has_turned, fit) = self.wheel.as_mut().expect(TURNING).pop()?;
         self.has_turned = has_turned;
@@ -205,16 +210,7 @@ impl Queue {
 
     /// Takes the first entry unless it is due after `end`.
     #[inline]
-    pub(crate) fn pop_until(&mut self, end: Time) -> Option<(Time, Tag)> {
-        if self.shape != Shape::Sorted {
-            return self.pop_among_many(end);
-        }
-        let key = self.keys.pop_if(|key| (*key >> 64) as u64 <= end.as_nanos())?;
-        Some((Time::from_nanos((key >> 64) as u64), Tag(key as u64)))
-    }
-
-    #[inline(never)]
-    fn pop_among_many(&mut self, end: Time) -> Option<(Time, Tag)> {
+    fn pop_until(&mut self, end: Time) -> Option<(Time, Tag)> {
         if self.next_at()? > end { None } else { self.pop() }
     }
 
@@ -248,16 +244,6 @@ impl Queue {
         let turning = self.wheel.iter().flat_map(|wheel| wheel.iter());
         let keys = self.keys.iter().chain(turning);
         keys.map(|&key| (Time::from_nanos((key >> 64) as u64), Tag(key as u64)))
-    }
-
-    /// The same as a list: what looks at worlds is then not compiled for each kind of world.
-    pub(crate) fn entries(&self) -> Vec<(Time, Tag)> {
-        self.iter().collect()
-    }
-
-    /// When an entry is due.
-    pub(crate) fn due(&self, wanted: Tag) -> Option<Time> {
-        self.iter().find(|(_, tag)| *tag == wanted).map(|(at, _)| at)
     }
 
     /// Drops the entries that the caller no longer knows.

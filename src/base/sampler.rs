@@ -248,8 +248,19 @@ enum Curve {
 
 impl Sampler {
     /// The span at `word`; never less than at a smaller word (of one part). Allocates nothing.
-    #[inline]
+    #[inline(always)]
     pub fn sample(&self, word: u64) -> Duration {
+        match self.0 {
+            Curve::Uniform { lowest, width } => Duration::from_nanos(lowest + part_of(width, word)),
+            Curve::LogUniform { lowest, highest, octaves } => {
+                Duration::from_nanos(log_uniform(lowest, highest, octaves, word))
+            }
+            _ => self.sample_any(word),
+        }
+    }
+
+    #[inline(never)]
+    fn sample_any(&self, word: u64) -> Duration {
         Duration::from_nanos(match &self.0 {
             Curve::Fixed(nanos) => *nanos,
             Curve::Uniform { lowest, width } => lowest + part_of(*width, word),

@@ -13,9 +13,11 @@
 //! Limits: insertion and removal move the entries behind. For thousands of entries that come and go in
 //! random order there are [`Pages`]. Keys appended in order stay cheap at any size.
 
+mod chains;
 mod pages;
 mod set;
 
+pub(crate) use chains::Chains;
 pub use pages::{Entries, Pages};
 pub use set::{Items, Set};
 

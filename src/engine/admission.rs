@@ -29,12 +29,14 @@ use crate::base::{
 pub(super) struct Watched(pub(super) Option<Place>);
 
 impl Core {
-    /// Whether a message that arrives now is handled now: no cut, a free node, no time that passes.
+    /// Whether a message that arrives now is handled now: no cut, no trigger, a free node, no time that
+    /// passes.
     #[inline]
-    pub(super) fn takes_at_once(&self, node: NodeId) -> bool {
+    pub(super) fn takes_at_once(&self, envelope: Envelope) -> bool {
         self.network.is_whole()
             && self.setup.service.is_empty()
-            && self.cells[usize::from(node.0)].is_idle()
+            && !self.watched.hit(Watch::Deliver, envelope.label)
+            && self.cells[usize::from(envelope.to.0)].is_idle()
     }
 
     /// Whether a cut stops a request or an answer: it is lost, or waits for the end of the cut.
@@ -179,8 +181,16 @@ impl Core {
         }
     }
 
+    #[inline]
+    pub(super) fn begin_delivery(&mut self, envelope: Envelope) -> Option<Watched> {
+        if self.watched.hit(Watch::Deliver, envelope.label) {
+            return self.begin_watched_delivery(envelope);
+        }
+        Some(Watched(None))
+    }
+
     #[cold]
-    pub(super) fn begin_watched_delivery(&mut self, envelope: Envelope) -> Option<Watched> {
+    fn begin_watched_delivery(&mut self, envelope: Envelope) -> Option<Watched> {
         let Envelope { from, to: node, label, message, .. } = envelope;
         let topic = self.payloads.topic(message);
         let place = Place { watch: Watch::Deliver, label, node, peer: Some(from), topic };
@@ -198,6 +208,25 @@ impl Core {
         Some(watched)
     }
 
+    /// Begins a timer that has just left the agenda, if its node is idle and nobody watches; answers its
+    /// content then.
+    pub(super) fn begin_timer_at_once(&mut self, node: NodeId, timer: TimerSlot) -> Option<u64> {
+        let cell = &mut self.cells[usize::from(node.0)];
+        if !(cell.is_idle() && self.setup.service.is_empty() && self.aside.is_none()) {
+            return None;
+        }
+        let digest = self.payloads.digest(Payload::Timer(timer));
+        let (label, content) = (self.catalog.timers.index(&digest), digest.fold.short());
+        if self.watched.hit(Watch::Timer, label) {
+            return None;
+        }
+        let place = cell.timers.find_by(content, |set| set == timer);
+        cell.timers.remove(place.expect("a timer that fires was set"));
+        let ends = (node.into(), node.into());
+        self.cause = self.note_payload(Kind::Timer, ends, (label, content), Payload::Timer(timer));
+        Some(content)
+    }
+
     /// Also answers the content of the timer.
     pub(super) fn begin_timer(&mut self, node: NodeId, timer: TimerSlot) -> Option<(Watched, u64)> {
         let (set, payload) = (&self.cells[usize::from(node.0)].timers, Payload::Timer(timer));
@@ -211,7 +240,7 @@ impl Core {
         let (label, content) = (self.catalog.timers.index(&digest), digest.fold.short());
         let place = Place { watch: Watch::Timer, label, node, peer: None, topic: Topic::NONE };
         let watched = self.begin_event(place, Event::Timer { node, timer })?;
-        self.cells[usize::from(node.0)].timers.remove(due, &self.payloads);
+        self.cells[usize::from(node.0)].timers.remove(due);
         if self.aside.is_some() {
             self.note_fired(node, timer);
         }

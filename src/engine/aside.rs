@@ -208,7 +208,7 @@ impl Core {
         }
         let Some(tray) = self.tray() else { return false };
         tray.armed.push(Armed { timer, least, most, not_before });
-        self.cells[usize::from(node.0)].timers.push((timer, None), &self.payloads);
+        self.cells[usize::from(node.0)].timers.push((timer, None), None, &self.payloads);
         true
     }
 

@@ -235,7 +235,10 @@ fn minority(nodes: usize, groups: &[u8]) -> NodeSet {
 
 /// After how many of its effects a handler is cut, if at all.
 fn first_cut(chance: Probability, key: Key, first: u32) -> Option<u32> {
-    (0..EFFECTS_MAX).zip(key.words(first)).find(|(_, word)| chance.happens(*word)).map(|(i, _)| i)
+    if !key.has_word_upto::<{ EFFECTS_MAX / 8 }>(first, chance.as_word()) {
+        return None;
+    }
+    (0..EFFECTS_MAX).find(|effect| chance.happens(key.word(first + effect / 8, effect % 8)))
 }
 
 /// When a rule strikes by the clock.

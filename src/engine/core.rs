@@ -2,13 +2,13 @@
 //!
 //! ```text
 //!   World<P> { states: Vec<P>, core: Core }     a handler borrows its node and the core, side by side
-//!   Core: slab of events ◀─ queue of keys · cells (one per node) · network · rules · clients · trace
+//!   Core: agenda of events · cells (one per node) · network · rules · clients · trace
 //! ```
 //!
 //! This split is what lets a handler's effects act at once, without a list between them: the node
 //! is borrowed from `states`, everything it can touch is here. What an effect does is in
 //! `effects.rs`, what faults do in `inject.rs`, what clients do in `asking.rs`; here are the data,
-//! the slab and the reset.
+//! scheduling and the reset.
 //!
 //! Its last field holds the protocol's payloads. A world knows their types; every method here sees them as
 //! `dyn Payloads`, and so is compiled once for all protocols.
@@ -16,7 +16,7 @@
 //! This file is long because the data of a world are told in one place.
 //!
 //! In steady state nothing is allocated per event: slots, inboxes, timers and logs are cleared and
-//! kept. One struct per concern was tried in the mind and rejected: the borrow of the slab and of
+//! kept. One struct per concern was tried in the mind and rejected: the borrow of the agenda and of
 //! one cell at a time would turn into a dozen parameters.
 
 use super::{
@@ -48,32 +48,71 @@ use crate::base::order::Order as _;
 use crate::base::{
     draws::{Attempts, Draws, Key, Purpose, name_word},
     ids::{ClientId, EventId, NodeId, OpId, Seed},
-    queue::{Class, Queue, Tag},
+    queue::{Agenda, Class},
     table::Table,
     time::{Duration, Time},
 };
 use serde::Serialize;
 use std::{
+    cmp::Reverse,
     ops::{Deref, DerefMut},
     sync::Arc,
 };
 
 /// A pending event.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) enum Event {
+    #[default]
     Free,
     Deliver(Envelope),
-    Request { op: OpId, node: NodeId },
-    Answer { op: OpId, node: NodeId, answer: Answer },
-    Told { op: OpId, node: NodeId, told: Told },
-    AskAgain { op: OpId, requests: u16 },
-    Timer { node: NodeId, timer: TimerSlot },
-    Durable { node: NodeId, incarnation: u16, job: Job },
-    Served { node: NodeId, incarnation: u16 },
-    Worked { node: NodeId, incarnation: u16, nth: u32 },
-    Boot { node: NodeId, incarnation: u16 },
-    Resume { node: NodeId, ticket: u32 },
-    EndSlow { node: NodeId, ticket: u32 },
+    Request {
+        op: OpId,
+        node: NodeId,
+    },
+    Answer {
+        op: OpId,
+        node: NodeId,
+        answer: Answer,
+    },
+    Told {
+        op: OpId,
+        node: NodeId,
+        told: Told,
+    },
+    AskAgain {
+        op: OpId,
+        requests: u16,
+    },
+    Timer {
+        node: NodeId,
+        timer: TimerSlot,
+    },
+    Durable {
+        node: NodeId,
+        incarnation: u16,
+        job: Job,
+    },
+    Served {
+        node: NodeId,
+        incarnation: u16,
+    },
+    Worked {
+        node: NodeId,
+        incarnation: u16,
+        nth: u32,
+    },
+    Boot {
+        node: NodeId,
+        incarnation: u16,
+    },
+    Resume {
+        node: NodeId,
+        ticket: u32,
+    },
+    EndSlow {
+        node: NodeId,
+        ticket: u32,
+    },
     EndCut(u32),
     EndSlowLink(u32),
     Strike(u16),
@@ -92,15 +131,8 @@ pub(super) struct Envelope {
     pub(super) message: MessageSlot,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Slot {
-    tag: Tag,
-    cause: EventId,
-    event: Event,
-}
-
-/// An event that waits until its node is free.
-#[derive(Clone, Copy, Debug)]
+/// An event that waits for its time, or until its node is free.
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Waiting {
     pub(super) cause: EventId,
     pub(super) event: Event,
@@ -245,10 +277,9 @@ fn counters(catalog: &Catalog) -> Counters {
 pub(super) struct Core<S: ?Sized = dyn Payloads> {
     pub(super) now: Time,
     sequence: u64,
-    queue: Queue,
-    slab: Vec<Slot>,
-    free: Vec<u32>,
-    dead: usize,
+    pub(super) agenda: Agenda<Waiting>,
+    /// See [`Protocol::TIMERS_SCANNED_MAX`].
+    pub(super) timers_scanned_max: usize,
     pub(super) cells: Vec<Cell>,
     pub(super) setup: Arc<Setup>,
     pub(super) catalog: Arc<Catalog>,
@@ -322,10 +353,8 @@ impl<P: Protocol> Core<Store<P>> {
         Self {
             now: Time::ZERO,
             sequence: 0,
-            queue: Queue::default(),
-            slab: Vec::new(),
-            free: Vec::new(),
-            dead: 0,
+            agenda: Agenda::new(),
+            timers_scanned_max: P::TIMERS_SCANNED_MAX,
             cells,
             draws: Draws::new(Seed(0)),
             attempts: Attempts::default(),
@@ -375,10 +404,8 @@ impl Core {
     /// Starts over with a seed. Keeps all memory.
     pub(super) fn reset(&mut self, seed: Seed, recording: Recording) {
         self.draws = Draws::new(seed);
-        (self.now, self.sequence, self.dead) = (Time::ZERO, 0, 0);
-        self.queue.clear();
-        self.slab.clear();
-        self.free.clear();
+        (self.now, self.sequence) = (Time::ZERO, 0);
+        self.agenda.clear();
         self.attempts.clear();
         self.network.reset();
         let nodes = &self.names.endpoints[..self.cells.len()];
@@ -419,7 +446,7 @@ impl Core {
         self.put_caused(at, class, event, self.cause)
     }
 
-    #[inline]
+    #[inline(never)]
     pub(super) fn put_caused(
         &mut self,
         at: Time,
@@ -427,26 +454,19 @@ impl Core {
         event: Event,
         cause: EventId,
     ) -> u32 {
-        let tag = self.enqueue(at, class);
-        self.slab[tag.slot() as usize] = Slot { tag, cause, event };
-        tag.slot()
+        self.enqueue(at, class, Waiting { cause, event })
     }
 
-    /// Takes a slot and puts its key into the queue.
-    fn enqueue(&mut self, at: Time, class: Class) -> Tag {
+    /// The same without a call, for messages and timers.
+    #[inline(always)]
+    pub(super) fn enqueue(&mut self, at: Time, class: Class, waiting: Waiting) -> u32 {
         assert!(at >= self.now, "an event cannot be scheduled in the past");
         self.sequence += 1;
-        let slot = self.free.pop().unwrap_or_else(|| {
-            self.slab.push(Slot { tag: Tag::NONE, cause: EventId(0), event: Event::Free });
-            self.slab.len() as u32 - 1
-        });
         let order = match self.setup.ties {
             Ties::Insertion => self.sequence,
             Ties::Shuffled => self.shuffled(),
         };
-        let tag = Tag::new(class, order, slot);
-        self.queue.push(at, tag);
-        tag
+        self.agenda.put(at, (class, order), waiting)
     }
 
     /// A place in the order of its instant that depends on the seed: 13 drawn bits before the low
@@ -459,53 +479,17 @@ impl Core {
 
     /// Takes the next event, with its cause, and moves time to it. `None` when nothing is left
     /// before `end`.
-    #[expect(clippy::inline_always, reason = "the way of every event")]
     #[inline(always)]
     pub(super) fn next(&mut self, end: Time) -> Option<Waiting> {
-        loop {
-            let (at, tag) = self.queue.pop_until(end)?;
-            if self.queue.has_turned() {
-                self.fetch_batch();
+        let fetch = |waiting: &Waiting| {
+            if let Event::Deliver(envelope) = &waiting.event {
+                std::hint::black_box(self.cells[usize::from(envelope.to.0)].busy);
             }
-            let slot = &mut self.slab[tag.slot() as usize];
-            if slot.tag != tag {
-                self.dead = self.dead.saturating_sub(1);
-                continue; // Cancelled, and perhaps used again since.
-            }
-            assert!(at >= self.now, "time never goes back");
-            self.now = at;
-            slot.tag = Tag::NONE;
-            self.free.push(tag.slot());
-            let Slot { cause, event, .. } = *slot;
-            return Some(Waiting { cause, event });
-        }
-    }
-
-    /// Reads what the coming events and their nodes lie on. Among a hundred thousand events nothing
-    /// of it is in the cache, and these reads wait for the memory together instead of one by one.
-    #[inline(never)]
-    fn fetch_batch(&self) {
-        let mut busy = 0;
-        for tag in self.queue.batch() {
-            if let Event::Deliver(envelope) = &self.slab[tag.slot() as usize].event {
-                busy |= self.cells[usize::from(envelope.to.0)].busy;
-            }
-        }
-        std::hint::black_box(busy);
-    }
-
-    /// Cancels a pending event.
-    pub(super) fn cancel(&mut self, slot: u32) {
-        let entry = &mut self.slab[slot as usize];
-        assert!(entry.tag != Tag::NONE, "only a pending event can be cancelled");
-        (entry.tag, entry.event) = (Tag::NONE, Event::Free);
-        self.free.push(slot);
-        self.dead += 1;
-        if self.dead > 64 && self.dead * 2 > self.queue.len() {
-            let slab = &self.slab;
-            self.queue.retain(|tag| slab[tag.slot() as usize].tag == tag);
-            self.dead = 0;
-        }
+        };
+        let (at, waiting) = self.agenda.take(end, fetch)?;
+        assert!(at >= self.now, "time never goes back");
+        self.now = at;
+        Some(*waiting)
     }
 
     /// A stalled disk works again: its pending force completes now.
@@ -514,25 +498,22 @@ impl Core {
             return;
         }
         let current = self.cell(node).incarnation;
-        let mut places = Vec::new();
-        for (place, slot) in self.slab.iter().enumerate() {
-            if let Event::Durable { node: at, incarnation, .. } = slot.event
+        let mut jobs = Vec::new();
+        for (due, tag, waiting) in self.agenda.iter() {
+            if let Event::Durable { node: at, incarnation, .. } = waiting.event
                 && (at, incarnation) == (node, current)
-                && slot.tag != Tag::NONE
             {
-                places.push((self.due(place as u32), place));
+                jobs.push(((due, tag.slot()), *waiting));
             }
         }
-        places.order();
-        for (_, place) in places {
-            let Slot { cause, event, .. } = self.slab[place];
-            self.cancel(place as u32);
+        jobs.order_by_key(|job| job.0);
+        for ((_, slot), Waiting { cause, event }) in jobs {
+            self.agenda.cancel(slot);
             self.put_caused(self.now, Class::Disk, event, cause);
         }
     }
 
     /// How often a decision has been drawn before, counting this time.
-    #[expect(clippy::inline_always, reason = "the way of every event")]
     #[inline(always)]
     pub(super) fn attempt(&mut self, key: Key) -> u32 {
         self.attempts.next(key)
@@ -558,7 +539,7 @@ impl Core {
     }
 
     /// Notes an event whose text is made only when somebody records.
-    #[inline]
+    #[inline(always)]
     pub(super) fn note(
         &mut self,
         kind: Kind,
@@ -575,7 +556,6 @@ impl Core {
     }
 
     /// Notes an event whose text is that of a payload.
-    #[expect(clippy::inline_always, reason = "the way of every event")]
     #[inline(always)]
     pub(super) fn note_payload(
         &mut self,
@@ -586,9 +566,21 @@ impl Core {
     ) -> EventId {
         let event = self.trace.note(self.now, kind, ends, label, content);
         if self.trace.records() {
-            self.record(event, kind, ends, (label, content), self.text(payload));
+            self.record_payload(kind, ends, (label, content), payload);
         }
         event
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn record_payload(
+        &mut self,
+        kind: Kind,
+        ends: (Endpoint, Endpoint),
+        what: (u16, u64),
+        payload: Payload,
+    ) {
+        self.record(self.trace.latest(), kind, ends, what, self.text(payload));
     }
 
     /// A payload as `Debug` prints it.
@@ -619,6 +611,7 @@ impl Core {
     }
 
     /// Notes something about one node.
+    #[inline]
     pub(super) fn note_at(&mut self, node: NodeId, kind: Kind, content: u64) -> EventId {
         let end = Endpoint::from(node);
         self.note(kind, (end, end), 0, content, String::new)
@@ -680,24 +673,14 @@ impl Core {
 
     /// Pending messages and timers folded order-free, for the digest of a world.
     pub(super) fn pending(&self) -> impl Iterator<Item = &Event> {
-        self.slab.iter().filter(|slot| slot.tag != Tag::NONE).map(|slot| &slot.event)
+        self.agenda.iter().map(|(.., waiting)| &waiting.event)
     }
 
-    /// What is pending, with its time and its cause, in no order. For looking.
+    /// What is pending, with its time and its cause, latest first. For looking.
     pub(super) fn pending_by_time(&self) -> Vec<(Time, EventId, &Event)> {
-        let mut pending = Vec::new();
-        for (at, tag) in self.queue.entries() {
-            let slot = &self.slab[tag.slot() as usize];
-            if slot.tag == tag {
-                pending.push((at, slot.cause, &slot.event));
-            }
-        }
-        pending
-    }
-
-    /// When a pending event is due. For looking.
-    pub(super) fn due(&self, slot: u32) -> Option<Time> {
-        self.queue.due(self.slab[slot as usize].tag)
+        let mut pending: Vec<_> = self.agenda.iter().collect();
+        pending.order_by_key(|&(at, tag, _)| Reverse((at, tag)));
+        pending.into_iter().map(|(at, _, waiting)| (at, waiting.cause, &waiting.event)).collect()
     }
 
     pub(super) fn lose(&mut self, envelope: &Envelope, why: Lost) {

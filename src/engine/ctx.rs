@@ -157,26 +157,34 @@ impl<'a, P: Protocol> Ctx<'a, P> {
     /// counted apart.
     #[inline]
     pub fn send(&mut self, to: NodeId, message: impl Into<P::Message>) {
-        self.send_own(to, message.into());
+        let slot = MessageSlot(self.core.payloads.messages.put(message.into()));
+        self.send_stored(to, slot);
     }
 
-    fn send_own(&mut self, to: NodeId, message: P::Message) {
-        if self.live() {
-            let (digest, topic) = (digest(&message), P::topic(&message));
-            let slot = MessageSlot(self.core.payloads.messages.put(message));
-            let envelope = self.core.envelope((self.me, to), slot, &digest);
-            let after = self.core.transmit(envelope, topic);
-            self.go_on(after);
-        } else {
-            let slot = MessageSlot(self.core.payloads.messages.put(message));
-            self.park(Effect::Send(to, slot));
+    fn send_stored(&mut self, to: NodeId, slot: MessageSlot) {
+        if !self.live() {
+            return self.park(Effect::Send(to, slot));
         }
+        let message = self.core.payloads.messages.get(slot.0);
+        let envelope = self.core.envelope((self.me, to), slot, &digest(message));
+        let topic = P::topic(message);
+        let after = self.core.transmit(envelope, topic);
+        self.go_on(after);
     }
 
     /// Sends a message to each of these nodes, lowest first.
     pub fn broadcast(&mut self, to: NodeSet, message: &P::Message) {
+        let mut known = None;
         for node in to.iter() {
-            self.send(node, message.clone());
+            let slot = MessageSlot(self.core.payloads.messages.put(message.clone()));
+            if !self.live() {
+                self.park(Effect::Send(node, slot));
+                continue;
+            }
+            let (digest, topic) = known.get_or_insert_with(|| (digest(message), P::topic(message)));
+            let envelope = self.core.envelope((self.me, node), slot, digest);
+            let after = self.core.transmit(envelope, *topic);
+            self.go_on(after);
         }
     }
 
@@ -281,9 +289,9 @@ impl<'a, P: Protocol> Ctx<'a, P> {
 
     fn set_own_timer(&mut self, delay: Delay, timer: P::Timer) {
         if self.live() {
-            self.cancel_now(&timer);
+            let content = self.cancel_now(&timer);
             let slot = TimerSlot(self.core.payloads.timers.put(timer));
-            self.core.set_timer(self.me, delay, slot);
+            self.core.set_timer(self.me, delay, slot, content);
         } else {
             let slot = TimerSlot(self.core.payloads.timers.put(timer));
             self.park(Effect::SetTimer(delay, slot));
@@ -301,14 +309,18 @@ impl<'a, P: Protocol> Ctx<'a, P> {
         }
     }
 
-    fn cancel_now(&mut self, timer: &P::Timer) {
-        let set = &self.core.cells[usize::from(self.me.0)].timers;
-        if set.is_indexed() {
-            let slot = TimerSlot(self.core.payloads.timers.put(timer.clone()));
-            self.core.perform(self.me, Effect::CancelTimer(slot));
-        } else if let Some(place) = self.core.payloads.position(timer, set) {
+    /// Answers the digest of the timer, if that was needed.
+    fn cancel_now(&mut self, timer: &P::Timer) -> Option<u64> {
+        let (set, store) = (&self.core.cells[usize::from(self.me.0)].timers, &self.core.payloads);
+        let content = set.is_indexed().then(|| digest(timer).fold.short());
+        let place = match content {
+            Some(content) => set.find_by(content, |slot| store.timers.get(slot.0) == timer),
+            None => store.position(timer, set),
+        };
+        if let Some(place) = place {
             self.core.cancel_timer(self.me, place);
         }
+        content
     }
 
     /// Answers a client.
@@ -433,18 +445,15 @@ impl<'a, P: Protocol> Ctx<'a, P> {
     /// Whether the next effect acts at once. Counts down to a crash between two effects.
     #[inline]
     fn live(&mut self) -> bool {
-        match self.mode {
-            Mode::Live if self.effects_left == 0 => {
-                self.mode = Mode::Dead;
-                false
-            }
-            Mode::Live => {
-                self.effects_left -= 1;
-                true
-            }
-            Mode::Overtaking => true,
-            Mode::Behind | Mode::Parked | Mode::Dead => false,
+        if self.mode != Mode::Live {
+            return self.mode == Mode::Overtaking;
         }
+        if self.effects_left == 0 {
+            self.mode = Mode::Dead;
+            return false;
+        }
+        self.effects_left -= 1;
+        true
     }
 
     /// Whether nothing stands between this handler's grouped force and what comes now: a record
@@ -486,6 +495,11 @@ impl<'a, P: Protocol> Ctx<'a, P> {
 
     pub(super) fn core(&mut self) -> &mut Core {
         self.core
+    }
+
+    #[inline]
+    pub(super) fn payloads(&mut self) -> &mut Store<P> {
+        &mut self.core.payloads
     }
 
     pub(super) fn disk(&mut self) -> &mut Disk {
@@ -546,6 +560,7 @@ impl<'a, P: Protocol> Ctx<'a, P> {
     }
 
     /// Keeps an effect until what the handler waits for has happened; the dead have none.
+    #[inline]
     pub(super) fn park(&mut self, effect: Effect) {
         if self.mode == Mode::Dead {
             return self.core.discard(effect);

@@ -1,33 +1,31 @@
-//! What each effect does to the world: send, force, write, mark, timer, reply.
+//! What each effect does to the world: force, write, mark, timer, reply.
 //!
 //! ```text
-//!   transmit ──▶ triggers ──▶ fate ──▶ Deliver × copies
 //!   force ──▶ append ──▶ flush … Durable ──▶ facts ──▶ the effects behind it, in order
 //! ```
 //!
 //! A handler's live effects and the effects held behind a force come through the same functions,
 //! so a crash can fall before a held one exactly as before a live one. This file is long because
-//! every effect is told in one place. Several forces that wait
+//! all effects but sending (`sending.rs`) are told in one place. Several forces that wait
 //! share one flush.
 
 use super::{
-    core::{Core, Effect, Envelope, Event, FORCING, InWords, Parked, Wait},
+    core::{Core, Effect, Event, FORCING, InWords, Parked, Wait, Waiting},
     ctx::Delay,
     device::Job,
     faults::Watch,
     inject::{Moment, Place, Twist},
     log::Writing,
     manners::Told,
-    network::{Endpoint, Fate, Lost, Network, Order},
+    network::{Endpoint, Lost},
     operations::Answer,
-    payloads::{MessageSlot, Payload, RecordSlot, SetTimer, TimerSlot},
-    script::{Awaited, Carried, Decision, MessageName, Otherwise, Travel, about},
+    payloads::{Payload, RecordSlot, SetTimer, TimerSlot},
+    script::{Awaited, Carried, Otherwise},
     trace::Kind,
     words::Role,
 };
 use crate::base::{
-    digest::Digest,
-    draws::{Key, Purpose, below, name_word},
+    draws::{Purpose, below, name_word},
     ids::{EventId, NodeId, OpId, Topic},
     queue::Class,
     time::{Duration, Time},
@@ -45,247 +43,6 @@ pub(super) enum After {
 }
 
 impl Core {
-    /// A message in its envelope.
-    #[inline]
-    pub(super) fn envelope(
-        &self,
-        (from, to): (NodeId, NodeId),
-        message: MessageSlot,
-        digest: &Digest,
-    ) -> Envelope {
-        let label = self.catalog.messages.index(digest);
-        Envelope { from, to, label, digest: digest.fold.short(), message }
-    }
-
-    /// Sends a message.
-    #[inline]
-    pub(super) fn transmit(&mut self, envelope: Envelope, topic: Topic) -> After {
-        let Envelope { from, to, label, digest, message } = envelope;
-        self.transmit_parts((from, to), label, digest, message, topic)
-    }
-
-    /// The same with arguments that stay in registers.
-    fn transmit_parts(
-        &mut self,
-        (from, to): (NodeId, NodeId),
-        label: u16,
-        digest: u64,
-        message: MessageSlot,
-        topic: Topic,
-    ) -> After {
-        let envelope = Envelope { from, to, label, digest, message };
-        if !self.is_unobserved || from == to || self.watched.hit(Watch::Send, label) {
-            return self.transmit_observed(envelope, topic);
-        }
-        let (sent, key, attempt) = self.note_sent(envelope, topic);
-        if self.network.is_simple() {
-            self.launch_plainly(envelope, sent, (key, attempt));
-        } else {
-            self.launch_by_fate(envelope, sent, (topic, key, attempt), &Twist::default());
-        }
-        After::GoesOn
-    }
-
-    /// The same for a call, and where a rule, a script, a recording or an explorer has a say.
-    #[inline(never)]
-    fn transmit_observed(&mut self, envelope: Envelope, topic: Topic) -> After {
-        let Envelope { from, to, label, .. } = envelope;
-        if from == to {
-            let role = self.role(from);
-            self.counters.message(role, label).local += 1;
-            if self.aside.is_some() && self.leave_local(&envelope) {
-                return After::GoesOn;
-            }
-            self.put(self.now, Class::Delivery, Event::Deliver(envelope));
-            return After::GoesOn;
-        }
-        if self.watched.hit(Watch::Send, label) {
-            return self.transmit_watched(envelope, topic);
-        }
-        self.launch(envelope, topic, &Twist::default());
-        After::GoesOn
-    }
-
-    /// The same where rules look at such a message before and after it leaves.
-    #[inline(never)]
-    fn transmit_watched(&mut self, envelope: Envelope, topic: Topic) -> After {
-        let Envelope { from, to, label, .. } = envelope;
-        let mut twist = Twist::default();
-        let place = Place { watch: Watch::Send, label, node: from, peer: Some(to), topic };
-        if self.has_met() {
-            twist = self.met_twist;
-        } else if self.watch(Moment::Before, place, &mut twist) == After::Crashes {
-            return self.crash_before(Payload::Message(envelope.message));
-        } else if self.is_halted(from) {
-            return self.hold_back(from, Effect::Send(to, envelope.message), (1, twist));
-        }
-        self.launch(envelope, topic, &twist);
-        match self.watch(Moment::After, place, &mut twist) {
-            After::GoesOn => self.go_on_unless_halted(from),
-            after => after,
-        }
-    }
-
-    /// Traces and counts a message that leaves, and names its draws.
-    #[expect(clippy::inline_always, reason = "the way of every message")]
-    #[inline(always)]
-    fn note_sent(&mut self, envelope: Envelope, topic: Topic) -> (EventId, Key, u32) {
-        let Envelope { from, to, label, digest, message } = envelope;
-        let ends = (Endpoint::from(from), Endpoint::from(to));
-        let word = self.catalog.message_words[usize::from(label)];
-        let key = self.names.key(&self.draws, ends, word, topic.0);
-        let attempt = self.attempt(key);
-        let sent = self.note_payload(Kind::Send, ends, (label, digest), Payload::Message(message));
-        let role = self.role(from);
-        self.counters.message(role, label).sent += 1;
-        (sent, key, attempt)
-    }
-
-    fn launch(&mut self, envelope: Envelope, topic: Topic, twist: &Twist) {
-        let (sent, key, attempt) = self.note_sent(envelope, topic);
-        if !(self.aside.is_some() && self.leave_message(&envelope)) {
-            self.launch_by_fate(envelope, sent, (topic, key, attempt), twist);
-        }
-    }
-
-    /// Decides a message's fate and puts it on its way.
-    fn launch_by_fate(
-        &mut self,
-        envelope: Envelope,
-        sent: EventId,
-        (topic, key, attempt): (Topic, Key, u32),
-        twist: &Twist,
-    ) {
-        let ends = (Endpoint::from(envelope.from), Endpoint::from(envelope.to));
-        let fate = self.network.fate(ends, Some(envelope.label), key, attempt);
-        let fate = self.network.sky.hold(ends, self.now, fate);
-        if self.setup.script.has_messages() || self.trace.records() {
-            return self.launch_by_name(envelope, sent, (topic, key, attempt), (fate, twist));
-        }
-        if let Some(why) = twist.lost.or(fate.lost) {
-            return self.lose_under_way(envelope, sent, why);
-        }
-        for latency in fate.copy.into_iter().chain(fate.replay) {
-            self.fly_copy(envelope, sent, latency);
-        }
-        for copy in 0..u32::from(twist.copies) {
-            let latency = self.network.copy_latency(ends, envelope.label, key, (attempt, copy));
-            self.fly_copy(envelope, sent, latency);
-        }
-        let at = self.arrival(ends, fate.latency + twist.delay);
-        self.put_caused(at, Class::Delivery, Event::Deliver(envelope), sent);
-    }
-
-    /// The same where the network is simple and nothing else has a say: most messages of a sweep.
-    #[inline]
-    fn launch_plainly(&mut self, envelope: Envelope, sent: EventId, (key, attempt): (Key, u32)) {
-        let Some((latency, copy)) = self.network.simple_fate(key, attempt) else {
-            return self.lose_under_way(envelope, sent, Lost::Dropped);
-        };
-        if let Some(latency) = copy {
-            self.fly_copy(envelope, sent, latency);
-        }
-        self.put_caused(self.now + latency, Class::Delivery, Event::Deliver(envelope), sent);
-    }
-
-    /// The same where a script may know better, or somebody writes down what becomes of messages.
-    #[cold]
-    fn launch_by_name(
-        &mut self,
-        envelope: Envelope,
-        sent: EventId,
-        (topic, key, attempt): (Topic, Key, u32),
-        (fate, twist): (Fate, &Twist),
-    ) {
-        let ends = (Endpoint::from(envelope.from), Endpoint::from(envelope.to));
-        let carried = Carried::Message(envelope.label);
-        let name = MessageName { from: ends.0, to: ends.1, carried, topic, nth: attempt + 1 };
-        let (lost, travel) = match self.setup.script.message(name) {
-            Some(scripted) => (Some(Lost::Dropped), scripted.clone()),
-            None => {
-                drawn_travel(&self.network, (ends, envelope.label), (key, attempt), (fate, twist))
-            }
-        };
-        match &travel {
-            Travel::Lost => {
-                let why = lost.expect("what is lost is lost for a reason");
-                self.lose_under_way(envelope, sent, why);
-            }
-            Travel::Takes(spans) => {
-                let (last, copies) = spans.split_last().expect("what travels arrives once or more");
-                for &span in copies {
-                    self.fly_copy(envelope, sent, span);
-                }
-                let at = self.arrival(ends, *last);
-                self.put_caused(at, Class::Delivery, Event::Deliver(envelope), sent);
-            }
-        }
-        if self.trace.records() {
-            self.ledger.push(Decision::Message(sent, name, travel));
-        }
-    }
-
-    fn fly_copy(&mut self, envelope: Envelope, sent: EventId, latency: Duration) {
-        let role = self.role(envelope.from);
-        self.counters.message(role, envelope.label).copied += 1;
-        let at = self.arrival((envelope.from.into(), envelope.to.into()), latency);
-        let copy = Envelope { message: self.payloads.copy(envelope.message), ..envelope };
-        self.put_caused(at, Class::Delivery, Event::Deliver(copy), sent);
-    }
-
-    /// A message is lost as it leaves: its sending is the cause.
-    fn lose_under_way(&mut self, envelope: Envelope, sent: EventId, why: Lost) {
-        let handled = std::mem::replace(&mut self.cause, sent);
-        self.lose(&envelope, why);
-        self.cause = handled;
-    }
-
-    /// What becomes of a request or an answer, by its name.
-    pub(super) fn client_travel(
-        &mut self,
-        ends: (Endpoint, Endpoint),
-        carried: Carried,
-        (op, sent): (OpId, EventId),
-    ) -> Option<Duration> {
-        let word = match carried {
-            Carried::Reply => self.catalog.reply_word,
-            Carried::Request | Carried::Message(_) => self.catalog.request_word,
-        };
-        let key = self.names.key(&self.draws, ends, word, u64::from(op.0));
-        let attempt = self.attempt(key);
-        let fate = self.network.fate(ends, None, key, attempt);
-        let drawn = fate.lost.is_none().then_some(fate.latency);
-        if !self.setup.script.has_messages() && !self.trace.records() {
-            return drawn;
-        }
-        let name =
-            MessageName { from: ends.0, to: ends.1, carried, topic: about(op), nth: attempt + 1 };
-        let travels = match self.setup.script.message(name) {
-            Some(Travel::Lost) => None,
-            Some(Travel::Takes(spans)) => spans.last().copied(),
-            None => drawn,
-        };
-        if self.trace.records() {
-            let travel = travels.map_or(Travel::Lost, |span| Travel::Takes(vec![span]));
-            self.ledger.push(Decision::Message(sent, name, travel));
-        }
-        travels
-    }
-
-    /// When a message with this latency arrives.
-    #[inline]
-    fn arrival(&mut self, (from, to): (Endpoint, Endpoint), mut latency: Duration) -> Time {
-        if let Some((factor, rule)) = self.network.slowness(from, to) {
-            latency = latency * u64::from(factor);
-            self.effect_of(rule);
-        }
-        let at = self.now + latency;
-        match self.network.order(from, to) {
-            Order::Independent => at,
-            Order::Fifo => self.network.in_order(from, to, at),
-        }
-    }
-
     /// Appends a record and asks the disk for it.
     pub(super) fn force(
         &mut self,
@@ -361,7 +118,23 @@ impl Core {
 
     /// Passes a named step that is no force.
     pub(super) fn mark(&mut self, node: NodeId, step: u16) -> After {
-        match self.reach(node, step) {
+        if self.pass_unwatched(step) { After::GoesOn } else { self.mark_watched(node, step) }
+    }
+
+    /// Passes a step if no trigger and no recording looks at it.
+    #[inline]
+    fn pass_unwatched(&mut self, step: u16) -> bool {
+        let passes = self.met == 0 && !self.watched.hit(Watch::Step, step) && !self.trace.records();
+        if passes {
+            self.counters.steps[usize::from(step)] += 1;
+            self.trace.count();
+        }
+        passes
+    }
+
+    #[inline(never)]
+    fn mark_watched(&mut self, node: NodeId, step: u16) -> After {
+        match self.reach_watched(node, step) {
             After::GoesOn => {}
             After::Crashes => return After::Crashes,
             After::Waits(..) => {
@@ -379,7 +152,13 @@ impl Core {
 
     /// Reaches a named step: everything before it has happened. *After* a force is for later. Where
     /// a pause comes before the step, the caller holds the effect.
+    #[inline]
     pub(super) fn reach(&mut self, node: NodeId, step: u16) -> After {
+        if self.pass_unwatched(step) { After::GoesOn } else { self.reach_watched(node, step) }
+    }
+
+    #[inline(never)]
+    fn reach_watched(&mut self, node: NodeId, step: u16) -> After {
         if self.has_met() {
             return After::GoesOn;
         }
@@ -487,6 +266,7 @@ impl Core {
     }
 
     /// Puts an effect into the line of those that wait.
+    #[inline]
     pub(super) fn hold(&mut self, node: NodeId, effect: Effect) {
         let cell = self.cell(node);
         cell.held_records += u32::from(effect.logs());
@@ -495,7 +275,7 @@ impl Core {
 
     /// A trigger crashes a node just before it sends or forces this.
     #[cold]
-    fn crash_before(&mut self, payload: Payload) -> After {
+    pub(super) fn crash_before(&mut self, payload: Payload) -> After {
         self.payloads.discard(payload);
         After::Crashes
     }
@@ -595,7 +375,7 @@ impl Core {
             }
             Effect::SetTimer(delay, timer) => {
                 self.cancel_equal(node, timer);
-                self.set_timer(node, delay, timer);
+                self.set_timer(node, delay, timer, None);
                 After::GoesOn
             }
             Effect::CancelTimer(timer) => {
@@ -631,7 +411,13 @@ impl Core {
     }
 
     /// Sets a timer on the node's own clock; no equal one is set.
-    pub(super) fn set_timer(&mut self, node: NodeId, delay: Delay, timer: TimerSlot) {
+    pub(super) fn set_timer(
+        &mut self,
+        node: NodeId,
+        delay: Delay,
+        timer: TimerSlot,
+        content: Option<u64>,
+    ) {
         if self.aside.is_some() && self.leave_timer(node, delay, timer) {
             return;
         }
@@ -640,8 +426,11 @@ impl Core {
             Delay::Between(least, most) => self.jitter(node, (least, most), timer),
         };
         let at = self.now + self.cell(node).clock.true_span(own);
-        let slot = self.put(at, Class::Timer, Event::Timer { node, timer });
-        self.cells[usize::from(node.0)].timers.push((timer, Some(slot)), &self.payloads);
+        let waiting = Waiting { cause: self.cause, event: Event::Timer { node, timer } };
+        let slot = self.enqueue(at, Class::Timer, waiting);
+        let timers = &mut self.cells[usize::from(node.0)].timers;
+        timers.push((timer, Some(slot)), content, &self.payloads);
+        timers.index_above(self.timers_scanned_max, &self.payloads);
     }
 
     #[cold]
@@ -675,7 +464,7 @@ impl Core {
 
     /// Cancels a timer by its place among those of its node.
     pub(super) fn cancel_timer(&mut self, node: NodeId, place: usize) {
-        let set = self.cells[usize::from(node.0)].timers.remove(place, &self.payloads);
+        let set = self.cells[usize::from(node.0)].timers.remove(place);
         if self.aside.is_some() {
             self.disarm(set.0);
         }
@@ -685,7 +474,7 @@ impl Core {
     /// Takes the event of a timer out of the queue. One that waits in an inbox is dropped in its turn.
     pub(super) fn take_back(&mut self, (timer, event): SetTimer) {
         if let Some(event) = event {
-            self.cancel(event);
+            self.agenda.cancel(event);
             self.payloads.discard(Payload::Timer(timer));
         }
     }
@@ -743,22 +532,4 @@ impl Core {
         }
         shown
     }
-}
-
-/// What becomes of a message by its fate and by what rules do to it: when each copy arrives, the
-/// message itself last.
-fn drawn_travel(
-    network: &Network,
-    (ends, label): ((Endpoint, Endpoint), u16),
-    (key, attempt): (Key, u32),
-    (fate, twist): (Fate, &Twist),
-) -> (Option<Lost>, Travel) {
-    let lost = twist.lost.or(fate.lost);
-    if lost.is_some() {
-        return (lost, Travel::Lost);
-    }
-    let copies = 0..u32::from(twist.copies);
-    let copies = copies.map(|copy| network.copy_latency(ends, label, key, (attempt, copy)));
-    let whole = fate.copy.into_iter().chain(fate.replay).chain(copies);
-    (None, Travel::Takes(whole.chain([fate.latency + twist.delay]).collect()))
 }

@@ -209,7 +209,7 @@ impl Core {
         let (mut timers, mut behind_force, mut inbox) = (Vec::new(), Vec::new(), Vec::new());
         for (timer, slot) in cell.timers.iter() {
             let due = match slot {
-                Some(slot) => self.due(*slot),
+                Some(slot) => self.agenda.due(*slot),
                 None => None,
             };
             timers.push((self.text(Payload::Timer(*timer)), due));

@@ -76,6 +76,7 @@ mod inject;
 mod ledger;
 mod log;
 mod payloads;
+mod sending;
 mod timers;
 
 // Raw files: what survives of them.

@@ -57,12 +57,9 @@ pub struct Link {
 }
 
 impl Link {
-    /// Whether it only loses, copies and delays.
+    /// Whether the latency alone decides when a message arrives.
     fn is_simple(&self) -> bool {
-        self.distance.is_zero()
-            && self.corruption == Probability::NEVER
-            && self.replay == Probability::NEVER
-            && self.order == Order::Independent
+        self.distance.is_zero() && self.order == Order::Independent
     }
 }
 
@@ -170,7 +167,7 @@ pub struct Network {
     pub(super) exceptions: Vec<((Endpoint, Endpoint), Link)>,
     /// Latencies by a message's label, between nodes; empty where none has its own.
     pub(super) by_label: Vec<Option<Sampler>>,
-    /// All links between nodes only lose, copy and delay, by one law and in any order.
+    /// All links between nodes have one law and keep no order.
     uniform: bool,
     pub(super) nodes: u16,
     pub(super) cuts: Vec<Cut>,
@@ -237,28 +234,28 @@ impl Network {
         }
     }
 
-    /// Whether nothing stands in the way of [`Network::simple_fate`] at this moment.
-    #[inline]
-    pub(super) fn is_simple(&self) -> bool {
-        self.uniform && self.sky.is_clear() && self.slow.is_empty()
-    }
-
-    /// What [`Network::fate`] draws between nodes where the network is simple: how long a message
-    /// and its copy travel; `None` for what is lost.
-    #[inline]
-    pub(super) fn simple_fate(
+    /// When a message between nodes arrives; `None` if anything unusual happens to it, which
+    /// [`Network::fate`] tells.
+    #[inline(always)]
+    pub(super) fn usual_arrival(
         &self,
-        key: Key,
-        attempt: u32,
-    ) -> Option<(Duration, Option<Duration>)> {
-        let Link { latency, loss, duplication, .. } = &self.default;
-        let happens = |on, chance, word| on && happens(chance, key, (attempt, word));
-        if happens(self.lossy, *loss, 1) {
+        ends: (Endpoint, Endpoint),
+        now: Time,
+        (key, attempt): (Key, u32),
+    ) -> Option<Time> {
+        let link = &self.default;
+        let may = |chance: Probability, word| {
+            chance != Probability::NEVER && key.word(attempt, word) <= chance.as_word()
+        };
+        let is_unusual = !(self.uniform && self.slow.is_empty())
+            || self.lossy && may(link.loss, 1)
+            || self.duplicating && (may(link.duplication, 2) || may(link.replay, 5))
+            || may(link.corruption, 4)
+            || may(self.sky.late, 7);
+        if is_unusual {
             return None;
         }
-        let copied = happens(self.duplicating, *duplication, 2);
-        let copy = copied.then(|| latency.sample(key.word(attempt, 3)));
-        Some((latency.sample(key.word(attempt, 0)), copy))
+        Some(self.sky.free(ends, now + self.latency(&link.latency, 0, key.word(attempt, 0))))
     }
 
     /// Draws what becomes of a message; of a client's request or answer without a label.

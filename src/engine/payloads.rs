@@ -102,12 +102,16 @@ impl<T: Clone> Pool<T> {
 
     #[inline]
     pub(super) fn put(&mut self, value: T) -> u32 {
-        let Some(slot) = self.free.pop() else {
-            self.values.push(Some(value));
-            return self.values.len() as u32 - 1;
-        };
-        self.values[slot as usize] = Some(value);
+        let slot = self.free.pop().unwrap_or_else(|| self.grow());
+        // A free slot is empty: there is nothing to look at, or to drop.
+        std::mem::forget(self.values[slot as usize].replace(value));
         slot
+    }
+
+    #[inline(never)]
+    fn grow(&mut self) -> u32 {
+        self.values.push(None);
+        self.values.len() as u32 - 1
     }
 
     #[inline]
@@ -131,7 +135,10 @@ impl<T: Clone> Pool<T> {
 
     fn discard(&mut self, slot: u32) {
         if self.slots == Slots::Reused {
-            self.take(slot);
+            let value = &mut self.values[slot as usize];
+            assert!(value.is_some(), "{OWNED}");
+            *value = None;
+            self.free.push(slot);
         }
     }
 

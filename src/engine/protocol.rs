@@ -51,6 +51,10 @@ pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
     /// The properties that it promises, and the settings and faults under which it does not.
     const PROMISES: Promises<Self::Config> = Promises::NONE;
 
+    /// A node with more timers than this finds them by their digests instead of comparing each. A protocol
+    /// that sets timers for every request runs faster with about 4.
+    const TIMERS_SCANNED_MAX: usize = 95;
+
     /// Its settings, read from the scenario: `TwoPhaseCommit(participants: 3)`.
     type Config: Clone + Debug + Default + DeserializeOwned + Send + Sync + 'static;
     /// What nodes send to each other.

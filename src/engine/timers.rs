@@ -1,24 +1,22 @@
 //! The timers that a node has set, found by their value.
 //!
 //! ```text
-//!   a few:  compared one by one          many:  (digest, slot) ──index──▶ place, then compared
+//!   a few:  compared one by one          many:  digest ──index──▶ place, then compared
 //! ```
 //!
 //! A coordinator has a timer for each open request, so a scan alone would cost the square of the load. An
 //! index for every node was rejected: among a handful, a digest costs more than the scan.
 
 use super::payloads::{Payload, Payloads, SetTimer, TimerSlot};
-use std::{collections::BTreeMap, ops::Deref};
-
-/// From so many timers on a node has an index, until half as many are left.
-const INDEXED_FROM: usize = 96;
+use crate::base::table::Chains;
+use std::ops::Deref;
 
 /// The timers of a node, in no order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Timers {
     set: Vec<SetTimer>,
-    /// The place of each timer; empty while there are few.
-    index: BTreeMap<(u64, u32), usize>,
+    /// The place of each timer; in use once there were many.
+    index: Chains,
 }
 
 impl Deref for Timers {
@@ -32,14 +30,14 @@ impl Deref for Timers {
 
 type Values = dyn Payloads;
 
-fn key(timer: TimerSlot, values: &Values) -> (u64, u32) {
-    (values.digest(Payload::Timer(timer)).fold.short(), timer.0)
+fn content(timer: TimerSlot, values: &Values) -> u64 {
+    values.digest(Payload::Timer(timer)).fold.short()
 }
 
 impl Timers {
     #[inline]
     pub(super) fn is_indexed(&self) -> bool {
-        !self.index.is_empty()
+        self.index.is_in_use()
     }
 
     pub(super) fn clear(&mut self) {
@@ -47,32 +45,47 @@ impl Timers {
         self.index.clear();
     }
 
+    /// Adds a timer; `known` is its digest, if the caller has it.
     #[inline]
-    pub(super) fn push(&mut self, timer: SetTimer, values: &Values) {
+    pub(super) fn push(&mut self, timer: SetTimer, known: Option<u64>, values: &Values) {
         self.set.push(timer);
-        if self.is_indexed() || self.set.len() >= INDEXED_FROM {
-            for place in self.index.len()..self.set.len() {
-                self.index.insert(key(self.set[place].0, values), place);
-            }
+        if self.is_indexed() {
+            self.index.push(known.unwrap_or_else(|| content(timer.0, values)));
         }
+    }
+
+    /// Begins to use an index if there are more timers than this.
+    #[inline]
+    pub(super) fn index_above(&mut self, scanned_max: usize, values: &Values) {
+        if !self.is_indexed() && self.set.len() > scanned_max {
+            self.build_index(values);
+        }
+    }
+
+    #[cold]
+    fn build_index(&mut self, values: &Values) {
+        self.set.iter().for_each(|(timer, _)| self.index.push(content(*timer, values)));
     }
 
     #[inline]
-    pub(super) fn remove(&mut self, place: usize, values: &Values) -> SetTimer {
-        let removed = self.set.swap_remove(place);
+    pub(super) fn remove(&mut self, place: usize) -> SetTimer {
         if self.is_indexed() {
-            self.unindex(removed.0, place, values);
+            self.index.swap_remove(place);
         }
-        removed
+        self.set.swap_remove(place)
     }
 
-    fn unindex(&mut self, removed: TimerSlot, place: usize, values: &Values) {
-        if self.set.len() < INDEXED_FROM / 2 {
-            return self.index.clear();
-        }
-        self.index.remove(&key(removed, values));
-        if let Some(&(moved, _)) = self.set.get(place) {
-            self.index.insert(key(moved, values), place);
+    /// The place of a wanted timer with this digest.
+    #[inline]
+    pub(super) fn find_by(
+        &self,
+        content: u64,
+        is_wanted: impl Fn(TimerSlot) -> bool,
+    ) -> Option<usize> {
+        if self.is_indexed() {
+            self.index.find(content, |place| is_wanted(self.set[place].0))
+        } else {
+            self.set.iter().position(|(timer, _)| is_wanted(*timer))
         }
     }
 
@@ -82,9 +95,9 @@ impl Timers {
             let itself = self.set.iter().position(|(known, _)| *known == timer);
             return itself.or_else(|| values.find(timer, &self.set));
         }
-        let (digest, _) = key(timer, values);
-        let mut alike = self.index.range((digest, 0)..=(digest, u32::MAX)).map(|(_, place)| *place);
-        alike.find(|&place| values.find(timer, &self.set[place..=place]).is_some())
+        self.find_by(content(timer, values), |set| {
+            set == timer || values.find(timer, &[(set, None)]).is_some()
+        })
     }
 
     /// The event of a timer has left the queue.
@@ -104,7 +117,7 @@ mod tests {
     };
 
     #[test]
-    fn the_index_finds_what_a_scan_finds_while_it_comes_and_goes() {
+    fn the_index_finds_what_a_scan_finds() {
         let (mut store, mut timers) = (Store::<Services>::new(Slots::Kept), Timers::default());
         let mut indexed = Vec::new();
         // Each round sets all 211 timers or cancels them, in another order.
@@ -113,12 +126,13 @@ mod tests {
             let found = timers.find(timer, &store);
             assert_eq!(found, store.find(timer, &timers));
             match found {
-                Some(place) => _ = timers.remove(place, &store),
-                None => timers.push((timer, None), &store),
+                Some(place) => _ = timers.remove(place),
+                None => timers.push((timer, None), None, &store),
             }
+            timers.index_above(20, &store);
             indexed.push(timers.is_indexed());
         }
         indexed.dedup();
-        assert_eq!(indexed, [false, true, false, true, false]);
+        assert_eq!(indexed, [false, true]);
     }
 }

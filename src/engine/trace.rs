@@ -228,12 +228,18 @@ impl Trace {
         label: u16,
         content: u64,
     ) -> EventId {
-        self.events += 1;
         if !matches!(kind, Kind::Step) {
             self.fold.word(place(at, kind, (who, peer), label));
             self.fold.word(content);
         }
-        self.until_prefix -= 1;
+        self.count()
+    }
+
+    /// Counts an event.
+    #[inline]
+    pub(super) fn count(&mut self) -> EventId {
+        self.events += 1;
+        self.until_prefix = self.until_prefix.wrapping_sub(1);
         if self.until_prefix == 0 {
             self.keep_prefix();
         }

@@ -69,7 +69,7 @@ pub(super) struct Sky {
     cap: Duration,
     /// By link: the default one, the clients' one, then the exceptions.
     laws: Vec<Laws>,
-    late: Probability,
+    pub(super) late: Probability,
     clogs: Vec<Clog>,
 }
 
@@ -153,12 +153,6 @@ impl Sky {
         }
     }
 
-    /// Whether messages take what their links say.
-    #[inline]
-    pub(super) fn is_clear(&self) -> bool {
-        self.weather == Weather::Measured && self.clogs.is_empty()
-    }
-
     /// Holds a message and its copies back until the links of its ends are free.
     #[inline]
     pub(super) fn hold(&self, ends: (Endpoint, Endpoint), sent: Time, fate: Fate) -> Fate {
@@ -175,7 +169,8 @@ impl Sky {
     }
 
     /// When a message that would arrive at an instant does arrive.
-    fn free(&self, (from, to): (Endpoint, Endpoint), mut at: Time) -> Time {
+    #[inline]
+    pub(super) fn free(&self, (from, to): (Endpoint, Endpoint), mut at: Time) -> Time {
         let holds = |clog: &&Clog, at: Time| {
             (clog.node == from || clog.node == to) && clog.from <= at && at < clog.to
         };
@@ -205,16 +200,14 @@ impl Laws {
 
 impl Network {
     /// The latency of the message or copy whose word this is, in the weather of this run.
-    #[inline]
+    #[inline(always)]
     pub(super) fn latency(&self, law: &Sampler, place: usize, word: u64) -> Duration {
-        if self.sky.weather == Weather::Measured || !self.healed.is_empty() {
-            return law.sample(word);
-        }
-        match self.sky.weather {
-            Weather::Walk => self.sky.laws[place].walk.sample(word).min(self.sky.cap),
-            Weather::Pos => self.sky.laws[place].pos.sample(word),
-            _ => law.sample(word),
-        }
+        let (law, cap) = match self.sky.weather {
+            Weather::Walk if self.healed.is_empty() => (&self.sky.laws[place].walk, self.sky.cap),
+            Weather::Pos if self.healed.is_empty() => (&self.sky.laws[place].pos, Duration::MAX),
+            _ => (law, Duration::MAX),
+        };
+        law.sample(word).min(cap)
     }
 
     /// Makes a message late, if its name says so.

@@ -18,11 +18,9 @@
 //! which is reported as such.
 
 use super::{
-    admission::Watched,
     core::{Core, Envelope, Event, FORCING, Failing, PAUSED, SERVING, Waiting},
     ctx::Ctx,
     device::Job,
-    faults::Watch,
     files::AfterFailure,
     inject::Twist,
     payloads::{Payload, Payloads as _, Slots, Store, TimerSlot},
@@ -51,6 +49,11 @@ pub(super) const STILL_MAX: u32 = 1 << 18;
 pub trait Judge {
     /// Takes one signal, in order.
     fn on_signal(&mut self, signal: &Signal);
+
+    /// Takes the signals of one event.
+    fn on_signals(&mut self, signals: &[Signal]) {
+        signals.iter().for_each(|signal| self.on_signal(signal));
+    }
 }
 
 /// Nobody judges.
@@ -172,14 +175,12 @@ impl<P: Protocol> World<P> {
         &self.states[usize::from(node.0)]
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn dispatch(&mut self, waiting: Waiting) {
         self.core.cause = waiting.cause;
         match waiting.event {
             // The way of most events, in one piece: nothing is asked twice, and nothing moves.
-            Event::Deliver(envelope) if self.core.takes_at_once(envelope.to) => {
-                self.deliver(envelope.to, envelope);
-            }
+            Event::Deliver(envelope) if self.core.takes_at_once(envelope) => self.deliver(envelope),
             _ => self.dispatch_other(waiting),
         }
     }
@@ -198,7 +199,9 @@ impl<P: Protocol> World<P> {
                 }
             }
             Event::Timer { node, timer } => {
-                if self.core.expire(&waiting, node, timer) {
+                if let Some(content) = self.core.begin_timer_at_once(node, timer) {
+                    self.wake(node, timer, content);
+                } else if self.core.expire(&waiting, node, timer) {
                     self.fire(node, timer);
                 }
             }
@@ -368,7 +371,7 @@ impl<P: Protocol> World<P> {
     pub(super) fn handle(&mut self, node: NodeId, waiting: Waiting) {
         self.core.cause = waiting.cause;
         match waiting.event {
-            Event::Deliver(envelope) => self.deliver(node, envelope),
+            Event::Deliver(envelope) => self.deliver_watched(envelope),
             Event::Timer { timer, .. } => self.fire(node, timer),
             Event::Request { op, .. } => self.ask(node, op),
             Event::Boot { .. } => self.start(node),
@@ -383,28 +386,35 @@ impl<P: Protocol> World<P> {
         self.core.end_event(watched);
     }
 
-    #[inline]
-    fn deliver(&mut self, node: NodeId, envelope: Envelope) {
-        let Envelope { from, label, digest, message, .. } = envelope;
-        let mut watched = Watched(None);
-        if self.core.watched.hit(Watch::Deliver, label) {
-            let Some(place) = self.core.begin_watched_delivery(envelope) else { return };
-            watched = place;
-        }
-        let (ends, payload) = ((node.into(), from.into()), Payload::Message(message));
+    /// A delivery with the triggers around it.
+    fn deliver_watched(&mut self, envelope: Envelope) {
+        let Some(watched) = self.core.begin_delivery(envelope) else { return };
+        self.deliver(envelope);
+        self.core.end_event(watched);
+    }
+
+    #[inline(always)]
+    fn deliver(&mut self, envelope: Envelope) {
+        let Envelope { from, to, label, digest, message } = envelope;
+        let (ends, payload) = ((to.into(), from.into()), Payload::Message(message));
         self.core.cause = self.core.note_payload(Kind::Deliver, ends, (label, digest), payload);
         let role = self.core.role(from);
         self.core.counters.message(role, label).delivered += 1;
-        let message = self.core.payloads.messages.take(message.0);
-        self.with(node, [digest, 2], |state, ctx| state.on_message(from, message, ctx));
-        self.core.end_event(watched);
+        self.with(to, [digest, 2], |state, ctx| {
+            state.on_message(from, ctx.payloads().messages.take(message.0), ctx);
+        });
     }
 
     fn fire(&mut self, node: NodeId, timer: TimerSlot) {
         let Some((watched, content)) = self.core.begin_timer(node, timer) else { return };
-        let timer = self.core.payloads.timers.take(timer.0);
-        self.with(node, [content, 3], |state, ctx| state.on_timer(timer, ctx));
+        self.wake(node, timer, content);
         self.core.end_event(watched);
+    }
+
+    fn wake(&mut self, node: NodeId, timer: TimerSlot, content: u64) {
+        self.with(node, [content, 3], |state, ctx| {
+            state.on_timer(ctx.payloads().timers.take(timer.0), ctx)
+        });
     }
 
     /// Empty node, replay, boot handler.
@@ -429,7 +439,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// Calls a handler of a node with its hands on the core.
-    #[inline]
+    #[inline(always)]
     fn with(
         &mut self,
         node: NodeId,
@@ -470,7 +480,7 @@ impl<P: Protocol> World<P> {
 
 impl Core {
     pub(super) fn hand_on(&mut self, judge: &mut dyn Judge) {
-        self.signals.iter().for_each(|signal| judge.on_signal(signal));
+        judge.on_signals(&self.signals);
         self.signals.clear();
     }
 }

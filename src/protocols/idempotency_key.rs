@@ -304,6 +304,7 @@ impl Protocol for IdempotencyKey {
     const PROMISES: Promises<Config> = promises::PROMISES;
     const ALTERNATIVES: &'static [Alternative] = settings::ALTERNATIVES;
 
+    const TIMERS_SCANNED_MAX: usize = 4;
     type Config = Config;
     type Message = Message;
     type Record = Record;

@@ -210,6 +210,7 @@ impl Protocol for Quorum {
         r#"Registers(clients: 2, rate: "20/s", keys: 2, until: "2s")"#;
     const EXAMPLE_CHECKS: &'static str = "Linearizable, Progress";
     const PROMISES: Promises<Config> = promises::PROMISES;
+    const TIMERS_SCANNED_MAX: usize = 4;
     type Config = Config;
     type Message = Message;
     type Record = Record;

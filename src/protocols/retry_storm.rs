@@ -144,6 +144,7 @@ impl Protocol for RetryStorm {
     const EXAMPLE_CHECKS: &'static str = "Goodput, Progress";
     const PROMISES: Promises<Config> = promises::PROMISES;
     const ALTERNATIVES: &'static [Alternative] = settings::ALTERNATIVES;
+    const TIMERS_SCANNED_MAX: usize = 4;
     type Config = Config;
     type Message = Message;
     type Record = ();

@@ -240,6 +240,7 @@ impl Protocol for SagaOrchestration {
     const EXAMPLE_CHECKS: &'static str = "Progress";
     const PROMISES: Promises<Config> = promises::PROMISES;
     const ALTERNATIVES: &'static [Alternative] = settings::ALTERNATIVES;
+    const TIMERS_SCANNED_MAX: usize = 4;
     type Config = Config;
     type Message = Message;
     type Record = Record;

@@ -250,6 +250,7 @@ impl Protocol for TwoPhaseCommit {
     const EXAMPLE_CHECKS: &'static str = "AtomicCommit, Conservation";
     const PROMISES: Promises<Config> = promises::PROMISES;
     const ALTERNATIVES: &'static [Alternative] = settings::ALTERNATIVES;
+    const TIMERS_SCANNED_MAX: usize = 4;
     type Config = Config;
     type Message = Message;
     type Record = Record;

@@ -1,0 +1,118 @@
+//! A hash index beside a vector: from the hash of an item to its place.
+//!
+//! ```text
+//!   hash ──▶ heads ──▶ place ──next──▶ place        `push` and `swap_remove` follow the vector's
+//! ```
+//!
+//! It cannot be iterated, so no run depends on its order, and it knows no type, so it is compiled once.
+
+const END: u32 = u32::MAX;
+
+/// The places of a vector's items, by hash.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Chains {
+    /// A power of two, at least four times as many as there are items; none before the first item.
+    heads: Vec<u32>,
+    links: Vec<Link>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Link {
+    hash: u32,
+    next: u32,
+}
+
+impl Chains {
+    /// Whether it has had an item since it was cleared.
+    #[inline]
+    pub(crate) fn is_in_use(&self) -> bool {
+        !self.heads.is_empty()
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.heads.clear();
+        self.links.clear();
+    }
+
+    #[inline]
+    fn head(&self, hash: u32) -> usize {
+        hash as usize & self.heads.len().wrapping_sub(1)
+    }
+
+    /// The place of an item with this hash that is the wanted one.
+    #[inline]
+    pub(crate) fn find(&self, hash: u64, is_wanted: impl Fn(usize) -> bool) -> Option<usize> {
+        let mut place = *self.heads.get(self.head(hash as u32))? as usize;
+        loop {
+            let link = self.links.get(place)?;
+            if link.hash == hash as u32 && is_wanted(place) {
+                return Some(place);
+            }
+            place = link.next as usize;
+        }
+    }
+
+    #[inline]
+    pub(crate) fn push(&mut self, hash: u64) {
+        if self.links.len() >= self.heads.len() / 4 {
+            self.grow();
+        }
+        let head = self.head(hash as u32);
+        let next = std::mem::replace(&mut self.heads[head], self.links.len() as u32);
+        self.links.push(Link { hash: hash as u32, next });
+    }
+
+    #[cold]
+    fn grow(&mut self) {
+        let heads = (4 * self.heads.len()).max(64);
+        self.heads.clear();
+        self.heads.resize(heads, END);
+        self.links.reserve_exact(heads / 4 - self.links.len());
+        for (place, link) in (0..).zip(&mut self.links) {
+            link.next = std::mem::replace(&mut self.heads[link.hash as usize & (heads - 1)], place);
+        }
+    }
+
+    pub(crate) fn swap_remove(&mut self, place: usize) {
+        let last = self.links.len() - 1;
+        self.redirect(place, self.links[place].next);
+        if place != last {
+            self.redirect(last, place as u32);
+        }
+        self.links.swap_remove(place);
+    }
+
+    /// What leads to one place leads to another from now on.
+    #[inline]
+    fn redirect(&mut self, from: usize, to: u32) {
+        let head = self.head(self.links[from].hash);
+        let mut next = &mut self.heads[head];
+        while *next as usize != from {
+            let place = *next as usize;
+            next = &mut self.links[place].next;
+        }
+        *next = to;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_finds_what_a_scan_finds_though_hashes_collide() {
+        let (mut chains, mut items) = (Chains::default(), Vec::new());
+        for item in (0..5_000_u64).map(|step| step * step % 401) {
+            let hash = item % 50 * 16;
+            let found = chains.find(hash, |place| items[place] == item);
+            assert_eq!(found, items.iter().position(|other| *other == item));
+            if let Some(place) = found {
+                items.swap_remove(place);
+                chains.swap_remove(place);
+            } else {
+                items.push(item);
+                chains.push(hash);
+            }
+        }
+    }
+}
