@@ -117,73 +117,71 @@ impl Key {
 ///
 /// A table of fixed size, in which keys share counts, was tried and rejected: a heartbeat that
 /// shares a count with a message moves its draws, within a few runs of thirty messages each. This one
-/// grows with the number of names, keeps its memory, and is emptied by a stamp.
+/// grows with the number of names, and keeps its memory. Most names are new ones: they touch four bytes of
+/// the index and the end of the counts, which stay in the cache where a table of whole keys does not.
 #[derive(Clone, Debug)]
 pub struct Attempts {
-    cells: Vec<Cell>,
-    /// The stamp of this run; a cell with another one is empty.
-    run: u32,
-    used: usize,
+    /// Open addressing. A cell is 0, or high bits of a key above its place in `counts`, from 1.
+    index: Vec<u32>,
+    counts: Vec<(Key, u32)>,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-struct Cell {
-    key: u64,
-    run: u32,
-    count: u32,
-}
+const CELLS_MIN: usize = 64;
 
 impl Default for Attempts {
     fn default() -> Self {
-        Self { cells: vec![Cell::default(); 256], run: 1, used: 0 }
+        Self { index: vec![0; CELLS_MIN], counts: Vec::new() }
     }
 }
 
 impl Attempts {
     /// Forgets all counts, and keeps the memory.
     pub fn clear(&mut self) {
-        (self.run, self.used) = (self.run.wrapping_add(1), 0);
-        if self.run == 0 {
-            self.cells.fill(Cell::default());
-            self.run = 1;
-        }
+        self.index.fill(0);
+        self.counts.clear();
     }
 
     /// The number of this attempt at a decision, from 0.
     #[inline(always)]
     pub fn next(&mut self, key: Key) -> u32 {
-        let mask = self.cells.len() - 1;
-        let mut place = key.0 as usize & mask;
-        loop {
-            let cell = &mut self.cells[place];
-            // Whether a name is new cannot be predicted, so only a collision branches.
-            let is_new = cell.run != self.run;
-            let taken = u64::from(is_new).wrapping_sub(1);
-            if std::hint::black_box((cell.key ^ key.0) & taken) == 0 {
-                let count = cell.count & taken as u32;
-                *cell = Cell { key: key.0, run: self.run, count: count + 1 };
-                self.used = self.used.wrapping_add(usize::from(is_new));
-                if self.used > mask / 2 {
-                    self.grow();
-                }
-                return count;
+        let mask = self.index.len() - 1;
+        let (mut place, mark) = (key.0 as usize & mask, mark(key, mask));
+        while self.index[place] != 0 {
+            let nth = ((self.index[place] ^ mark) as usize).wrapping_sub(1); // Out of range under another mark.
+            if let Some((known, count)) = self.counts.get_mut(nth)
+                && *known == key
+            {
+                *count += 1;
+                return *count;
             }
             place = (place + 1) & mask;
         }
+        self.counts.push((key, 0));
+        self.index[place] = mark | self.counts.len() as u32;
+        if self.counts.len() > mask / 2 {
+            self.grow();
+        }
+        0
     }
 
     #[cold]
     fn grow(&mut self) {
-        let mask = self.cells.len() * 2 - 1;
-        let cells = std::mem::replace(&mut self.cells, vec![Cell::default(); mask + 1]);
-        for cell in cells.into_iter().filter(|cell| cell.run == self.run) {
-            let mut place = cell.key as usize & mask;
-            while self.cells[place].run == self.run {
+        let mask = self.index.len() * if self.index.len() < 1 << 14 { 4 } else { 2 } - 1;
+        self.index = vec![0; mask + 1];
+        for (nth, &(key, _)) in (1..).zip(&self.counts) {
+            let mut place = key.0 as usize & mask;
+            while self.index[place] != 0 {
                 place = (place + 1) & mask;
             }
-            self.cells[place] = cell;
+            self.index[place] = mark(key, mask) | nth;
         }
     }
+}
+
+/// The bits of a key that its cell has room for.
+#[inline]
+fn mark(key: Key, mask: usize) -> u32 {
+    (key.0 >> 32) as u32 & !(mask as u32)
 }
 
 /// The word of a text used in names: node names, labels, rule ids.

@@ -20,7 +20,6 @@
 mod wheel;
 // Events with their keys, as the engine keeps them.
 mod agenda;
-mod tournament;
 
 pub(crate) use agenda::Agenda;
 
@@ -208,21 +207,19 @@ impl Queue {
         Some((Time::from_nanos((key >> 64) as u64), Tag(key as u64)))
     }
 
-    /// Takes the first entry unless it is due after `end`.
-    #[inline]
-    fn pop_until(&mut self, end: Time) -> Option<(Time, Tag)> {
-        if self.next_at()? > end { None } else { self.pop() }
-    }
-
     /// When the first entry is due.
     #[inline]
     pub fn next_at(&self) -> Option<Time> {
-        let key = match self.shape {
+        self.first().map(|key| Time::from_nanos((key >> 64) as u64))
+    }
+
+    #[inline]
+    fn first(&self) -> Option<u128> {
+        match self.shape {
             Shape::Sorted => self.keys.last().copied(),
             Shape::Heap => self.keys.first().copied(),
             Shape::Wheel => self.wheel.as_ref().and_then(|wheel| wheel.first()),
-        }?;
-        Some(Time::from_nanos((key >> 64) as u64))
+        }
     }
 
     /// Whether a new batch of entries has come up since this was last asked. There are batches only

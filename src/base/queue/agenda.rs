@@ -1,151 +1,267 @@
 //! The agenda: pending events in their slots, and which of them comes next.
 //!
 //! ```text
-//!   put ──▶ slot ──▶ key ──▶ Tournament          up to 2,048 slots
-//!                        └─▶ Queue, as a wheel   beyond, until the run ends
+//!   put ──▶ slot ─┬─▶ ring of buckets of time: mostly none or one event each, found by two words of bits
+//!                 └─▶ Queue: what is far ahead, in a crowded bucket, or one of thousands
 //! ```
 //!
-//! Most events schedule another one. So the slot of an event that was taken stays *vacant* in the
-//! tournament, and the next `put` replays its matches once for both.
+//! On the ring an event is added, taken and cancelled in a few steps, however many are pending. Where an
+//! event waits never changes the order. A tournament tree was rejected: it was slower than a sorted vector.
 
-use super::{
-    Class, MANY, Queue, Tag,
-    tournament::{EMPTY, Tournament},
-};
+use super::{Class, MANY, Queue, Tag};
 use crate::base::time::Time;
+
+const BUCKETS: usize = 64 * 64;
+/// So far ahead the ring reaches: no word of bits has buckets of two turns.
+const REACH: u64 = BUCKETS as u64 - 64;
+/// A bucket is at first 2^18 nanoseconds wide, so the ring covers a second.
+const WIDTH_BITS: u32 = 18;
+/// An event that would stand behind so many in its bucket goes to the queue.
+const CROWD: usize = 6;
+/// After so many crowds of different times, buckets become narrower.
+const CROWDS_MAX: u32 = 64;
+/// Behind the last slot of a bucket.
+const END: u16 = u16::MAX;
+/// In place of the next slot, for an event in the queue.
+const QUEUED: u16 = END - 1;
 
 /// Pending events of type `T`, by time, class and a number that orders the rest.
 #[derive(Clone, Debug)]
 pub(crate) struct Agenda<T> {
     slots: Vec<Slot<T>>,
     free: Vec<u32>,
-    /// A free slot whose key is still in the tournament.
-    vacant: Option<u32>,
-    few: Tournament,
-    many: Queue,
-    /// How many keys in `many` are cancelled.
+    ring: Box<Ring>,
+    width_bits: u32,
+    crowds: u32,
+    /// The bucket of the latest event taken, counted from time zero.
+    turn: u64,
+    queue: Queue,
+    /// The first key of the queue; the greatest there is for none.
+    queued_first: u128,
+    /// How many keys in the queue are cancelled.
     dead: usize,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct Slot<T> {
     at: Time,
     /// `Tag::NONE` while it is free.
     tag: Tag,
+    next: u16,
     event: T,
+}
+
+/// The first slot of each bucket, a bit for each bucket that has one, and a bit for each word of those.
+#[derive(Clone, Debug)]
+struct Ring {
+    heads: [u16; BUCKETS],
+    words: [u64; 64],
+    summary: u64,
+}
+
+#[inline]
+fn key(at: Time, tag: Tag) -> u128 {
+    u128::from(at.as_nanos()) << 64 | u128::from(tag.0)
+}
+
+impl Ring {
+    /// The first bucket that has an event; an empty one if none has.
+    #[inline]
+    fn first(&self, turn: u64) -> usize {
+        let from = (turn / 64 % 64) as u32;
+        let word = (from + self.summary.rotate_right(from).trailing_zeros()) as usize % 64;
+        64 * word + self.words[word].trailing_zeros() as usize % 64
+    }
+
+    #[inline]
+    fn begin(&mut self, bucket: usize, slot: u16) {
+        self.heads[bucket] = slot;
+        self.words[bucket / 64] |= 1 << (bucket % 64);
+        self.summary |= 1 << (bucket / 64);
+    }
+
+    /// The first event of a bucket is gone, and this one follows.
+    #[inline]
+    fn advance(&mut self, bucket: usize, next: u16) {
+        self.heads[bucket] = next;
+        self.words[bucket / 64] ^= u64::from(next == END) << (bucket % 64);
+        self.summary ^= u64::from(self.words[bucket / 64] == 0) << (bucket / 64);
+    }
+
+    fn clear(&mut self) {
+        while self.summary != 0 {
+            self.advance(self.first(0), END);
+        }
+    }
 }
 
 impl<T: Default> Agenda<T> {
     pub(crate) fn new() -> Self {
-        let (few, many) = Default::default();
-        Self { slots: Vec::new(), free: Vec::new(), vacant: None, few, many, dead: 0 }
+        Self {
+            slots: Vec::new(),
+            free: Vec::new(),
+            ring: Box::new(Ring { heads: [END; BUCKETS], words: [0; 64], summary: 0 }),
+            width_bits: WIDTH_BITS,
+            crowds: 0,
+            turn: 0,
+            queue: Queue::default(),
+            queued_first: u128::MAX,
+            dead: 0,
+        }
     }
 
     /// Forgets all events and keeps the memory.
     pub(crate) fn clear(&mut self) {
         self.slots.clear();
         self.free.clear();
-        self.few.clear();
-        self.many.clear();
-        (self.vacant, self.dead) = (None, 0);
+        self.ring.clear();
+        self.queue.clear();
+        (self.width_bits, self.crowds, self.turn) = (WIDTH_BITS, 0, 0);
+        (self.queued_first, self.dead) = (u128::MAX, 0);
     }
 
     #[inline]
-    fn has_many(&self) -> bool {
-        self.slots.len() > MANY
+    fn turn_of(&self, at: Time) -> u64 {
+        at.as_nanos().wrapping_shr(self.width_bits)
     }
 
     /// Schedules an event and answers its slot.
     #[inline(always)]
     pub(crate) fn put(&mut self, at: Time, (class, order): (Class, u64), event: T) -> u32 {
-        let slot = self.vacant.take().or_else(|| self.free.pop()).unwrap_or_else(|| self.grow());
-        let tag = Tag::new(class, order, slot);
-        self.slots[slot as usize] = Slot { at, tag, event };
-        if self.has_many() {
-            self.put_among_many(at, tag);
+        let slot = self.free.pop().unwrap_or_else(|| self.grow());
+        self.slots[slot as usize] =
+            Slot { at, tag: Tag::new(class, order, slot), next: END, event };
+        let turn = self.turn_of(at);
+        let bucket = turn as usize % BUCKETS;
+        if turn.wrapping_sub(self.turn) >= REACH || self.slots.len() > MANY {
+            self.enqueue(slot as usize);
+        } else if self.ring.heads[bucket] == END {
+            self.ring.begin(bucket, slot as u16);
         } else {
-            self.few.set(slot, u128::from(at.as_nanos()) << 64 | u128::from(tag.0));
+            self.join(bucket, slot as usize);
         }
         slot
     }
 
     #[inline(never)]
-    fn put_among_many(&mut self, at: Time, tag: Tag) {
-        self.many.push(at, tag);
+    fn grow(&mut self) -> u32 {
+        self.slots.push(Slot { at: Time::ZERO, tag: Tag::NONE, next: END, event: T::default() });
+        self.slots.len() as u32 - 1
     }
 
-    /// One more slot, when all are in use.
+    /// Links a slot into a bucket that has others.
     #[inline(never)]
-    fn grow(&mut self) -> u32 {
-        let slot = self.slots.len();
-        if slot == MANY {
-            self.slots.iter().for_each(|slot| self.many.push(slot.at, slot.tag));
-        } else if slot == self.few.slots() {
-            self.few.grow();
+    fn join(&mut self, bucket: usize, slot: usize) {
+        let Slot { at, tag, .. } = self.slots[slot];
+        let (mut before, mut next) = (END, self.ring.heads[bucket]);
+        for _ in 0..CROWD {
+            let other = self.slots.get(usize::from(next));
+            let Some(earlier) = other.filter(|other| key(other.at, other.tag) < key(at, tag))
+            else {
+                self.slots[slot].next = next;
+                let before = self.slots.get_mut(usize::from(before));
+                *before.map_or(&mut self.ring.heads[bucket], |before| &mut before.next) =
+                    slot as u16;
+                return;
+            };
+            (before, next) = (next, earlier.next);
         }
-        self.slots.push(Slot { at: Time::ZERO, tag: Tag::NONE, event: T::default() });
-        slot as u32
+        self.enqueue(slot);
+        self.crowds += u32::from(self.slots[usize::from(before)].at != at);
+        if self.crowds == CROWDS_MAX {
+            self.narrow();
+        }
+    }
+
+    /// Empties the ring into the queue, and goes on with buckets a quarter as wide.
+    #[cold]
+    fn narrow(&mut self) {
+        for slot in 0..self.slots.len() {
+            if self.slots[slot].tag != Tag::NONE && self.slots[slot].next != QUEUED {
+                self.enqueue(slot);
+            }
+        }
+        self.ring.clear();
+        (self.width_bits, self.turn, self.crowds) = (self.width_bits - 2, self.turn << 2, 0);
+    }
+
+    #[inline(never)]
+    fn enqueue(&mut self, slot: usize) {
+        let Slot { at, tag, ref mut next, .. } = self.slots[slot];
+        *next = QUEUED;
+        self.queue.push(at, tag);
+        self.queued_first = self.queued_first.min(key(at, tag));
     }
 
     /// Takes the first event unless it is due after `end`. Among thousands, `fetch` sees events shortly
     /// before their turn, many in a row, so that their misses of the cache overlap.
     #[inline(always)]
     pub(crate) fn take(&mut self, end: Time, fetch: impl Fn(&T)) -> Option<(Time, &T)> {
-        let slot =
-            if self.has_many() { self.first_of_many(end, fetch) } else { self.first_of_few(end) };
-        let slot = &mut self.slots[slot? as usize];
+        let bucket = self.ring.first(self.turn);
+        let head = self.ring.heads[bucket];
+        let slot = loop {
+            let first = (head != END).then(|| &self.slots[usize::from(head)]);
+            if let Some(first) = first.filter(|first| key(first.at, first.tag) < self.queued_first)
+            {
+                if first.at > end {
+                    return None;
+                }
+                self.ring.advance(bucket, first.next);
+                break u32::from(head);
+            }
+            if self.queued_first >= key(end, Tag::NONE) {
+                return None;
+            }
+            if let Some(slot) = self.dequeue(&fetch) {
+                break slot;
+            }
+        };
+        self.turn = self.turn.max(self.turn_of(self.slots[slot as usize].at));
+        self.free.push(slot);
+        let slot = &mut self.slots[slot as usize];
         slot.tag = Tag::NONE;
         Some((slot.at, &slot.event))
     }
 
-    #[inline(always)]
-    fn first_of_few(&mut self, end: Time) -> Option<u32> {
-        if let Some(slot) = self.vacant {
-            self.few.set(slot, EMPTY);
-            self.free.push(slot);
-        }
-        let key = self.few.least();
-        let tag = Tag(key as u64);
-        let is_due = tag != Tag::NONE && (key >> 64) as u64 <= end.as_nanos();
-        self.vacant = is_due.then_some(tag.slot());
-        self.vacant
-    }
-
+    /// Takes the first key of the queue, and answers its slot unless it was cancelled.
     #[inline(never)]
-    fn first_of_many(&mut self, end: Time, fetch: impl Fn(&T)) -> Option<u32> {
-        loop {
-            let (_, tag) = self.many.pop_until(end)?;
-            if self.many.has_turned() {
-                self.many.batch().for_each(|tag| fetch(&self.slots[tag.slot() as usize].event));
-            }
-            if self.slots[tag.slot() as usize].tag == tag {
-                self.free.push(tag.slot());
-                return Some(tag.slot());
-            }
-            self.dead -= 1; // Cancelled, and perhaps used again since.
+    fn dequeue(&mut self, fetch: impl Fn(&T)) -> Option<u32> {
+        let (_, tag) = self.queue.pop().expect("the queue has a first key");
+        self.queued_first = self.queue.first().unwrap_or(u128::MAX);
+        if self.queue.has_turned() {
+            self.queue.batch().for_each(|tag| fetch(&self.slots[tag.slot() as usize].event));
         }
+        let is_pending = self.slots[tag.slot() as usize].tag == tag;
+        self.dead -= usize::from(!is_pending);
+        is_pending.then_some(tag.slot())
     }
 
     /// Cancels a pending event.
-    #[inline]
     pub(crate) fn cancel(&mut self, slot: u32) {
-        let tag = std::mem::replace(&mut self.slots[slot as usize].tag, Tag::NONE);
-        assert!(tag != Tag::NONE, "only a pending event can be cancelled");
-        if self.has_many() {
-            self.cancel_among_many(slot);
-        } else if let Some(other) = self.vacant.replace(slot) {
-            self.few.set(other, EMPTY);
-            self.free.push(other);
+        let Slot { at, ref mut tag, next, .. } = self.slots[slot as usize];
+        assert!(*tag != Tag::NONE, "only a pending event can be cancelled");
+        *tag = Tag::NONE;
+        self.free.push(slot);
+        if next == QUEUED {
+            return self.count_dead();
         }
+        let bucket = self.turn_of(at) as usize % BUCKETS;
+        let mut before = self.ring.heads[bucket];
+        if before == slot as u16 {
+            return self.ring.advance(bucket, next);
+        }
+        while self.slots[usize::from(before)].next != slot as u16 {
+            before = self.slots[usize::from(before)].next;
+        }
+        self.slots[usize::from(before)].next = next;
     }
 
     #[inline(never)]
-    fn cancel_among_many(&mut self, slot: u32) {
-        self.free.push(slot);
+    fn count_dead(&mut self) {
         self.dead += 1;
-        if self.dead > 64 && self.dead * 2 > self.many.len() {
-            self.many.retain(|tag| self.slots[tag.slot() as usize].tag == tag);
-            self.dead = 0;
+        if self.dead > 64 && self.dead * 2 > self.queue.len() {
+            self.queue.retain(|tag| self.slots[tag.slot() as usize].tag == tag);
+            (self.queued_first, self.dead) = (self.queue.first().unwrap_or(u128::MAX), 0);
         }
     }
 
@@ -174,13 +290,14 @@ mod tests {
     #[test]
     fn events_come_as_from_a_sorted_map_among_few_and_among_thousands() {
         let mut agenda = Agenda::new();
-        for most in [1, 5, 300, 3 * MANY, 40] {
+        let spans = |most| [3, 5_000, 20_000_000, 3_000_000_000].map(|span| (most, span));
+        for (most, span) in [1, 300, 3 * MANY, 40].into_iter().flat_map(spans) {
             let key = Draws::new(Seed(most as u64)).key(Purpose::Tie, [0; 4]);
             let (mut model, mut now) = (BTreeMap::new(), 0);
             agenda.clear();
             for step in 0..60_000 {
                 let draw = |word, bound| below(key.word(step, word), bound);
-                let at = Time::from_nanos(now + draw(1, 5_000));
+                let at = Time::from_nanos(now + draw(1, span));
                 let class = [Class::Disk, Class::Timer][draw(2, 2) as usize];
                 let fills = step < 40_000 && model.len() < most;
                 if draw(0, 10) < if fills { 7 } else { 2 } {
@@ -198,7 +315,7 @@ mod tests {
                 }
             }
             assert_eq!(agenda.iter().count(), model.len());
-            assert_eq!(agenda.has_many(), most > MANY);
+            assert_eq!(agenda.slots.len() > MANY, most > MANY);
         }
     }
 }
