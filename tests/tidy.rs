@@ -67,7 +67,7 @@ fn a_long_file_says_why_and_none_is_very_long() {
     demand("split it, or say `This file is long because`", &src(), |source, broken| {
         let lines = source.production_lines;
         let excused = source.header().join("").contains("This file is long because");
-        if 800 < lines || (500 < lines && !excused) {
+        if 800 <= lines || (500 < lines && !excused) {
             broken.push((1, format!("{lines} lines without tests")));
         }
     });

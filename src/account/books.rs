@@ -11,6 +11,7 @@ use crate::{
     base::{
         digest::Fold,
         ids::{NodeId, NodeSet, OpId},
+        list::List,
         table::Table,
     },
     engine::{
@@ -29,9 +30,9 @@ pub type Tally = Table<OpId, ([u64; 2], Signal)>;
 #[derive(Clone, Debug, Default)]
 pub struct Books {
     /// The timeline and the rows of each service.
-    ledgers: Table<NodeId, (u32, Vec<Signal>)>,
+    ledgers: Table<NodeId, (u32, List<Signal>)>,
     /// By timeline: the services that have resumed, and their rows.
-    restores: Table<u32, (NodeSet, Vec<Signal>)>,
+    restores: Table<u32, (NodeSet, List<Signal>)>,
     /// Services without a database.
     lost: NodeSet,
     /// The latest timeline that all services have reached.

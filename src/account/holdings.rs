@@ -9,7 +9,7 @@
 
 use super::knowledge::ByNode;
 use crate::{
-    base::{digest::Fold, ids::NodeId, table::Table},
+    base::{digest::Fold, ids::NodeId, list::List, table::Table},
     engine::{
         facts::Fact,
         signal::{Signal, What},
@@ -23,13 +23,16 @@ pub struct Holdings(ByNode<Holder>);
 #[derive(Clone, Debug, Default)]
 struct Holder {
     down: bool,
-    held: Table<u32, Vec<(i64, Signal)>>,
+    held: Table<u32, List<(i64, Signal)>>,
 }
 
 impl Holdings {
     /// Nobody holds anything, all are up.
     pub fn reset(&mut self) {
-        self.0.iter_mut().for_each(|holder| *holder = Holder::default());
+        for holder in self.0.iter_mut() {
+            holder.down = false;
+            holder.held.clear();
+        }
     }
 
     /// Takes one signal. Gives the register that it speaks of, and its node.
@@ -43,7 +46,7 @@ impl Holdings {
             What::Booted(node) => {
                 let holder = self.0.of(node);
                 holder.down = false;
-                holder.held.values_mut().for_each(Vec::clear);
+                holder.held.values_mut().for_each(|list| list.clear());
             }
             What::Invoked(..) | What::Ended(..) | What::Disturbed | What::Healed => {}
         }
@@ -71,7 +74,7 @@ impl Holdings {
     /// The values that a node holds in a register, each with the signal that said so.
     pub fn of(&self, node: NodeId, key: u32) -> &[(i64, Signal)] {
         let holder = self.0.get(node);
-        holder.and_then(|holder| holder.held.get(&key)).map_or(&[], Vec::as_slice)
+        holder.and_then(|holder| holder.held.get(&key)).map_or(&[], |list| list)
     }
 
     /// The registers that a node ever spoke of.

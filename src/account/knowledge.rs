@@ -16,7 +16,7 @@ use crate::{
     base::{
         digest::Fold,
         ids::{NodeId, TxnId},
-        table::Pages,
+        table::Numbered,
     },
     engine::{
         facts::{Decision, Fact, Vote},
@@ -44,7 +44,7 @@ pub struct Knowledge {
 #[derive(Clone, Debug, Default)]
 struct Mind {
     down: bool,
-    txns: Pages<TxnId, Known>,
+    txns: Numbered<TxnId, Known>,
 }
 
 impl Knowledge {

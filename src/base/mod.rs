@@ -41,6 +41,9 @@ pub mod queue;
 // A map for small keyed state, ordered by key.
 pub mod table;
 
+// Lists that use the memory of earlier ones.
+pub mod list;
+
 // Sorting that is compiled once, for what happens once.
 pub mod order;
 

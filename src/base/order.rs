@@ -9,6 +9,7 @@
 //! about half as fast, so it is meant for short lists and for what happens once per run; long lists of
 //! events, states and calls are sorted by the standard library.
 
+use super::list::List;
 use std::cmp::Ordering;
 
 /// Sorts a slice, equal items in the order in which they stand.
@@ -48,6 +49,19 @@ impl<T> Order<T> for [T] {
     }
 }
 
+/// Sorts by a number of each item, equal ones in the order in which they stand. It compares no items, so it
+/// suits the hundreds that a checker sorts after every run.
+pub(crate) fn order_by_number<T>(items: &mut [T], number: impl Fn(&T) -> u64) {
+    let keys = items.iter().zip(0..).map(|(item, place)| u128::from(number(item)) << 64 | place);
+    let order = places_in_order(keys.collect());
+    permute(order, &mut |one, other| items.swap(one, other));
+}
+
+fn places_in_order(mut keys: List<u128>) -> List<usize> {
+    keys.sort_unstable();
+    keys.iter().map(|key| *key as u64 as usize).collect()
+}
+
 /// So few items are sorted in place, without an allocation.
 const FEW: usize = 20;
 
@@ -80,18 +94,22 @@ fn sort(count: usize, items: &mut Items<'_>) {
 
 /// Sorts the places, then swaps each item to its own.
 fn sort_many(count: usize, items: &mut Items<'_>) {
-    let mut order: Vec<usize> = (0..count).collect();
+    let mut order: List<usize> = (0..count).collect();
     order.sort_by(|&one, &other| items(Ask::Compare, one, other));
-    let mut target = vec![0; count];
-    for (place, &from) in order.iter().enumerate() {
-        target[from] = place;
-    }
-    for place in 0..count {
-        while target[place] != place {
-            let other = target[place];
-            items(Ask::Swap, place, other);
-            target.swap(place, other);
+    permute(order, &mut |one, other| _ = items(Ask::Swap, one, other));
+}
+
+/// Brings the item at `order[place]` to `place`, cycle by cycle.
+fn permute(mut order: List<usize>, swap: &mut dyn FnMut(usize, usize)) {
+    let order = order.as_mut_slice();
+    for first in 0..order.len() {
+        let mut place = first;
+        while order[place] != first {
+            let from = std::mem::replace(&mut order[place], place);
+            swap(place, from);
+            place = from;
         }
+        order[place] = place;
     }
 }
 

@@ -14,13 +14,18 @@
 //! random order there are [`Pages`]. Keys appended in order stay cheap at any size.
 
 mod chains;
+mod hashed;
+mod numbered;
 mod pages;
 mod set;
 
 pub(crate) use chains::Chains;
+pub(crate) use hashed::Hashed;
+pub(crate) use numbered::Numbered;
 pub use pages::{Entries, Pages};
 pub use set::{Items, Set};
 
+use super::list::List;
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 use std::borrow::Borrow;
@@ -119,6 +124,11 @@ impl<K, V> Table<K, V> {
         self.entries.into_iter().map(|(key, _)| key)
     }
 
+    /// Takes all entries out, in key order, and keeps the room.
+    pub(crate) fn drain(&mut self) -> std::vec::Drain<'_, (K, V)> {
+        self.entries.drain(..)
+    }
+
     /// Keeps the entries for which `keep` is true, asked in key order.
     pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
         self.entries.retain_mut(|(key, value)| keep(key, value));
@@ -159,6 +169,7 @@ impl<K: Ord, V> Table<K, V> {
         match self.position(&key) {
             Ok(position) => Some(std::mem::replace(&mut self.entries[position].1, value)),
             Err(position) => {
+                make_room(&mut self.entries);
                 self.entries.insert(position, (key, value));
                 None
             }
@@ -180,6 +191,7 @@ impl<K: Ord, V> Table<K, V> {
         let position = match self.position(&key) {
             Ok(position) => position,
             Err(position) => {
+                make_room(&mut self.entries);
                 self.entries.insert(position, (key, make()));
                 position
             }
@@ -236,6 +248,28 @@ impl<K: Ord, V> Table<K, V> {
     pub(crate) fn get_by(&self, key: &K, word: impl Fn(&K) -> u64) -> Option<&V> {
         let found = self.entries.binary_search_by_key(&word(key), |(probe, _)| word(probe));
         found.ok().map(|position| &self.entries[position].1)
+    }
+}
+
+/// For tables that live as long as a handler or two: they share the memory of [`List`]s.
+impl<K: 'static, V: 'static> Table<K, V> {
+    /// An empty table with spare memory.
+    pub(crate) fn from_spare() -> Self {
+        Self { entries: std::mem::take(&mut *List::new()) }
+    }
+
+    /// Leaves its memory to the next one.
+    pub(crate) fn into_spare(self) {
+        drop(List::from(self.entries));
+    }
+}
+
+/// Makes room for one more item. A short vector grows eightfold, because every boot builds a node's tables
+/// anew.
+#[inline]
+pub(crate) fn make_room<T>(items: &mut Vec<T>) {
+    if items.len() == items.capacity() && (4..64).contains(&items.len()) {
+        items.reserve_exact(7 * items.len());
     }
 }
 

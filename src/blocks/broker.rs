@@ -43,7 +43,7 @@ mod groups;
 mod kept;
 mod producer;
 mod settings;
-mod spare;
+
 mod turns;
 
 pub use consumer::{Consumer, Delivery};
@@ -54,6 +54,7 @@ pub use settings::{Checkpoints, DeadLetters, Producers, Retention, Sessions, Set
 use crate::{
     base::{
         ids::{NodeId, Topic},
+        list::List,
         table::Table,
         time::Time,
     },
@@ -406,8 +407,8 @@ impl<E: Clone> Broker<E> {
                 self.on_publish(from, (partition, stamp, event), terms, ctx);
             }
             Message::Poll { group, topics, standing, done } => {
+                let (topics, done) = (List::from(topics), List::from(done)); // For later polls.
                 self.on_poll((group, from), (&topics, standing, &done), terms, ctx);
-                spare::hand_back((topics, done));
             }
             Message::Ack { group, done } => self.on_ack((group, from), done, terms, ctx),
             Message::Failed { group, at, attempt } => {

@@ -63,7 +63,11 @@ impl Incoming {
 
     /// Marks a new offset as delivered.
     pub fn deliver(&mut self, offset: u32) {
-        self.beyond.insert(offset);
+        if offset == self.next {
+            self.next += 1;
+        } else {
+            self.beyond.insert(offset);
+        }
         while self.beyond.remove(&self.next) {
             self.next += 1;
         }

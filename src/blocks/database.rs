@@ -31,10 +31,7 @@
 //! number to another one: who has read it before cannot tell.
 
 use crate::{
-    base::{
-        ids::TxnId,
-        table::{Pages, Table as Small},
-    },
+    base::{ids::TxnId, table::Table as Small},
     engine::protocol::Logged,
 };
 use serde::{Deserialize, Serialize};
@@ -46,10 +43,12 @@ use std::{
 };
 
 mod locks;
+mod rows;
 mod schema;
 mod transaction;
 
 pub use locks::{Asked, Locks, Mode};
+use rows::Rows;
 pub use schema::{Key, RowId, Schema, Table};
 pub use transaction::{Draft, Refused, Transaction};
 
@@ -168,7 +167,7 @@ pub enum OutOfReach {
 pub struct Database<S: Schema> {
     // Replayed from the log.
     version: Version,
-    rows: Pages<RowId<S::Name>, Stored<S>>,
+    rows: Rows<S>,
     marks: Small<S::Name, Marks>,
     commits: VecDeque<Commit<S>>,
     // A setting.
@@ -199,7 +198,7 @@ impl<S: Schema> Database<S> {
     pub fn new(retention: Retention) -> Self {
         Self {
             version: Version::NONE,
-            rows: Pages::new(),
+            rows: Rows::new(),
             marks: Small::new(),
             commits: VecDeque::new(),
             retention,
@@ -230,9 +229,7 @@ impl<S: Schema> Database<S> {
 
     /// All rows of a table, in the order of their keys.
     pub fn scan<T: Table<Schema = S>>(&self, _: T) -> impl Iterator<Item = (Key, &T::Row)> {
-        let first = RowId { table: T::NAME, key: Key(0, 0) };
-        let rows =
-            self.rows.range_from(Bound::Included(&first)).take_while(|(id, _)| id.table == T::NAME);
+        let rows = self.rows.scan(T::NAME, Bound::Unbounded);
         rows.map(|(id, stored)| (id.key, T::typed(&stored.row)))
     }
 
@@ -243,8 +240,7 @@ impl<S: Schema> Database<S> {
         key: impl Into<Key>,
     ) -> impl Iterator<Item = (Key, &T::Row)> {
         let after = RowId::of(table, key);
-        let rows =
-            self.rows.range_from(Bound::Excluded(&after)).take_while(|(id, _)| id.table == T::NAME);
+        let rows = self.rows.scan(T::NAME, Bound::Excluded(after.key));
         rows.map(|(id, stored)| (id.key, T::typed(&stored.row)))
     }
 
@@ -288,7 +284,7 @@ impl<S: Schema> Database<S> {
 impl<S: Schema> Database<S> {
     /// A transaction that has seen and written nothing.
     pub fn begin(&mut self) -> Transaction<'_, S> {
-        self.resume(Draft::default())
+        self.resume(Draft::from_spare())
     }
 
     /// Goes on with a transaction that was set aside. Other transactions may have committed since.
@@ -350,7 +346,7 @@ impl<S: Schema> Database<S> {
     /// A record that says all that the log does, to replace it: `ctx.checkpoint(record)`.
     #[must_use = "a record takes effect when it is logged and applied"]
     pub fn checkpoint(&self) -> Record<S> {
-        let rows = self.rows.iter().map(|(&id, stored)| (id, stored.clone()));
+        let rows = self.rows.iter().map(|(id, stored)| (id, stored.clone()));
         let marks = self.marks.iter().map(|(&table, &marks)| (table, marks));
         Record::Checkpoint(Box::new(Snapshot {
             version: self.version,
@@ -378,8 +374,11 @@ impl<S: Schema> Database<S> {
                     let stored = Stored { version: commit.version, row: row.clone() };
                     self.rows.insert(*id, stored);
                 }
-                None => _ = self.rows.remove(id),
+                None => self.rows.remove(id),
             }
+        }
+        if self.retention == Retention::Nothing && self.commits.is_empty() {
+            return;
         }
         self.commits.push_back(commit);
         match self.retention {
@@ -398,7 +397,8 @@ impl<S: Schema> Database<S> {
 
     fn restore(&mut self, snapshot: Snapshot<S>) {
         self.version = snapshot.version;
-        self.rows = snapshot.rows.into_iter().collect();
+        self.rows = Rows::new();
+        snapshot.rows.into_iter().for_each(|(id, row)| self.rows.insert(id, row));
         self.marks = snapshot.marks.into_iter().collect();
         self.commits = snapshot.commits.into();
     }

@@ -14,6 +14,7 @@
 //!
 //! Limits: nothing is ever removed. A position that was never committed may be used again after a crash.
 
+use crate::base::list::List;
 use crate::base::table::{Pages, Table};
 use serde::{Deserialize, Serialize};
 use std::ops::Bound;
@@ -39,7 +40,7 @@ pub struct EventLog<E> {
     // Replayed from the node's log.
     events: Pages<u64, Stored<E>>,
     /// The positions of each stream, in the order of its versions.
-    streams: Table<u32, Vec<u64>>,
+    streams: Table<u32, List<u64>>,
     /// The position of the event that each command has led to.
     commands: Pages<u64, u64>,
     /// The greatest position that has an event.
@@ -106,7 +107,7 @@ impl<E: Clone> EventLog<E> {
 
     /// The events of a stream, in the order of their versions.
     pub fn stream(&self, stream: u32) -> impl DoubleEndedIterator<Item = &Stored<E>> {
-        let positions = self.streams.get(&stream).map_or(&[][..], Vec::as_slice);
+        let positions = self.streams.get(&stream).map_or(&[][..], |list| list);
         positions.iter().filter_map(|position| self.events.get(position))
     }
 

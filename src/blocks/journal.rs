@@ -26,6 +26,7 @@
 //!
 //! After Mohan and others (1992) for the log, Alagappan and others (2018) for the evidence.
 
+use crate::base::list::List;
 use crate::{
     base::ids::Lsn,
     engine::{ctx::Ctx, disk::FileName, protocol::Protocol},
@@ -190,8 +191,8 @@ impl Journal {
     }
 
     /// The next frame, and where it goes.
-    fn frame(&mut self, kind: Kind, payload: &[u8]) -> (u32, Vec<u8>) {
-        let mut bytes = Vec::with_capacity(frame::size(payload.len()));
+    fn frame(&mut self, kind: Kind, payload: &[u8]) -> (u32, List<u8>) {
+        let mut bytes = List::new();
         let (previous, lsn, synced) = (self.checksum, self.last, self.synced);
         self.checksum = Frame { previous, lsn, synced, kind, payload }.encode(&mut bytes);
         let offset = self.offset;

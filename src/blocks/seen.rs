@@ -10,6 +10,7 @@
 //!
 //! Limits: vectors never shrink.
 
+use crate::base::list::List;
 use crate::engine::{ctx::Ctx, protocol::Protocol};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -37,7 +38,7 @@ impl fmt::Debug for Tag {
 
 /// What somebody has seen: of each writer everything up to a counter. Sorted by writer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seen(Vec<(u32, u64)>);
+pub struct Seen(List<(u32, u64)>);
 
 impl Seen {
     /// Whether the version of this tag was seen.

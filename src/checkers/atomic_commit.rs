@@ -33,7 +33,7 @@ use crate::{
     base::{
         digest::{Fold, digest},
         ids::{NodeId, NodeSet, TxnId},
-        table::Pages,
+        table::Numbered,
     },
     engine::{
         facts::{Decision, Fact, Vote},
@@ -97,7 +97,7 @@ struct AtomicCommit {
     catalog: Arc<Catalog>,
     knowledge: Knowledge,
     weather: Weather,
-    txns: Pages<TxnId, Txn>,
+    txns: Numbered<TxnId, Txn>,
     /// Every decision ever stated.
     stands: Stands,
     /// The first commit that names a node which had not voted Yes.
@@ -180,7 +180,7 @@ impl Checker for AtomicCommit {
         let flags = [self.weather.is_disturbed(), self.unfounded.is_some()];
         fold.words(flags.map(u64::from));
         fold.word(self.txns.len() as u64);
-        for (txn, said) in &self.txns {
+        for (txn, said) in self.txns.iter() {
             let said_so =
                 [said.excused, said.no.is_some(), said.commit.is_some(), said.abort.is_some()];
             fold.word(u64::from(txn.0));
@@ -207,7 +207,7 @@ impl AtomicCommit {
             catalog: Arc::clone(catalog),
             knowledge: Knowledge::default(),
             weather: Weather::default(),
-            txns: Pages::new(),
+            txns: Numbered::new(),
             stands: Stands::default(),
             unfounded: None,
             has_decided: ByNode::default(),

@@ -29,8 +29,8 @@ use crate::{
     base::{
         digest::Fold,
         ids::{NodeId, TxnId},
-        order::Order as _,
-        table::Table,
+        order::order_by_number,
+        table::{Numbered, Table},
     },
     engine::{
         facts::{Decision, Fact},
@@ -63,7 +63,7 @@ struct Conservation {
     stages: ByNode<Stages>,
     /// The first stage of each key.
     first: Table<u32, Stage>,
-    committed: Table<TxnId, Signal>,
+    committed: Numbered<TxnId, Signal>,
     /// Landed stages in the order of landing, key by key; filled in the end.
     landed: Vec<Stage>,
 }
@@ -118,8 +118,8 @@ impl Checker for Conservation {
         self.gather();
         let (before, after) = self.totals();
         let broken = (before != after).then(|| self.witness(before, after));
-        let mut txns: Vec<TxnId> = self.landed.iter().map(|stage| stage.txn).collect();
-        txns.order();
+        let mut txns: Vec<u32> = self.landed.iter().map(|stage| stage.txn.0).collect();
+        txns.sort_unstable();
         txns.dedup();
         let exercised = txns.len() as u64;
         let note = format!("total {after} after {}", count(exercised, "commit", "commits"));
@@ -178,7 +178,7 @@ impl Conservation {
             catalog: Arc::clone(catalog),
             stages: ByNode::default(),
             first: Table::new(),
-            committed: Table::new(),
+            committed: Numbered::new(),
             landed: Vec::new(),
         }
     }
@@ -209,7 +209,7 @@ impl Conservation {
             self.landed.extend(&stages.landed);
             self.landed.extend(stages.pending.iter().filter(committed));
         }
-        self.landed.order_by_key(|stage| stage.key);
+        order_by_number(&mut self.landed, |stage| stage.key.into());
     }
 
     /// The stages that landed on each key, in order.

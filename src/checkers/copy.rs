@@ -149,7 +149,13 @@ struct Shown {
 impl Checker for Copy {
     fn reset(&mut self) {
         self.weather = Weather::default();
-        self.nodes.iter_mut().for_each(|place| *place = Place::default());
+        for Place { down, about, commits, held, shown, latest } in self.nodes.iter_mut() {
+            (*down, *about) = (false, None);
+            commits.clear();
+            held.clear();
+            shown.clear();
+            latest.clear();
+        }
         (self.back, self.steps) = (None, 0);
     }
 

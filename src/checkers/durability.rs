@@ -27,7 +27,7 @@ use crate::{
     base::{
         digest::{Fold, digest},
         ids::{NodeId, NodeSet, TxnId},
-        table::Pages,
+        table::Numbered,
     },
     engine::{
         facts::{Decision, Fact, Vote},
@@ -60,7 +60,7 @@ struct Durability {
     catalog: Arc<Catalog>,
     knowledge: Knowledge,
     weather: Weather,
-    txns: Pages<TxnId, Txn>,
+    txns: Numbered<TxnId, Txn>,
     /// Nodes that an acknowledged transaction concerns, and how often they booted after it.
     concerned: NodeSet,
     boots: u64,
@@ -157,7 +157,7 @@ impl Checker for Durability {
 
     fn fold(&self, fold: &mut Fold) {
         fold.words([u64::from(self.weather.is_disturbed()), self.txns.len() as u64]);
-        for (txn, said) in &self.txns {
+        for (txn, said) in self.txns.iter() {
             let flags = [said.acknowledged.is_some(), said.commit.is_some(), said.traced];
             fold.word(u64::from(txn.0));
             fold.words(flags.map(u64::from));
@@ -182,7 +182,7 @@ impl Durability {
             catalog: Arc::clone(catalog),
             knowledge: Knowledge::default(),
             weather: Weather::default(),
-            txns: Pages::new(),
+            txns: Numbered::new(),
             concerned: NodeSet::EMPTY,
             boots: 0,
             last_boot: ByNode::default(),

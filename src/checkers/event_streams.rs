@@ -28,7 +28,7 @@ use super::{
     knowledge::{Weather, count, judge, judge_at_rest},
 };
 use crate::{
-    base::{digest::Fold, table::Table},
+    base::{digest::Fold, list::List, table::Table},
     engine::{
         runner::Catalog,
         signal::Signal,
@@ -116,9 +116,9 @@ struct EventStreams {
 #[derive(Clone, Default)]
 struct Streams {
     /// By stream and version all that was ever said of that event: one thing, unless something is wrong.
-    events: Table<(u32, u64), Vec<(Happened, Signal)>>,
+    events: Table<(u32, u64), List<(Happened, Signal)>>,
     /// What each stream adds up to at each version, as far as all its events are known.
-    totals: Table<u32, Vec<i64>>,
+    totals: Table<u32, List<i64>>,
 }
 
 impl Streams {

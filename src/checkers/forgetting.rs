@@ -67,7 +67,11 @@ impl Checker for Forgetting {
     }
 
     fn on_signal(&mut self, signal: &Signal) {
-        self.knowledge.on_signal(signal);
+        match signal.what {
+            What::Stated(_, fact) | What::Replayed(_, fact)
+                if !matches!(fact, Fact::Remembers(_) | Fact::Forgot(_)) => {}
+            _ => self.knowledge.on_signal(signal),
+        }
         self.weather.on_signal(signal);
         let begins = matches!(signal.what, What::Stated(_, Fact::Remembers(_)));
         self.remembered += u64::from(begins);

@@ -33,7 +33,13 @@ use super::{
     knowledge::{ByNode, count, judge, order, refused_after_silence},
 };
 use crate::{
-    base::{digest::Fold, ids::OpId, order::Order as _, table::Table},
+    base::{
+        digest::Fold,
+        ids::OpId,
+        list::List,
+        order::Order as _,
+        table::{Numbered, Table},
+    },
     engine::{
         facts::Fact,
         operations::{Ending, Operation},
@@ -102,7 +108,7 @@ pub(super) const ENTRY: CheckEntry = CheckEntry {
         named.decode::<NoSettings>(text)?;
         Ok(Box::new(Idempotency {
             catalog: Arc::clone(catalog),
-            requests: Table::new(),
+            requests: Numbered::new(),
             charges: Vec::new(),
             nodes: ByNode::default(),
         }))
@@ -112,7 +118,7 @@ pub(super) const ENTRY: CheckEntry = CheckEntry {
 #[derive(Clone)]
 struct Idempotency {
     catalog: Arc<Catalog>,
-    requests: Table<OpId, Request>,
+    requests: Numbered<OpId, Request>,
     /// Whatever was stated, in order.
     charges: Vec<(Body, Signal)>,
     /// The keys that each node knows to be charged.
@@ -227,7 +233,7 @@ impl Checker for Idempotency {
 
     /// Requests with what they ask for and how they ended; how often which body was charged.
     fn fold(&self, fold: &mut Fold) {
-        for (op, Request { body, ended, .. }) in &self.requests {
+        for (op, Request { body, ended, .. }) in self.requests.iter() {
             for word in [u64::from(op.0), body.key, body.amount as u64] {
                 fold.word(word);
             }
@@ -297,7 +303,7 @@ impl Idempotency {
     }
 
     fn same_answer(&self) -> Judgement {
-        let mut by_body: Table<Body, Vec<Answered>> = Table::new();
+        let mut by_body: Table<Body, List<Answered>> = Table::new();
         for one in self.answered() {
             by_body.entry_or_default(one.body).push(one);
         }
@@ -327,7 +333,7 @@ impl Idempotency {
     fn refuses_another_body(&self) -> Judgement {
         let charged = self.charges.iter().copied();
         let ok = self.answered().filter(Answered::is_ok).map(|one| (one.body, one.signal));
-        let mut done: Vec<(Body, Signal)> = charged.chain(ok).collect();
+        let mut done: List<(Body, Signal)> = charged.chain(ok).collect();
         done.order_by_key(|(_, signal)| (signal.at, signal.event));
         let mut first: Table<u64, (i64, Signal)> = Table::new();
         let broken = done.into_iter().find_map(|(Body { key, amount }, signal)| {
@@ -340,7 +346,7 @@ impl Idempotency {
                 witness(sentence, &[earlier, signal])
             })
         });
-        let mut amounts: Table<u64, Vec<i64>> = Table::new();
+        let mut amounts: Table<u64, List<i64>> = Table::new();
         for Request { body, .. } in self.requests.values() {
             amounts.entry_or_default(body.key).push(body.amount);
         }

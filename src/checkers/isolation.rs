@@ -29,6 +29,7 @@ use super::{
 use crate::{
     base::{
         ids::{NodeId, TxnId},
+        list::List,
         order::Order as _,
         table::Table,
         time::Time,
@@ -180,7 +181,7 @@ impl Checker for Isolation {
 struct Key {
     name: u32,
     initial: i64,
-    stages: Vec<Stage>,
+    stages: List<Stage>,
     landed: usize,
 }
 
@@ -226,7 +227,7 @@ impl Heard {
         let keys =
             stages.chunk_by(|one, next| (one.1.node, one.1.key) == (next.1.node, next.1.key));
         let key = |of_key: &[(Option<usize>, Stage)]| {
-            let stages: Vec<Stage> = of_key.iter().map(|(_, stage)| *stage).collect();
+            let stages: List<Stage> = of_key.iter().map(|(_, stage)| *stage).collect();
             let earliest = stages.iter().min_by_key(|stage| stage.place);
             Key {
                 name: stages[0].key,
@@ -241,10 +242,10 @@ impl Heard {
     /// What the judge is told; of a transaction that only some nodes committed, two parts.
     fn log(&self, keys: &[Key]) -> transactions::Log {
         let mut places: Table<(TxnId, bool), u32> = Table::new();
-        let mut all: Vec<Told> = Vec::new();
-        let mut chains = Vec::new();
+        let mut all: List<Told> = List::new();
+        let mut chains = List::new();
         for key in keys {
-            let mut changes = Vec::new();
+            let mut changes = List::new();
             for (place, stage) in key.stages.iter().enumerate() {
                 let has_committed = place < key.landed;
                 let by = *places.or_insert_with((stage.txn, has_committed), || {

@@ -16,6 +16,7 @@ use crate::{
         words::{Hearing, Role, patterns::RefusedAfterSilence},
     },
 };
+use std::fmt::Write as _;
 
 pub use crate::account::knowledge::{ByNode, Knowledge, Known, Weather};
 
@@ -115,5 +116,7 @@ pub fn judge_at_rest(
 
 /// `1 vote`, `2 votes`.
 pub fn count(number: u64, one: &str, many: &str) -> String {
-    format!("{number} {}", if number == 1 { one } else { many })
+    let mut text = String::with_capacity(64); // Room for what most notes add.
+    _ = write!(text, "{number} {}", if number == 1 { one } else { many });
+    text
 }

@@ -23,7 +23,6 @@
 //! This file is long because all that changes the lineage is read together.
 
 use crate::base::order::Order as _;
-use std::collections::BTreeMap;
 
 // What stands in the log of each node, and who leads the newest term.
 mod branches;
@@ -38,7 +37,8 @@ use crate::{
     base::{
         digest::Fold,
         ids::{NodeId, OpId},
-        table::Table,
+        list::List,
+        table::{Hashed, Numbered, Table},
     },
     engine::{
         facts::Fact,
@@ -130,12 +130,12 @@ struct Copied {
 pub(super) struct Lineage {
     changes: Vec<Signal>,
     /// Where each register was changed, in order: what it holds is asked at every recovery.
-    places: Table<u32, Vec<usize>>,
+    places: Table<u32, List<usize>>,
     serving: Option<NodeId>,
     copies: ByNode<Copied>,
-    asked: Table<OpId, Operation>,
+    asked: Numbered<OpId, Operation>,
     /// By register and value. There are many, in no order, so that a table would be slow.
-    writes: BTreeMap<Name, Write>,
+    writes: Hashed<Name, Write>,
     /// Those that clients heard of before anybody logged them, since the last recovery.
     unlogged: Vec<Name>,
     branches: Branches,
@@ -162,7 +162,7 @@ impl Lineage {
             What::Invoked(op, _, operation) => {
                 self.asked.insert(op, operation);
                 if let Operation::Write { key, value } = operation {
-                    self.writes.entry((key, value)).or_default().asked.get_or_insert(*signal);
+                    self.writes.entry_or_default((key, value)).asked.get_or_insert(*signal);
                 }
             }
             What::Ended(op, ending) => return self.on_end(op, ending, signal),
@@ -213,7 +213,7 @@ impl Lineage {
     fn log(&mut self, node: NodeId, (lsn, key, value): (u64, u32, i64), signal: &Signal) -> Turn {
         let known = self.change(lsn).is_some_and(|(there, _)| there == (key, value));
         self.copies.of(node).from_disk = false;
-        let write = self.writes.entry((key, value)).or_default();
+        let write = self.writes.entry_or_default((key, value));
         write.source = Some(*signal);
         if *self.serving.get_or_insert(node) != node {
             if !known && write.logged.is_none() {
@@ -239,7 +239,7 @@ impl Lineage {
         let Some(name) = name(&logged) else { return };
         self.places.entry_or_default(name.0).push(self.changes.len());
         self.changes.push(logged);
-        let write = self.writes.entry(name).or_default();
+        let write = self.writes.entry_or_default(name);
         if !write.stands() {
             (write.logged, write.lost) = (Some((self.changes.len() as u64, logged)), None);
         }
@@ -356,12 +356,12 @@ impl Lineage {
 
     /// How many writes fit.
     pub(super) fn count(&self, fits: impl Fn(&Write) -> bool) -> u64 {
-        self.writes.values().filter(|write| fits(write)).count() as u64
+        self.writes.entries().iter().filter(|(_, write)| fits(write)).count() as u64
     }
 
     /// Whether there is a write that fits.
     pub(super) fn has(&self, fits: impl Fn(&Write) -> bool) -> bool {
-        self.writes.values().any(fits)
+        self.writes.entries().iter().any(|(_, write)| fits(write))
     }
 
     /// Of these writes the one with the earliest signal of a kind.
@@ -412,7 +412,9 @@ impl Lineage {
         }
         fold.word(self.asked.len() as u64);
         self.asked.keys().for_each(|op| fold.word(u64::from(op.0)));
-        for ((key, value), write) in &self.writes {
+        let mut writes: Vec<_> = self.writes.entries().iter().collect();
+        writes.order_by_key(|(name, _)| *name);
+        for ((key, value), write) in writes {
             let lost = write.lost.map_or(0, |(how, _)| how as u64 + 1);
             let lsn = write.logged.map_or(0, |(lsn, _)| lsn);
             fold.words([u64::from(*key), value.cast_unsigned(), lsn, lost]);

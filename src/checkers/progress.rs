@@ -84,7 +84,9 @@ impl Checker for Progress {
     }
 
     fn on_signal(&mut self, signal: &Signal) {
-        self.knowledge.on_signal(signal);
+        if matches!(signal.what, What::Crashed(_) | What::Booted(_)) {
+            self.knowledge.on_signal(signal); // Only who is down matters.
+        }
         self.weather.on_signal(signal);
         self.begun += u64::from(matches!(signal.what, What::Invoked(..) | What::Stated(..)));
         if matches!(signal.what, What::Invoked(..)) {

@@ -40,7 +40,7 @@ use super::{
 use crate::{
     base::{
         digest::Fold,
-        table::Table,
+        table::{Numbered, Table},
         time::{Duration, Time},
     },
     engine::{
@@ -126,11 +126,11 @@ struct Publication {
     due: Time,
     nodes: ByNode<Known>,
     /// Each event that was ever committed: by the first commit that is still known, or by the last.
-    commits: Table<u64, Commit>,
+    commits: Numbered<u64, Commit>,
     /// The first time that each event stood in a broker's log.
-    published: Table<u64, Signal>,
+    published: Numbered<u64, Signal>,
     /// The first effect of each event.
-    effects: Table<u64, Signal>,
+    effects: Numbered<u64, Signal>,
     /// Events in the order of their first effects.
     sequence: Vec<u64>,
     /// The first event that took effect twice.
@@ -143,8 +143,8 @@ struct Publication {
 #[derive(Clone, Default)]
 struct Known {
     down: bool,
-    commits: Table<u64, Commit>,
-    effects: Table<u64, ()>,
+    commits: Numbered<u64, Commit>,
+    effects: Numbered<u64, ()>,
 }
 
 #[derive(Clone, Copy)]
@@ -217,7 +217,7 @@ impl Checker for Publication {
     fn fold(&self, fold: &mut Fold) {
         let twice = self.twice.is_some() || self.recommitted.is_some();
         fold.words([u64::from(twice), self.commits.len() as u64]);
-        for (&event, commit) in &self.commits {
+        for (&event, commit) in self.commits.iter() {
             let lost = u64::from(!self.is_known(event));
             fold.words([event, commit.number, lost << 32 | u64::from(commit.key)]);
         }
@@ -248,7 +248,7 @@ impl Known {
                     self.commits.insert(event, commit);
                 }
             }
-            Fact::TookEffect(event) => _ = self.effects.insert(event, ()),
+            Fact::TookEffect(event) => self.effects.insert(event, ()),
             _ => {}
         }
     }
@@ -262,9 +262,9 @@ impl Publication {
             weather: Weather::default(),
             due: Time::ZERO,
             nodes: ByNode::default(),
-            commits: Table::new(),
-            published: Table::new(),
-            effects: Table::new(),
+            commits: Numbered::new(),
+            published: Numbered::new(),
+            effects: Numbered::new(),
             sequence: Vec::new(),
             twice: None,
             recommitted: None,
@@ -280,7 +280,7 @@ impl Publication {
             Some(first) if first.number != commit.number && self.is_known(event) => {
                 self.recommitted = self.recommitted.or(Some((event, *first, commit)));
             }
-            _ => _ = self.commits.insert(event, commit),
+            _ => self.commits.insert(event, commit),
         }
     }
 

@@ -29,6 +29,7 @@ use crate::{
     base::{
         digest::Fold,
         ids::{ClientId, NodeId, OpId},
+        list::List,
         table::Table,
     },
     engine::{
@@ -120,7 +121,7 @@ struct Run {
     /// Counts what clients begin and end.
     turn: u64,
     /// What clients know of rows: of their own events, and of what they were shown.
-    seen: Table<(&'static str, ClientId, Row), Vec<Seen>>,
+    seen: Table<(&'static str, ClientId, Row), List<Seen>>,
     /// The first violation of each property that a moment can break.
     broken: Table<&'static str, Witness>,
     exercised: Table<&'static str, u64>,
@@ -134,7 +135,7 @@ type Row = (u16, u32);
 struct Log {
     events: Table<u64, Signal>,
     /// What each row comes to with each event that adds to it.
-    totals: Table<Row, Vec<(u64, i64)>>,
+    totals: Table<Row, List<(u64, i64)>>,
 }
 
 /// A node: a read model, or one with a log.
@@ -147,7 +148,7 @@ struct View {
     /// Where its own log ends, if it has one.
     end: u64,
     /// Where it has been since the monitor last spoke of it, and where it was then.
-    been: Vec<u64>,
+    been: List<u64>,
     before: u64,
 }
 
@@ -157,7 +158,7 @@ struct Asked {
     client: ClientId,
     turn: u64,
     /// Its events.
-    events: Vec<(Projects, Signal)>,
+    events: List<(Projects, Signal)>,
     /// The oldest answer to it.
     shown: Option<(Shows, Signal)>,
 }
@@ -189,7 +190,7 @@ impl Log {
 
     /// The last event of a row up to a position, and what the row comes to with it.
     fn last(&self, row: Row, upto: u64) -> (u64, i64) {
-        let totals = self.totals.get(&row).map_or(&[][..], Vec::as_slice);
+        let totals = self.totals.get(&row).map_or(&[][..], |list| list);
         let place = totals.partition_point(|(position, _)| *position <= upto);
         place.checked_sub(1).map_or((0, 0), |last| totals[last])
     }
@@ -205,7 +206,7 @@ impl Checker for ReadModels {
         match signal.what {
             What::Invoked(op, client, _) => {
                 self.run.turn += 1;
-                let asked = Asked { client, turn: self.run.turn, events: Vec::new(), shown: None };
+                let asked = Asked { client, turn: self.run.turn, events: List::new(), shown: None };
                 self.run.asked.insert(op, asked);
             }
             What::Ended(op, ending) => self.ended(op, ending),
@@ -327,8 +328,8 @@ impl ReadModels {
 
     fn shows(&mut self, op: OpId, node: NodeId, shows: &Shows, signal: Signal) {
         let Shows { shape, row, to, upto } = *shows;
-        let (view, total) =
-            (self.catalog.node(node).to_owned(), self.run.log.last((shape, row), upto).1);
+        let catalog = Arc::clone(&self.catalog);
+        let (view, total) = (catalog.node(node), self.run.log.last((shape, row), upto).1);
         self.test(PROJECTION);
         if total != to {
             let sentence = format!(
@@ -571,7 +572,7 @@ mod tests {
 
     /// Event `position` came of an operation of the same number and adds this to row 7.
     fn event(position: u64, by: i64) -> Vec<What> {
-        let adds = vec![Adds { shape: 0, row: 7, by }];
+        let adds = [Adds { shape: 0, row: 7, by }].into();
         says(C, Role::States, &Projects { position, op: OpId(position as u32), adds })
     }
 

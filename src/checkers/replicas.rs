@@ -32,7 +32,8 @@ use crate::base::order::Order as _;
 use crate::{
     base::{
         ids::{NodeId, OpId},
-        table::Table,
+        list::List,
+        table::{Numbered, Table},
         time::Time,
     },
     engine::{
@@ -93,7 +94,7 @@ struct Replicas {
     catalog: Arc<Catalog>,
     weather: Weather,
     nodes: ByNode<Replica>,
-    writes: Table<OpId, Write>,
+    writes: Numbered<OpId, Write>,
     /// What was deleted, and when that was done.
     deletes: Table<OpId, (u32, Option<Time>)>,
     last_boot: Option<Signal>,
@@ -105,7 +106,7 @@ struct Replica {
     down: bool,
     booted: Option<Signal>,
     /// By register; without values where it holds nothing any more.
-    held: Table<u32, Vec<(i64, Signal)>>,
+    held: Table<u32, List<(i64, Signal)>>,
     /// By register, what said that it is empty.
     emptied: Table<u32, Signal>,
 }
@@ -121,7 +122,11 @@ struct Write {
 impl Checker for Replicas {
     fn reset(&mut self) {
         self.weather = Weather::default();
-        self.nodes.iter_mut().for_each(|replica| *replica = Replica::default());
+        for replica in self.nodes.iter_mut() {
+            (replica.down, replica.booted) = (false, None);
+            replica.held.clear();
+            replica.emptied.clear();
+        }
         self.writes.clear();
         self.deletes.clear();
         self.last_boot = None;
@@ -149,7 +154,7 @@ impl Checker for Replicas {
             What::Booted(node) => {
                 let replica = self.nodes.of(node);
                 (replica.down, replica.booted) = (false, Some(*signal));
-                replica.held.values_mut().for_each(Vec::clear);
+                replica.held.values_mut().for_each(|list| list.clear());
                 replica.emptied.clear();
                 self.last_boot = Some(*signal);
             }
@@ -206,7 +211,7 @@ impl Replicas {
             catalog: Arc::clone(catalog),
             weather: Weather::default(),
             nodes: ByNode::default(),
-            writes: Table::new(),
+            writes: Numbered::new(),
             deletes: Table::new(),
             last_boot: None,
         }
@@ -238,20 +243,31 @@ impl Replicas {
     fn keep(&self) -> Judgement {
         let done = self.writes.values().filter_map(|write| Some((write, write.done?)));
         let (mut exercised, mut broken) = (0, None);
+        let mut latest = Table::new();
+        for write in self.writes.values() {
+            let known = latest.or_insert_with(write.key, || order(&write.invoked));
+            if *known < order(&write.invoked) {
+                *known = order(&write.invoked);
+            }
+        }
+        let mut writers = Table::new();
         for (write, done) in done {
-            let later = |other: &&Write| order(&other.invoked) > order(&write.invoked);
-            let overwritten =
-                self.writes.values().filter(later).any(|other| other.key == write.key);
+            let overwritten = latest[&write.key] > order(&write.invoked);
             let booted = self.last_boot.is_some_and(|boot| boot.at >= done.at);
             exercised += u64::from(overwritten || booted);
             if broken.is_none() {
-                broken = self.loss(write, done);
+                broken = self.loss(write, done, &mut writers);
             }
         }
         judge(KEEP, broken, exercised, count(exercised, "write", "writes") + " at stake")
     }
 
-    fn loss(&self, write: &Write, done: Signal) -> Option<Witness> {
+    fn loss<'w>(
+        &'w self,
+        write: &Write,
+        done: Signal,
+        writers: &mut Table<(u32, i64), Option<&'w Write>>,
+    ) -> Option<Witness> {
         let may_delete = |(key, over): &(u32, Option<Time>)| {
             *key == write.key && over.is_none_or(|over| over >= write.invoked.at)
         };
@@ -261,9 +277,9 @@ impl Replicas {
         let mut older = Vec::new();
         for (_, replica) in self.nodes.iter() {
             for (value, _) in replica.held.get(&write.key).into_iter().flatten() {
-                let of =
-                    |(_, other): &(&OpId, &Write)| (other.key, other.value) == (write.key, *value);
-                let (_, other) = self.writes.iter().find(of)?; // Nobody knows whose it is.
+                let name = (write.key, *value);
+                let find = || self.writes.values().find(|other| (other.key, other.value) == name);
+                let other = (*writers.or_insert_with(name, find))?; // Nobody knows whose it is.
                 let before = other.done.filter(|end| end.at < write.invoked.at);
                 older.push((*value, before?)); // Else it may have come after.
             }
@@ -314,9 +330,9 @@ impl Replica {
         signals.map(|signal| signal.at).max()
     }
 
-    fn values(&self, key: u32) -> Vec<i64> {
+    fn values(&self, key: u32) -> List<i64> {
         let held = self.held.get(&key).into_iter().flatten();
-        let mut values: Vec<i64> = held.map(|(value, _)| *value).collect();
+        let mut values: List<i64> = held.map(|(value, _)| *value).collect();
         values.order();
         values
     }

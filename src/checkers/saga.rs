@@ -203,7 +203,9 @@ impl Checker for Saga {
                 let story = self.stories.entry_or_default(saga);
                 let mut found = |slot: usize, breach: Option<Breach>| {
                     self.occasions[slot] += 1;
-                    self.breaches[slot] = self.breaches[slot].or(breach);
+                    if let Some(breach) = breach {
+                        self.breaches[slot].get_or_insert(breach);
+                    }
                 };
                 story.judge(saga, fact, signal, &mut found);
                 story.learn(node, fact, signal);

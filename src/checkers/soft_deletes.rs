@@ -27,6 +27,7 @@ use crate::{
     base::{
         digest::Fold,
         ids::{NodeId, OpId},
+        list::List,
         table::Table,
     },
     engine::{
@@ -117,7 +118,7 @@ struct Rows {
 struct Read {
     key: u32,
     invoked: Signal,
-    live: Vec<i64>,
+    live: List<i64>,
 }
 
 impl Rows {

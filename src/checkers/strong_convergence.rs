@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     account::{holdings::Holdings, knowledge::ByNode},
-    base::{digest::Fold, ids::NodeId, table::Table},
+    base::{digest::Fold, ids::NodeId, list::List, table::Table},
     engine::{
         facts::{ComesOf, Fact},
         runner::Catalog,
@@ -152,7 +152,7 @@ impl StrongConvergence {
     fn compare(&mut self, (node, key): (NodeId, u32), changes: u64, signal: &Signal) {
         let values = |node| {
             let held = self.held.of(node, key).iter();
-            let mut values: Vec<i64> = held.map(|(value, _)| *value).collect();
+            let mut values: List<i64> = held.map(|(value, _)| *value).collect();
             values.sort_unstable();
             values
         };

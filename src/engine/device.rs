@@ -26,6 +26,7 @@ use crate::base::{
     digest::digest,
     draws::{Purpose, below},
     ids::{EventId, Lsn, NodeId},
+    list::List,
     queue::Class,
     time::{Duration, Time},
 };
@@ -69,7 +70,7 @@ pub(super) enum Target {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) enum FileEffect {
     Create(FileName),
-    Write(FileName, u32, Vec<u8>),
+    Write(FileName, u32, List<u8>),
     Rename(FileName, FileName),
     Remove(FileName),
 }

@@ -24,6 +24,7 @@
 
 use super::device::FailedSync;
 use crate::base::draws::{below, name_word};
+use crate::base::list::List;
 use crate::base::table::Table;
 use serde::{Serialize, Serializer};
 use std::{fmt, ops::Range};
@@ -91,11 +92,11 @@ impl FileId {
 pub(super) type Upto = u32;
 
 /// Sectors on their way to the platter.
-type Batch = Vec<(u32, Sector)>;
+type Batch = List<(u32, Sector)>;
 
 /// The bytes of one sector.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Sector(Box<[u8]>);
+struct Sector(List<u8>);
 
 impl Serialize for Sector {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -111,11 +112,11 @@ fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Erro
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 struct File {
     #[serde(serialize_with = "as_bytes")]
-    seen: Vec<u8>,
+    seen: List<u8>,
     #[serde(serialize_with = "as_bytes")]
-    stable: Vec<u8>,
+    stable: List<u8>,
     /// Sectors written and not handed to a sync, lowest first.
-    dirty: Vec<u32>,
+    dirty: List<u32>,
     /// What a sync is writing.
     flying: Option<Batch>,
     /// What a disk that lied keeps in its own cache.
@@ -149,7 +150,11 @@ struct Names(Vec<(FileName, FileId)>);
 
 impl Names {
     fn get(&self, name: FileName) -> Option<FileId> {
-        let place = self.0.binary_search_by_key(&name, |&(name, _)| name).ok()?;
+        // Mostly the same constant names a file as has created it, and no letter need be compared.
+        let is_same =
+            |(known, _): &(FileName, _)| std::ptr::eq(known.0, name.0) && known.1 == name.1;
+        let place = self.0.iter().take(8).position(is_same);
+        let place = place.or_else(|| self.0.binary_search_by_key(&name, |&(name, _)| name).ok())?;
         Some(self.0[place].1)
     }
 
@@ -497,7 +502,7 @@ impl Disk {
     /// How many sectors and changes of names a crash would put at risk.
     pub(super) fn unsynced(&self) -> (u32, u32) {
         let of = |file: &File| {
-            let moving = file.drive.iter().chain(&file.flying).map(Vec::len);
+            let moving = file.drive.iter().chain(&file.flying).map(|batch| batch.len());
             (file.dirty.len() + moving.sum::<usize>()) as u32
         };
         (self.files.values().map(of).sum(), self.changes.len() as u32)

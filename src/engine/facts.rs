@@ -14,6 +14,7 @@
 //! ([`Ctx::state`](super::ctx::Ctx::state)). What a node merely believes is not a fact.
 
 use crate::base::ids::{NodeSet, TxnId};
+use crate::base::list::List;
 
 /// How a transaction ends.
 #[derive(
@@ -213,7 +214,7 @@ pub enum SagaEnd {
 pub struct Facts {
     stated: Vec<Fact>,
     /// Memory for the numbers of the next word.
-    pub(super) numbers: Vec<i64>,
+    pub(super) numbers: List<i64>,
 }
 
 impl Facts {

@@ -25,6 +25,7 @@ use super::{
     facts::Fact,
     protocol::Protocol,
 };
+use crate::base::list::List;
 use std::ops::Range;
 
 /// What a node does when a sync of its files has failed.
@@ -75,7 +76,7 @@ impl<P: Protocol> Ctx<'_, P> {
     /// Writes bytes at an offset, into a new file when there is none of this name. They are seen at
     /// once, and a crash leaves any subset of their sectors until a sync has covered them.
     pub fn write_file(&mut self, name: FileName, offset: u32, bytes: impl Into<Vec<u8>>) {
-        self.touch(|| FileEffect::Write(name, offset, bytes.into()));
+        self.touch(|| FileEffect::Write(name, offset, List::from(bytes.into())));
     }
 
     /// An empty file under this name; what had the name before loses it.

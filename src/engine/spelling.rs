@@ -13,6 +13,7 @@
 use super::words::{Numbers, Said, Shape, WordInfo};
 use crate::base::{
     ids::{ClientId, NodeId},
+    list::List,
     text::source::Node,
 };
 
@@ -140,7 +141,7 @@ impl Value {
 /// # Errors
 /// What is wrong, and where.
 pub fn read(info: &'static WordInfo, text: &str, node: &Node) -> Result<Said, (Node, String)> {
-    let mut numbers = Vec::new();
+    let mut numbers = List::new();
     put(Shape::Word(info), text, node, &mut numbers)?;
     Ok(Said { kind: info.kind, numbers })
 }

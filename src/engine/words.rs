@@ -26,6 +26,7 @@ use super::{
     spelling::Value,
 };
 use crate::base::ids::{ClientId, NodeId, OpId, TxnId};
+use crate::base::list::List;
 use serde::Serialize;
 
 /// A word, declared with [`words!`](crate::words).
@@ -41,7 +42,7 @@ pub trait Word: Sized {
 
     /// The word as numbers.
     fn say(&self) -> Said {
-        let mut numbers = Vec::with_capacity(Self::INFO.fields.len());
+        let mut numbers = List::new();
         self.put(&mut numbers);
         Said { kind: Self::INFO.kind, numbers }
     }
@@ -117,7 +118,7 @@ pub struct Said {
     /// Which word.
     pub kind: u32,
     /// The numbers of its fields, in order.
-    pub numbers: Vec<i64>,
+    pub numbers: List<i64>,
 }
 
 impl Said {
@@ -135,7 +136,7 @@ impl Said {
     pub fn asked(operation: Operation) -> Option<Self> {
         match operation {
             Operation::Own { kind, key, value } if is_word(kind) => {
-                Some(Self { kind, numbers: vec![i64::from(key), value] })
+                Some(Self { kind, numbers: List::from([i64::from(key), value]) })
             }
             _ => None,
         }
@@ -246,7 +247,7 @@ impl Hearing {
             heard.said.numbers.truncate(*length);
         } else {
             let length = (key & 0xFFFF) as usize;
-            let mut numbers = Vec::with_capacity(length + 1);
+            let mut numbers = List::new();
             numbers.extend((length > 0).then_some(value));
             let (role, said) = (Role::of(key), Said { kind, numbers });
             self.open = Some((Heard { signal: *signal, node, role, replayed, said }, length));
@@ -318,16 +319,22 @@ fields! {
     TxnId, Transaction, |txn| txn.0.into(), |number| number.try_into().ok().map(TxnId);
 }
 
-impl<T: Field> Field for Vec<T> {
-    const SHAPE: Shape = Shape::List(&T::SHAPE);
-    fn put(&self, numbers: &mut Vec<i64>) {
-        numbers.push(self.len() as i64);
-        self.iter().for_each(|item| item.put(numbers));
-    }
-    fn take(numbers: &mut Numbers<'_>) -> Option<Self> {
-        (0..numbers.number()?).map(|_| T::take(numbers)).collect()
-    }
+macro_rules! lists {
+    ($($list:ident),*) => {$(
+        impl<T: Field> Field for $list<T> {
+            const SHAPE: Shape = Shape::List(&T::SHAPE);
+            fn put(&self, numbers: &mut Vec<i64>) {
+                numbers.push(self.len() as i64);
+                self.iter().for_each(|item| item.put(numbers));
+            }
+            fn take(numbers: &mut Numbers<'_>) -> Option<Self> {
+                (0..numbers.number()?).map(|_| T::take(numbers)).collect()
+            }
+        }
+    )*};
 }
+
+lists!(Vec, List);
 
 impl<T: Field> Field for Option<T> {
     const SHAPE: Shape = Shape::Maybe(&T::SHAPE);

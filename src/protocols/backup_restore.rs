@@ -28,6 +28,7 @@
 use crate::{
     base::{
         ids::{NodeId, OpId, Topic},
+        list::List,
         settings::{Described as _, Form},
         time::Time,
     },
@@ -97,9 +98,9 @@ enum Side {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
     /// To the vault, the rows that it lacks; from the vault, all rows.
-    rows: Vec<Row>,
+    rows: List<Row>,
     /// The contents of the channels to this service.
-    in_flight: Vec<Transfer>,
+    in_flight: List<Transfer>,
     /// Later rows have later timestamps.
     at: Time,
 }
@@ -128,11 +129,11 @@ pub enum Message {
     /// The vault asks for a part.
     Take(Take),
     /// The response.
-    Part(Round, Box<Part>),
+    Part(Round, Part),
     /// A service has booted with this empty disk.
     Lost(u16),
     /// The service with this disk replaces its database.
-    Restore(Timeline, u16, Box<Part>),
+    Restore(Timeline, u16, Part),
     /// The response.
     Resumed(Timeline),
 }
@@ -232,9 +233,9 @@ impl Protocol for BackupRestore {
             Message::Marker(nth, round) => self.service().on_item(from, nth, Marker(round), ctx),
             Message::Ack(upto) => self.service().on_ack(from, upto, ctx),
             Message::Take(take) => self.service().on_take(take, ctx),
-            Message::Part(round, part) => self.vault().on_part(from, round, *part, ctx),
+            Message::Part(round, part) => self.vault().on_part(from, round, part, ctx),
             Message::Lost(disk) => self.vault().on_lost(from, disk, ctx),
-            Message::Restore(on, disk, part) => self.service().on_restore(on, disk, *part, ctx),
+            Message::Restore(on, disk, part) => self.service().on_restore(on, disk, part, ctx),
             Message::Resumed(on) => self.vault().on_resumed(from, on, ctx),
         }
     }

@@ -44,7 +44,6 @@ use crate::{
     base::{
         ids::{NodeId, OpId, Topic, TxnId},
         settings::{Described as _, Form},
-        table::Table,
         time::Time,
     },
     blocks::{
@@ -684,21 +683,20 @@ impl Connector {
 
     /// Each partition gets its part. What is published again after a crash has the same sequence.
     fn enqueue(&mut self, sequence: u64, event: Event, by: PartitionBy, ctx: &Ctx<'_>) {
-        let Event { schema, changes } = event;
+        let Event { schema, mut changes } = event;
         let new = changes.iter().find(|change| change.cell.is_some()).or(changes.first());
         let Some(&RowChange { key: new, version, .. }) = new else { return };
-        let mut parts: Table<Partition, Vec<RowChange>> = Table::new();
-        for change in changes {
-            let key = match by {
+        let partition = |change: &RowChange| {
+            ctx.config().partition(match by {
                 PartitionBy::OwnKey => change.key,
                 PartitionBy::NewKey => new,
                 PartitionBy::Commit => version.0 as u32,
-            };
-            parts.entry_or_default(ctx.config().partition(key)).push(change);
-        }
-        for (&partition, changes) in &parts {
-            let event = Event { schema, changes: changes.clone() };
-            self.producer.enqueue_as(partition, sequence, event);
+            })
+        };
+        while let Some(first) = changes.first().map(partition) {
+            let others = changes.extract_if(.., |change| partition(change) != first).collect();
+            self.producer.enqueue_as(first, sequence, Event { schema, changes });
+            changes = others;
         }
     }
 

@@ -27,6 +27,7 @@
 use crate::{
     base::{
         ids::{ClientId, NodeId, NodeSet, OpId, Topic},
+        list::List,
         settings::{Described as _, Form},
         table::Table,
         time::Time,
@@ -84,7 +85,7 @@ pub struct Booked {
 pub struct Batch {
     /// There is none between this position and the first of them.
     after: u64,
-    events: Vec<Stored<Booked>>,
+    events: List<Stored<Booked>>,
     /// Where the log ends.
     end: u64,
     /// The query for which somebody asked.
@@ -118,7 +119,7 @@ pub enum Message {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// At the store: all events of a command.
-    Appended(Vec<Stored<Booked>>),
+    Appended(List<Stored<Booked>>),
     /// At the store: the monitor asks questions from this number on.
     Asks(u64),
     /// At the store: how far a view is, and where the log ends.
@@ -130,7 +131,7 @@ pub enum Record {
     /// At a view: a row as it was at the store, by all events up to a position; none where it is evicted.
     Loaded(u32, Option<(i64, u64)>),
     /// At a view: the events that nobody could read are in it now.
-    Repaired(Vec<Change>),
+    Repaired(List<Change>),
     /// At a view: a new edition is built beside the one that is read.
     Begun,
     /// At a view: the new edition is read from now on, at this position.

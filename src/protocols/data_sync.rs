@@ -34,6 +34,7 @@
 use crate::{
     base::{
         ids::{NodeId, OpId, Topic},
+        list::List,
         settings::{Described as _, Form},
         time::Time,
     },
@@ -137,7 +138,7 @@ pub enum Message {
         /// What was asked.
         asked: Place,
         /// In order.
-        changes: Vec<Change>,
+        changes: List<Change>,
         /// Where to go on; `None` at the end of the table.
         next: Option<Place>,
     },
@@ -153,7 +154,7 @@ pub enum Record {
     /// At the broker.
     Broker(broker::Record<Event>),
     /// At a copy: rows that are newer than what it had, and how far it has read.
-    Took(Option<Read>, Vec<Change>),
+    Took(Option<Read>, List<Change>),
 }
 
 /// How far a copy has read.

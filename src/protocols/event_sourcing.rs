@@ -28,6 +28,7 @@
 use crate::{
     base::{
         ids::{NodeId, OpId, Topic},
+        list::List,
         settings::{Described as _, Form},
         table::Table,
     },
@@ -110,7 +111,7 @@ pub enum Message {
     /// What has happened after this position?
     Follow(u64),
     /// This.
-    Events(Vec<Stored<Event>>),
+    Events(List<Stored<Event>>),
     /// What has changed in an account since an earlier snapshot.
     SaveIncrement(u32, Increment),
     /// What had this account come to at a time?
@@ -131,7 +132,7 @@ pub struct Loaded {
     /// The version of the schema that is in use.
     schema: u8,
     snapshot: Option<State>,
-    events: Vec<Event>,
+    events: List<Event>,
     /// The version that all of it comes to.
     version: u64,
     /// Whether an event of this command is among them already.
@@ -152,11 +153,11 @@ pub enum Record {
     /// At the store: the copies are in use, for all events so far, and new ones are written in this version.
     Switched(u8),
     /// At the process manager: it has heard of these events.
-    Followed(Vec<Stored<Event>>),
+    Followed(List<Stored<Event>>),
     /// At the store: what has changed in an account since its last snapshot.
     SavedIncrement(u32, Increment),
     /// At the store, in place of `Appended`: a command has several events, or a timestamp.
-    Batch(Vec<Stored<Event>>, Option<Millis>),
+    Batch(List<Stored<Event>>, Option<Millis>),
     /// At the store: no further event gets an earlier timestamp than this.
     ClosedPast(Millis),
     /// At the store: so many partitions were added to the first one.
@@ -167,7 +168,7 @@ pub enum Record {
     Adopted(Box<Stream>),
     /// At the process manager, in place of `Followed`: one of several partitions was read up to a position,
     /// and these events were new.
-    Merged(NodeId, u64, Vec<Stored<Event>>),
+    Merged(NodeId, u64, List<Stored<Event>>),
 }
 
 /// What wakes a node.

@@ -36,6 +36,7 @@
 use crate::{
     base::{
         ids::{NodeId, NodeSet, OpId, Topic, TxnId},
+        list::List,
         settings::{Described as _, Form},
         table::Table,
     },
@@ -79,9 +80,9 @@ pub enum Message {
     /// You are in, under this number. The store says it again now and then.
     Begun(OpId, u64),
     /// What is in these rows? With a lock, there is one of them.
-    Read(OpId, u64, Vec<u32>, Option<Mode>),
+    Read(OpId, u64, List<u32>, Option<Mode>),
     /// This.
-    Rows(OpId, u64, Vec<(u32, Row)>),
+    Rows(OpId, u64, List<(u32, Row)>),
     /// Do this, if nobody came between.
     Commit(Transaction),
     /// It is done.
@@ -105,7 +106,7 @@ pub struct Row {
 pub struct Transaction {
     op: OpId,
     number: u64,
-    saw: Vec<(u32, Option<TxnId>)>,
+    saw: List<(u32, Option<TxnId>)>,
     changes: [Change; 2],
 }
 

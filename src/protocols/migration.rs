@@ -28,6 +28,7 @@
 use crate::{
     base::{
         ids::{NodeId, NodeSet, OpId, Topic},
+        list::List,
         settings::{Described as _, Form, IdleSetting},
         table::Table,
     },
@@ -86,9 +87,9 @@ pub enum Message {
     /// Which rows has this table after this one? Writes of boots before this one come too late.
     List(u64, Stage, Option<u32>, u32),
     /// These.
-    Rows(u64, Vec<(u32, Row)>),
+    Rows(u64, List<(u32, Row)>),
     /// Keep those of these rows that are newer than yours.
-    Copy(u64, Vec<(u32, Row)>),
+    Copy(u64, List<(u32, Row)>),
     /// Remove this table.
     TakeDown(u64, Stage),
     /// Say so when the other store has all that you have.
@@ -121,13 +122,13 @@ pub enum Record {
     /// At the application: this phase has begun.
     Phase(Stage),
     /// At a store: these rows are so now, and this store is to be told.
-    Rows(Vec<(u32, Row)>, Option<NodeId>),
+    Rows(List<(u32, Row)>, Option<NodeId>),
     /// At a store: the other one has this version of a row.
     Told(u32, u64),
     /// At a store: writes of boots before this one come too late.
     Fence(u32),
     /// At a store: in the phase of this number these rows were removed.
-    Removed(u32, Vec<u32>),
+    Removed(u32, List<u32>),
 }
 
 /// What wakes a node.

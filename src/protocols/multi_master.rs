@@ -45,6 +45,7 @@ use crate::{
     base::{
         digest::digest,
         ids::{ClientId, NodeId, NodeSet, OpId, Topic},
+        list::List,
         settings::{Described as _, Form},
         table::Table,
     },
@@ -80,9 +81,9 @@ pub enum Message {
     /// I have changed this row, and now it is so.
     Changed(u32, Row),
     /// This I have seen of each of my rows.
-    Compare(Vec<(u32, Seen)>),
+    Compare(List<(u32, Seen)>),
     /// What I hold where we differ.
-    Rows(Vec<(u32, Row)>),
+    Rows(List<(u32, Row)>),
 }
 
 /// What survives a crash: "this is what I hold of the key".
@@ -269,7 +270,7 @@ impl MultiMaster {
             let added = if let Change::Add(value) = change { value } else { 0 };
             row.remember(Done { request: op, change: tag, added });
         }
-        let kept = kept(&row, ctx);
+        let kept = kept(row.clone(), ctx);
         self.apply(ctx.force(Step::ForceChange, Record::Holds(key, kept)));
         if let Some(told) = self.told(op, key, ctx) {
             told.add_own(tag);
@@ -285,15 +286,15 @@ impl MultiMaster {
         (key, row): (u32, &Row),
         change: Change,
         ctx: &mut Ctx<'_>,
-    ) -> Option<(Vec<Tag>, Option<Written>)> {
+    ) -> Option<(List<Tag>, Option<Written>)> {
         let written = match change {
-            Change::Write(value) => vec![value],
+            Change::Write(value) => List::from([value]),
             Change::Add(value) => with(row.items(), value),
-            Change::Delete => Vec::new(),
+            Change::Delete => List::new(),
         };
         let written = Some(Written::Items(written));
         Some(match (ctx.config().conflict, change) {
-            (Conflict::LastWriteWins, _) => (Vec::new(), written), // Its time decides, see `rule`.
+            (Conflict::LastWriteWins, _) => (List::new(), written), // Its time decides, see `rule`.
             (Conflict::Siblings(vectors), Change::Write(_)) => {
                 let told = self.told(op, key, ctx).cloned().unwrap_or_default();
                 let has_seen = |version: &Version| match vectors {
@@ -303,7 +304,7 @@ impl MultiMaster {
                 (row.tags(has_seen), written)
             }
             (Conflict::Set, Change::Add(value)) => {
-                let alone = Written::Items(vec![value]);
+                let alone = Written::Items(List::from([value]));
                 (row.tags(|version| version.written == alone), Some(alone))
             }
             (Conflict::Counter, Change::Add(value)) => return Some(count(row, value, ctx)),
@@ -340,13 +341,14 @@ impl MultiMaster {
 }
 
 /// A cart with one more item.
-fn with(mut items: Vec<i64>, item: i64) -> Vec<i64> {
-    items.insert(items.partition_point(|held| *held < item), item);
+fn with(mut items: List<i64>, item: i64) -> List<i64> {
+    let place = items.partition_point(|held| *held < item);
+    items.insert(place, item);
     items
 }
 
 /// Adds to a counter: to the count of this master alone.
-fn count(row: &Row, value: i64, ctx: &mut Ctx<'_>) -> (Vec<Tag>, Option<Written>) {
+fn count(row: &Row, value: i64, ctx: &mut Ctx<'_>) -> (List<Tag>, Option<Written>) {
     let me = writer(ctx);
     if !ctx.step(Step::CountApart) {
         let sum = row.items().first().copied().unwrap_or(0);
@@ -371,9 +373,9 @@ fn rule(ctx: &mut Ctx<'_>) -> Rule {
 }
 
 /// What stays of a row: all of it, though nothing be in it.
-fn kept(row: &Row, ctx: &mut Ctx<'_>) -> Row {
-    let is_forgotten = row.items().is_empty() && !ctx.step(Step::KeepTombstone);
-    if is_forgotten { Row::default() } else { row.clone() }
+fn kept(row: Row, ctx: &mut Ctx<'_>) -> Row {
+    let is_forgotten = row.is_empty() && !ctx.step(Step::KeepTombstone);
+    if is_forgotten { Row::default() } else { row }
 }
 
 fn others(ctx: &Ctx<'_>) -> NodeSet {
@@ -389,7 +391,7 @@ impl MultiMaster {
         if ctx.config().conflict == Conflict::Set {
             row.drop_repeated();
         }
-        let kept = kept(&row, ctx);
+        let kept = kept(row, ctx);
         if kept != *self.rows.get(&key).unwrap_or(&Row::default()) {
             self.apply(ctx.write(Record::Holds(key, kept)));
         }
@@ -408,7 +410,7 @@ impl MultiMaster {
     }
 
     fn on_compare(&mut self, from: NodeId, theirs: &[(u32, Seen)], ctx: &mut Ctx<'_>) {
-        let mut keys: Vec<u32> = theirs.iter().map(|(key, _)| *key).collect();
+        let mut keys: List<u32> = theirs.iter().map(|(key, _)| *key).collect();
         keys.extend(self.rows.keys());
         keys.sort_unstable();
         keys.dedup();
@@ -418,21 +420,19 @@ impl MultiMaster {
             let place = theirs.binary_search_by_key(&key, |(of, _)| *of).ok();
             (place.map(|place| &theirs[place].1) != Some(row.seen())).then(|| (key, row.clone()))
         });
-        let rows: Vec<_> = differing.collect();
+        let rows: List<_> = differing.collect();
         if !rows.is_empty() {
             ctx.send(from, Message::Rows(rows));
         }
     }
 
     /// Takes in what the other has seen, and gives back what it has not.
-    fn on_rows(&mut self, from: NodeId, rows: Vec<(u32, Row)>, ctx: &mut Ctx<'_>) {
-        let mut lacking = Vec::new();
+    fn on_rows(&mut self, from: NodeId, rows: List<(u32, Row)>, ctx: &mut Ctx<'_>) {
+        let mut lacking = List::new();
         for (key, theirs) in rows {
             self.take_in(key, &theirs, ctx);
-            let row = self.row(key);
-            if !theirs.seen().covers_all(row.seen()) {
-                lacking.push((key, row));
-            }
+            let row = self.rows.get(&key).filter(|row| !theirs.seen().covers_all(row.seen()));
+            lacking.extend(row.map(|row| (key, row.clone())));
         }
         if !lacking.is_empty() {
             ctx.send(from, Message::Rows(lacking));

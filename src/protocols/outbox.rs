@@ -45,6 +45,7 @@
 use crate::{
     base::{
         ids::{NodeId, OpId, Topic, TxnId},
+        list::List,
         settings::{Described as _, Form},
         table::Table,
         time::Time,
@@ -645,7 +646,7 @@ impl Relay {
         self.read = last;
         self.fill =
             if rows.len() < usize::from(config.batch_max) { Fill::Partly } else { Fill::Full };
-        let mut sent = Vec::new();
+        let mut sent = List::new();
         for (place, event) in rows {
             let partition = config.partition(event.key);
             self.producer.enqueue_as(partition, place, event);

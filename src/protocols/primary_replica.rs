@@ -43,6 +43,7 @@ use crate::base::order::Order as _;
 use crate::{
     base::{
         ids::{Lsn, NodeId, OpId, Topic},
+        list::List,
         settings::{Described as _, Form},
         table::Table,
         time::Time,
@@ -263,7 +264,7 @@ struct Office {
     /// Up to where each of the others has the log.
     held: Table<NodeId, Lsn>,
     /// Writes that are acknowledged once enough others have them.
-    waiting: Vec<(Lsn, OpId)>,
+    waiting: List<(Lsn, OpId)>,
 }
 
 impl Protocol for PrimaryReplica {
@@ -503,7 +504,7 @@ impl PrimaryReplica {
     /// term itself: else a node with a newer term could take it back.
     fn advance(&mut self, ctx: &mut Ctx<'_>) {
         let needed = ctx.config().copies_min();
-        let mut held: Vec<Lsn> = self.office.held.values().copied().collect();
+        let mut held: List<Lsn> = self.office.held.values().copied().collect();
         held.order();
         let safe = match held.len().checked_sub(needed) {
             _ if needed == 0 || !ctx.step(Step::AwaitReplicas) => self.log.last(),
@@ -553,7 +554,7 @@ impl PrimaryReplica {
             self.joined = None;
             return ctx.send(from, Message::Join(term, self.log.history()));
         }
-        let new = entries.0.into_iter().skip((last.0 - after.0) as usize).collect::<Vec<_>>();
+        let new = entries.0.into_iter().skip((last.0 - after.0) as usize).collect::<List<_>>();
         if !new.is_empty() {
             self.apply(ctx.force(Step::ForceAnswer, Record::Copied(last, Entries(new))));
         }
@@ -586,8 +587,8 @@ impl PrimaryReplica {
     fn adopt(&mut self, mut tail: Tail, ctx: &mut Ctx<'_>) {
         let last = self.log.last();
         if tail.after < last && !ctx.step(Step::CutTail) {
-            let kept = (last.0 - tail.after.0) as usize;
-            tail.entries.0.drain(..kept.min(tail.entries.0.len()));
+            let kept = tail.entries.0.len().min((last.0 - tail.after.0) as usize);
+            tail.entries.0.drain(..kept);
             tail.after = last;
         }
         self.committed = self.committed.min(tail.after);

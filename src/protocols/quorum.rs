@@ -38,11 +38,12 @@
 use crate::{
     base::{
         ids::{ClientId, NodeId, NodeSet, OpId, Topic},
+        list::List,
         settings::{Described as _, Form},
-        table::{Pages, Table},
+        table::{Numbered, Table},
     },
     engine::{
-        ctx::{self, Delay},
+        ctx,
         facts::Facts,
         operations::{Answer, Operation},
         promises::Promises,
@@ -50,6 +51,7 @@ use crate::{
         requests::RequestKind,
     },
 };
+use repair::{set_compare, set_hand_over};
 use serde::{Deserialize, Serialize};
 use settings::{Ask, Handoff, Intersection, Interval, Order, ReadRepair};
 use versions::{Seen, Siblings, Tag, Version, Versions};
@@ -62,6 +64,8 @@ pub mod settings;
 // What holds under them.
 mod promises;
 
+// Hinted handoff and anti-entropy.
+mod repair;
 // What a replica holds of one key, and which version replaces which.
 pub mod versions;
 
@@ -168,8 +172,8 @@ pub struct Quorum {
     kept: Table<u32, Versions>,
     hints: Table<(NodeId, u32), Versions>,
     // Lost in a crash.
-    asking: Pages<OpId, Asking>,
-    storing: Pages<OpId, Storing>,
+    asking: Numbered<OpId, Asking>,
+    storing: Numbered<OpId, Storing>,
     seen: Table<(ClientId, u32), Seen>,
 }
 
@@ -180,7 +184,7 @@ struct Asking {
     /// The value to be written, or nothing for a read.
     write: Option<i64>,
     asked: NodeSet,
-    states: Vec<(NodeId, Versions)>,
+    states: List<(NodeId, Versions)>,
     answered: bool,
 }
 
@@ -195,7 +199,7 @@ struct Storing {
     holders: NodeSet,
     /// Stand-ins that keep it for a home, and those that were asked to.
     keepers: NodeSet,
-    stand_ins: Vec<(NodeId, NodeId)>,
+    stand_ins: List<(NodeId, NodeId)>,
     /// What the client is told once enough hold it, and what it has seen by then.
     answer: Option<Answer>,
     context: Seen,
@@ -375,6 +379,11 @@ fn writer(op: OpId) -> u32 {
     op.0.reverse_bits()
 }
 
+/// What a client has seen with an answer; only version vectors ask.
+fn context(answer: &Versions, ctx: &Ctx<'_>) -> Seen {
+    if ctx.config().order() == Order::VersionVectors { answer.seen() } else { Seen::default() }
+}
+
 /// Whether siblings stay, as the order of writes demands and the scenario lets it.
 fn siblings(ctx: &mut Ctx<'_>) -> Siblings {
     match ctx.config().order().siblings() {
@@ -387,7 +396,7 @@ fn siblings(ctx: &mut Ctx<'_>) -> Siblings {
 impl Quorum {
     fn ask(&mut self, op: OpId, key: u32, write: Option<i64>, ctx: &mut Ctx<'_>) {
         let asked = whom(key, ctx.config().r(), ctx);
-        let states = Vec::new();
+        let states = List::new();
         self.asking.insert(op, Asking { key, write, asked, states, answered: false });
         set_timers(op, ctx);
         ctx.broadcast(asked, &Message::Query(op, key));
@@ -432,7 +441,7 @@ impl Quorum {
             return self.write_back(op, asking, newest, ctx);
         }
         if !asking.answered {
-            self.tell(op, asking.key, Answer::Value(newest.value()), &newest.seen(), ctx);
+            self.tell(op, asking.key, Answer::Value(newest.value()), &context(&newest, ctx), ctx);
         }
         asking.answered = true;
         if repair == ReadRepair::Asynchronous && asking.heard() != asking.asked {
@@ -461,7 +470,7 @@ impl Quorum {
         let held = newest.is_empty() || holders.len() >= ctx.config().w();
         if held || !ctx.step(Step::WriteBack) {
             cancel_timers(op, ctx);
-            self.tell(op, key, answer, &newest.seen(), ctx);
+            self.tell(op, key, answer, &context(&newest, ctx), ctx);
             return repair_stale(op, &asking, &newest, ctx);
         }
         let context = newest.seen();
@@ -580,7 +589,7 @@ fn storing(
     answer: Answer,
     ctx: &mut Ctx<'_>,
 ) -> Storing {
-    let (holders, keepers, stand_ins) = (NodeSet::EMPTY, NodeSet::EMPTY, Vec::new());
+    let (holders, keepers, stand_ins) = (NodeSet::EMPTY, NodeSet::EMPTY, List::new());
     let (answer, context) = (Some(answer), Seen::default());
     let asked = whom(key, ctx.config().w(), ctx);
     Storing { key, versions, write, asked, holders, keepers, stand_ins, answer, context }
@@ -676,124 +685,6 @@ fn set_resend(op: OpId, ctx: &mut Ctx<'_>) {
 fn cancel_timers(op: OpId, ctx: &mut Ctx<'_>) {
     for timer in [Timer::Resend(op), Timer::Suspect(op), Timer::Deadline(op)] {
         ctx.cancel_timer(timer);
-    }
-}
-
-/// Hinted handoff: a stand-in keeps what a home missed, and hands it over.
-impl Quorum {
-    fn keep_for(&mut self, home: NodeId, key: u32, versions: Versions, ctx: &mut Ctx<'_>) {
-        let mut hint = self.hints.get(&(home, key)).cloned().unwrap_or_default();
-        hint.merge(&versions, Siblings::Dropped);
-        if self.hints.is_empty() {
-            set_hand_over(ctx);
-        }
-        if self.hints.get(&(home, key)) != Some(&hint) {
-            self.apply(ctx.force(Step::ForceHint, Record::Hinted(home, key, hint)));
-        }
-    }
-
-    fn hand_over(&mut self, ctx: &mut Ctx<'_>) {
-        if self.hints.is_empty() || !ctx.step(Step::HandOver) {
-            return;
-        }
-        for (&(home, key), hint) in &self.hints.clone() {
-            ctx.send(home, Message::Hint(key, hint.clone()));
-            if !ctx.step(Step::AwaitTaken) {
-                self.apply(ctx.write(Record::HandedOver(home, key)));
-            }
-        }
-        set_hand_over(ctx);
-    }
-
-    fn on_hint(&mut self, from: NodeId, key: u32, versions: Versions, ctx: &mut Ctx<'_>) {
-        self.keep(key, &versions, ctx);
-        ctx.send(from, Message::Taken(key, versions));
-    }
-
-    /// A newer hint may have come meanwhile: then the home has not taken all of it.
-    fn on_taken(&mut self, home: NodeId, key: u32, versions: &Versions, ctx: &mut Ctx<'_>) {
-        if self.hints.get(&(home, key)) == Some(versions) {
-            self.apply(ctx.write(Record::HandedOver(home, key)));
-        }
-    }
-}
-
-fn set_hand_over(ctx: &mut Ctx<'_>) {
-    if let Handoff::Every(pause) = ctx.config().handoff {
-        ctx.set_timer(pause, Timer::HandOver);
-    }
-}
-
-/// Anti-entropy: two replicas compare what both should hold, and swap what differs.
-impl Quorum {
-    fn compare(&mut self, ctx: &mut Ctx<'_>) {
-        set_compare(ctx);
-        if !ctx.step(Step::Compare) {
-            return;
-        }
-        self.forget(ctx);
-        let (me, replicas) = (ctx.me().0, ctx.config().replicas());
-        let others = u64::from(replicas - 1).min(16);
-        if others > 0 {
-            let ahead = 1 + ctx.choose("peer", Topic::NONE, others) as u16;
-            let peer = NodeId((me + ahead) % replicas);
-            let shared =
-                self.kept.iter().filter(|(key, _)| ctx.config().homes(**key).contains(peer));
-            let tags = shared.map(|(key, versions)| (*key, versions.tags())).collect();
-            ctx.send(peer, Message::Tags(tags));
-        }
-    }
-
-    /// What was deleted long ago is gone. A replica that has not heard of it brings it back.
-    fn forget(&mut self, ctx: &mut Ctx<'_>) {
-        let Some(life) = ctx.config().tombstone_life else { return };
-        let now = ctx.now();
-        let expired = self.kept.iter().filter(|(_, versions)| versions.is_deleted(life, now));
-        for key in expired.map(|(key, _)| *key).collect::<Vec<_>>() {
-            self.apply(ctx.write(Record::Kept(key, Versions::default())));
-        }
-    }
-
-    fn on_tags(&mut self, from: NodeId, theirs: &[(u32, Vec<Tag>)], ctx: &mut Ctx<'_>) {
-        let both = NodeSet::of(from).with(ctx.me());
-        let shared = |key: u32| ctx.config().homes(key).contains_all(both);
-        let mine = self.kept.keys().copied();
-        let mut keys: Vec<u32> = mine.chain(theirs.iter().map(|(key, _)| *key)).collect();
-        keys.retain(|key| shared(*key));
-        keys.sort_unstable();
-        keys.dedup();
-        let differing = keys.into_iter().filter_map(|key| {
-            let versions = self.kept.get(&key).cloned().unwrap_or_default();
-            let theirs = theirs.iter().find(|(of, _)| *of == key);
-            let same = theirs.is_some_and(|(_, tags)| *tags == versions.tags());
-            (!same).then_some((key, versions))
-        });
-        let rows: Vec<_> = differing.collect();
-        if !rows.is_empty() {
-            ctx.send(from, Message::Rows(rows));
-        }
-    }
-
-    fn on_rows(&mut self, from: NodeId, rows: Vec<(u32, Versions)>, ctx: &mut Ctx<'_>) {
-        let mut back = Vec::new();
-        for (key, theirs) in rows {
-            if !theirs.is_empty() {
-                self.keep(key, &theirs, ctx);
-            }
-            let mine = self.kept.get(&key).cloned().unwrap_or_default();
-            if mine != theirs {
-                back.push((key, mine));
-            }
-        }
-        if !back.is_empty() {
-            ctx.send(from, Message::Rows(back));
-        }
-    }
-}
-
-fn set_compare(ctx: &mut Ctx<'_>) {
-    if let Interval::Every(pause) = ctx.config().anti_entropy {
-        ctx.set_timer(Delay::Between(pause / 2, pause), Timer::Compare);
     }
 }
 

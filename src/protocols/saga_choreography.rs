@@ -43,8 +43,9 @@
 use crate::{
     base::{
         ids::{NodeId, OpId, Topic},
+        list::List,
         settings::{Described as _, Form},
-        table::Table,
+        table::{Numbered, Table},
     },
     blocks::broker::{
         self, Acked, Batch, Broker, Consumer, Delivery, Partition, Position, Producer, TopicId,
@@ -217,7 +218,7 @@ pub struct Service {
     // A setting.
     place: Place,
     // Replayed from the log, but for what consumer and producer say is lost in a crash.
-    sagas: Table<u64, Saga>,
+    sagas: Numbered<u64, Saga>,
     balances: Table<u32, i64>,
     consumer: Consumer<Event>,
     producer: Producer<Event>,
@@ -311,7 +312,7 @@ impl Protocol for SagaChoreography {
         let topics = config.topics(&plan, step);
         Self::Service(Service {
             place: config.place(&plan, step),
-            sagas: Table::new(),
+            sagas: Numbered::new(),
             balances: Table::new(),
             consumer: Consumer::new(config.broker(), Config::group(me), topics),
             producer: Producer::default(),
@@ -687,7 +688,7 @@ impl Service {
             step: self.place.step,
             saga,
             order,
-            plan: Vec::new(),
+            plan: List::new(),
             at: None,
             heard: None,
             deed: None,

@@ -42,6 +42,7 @@
 use crate::{
     base::{
         ids::{NodeId, OpId, Topic},
+        list::List,
         settings::{Described as _, Form},
     },
     blocks::{
@@ -381,14 +382,14 @@ impl Orchestrator {
         if let Some(limit) = ctx.config().saga_timeout {
             ctx.set_timer(limit, Timer::SagaTimeout(number));
         }
-        let steps = vec![State::Waits; self.plan.steps.len()];
+        let steps = self.plan.numbers().map(|_| State::Waits).collect();
         self.forward(Saga { number, order, course: Course::Forward, steps, held: 0 }, ctx);
     }
 
     /// Goes on with a saga whose answers came in.
     fn forward(&mut self, mut saga: Saga, ctx: &mut Ctx<'_>) {
         let plan = self.plan.clone();
-        let ready: Vec<u16> =
+        let ready: List<u16> =
             plan.numbers().filter(|&step| saga.is_ready(step, &plan, ctx)).collect();
         if ready.is_empty() {
             let is_done = saga.steps.iter().all(|&state| state == State::Done);
@@ -503,9 +504,9 @@ impl Orchestrator {
 
     fn backward(&mut self, saga: Saga, ctx: &mut Ctx<'_>) {
         let plan = self.plan.clone();
-        let done: Vec<u16> =
+        let done: List<u16> =
             plan.numbers().filter(|&step| self.is_to_undo(&saga, step, ctx)).collect();
-        let awaited: Vec<u16> =
+        let awaited: List<u16> =
             plan.numbers().filter(|&step| self.is_awaited(&saga, step, ctx)).collect();
         let began = saga.steps.contains(&State::Undone);
         let is_over = done.is_empty() && awaited.is_empty();

@@ -35,6 +35,7 @@
 use crate::{
     base::{
         ids::{NodeId, NodeSet, OpId, Topic},
+        list::List,
         settings::{Described as _, Form},
         table::{Set, Table},
         time::{Duration, Time},
@@ -68,11 +69,11 @@ const ORDERS: u32 = 1 << 30;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     /// These rows are so now.
-    Changed(Vec<(u32, Row)>),
+    Changed(List<(u32, Row)>),
     /// I have these versions of these rows. From a server that has none: what have you?
-    Have(Vec<(u32, u64)>),
+    Have(List<(u32, u64)>),
     /// These rows are gone.
-    Purge(Vec<u32>),
+    Purge(List<u32>),
 }
 
 /// A row: an account, or an order that refers to one.
@@ -103,11 +104,11 @@ pub struct Mark {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// These rows are so now.
-    Rows(Vec<(u32, Row)>),
+    Rows(List<(u32, Row)>),
     /// These rows are gone for good.
-    Purged(Vec<u32>),
+    Purged(List<u32>),
     /// These rows are so now, as was asked for; the request may come again.
-    Asked(OpId, Vec<(u32, Row)>),
+    Asked(OpId, List<(u32, Row)>),
 }
 
 /// What wakes a node.
@@ -307,7 +308,7 @@ fn is_shown(row: &Row, ctx: &mut Ctx<'_>) -> bool {
 
 /// Writers. Each makes one transaction out of what it finds.
 impl SoftDelete {
-    fn hold(&mut self, rows: Vec<(u32, Row)>) {
+    fn hold(&mut self, rows: List<(u32, Row)>) {
         for (key, row) in rows {
             self.version = self.version.max(row.version);
             self.rows.insert(key, row);
@@ -331,7 +332,7 @@ impl SoftDelete {
             return ctx.reply(op, Answer::NotDone);
         }
         let row = Row { version: 0, value: name, refers_to: None, deleted: None };
-        self.commit(op, vec![(key, row)], ctx);
+        self.commit(op, List::from([(key, row)]), ctx);
     }
 
     fn order(&mut self, op: OpId, account: u32, number: i64, ctx: &mut Ctx<'_>) {
@@ -339,7 +340,7 @@ impl SoftDelete {
             return ctx.reply(op, Answer::NotDone);
         }
         let row = Row { version: 0, value: number, refers_to: Some(account), deleted: None };
-        self.commit(op, vec![(ORDERS + number as u32, row)], ctx);
+        self.commit(op, List::from([(ORDERS + number as u32, row)]), ctx);
     }
 
     fn delete(&mut self, op: OpId, key: u32, ctx: &mut Ctx<'_>) {
@@ -376,7 +377,7 @@ impl SoftDelete {
     }
 
     /// All rows of a transaction have one version, greater than any before.
-    fn commit(&mut self, op: OpId, mut rows: Vec<(u32, Row)>, ctx: &mut Ctx<'_>) {
+    fn commit(&mut self, op: OpId, mut rows: List<(u32, Row)>, ctx: &mut Ctx<'_>) {
         let version = self.version.max(versions_before(ctx)) + 1;
         rows.iter_mut().for_each(|(_, row)| row.version = version);
         let record = if ctx.may_be_asked_again() {
@@ -393,7 +394,7 @@ impl SoftDelete {
 /// Copies follow.
 impl SoftDelete {
     /// No force here: what a crash takes comes again.
-    fn on_changed(&mut self, mut rows: Vec<(u32, Row)>, ctx: &mut Ctx<'_>) {
+    fn on_changed(&mut self, mut rows: List<(u32, Row)>, ctx: &mut Ctx<'_>) {
         let is_new = |(key, row): &(u32, Row)| {
             self.rows.get(key).is_none_or(|held| held.version < row.version)
         };
@@ -403,7 +404,7 @@ impl SoftDelete {
         }
     }
 
-    fn on_purge(&mut self, mut rows: Vec<u32>, ctx: &mut Ctx<'_>) {
+    fn on_purge(&mut self, mut rows: List<u32>, ctx: &mut Ctx<'_>) {
         rows.retain(|key| self.rows.contains_key(key));
         if !rows.is_empty() {
             self.apply(ctx.write(Record::Purged(rows)));
@@ -425,12 +426,12 @@ impl SoftDelete {
         let version =
             |key: u32| theirs.iter().find(|(of, _)| *of == key).map(|(_, version)| *version);
         let newer = self.rows.iter().filter(|(key, row)| version(**key) != Some(row.version));
-        let newer: Vec<_> = newer.map(|(key, row)| (*key, row.clone())).collect();
+        let newer: List<_> = newer.map(|(key, row)| (*key, row.clone())).collect();
         if !newer.is_empty() || from == SERVER {
             ctx.send(from, Message::Changed(newer));
         }
         let gone = theirs.iter().map(|(key, _)| *key).filter(|key| !self.rows.contains_key(key));
-        let gone: Vec<u32> = gone.collect();
+        let gone: List<u32> = gone.collect();
         if !gone.is_empty() {
             ctx.send(from, Message::Purge(gone));
         }
@@ -441,12 +442,12 @@ impl SoftDelete {
 impl SoftDelete {
     fn fill(&mut self, ctx: &mut Ctx<'_>) {
         if !self.awaited.is_empty() {
-            ctx.broadcast(self.awaited, &Message::Have(Vec::new()));
+            ctx.broadcast(self.awaited, &Message::Have(List::new()));
             ctx.set_timer(ctx.config().compare, Timer::Fill);
         }
     }
 
-    fn on_filled(&mut self, from: NodeId, rows: Vec<(u32, Row)>, ctx: &mut Ctx<'_>) {
+    fn on_filled(&mut self, from: NodeId, rows: List<(u32, Row)>, ctx: &mut Ctx<'_>) {
         if !self.awaited.contains(from) {
             return; // It says so for the second time.
         }
@@ -463,7 +464,7 @@ impl SoftDelete {
     fn renew(&mut self, ctx: &mut Ctx<'_>) {
         let version = versions_before(ctx) + 1;
         let rows = self.rows.iter().map(|(key, row)| (*key, Row { version, ..row.clone() }));
-        let rows: Vec<_> = rows.collect();
+        let rows: List<_> = rows.collect();
         if !rows.is_empty() {
             self.apply(ctx.force(Step::ForceChange, Record::Rows(rows.clone())));
             ctx.broadcast(copies(ctx), &Message::Changed(rows));
@@ -486,7 +487,7 @@ impl SoftDelete {
             row.deleted.as_ref().is_some_and(|mark| now.saturating_since(mark.at) >= keep)
         };
         let old = self.rows.iter().filter(|(_, row)| is_old(row));
-        let old: Vec<u32> = old.map(|(key, _)| *key).collect();
+        let old: List<u32> = old.map(|(key, _)| *key).collect();
         if !old.is_empty() {
             self.apply(ctx.write(Record::Purged(old.clone())));
             ctx.broadcast(copies(ctx), &Message::Purge(old));

@@ -39,7 +39,7 @@ use crate::{
     base::{
         ids::{NodeId, NodeSet, OpId, Topic, TxnId},
         settings::{Described as _, Form},
-        table::Table,
+        table::{Numbered, Table},
     },
     engine::{
         ctx,
@@ -214,14 +214,14 @@ type Ctx<'a> = ctx::Ctx<'a, TwoPhaseCommit>;
 pub struct TwoPhaseCommit {
     // Replayed from the log.
     collecting: Table<TxnId, NodeSet>,
-    decided: Table<TxnId, Verdict>,
+    decided: Numbered<TxnId, Verdict>,
     in_doubt: Table<TxnId, Promise>,
-    outcomes: Table<TxnId, Decision>,
-    declined: Table<TxnId, ()>,
+    outcomes: Numbered<TxnId, Decision>,
+    declined: Numbered<TxnId, ()>,
     balances: Table<u32, i64>,
     // Lost in a crash.
-    ballots: Table<TxnId, Ballot>,
-    missing_acks: Table<TxnId, NodeSet>,
+    ballots: Numbered<TxnId, Ballot>,
+    missing_acks: Numbered<TxnId, NodeSet>,
     locks: Table<u32, TxnId>,
 }
 
@@ -304,8 +304,8 @@ impl Protocol for TwoPhaseCommit {
             }
             Record::End(txn) => _ = self.decided.remove(&txn),
             Record::Prepared(promise) => _ = self.in_doubt.insert(promise.txn, promise),
-            Record::Refused(txn) => _ = self.outcomes.insert(txn, Decision::Abort),
-            Record::Declined(txn) => _ = self.declined.insert(txn, ()),
+            Record::Refused(txn) => self.outcomes.insert(txn, Decision::Abort),
+            Record::Declined(txn) => self.declined.insert(txn, ()),
             Record::Outcome(txn, decision) => self.settle(txn, decision),
         }
     }
@@ -318,7 +318,7 @@ impl Protocol for TwoPhaseCommit {
         for (txn, cohort) in &self.collecting.clone() {
             self.abort_collecting(*txn, *cohort, ctx);
         }
-        for (txn, verdict) in &self.decided.clone() {
+        for (txn, verdict) in self.decided.clone().iter() {
             if verdict.memory == Memory::UntilAcked {
                 self.missing_acks.insert(*txn, verdict.inform);
                 self.resend(*txn, ctx);
@@ -383,10 +383,10 @@ impl Protocol for TwoPhaseCommit {
         if let Some((txn, _)) = self.in_doubt.first() {
             return Some(format!("it is in doubt about {txn}"));
         }
-        if let Some((txn, _)) = self.ballots.first() {
+        if let Some((txn, _)) = self.ballots.iter().next() {
             return Some(format!("it collects votes on {txn}"));
         }
-        let missing = self.missing_acks.first();
+        let missing = self.missing_acks.iter().next();
         missing.map(|(txn, nodes)| format!("it misses {} acknowledgements of {txn}", nodes.len()))
     }
 }

@@ -47,6 +47,7 @@
 use crate::{
     base::{
         ids::{Lsn, NodeId, OpId, Topic},
+        list::List,
         settings::{Described as _, Form},
         table::Table,
         time::Time,
@@ -251,7 +252,7 @@ enum Forcing {
 struct Writing {
     redo: Lsn,
     /// Pages still to be written, the last first.
-    left: Vec<u32>,
+    left: List<u32>,
 }
 
 impl Protocol for Wal {

@@ -53,6 +53,11 @@ impl<K, V> Pages<K, V> {
         Entries { page: [].iter().map(super::pair), rest: self.pages.iter() }
     }
 
+    /// The values, in the order of their keys.
+    pub(crate) fn into_values(self) -> impl Iterator<Item = V> {
+        self.pages.into_iter().flat_map(Table::into_values)
+    }
+
     /// All values, in the order of their keys.
     pub fn values(&self) -> impl Iterator<Item = &V> {
         self.iter().map(|(_, value)| value)
@@ -114,6 +119,9 @@ impl<K: Ord, V> Pages<K, V> {
             }
         }
         self.len += 1;
+        if self.pages[at].entries.capacity() == 4 && self.len > 4 {
+            self.pages[at].entries.reserve_exact(PAGE - 4);
+        }
         self.pages[at].entries.insert(place, (key, value));
         &mut self.pages[at].entries[place].1
     }

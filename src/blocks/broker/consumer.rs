@@ -16,10 +16,10 @@
 
 use super::{
     Batch, GroupId, Message, Offset, Partition, Peer, Position, Settings, Standing, Timer, TopicId,
-    keeps, spare,
+    keeps,
 };
 use crate::{
-    base::{ids::NodeId, table::Table},
+    base::{ids::NodeId, list::List, table::Table},
     engine::ctx::Ctx,
 };
 use serde::Serialize;
@@ -160,13 +160,12 @@ impl<E> Consumer<E> {
     }
 
     fn tell<P: Peer<E>>(&self, ctx: &mut Ctx<'_, P>) {
-        let (mut topics, mut done) = spare::take();
-        topics.extend_from_slice(&self.topics);
+        let (topics, mut done) = (List::from(&self.topics[..]).into(), List::new());
         match self.standing {
             Standing::Joins => done.extend(self.positions()),
             Standing::Stays => done.extend(self.assigned.iter().map(|&own| self.position(own))),
         }
         let (group, standing) = (self.group, self.standing);
-        ctx.send(self.broker, Message::Poll { group, topics, standing, done });
+        ctx.send(self.broker, Message::Poll { group, topics, standing, done: done.into() });
     }
 }

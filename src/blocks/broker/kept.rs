@@ -12,7 +12,7 @@
 //! Limits: one sequence is kept per producer and partition, for ever.
 
 use super::{GroupId, Offset, Partition, Position, ProducerId, Record, Retention, TopicId, Unread};
-use crate::base::{table::Table, time::Time};
+use crate::base::{list::List, table::Table, time::Time};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
@@ -48,7 +48,7 @@ struct Log<E> {
 pub struct Kept<E> {
     logs: Table<Partition, Log<E>>,
     sequences: Table<(ProducerId, Partition), u64>,
-    subscribed: Table<GroupId, Vec<TopicId>>,
+    subscribed: Table<GroupId, List<TopicId>>,
     committed: Table<(GroupId, Partition), Offset>,
     attempts: Table<(GroupId, Partition), (Offset, u16)>,
     /// Since the last checkpoint.
@@ -113,7 +113,7 @@ impl<E> Kept<E> {
 
     /// What a group reads; `None` for one that never subscribed.
     pub(super) fn topics(&self, group: GroupId) -> Option<&[TopicId]> {
-        self.subscribed.get(&group).map(Vec::as_slice)
+        self.subscribed.get(&group).map(|topics| &topics[..])
     }
 
     pub(super) fn sequence(&self, producer: ProducerId, partition: Partition) -> u64 {
@@ -174,7 +174,9 @@ impl<E: Clone> Kept<E> {
                 *known = stamp.sequence.max(*known);
                 self.append(partition, Entry { event, at, origin: None });
             }
-            Record::Subscribed { group, topics } => _ = self.subscribed.insert(group, topics),
+            Record::Subscribed { group, topics } => {
+                _ = self.subscribed.insert(group, topics.into())
+            }
             Record::Committed { group, done } => self.commit(group, done),
             Record::Attempted { group, at, attempts } => {
                 self.attempts.insert((group, at.partition), (at.offset, attempts));

@@ -590,7 +590,7 @@ fn an_act() -> impl Strategy<Value = Act> {
 fn compare(node: &Node, naive: &Naive) -> Result<(), TestCaseError> {
     let database = node.database();
     let rows: BTreeMap<_, _> =
-        database.rows.iter().map(|(id, at)| (*id, (at.version.0, at.row.clone()))).collect();
+        database.rows.iter().map(|(id, at)| (id, (at.version.0, at.row.clone()))).collect();
     prop_assert_eq!(&rows, &naive.rows);
     prop_assert_eq!(database.version().0, naive.commits.len() as u64);
     prop_assert_eq!(database.changes_kept_after().0, naive.kept_after);

@@ -10,7 +10,7 @@
 //! Limits: pairs are compared one by one, which is fine for as many decisions as there are nodes.
 
 use super::super::knowledge::order;
-use crate::base::order::Order as _;
+use crate::base::order::{Order as _, order_by_number};
 use crate::{
     base::{
         digest::Fold,
@@ -43,7 +43,9 @@ impl Stands {
 
     /// Groups them by transaction, for the questions below.
     pub(super) fn sort(&mut self) {
-        self.0.order_by_key(|stand| (stand.txn, stand.node));
+        order_by_number(&mut self.0, |stand| {
+            u64::from(stand.txn.0) << 16 | u64::from(stand.node.0)
+        });
     }
 
     /// Folds in who ever decided what, however often and in whatever order.
@@ -70,7 +72,9 @@ impl Stands {
         &self,
         is_pair: fn(&Stand, &Stand) -> bool,
     ) -> Option<(Stand, Stand)> {
-        let pairs = self.by_txn().flat_map(|stands| {
+        let is_split =
+            |stands: &&[Stand]| stands.iter().any(|one| one.decision != stands[0].decision);
+        let pairs = self.by_txn().filter(is_split).flat_map(|stands| {
             let with_earlier =
                 move |place: usize| stands[..place].iter().map(move |one| (*one, stands[place]));
             (1..stands.len()).flat_map(with_earlier)

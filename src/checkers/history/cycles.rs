@@ -10,18 +10,19 @@
 //! own, since a history can be deeper than a thread's. A path back is the shortest one, found
 //! breadth first, because it is shown to people.
 
+use crate::base::list::List;
 use smallvec::SmallVec;
 
 /// Edges of a graph, by their origins.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Graph {
-    edges: Vec<SmallVec<[u32; 4]>>,
+    edges: List<SmallVec<[u32; 4]>>,
 }
 
 impl Graph {
     /// So many nodes without edges.
     pub(super) fn new(nodes: usize) -> Self {
-        Self { edges: vec![SmallVec::new(); nodes] }
+        Self { edges: List::filled(SmallVec::new(), nodes) }
     }
 
     /// One node more; gives its number.
@@ -36,13 +37,13 @@ impl Graph {
     }
 
     /// The component of each node: equal for nodes that reach each other.
-    pub(super) fn components(&self) -> Vec<u32> {
+    pub(super) fn components(&self) -> List<u32> {
         let nodes = self.edges.len();
-        let (mut order, mut low) = (vec![0_u32; nodes], vec![0_u32; nodes]);
-        let mut component = vec![u32::MAX; nodes];
+        let (mut order, mut low) = (List::filled(0_u32, nodes), List::filled(0_u32, nodes));
+        let mut component = List::filled(u32::MAX, nodes);
         let (mut met, mut found) = (0, 0);
-        let mut open: Vec<u32> = Vec::new();
-        let mut path: Vec<(u32, usize)> = Vec::new();
+        let mut open: List<u32> = List::new();
+        let mut path: List<(u32, usize)> = List::new();
         for root in 0..nodes as u32 {
             if order[root as usize] != 0 {
                 continue;

@@ -22,7 +22,7 @@ use crate::base::order::Order as _;
 use crate::{
     base::{
         ids::OpId,
-        table::{Set, Table},
+        table::{Numbered, Set, Table},
     },
     checkers::{Judgement, Verdict, evidence::witness},
     engine::{
@@ -36,7 +36,7 @@ use crate::{
 pub struct Gathered {
     calls: Vec<Gathering>,
     /// Where each operation stands in `calls`.
-    places: Table<OpId, usize>,
+    places: Numbered<OpId, usize>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -137,6 +137,7 @@ impl Gathered {
     /// that was answered without a value.
     pub fn history(&self, initial: i64) -> (History, Value) {
         let mut registers = Registers::new(initial);
+        registers.history.calls.reserve(self.calls.len());
         for gathered in &self.calls {
             let Gathering { invoked, process, operation, ended, .. } = *gathered;
             let moment =

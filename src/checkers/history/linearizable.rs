@@ -25,6 +25,7 @@ use super::{
     zones::{self, Zones},
 };
 use crate::base::order::Order as _;
+use crate::base::{list::List, table::Pages};
 
 /// The name of the property.
 pub const LINEARIZABLE: &str = "linearizable";
@@ -77,7 +78,7 @@ fn judged(history: &History, rules: &Rules, proof: Prove) -> super::Finding {
     let count = objects.len();
     let noun = if count == 1 { "object" } else { "objects" };
     let note = format!("{calls} calls on {count} {noun}, {exercised} answers checked");
-    objects.order_by_key(Vec::len);
+    objects.order_by_key(|calls| calls.len());
     let (mut broken, mut gave_up) = (Vec::new(), None);
     for states_max in [FIRST_LOOK.min(rules.states_max), rules.states_max] {
         let rules = Rules { states_max, ..rules.clone() };
@@ -90,7 +91,7 @@ fn judged(history: &History, rules: &Rules, proof: Prove) -> super::Finding {
                 true
             }
             Said::Illegal(part) => {
-                broken.push((part.len(), calls.clone()));
+                broken.push((part.len(), calls.to_vec()));
                 false
             }
         });
@@ -152,7 +153,7 @@ pub(super) fn key_name(history: &History, key: Value) -> String {
 }
 
 /// The calls on each object, in the order of their invocations.
-fn objects_of(history: &History, model: Model) -> Vec<Vec<Call>> {
+fn objects_of(history: &History, model: Model) -> Vec<List<Call>> {
     let whole = |call: &Call| matches!(call.action, Action::ReadSet(_));
     let by_element = model == Model::Set && !history.calls.iter().any(whole);
     let part = |call: &Call| match call.action {
@@ -161,10 +162,9 @@ fn objects_of(history: &History, model: Model) -> Vec<Vec<Call>> {
         }
         _ => (call.key, Value::NOTHING),
     };
-    let mut calls: Vec<_> = history.calls.iter().map(|call| (part(call), *call)).collect();
-    calls.order_by_key(|(part, _)| *part);
-    let objects = calls.chunk_by(|one, other| one.0 == other.0);
-    objects.map(|object| object.iter().map(|(_, call)| *call).collect()).collect()
+    let mut objects: Pages<_, List<Call>> = Pages::new();
+    history.calls.iter().for_each(|call| objects.entry_or_default(part(call)).push(*call));
+    objects.into_values().collect()
 }
 
 /// How many answers could have been wrong: those of calls that say something of the state, when
@@ -334,8 +334,8 @@ fn can_matter(history: &History, action: Action, is_seen: impl Fn(&Value) -> boo
 }
 
 /// The values that answers speak of, sorted; `None` when they may speak of any.
-fn observed(history: &History, calls: &[Call]) -> Option<Vec<Value>> {
-    let mut observed = Vec::new();
+fn observed(history: &History, calls: &[Call]) -> Option<List<Value>> {
+    let mut observed = List::new();
     for call in calls {
         let has_ended = call.ended.is_some();
         match call.action {

@@ -34,6 +34,7 @@ use super::{
     linearizable::key_name,
     models::Model,
 };
+use crate::base::list::List;
 use crate::base::order::Order as _;
 
 /// The names of the properties.
@@ -182,8 +183,8 @@ fn on_object(
 
 /// Invocations and ends of all sessions, one session after the other: session, rank, whether it is
 /// an end, call.
-fn moments(calls: &[Call]) -> Vec<(u32, u32, bool, usize)> {
-    let mut moments = Vec::with_capacity(2 * calls.len());
+fn moments(calls: &[Call]) -> List<(u32, u32, bool, usize)> {
+    let mut moments = List::new();
     for (place, call) in calls.iter().enumerate().filter(|(_, call)| call.process != NOBODY) {
         moments.push((call.process, call.invoked.rank, false, place));
         moments.extend(call.ended.map(|ended| (call.process, ended.rank, true, place)));
@@ -194,7 +195,7 @@ fn moments(calls: &[Call]) -> Vec<(u32, u32, bool, usize)> {
 
 /// All pairs in these roles that do not follow from others. Of what ended before the second, only
 /// that counts which no other such call came after.
-fn pairs(calls: &[Call], roles: [Role; 2]) -> Vec<Pair> {
+fn pairs(calls: &[Call], roles: [Role; 2]) -> List<Pair> {
     pairs_but(calls, roles, |_, _| false)
 }
 
@@ -203,9 +204,9 @@ fn pairs_but(
     calls: &[Call],
     [first, second]: [Role; 2],
     went_back: impl Fn(usize, usize) -> bool,
-) -> Vec<Pair> {
-    let mut pairs = Vec::new();
-    let mut latest: Vec<usize> = Vec::new();
+) -> List<Pair> {
+    let mut pairs = List::new();
+    let mut latest: List<usize> = List::new();
     let mut present = None;
     for (session, _, is_end, call) in moments(calls) {
         if present != Some(session) {
@@ -226,7 +227,7 @@ fn pairs_but(
 /// The versions of a register.
 struct Versions {
     /// Sorted; the place of a value is its node.
-    values: Vec<Value>,
+    values: List<Value>,
     initial: Value,
 }
 
@@ -234,7 +235,7 @@ impl Versions {
     fn of(history: &History, calls: &[Call], rules: &Rules) -> Result<Self, String> {
         let initial = rules.initial_value();
         let made = calls.iter().filter_map(|call| Role::Writes.version(call.action));
-        let mut made: Vec<Value> = made.chain([initial]).collect();
+        let mut made: List<Value> = made.chain([initial]).collect();
         made.sort_unstable();
         if let Some(twice) = made.windows(2).find(|two| two[0] == two[1]) {
             let (value, key) = (history.names.text(twice[0]), calls[0].key);
@@ -302,7 +303,7 @@ impl Versions {
         let (mut graph, roles) = (self.known_order(calls), guarantee.roles());
         let (seen, demanded) = if guarantee.allows_same() {
             self.add_real_time(&mut graph, calls);
-            (Vec::new(), pairs(calls, roles))
+            (List::new(), pairs(calls, roles))
         } else {
             let went_back = self.regress(calls);
             let is_after_read = roles[0] == Role::Reads;
@@ -335,7 +336,7 @@ impl Versions {
     /// Edges between writes of which one ended before the other began, by way of one node for each
     /// end: what ended is before it, what begins later is behind it.
     fn add_real_time(&self, graph: &mut Graph, calls: &[Call]) {
-        let mut moments = Vec::new();
+        let mut moments = List::new();
         for call in calls {
             if let Some(version) = Role::Writes.version(call.action) {
                 moments.push((call.invoked.rank, false, version));

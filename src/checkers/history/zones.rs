@@ -18,6 +18,7 @@
 //! Limits: reads and writes only, and every value at most once, the initial one included.
 
 use super::calls::{Action, Call, Seen, Value};
+use crate::base::list::List;
 
 /// What the zones say.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +59,7 @@ impl Cluster {
 
 /// Judges reads and writes of one register.
 pub(super) fn judge(calls: &[Call], initial: Value) -> Zones {
-    let mut accesses: Vec<(Value, bool, u32)> = Vec::with_capacity(calls.len());
+    let mut accesses: List<(Value, bool, u32)> = List::new();
     for (call, place) in calls.iter().zip(0..) {
         match call.action {
             Action::Write(value) => accesses.push((value, false, place)),
@@ -73,7 +74,7 @@ pub(super) fn judge(calls: &[Call], initial: Value) -> Zones {
     if !are_unique(&accesses, initial) {
         return Zones::NotUnique;
     }
-    let mut clusters = Vec::new();
+    let mut clusters = List::new();
     for of_value in accesses.chunk_by(|one, other| one.0 == other.0) {
         match cluster(calls, of_value, initial) {
             Ok(cluster) => clusters.extend(cluster),

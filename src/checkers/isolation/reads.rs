@@ -17,6 +17,7 @@ use super::{Heard, Key, Level, Stage};
 use crate::{
     base::{
         ids::{NodeId, TxnId},
+        list::List,
         order::Order as _,
         table::Table,
     },
@@ -120,7 +121,7 @@ impl Heard {
 fn shortest(mut edges: Vec<Edge>) -> Option<Vec<Edge>> {
     // Who has nobody before is in no circle; in most runs that leaves nobody.
     loop {
-        let mut later: Vec<TxnId> = edges.iter().map(|edge| edge.to).collect();
+        let mut later: List<TxnId> = edges.iter().map(|edge| edge.to).collect();
         later.sort_unstable();
         let before = edges.len();
         edges.retain(|edge| later.binary_search(&edge.from).is_ok());

@@ -18,7 +18,7 @@
 
 use super::{Name, name};
 use crate::{
-    base::{digest::Fold, ids::NodeId},
+    base::{digest::Fold, ids::NodeId, list::List},
     checkers::knowledge::ByNode,
     engine::{
         signal::Signal,
@@ -54,7 +54,7 @@ pub(super) struct Branches {
     pub(super) said: Said,
     hearing: Hearing,
     term: Option<u32>,
-    logs: ByNode<Vec<Name>>,
+    logs: ByNode<List<Name>>,
     /// Up to where a node has told of its log since the lineage was cut there. What stands behind that is
     /// from before, also where a client asked once more and the same write is at the same position again.
     fresh: ByNode<usize>,

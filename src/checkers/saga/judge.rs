@@ -219,21 +219,24 @@ fn uneven(saga: u64, story: &Story) -> Option<Witness> {
     };
     let end = story.end();
     let ended = end.map(|(_, signal)| signal);
-    let how = end.map_or("is known to nobody".to_owned(), |(end, ended)| {
-        format!("ended {} at {}", end_word(end), ended.at)
-    });
+    let how = || {
+        end.map_or("is known to nobody".to_owned(), |(end, ended)| {
+            format!("ended {} at {}", end_word(end), ended.at)
+        })
+    };
     let moves = |account: Option<u32>| -> Vec<Signal> {
         let of = story.moves.iter().filter(|one| account.is_none_or(|of| of == one.account));
         of.map(|one| one.signal).chain(ended).collect()
     };
     if matches!(end, Some((SagaEnd::Done, _))) {
         let left = sum(None);
-        let sentence = format!("saga {saga} {how}, and all that it moved adds up to {left:+}");
-        return (left != 0).then(|| witness(sentence, &moves(None)));
+        let sentence =
+            || format!("saga {saga} {}, and all that it moved adds up to {left:+}", how());
+        return (left != 0).then(|| witness(sentence(), &moves(None)));
     }
     let accounts = story.moves.iter().map(|one| one.account);
     let account = accounts.filter(|account| sum(Some(*account)) != 0).min()?;
     let left = sum(Some(account));
-    let sentence = format!("saga {saga} {how}, and changed balance {account} by {left:+}");
+    let sentence = format!("saga {saga} {}, and changed balance {account} by {left:+}", how());
     Some(witness(sentence, &moves(Some(account))))
 }

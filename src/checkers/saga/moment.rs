@@ -10,6 +10,7 @@
 //! Limits: what a log tells again is not judged again.
 
 use super::story::{Effect, Story};
+use crate::base::list::List;
 use crate::engine::{
     facts::{Fact, SagaEnd, StepKind},
     signal::Signal,
@@ -117,7 +118,7 @@ impl Story {
     fn judge_order(&mut self, (saga, step, signal): (u64, u16, &Signal), report: Report<'_>) {
         let breach = |how, before| Breach { how, saga, step, before, signal: *signal };
         let steps = self.steps();
-        let above: Vec<u16> =
+        let above: List<u16> =
             steps.into_iter().filter(|&other| self.rests_on(other, step)).collect();
         let under = self.outlived.iter().filter(|(kept, ..)| *kept == step);
         let under =
@@ -140,7 +141,7 @@ impl Story {
             | (SagaEnd::Compensated, StepKind::Kept) => self.done(*step).is_some(),
             _ => false,
         };
-        let steps: Vec<u16> = self.steps().into_iter().filter(must_go).collect();
+        let steps: List<u16> = self.steps().into_iter().filter(must_go).collect();
         if steps.is_empty() {
             return;
         }

@@ -13,7 +13,7 @@
 //! counts as one that can be undone and rests on nothing.
 
 use crate::{
-    base::{digest::Fold, ids::NodeId},
+    base::{digest::Fold, ids::NodeId, list::List},
     engine::{
         facts::{Fact, SagaEnd, StepKind},
         signal::Signal,
@@ -24,17 +24,17 @@ use smallvec::SmallVec;
 /// What is known of one saga.
 #[derive(Clone, Default)]
 pub(super) struct Story {
-    plans: Vec<Plan>,
-    deeds: Vec<Deed>,
+    plans: List<Plan>,
+    deeds: List<Deed>,
     /// Those that stand.
-    pub(super) moves: Vec<Move>,
-    ends: Vec<End>,
+    pub(super) moves: List<Move>,
+    ends: List<End>,
     /// When its client heard that it was done.
     pub(super) heard: Option<Signal>,
     /// Steps that took effect after a compensation, and may yet be undone.
-    pub(super) late: Vec<u16>,
+    pub(super) late: List<u16>,
     /// Kept steps that were done when a step on which they rest was undone: it, that one, when.
-    pub(super) outlived: Vec<(u16, u16, Signal)>,
+    pub(super) outlived: List<(u16, u16, Signal)>,
 }
 
 #[derive(Clone, Copy)]
@@ -212,7 +212,12 @@ impl Story {
         let planned = self.plans.iter().map(|plan| plan.step);
         let told = |deed: &&Deed| deed.stands && deed.what != Effect::Bar;
         let done = self.deeds.iter().filter(told).map(|deed| deed.step);
-        let mut steps: SmallVec<[u16; 16]> = planned.chain(done).collect();
+        let mut steps: SmallVec<[u16; 16]> = planned.collect();
+        for step in done {
+            if !steps.contains(&step) {
+                steps.push(step);
+            }
+        }
         steps.sort_unstable();
         steps.dedup();
         steps

@@ -9,6 +9,7 @@
 
 use super::{Operation, Word as _};
 use crate::base::ids::{NodeId, OpId, TxnId};
+use crate::base::list::List;
 
 crate::words! {
     /// A node is the primary of a term.
@@ -81,7 +82,7 @@ crate::words! {
     pub struct Updated { row: u32, version: u32, from: i64, to: i64 }
 
     /// A page: how many rows were wanted, how many it marks as missing, and those that it displays.
-    pub struct Composed { wanted: u32, missing: u32, rows: Vec<Displayed> }
+    pub struct Composed { wanted: u32, missing: u32, rows: List<Displayed> }
 
     /// A row of a page, and how many milliseconds out of date it may be, if there is a bound.
     pub struct Displayed { row: u32, value: i64, age_ms_max: Option<u64> }
@@ -112,7 +113,7 @@ crate::words! {
 
     /// An event of an operation stands at this position of a log, and this is what it means to those who
     /// keep read models of it.
-    pub struct Projects { position: u64, op: OpId, adds: Vec<Adds> }
+    pub struct Projects { position: u64, op: OpId, adds: List<Adds> }
 
     /// An event adds this to a row of the read models of a shape.
     pub struct Adds { shape: u16, row: u32, by: i64 }

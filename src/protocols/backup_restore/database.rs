@@ -11,6 +11,7 @@ use super::{Part, Round, Row, Side, Timeline, Transfer};
 use crate::{
     base::{
         ids::{NodeId, NodeSet, OpId},
+        list::List,
         table::{Set, Table},
         time::{Duration, Time},
     },
@@ -45,7 +46,7 @@ pub enum Record {
     /// The ledger up to here belongs to a backup, and these peers get a marker.
     Recorded { round: Round, at: Time, peers: NodeSet },
     /// The database is replaced.
-    Restored { timeline: Timeline, disk: u16, services: u16, part: Box<Part>, offsets: Offsets },
+    Restored { timeline: Timeline, disk: u16, services: u16, part: Part, offsets: Offsets },
 }
 
 /// What a restore does with the offsets of incoming channels.
@@ -60,7 +61,7 @@ pub(super) struct Database {
     pub timeline: Timeline,
     /// The disk that this database was created or restored on.
     pub disk: u16,
-    pub ledger: Vec<Row>,
+    pub ledger: List<Row>,
     pub debited: Set<OpId>,
     /// The latest timestamp given out.
     pub clock: Time,
@@ -76,7 +77,7 @@ pub(super) struct Snapshot {
     pub length: usize,
     /// Peers whose marker has not arrived.
     pub open: NodeSet,
-    pub in_flight: Vec<Transfer>,
+    pub in_flight: List<Transfer>,
 }
 
 impl Database {
@@ -108,7 +109,7 @@ impl Database {
             Record::Acked { by, upto } => self.outgoing.entry_or_default(by).acknowledge(upto),
             Record::Recorded { round, at, peers } => {
                 let length = self.ledger.len();
-                self.snapshot = Snapshot { round, at, length, open: peers, in_flight: Vec::new() };
+                self.snapshot = Snapshot { round, at, length, open: peers, in_flight: List::new() };
                 self.clock = at;
                 peers
                     .iter()

@@ -187,9 +187,9 @@ impl Service {
     fn upload(&mut self, ctx: &mut Ctx<'_>) {
         let Database { ledger, snapshot, .. } = &self.database;
         let Some(take) = self.wanted.take_if(|_| snapshot.open.is_empty()) else { return };
-        let rows = ledger.get(take.archived..snapshot.length).unwrap_or_default().to_vec();
+        let rows = ledger.get(take.archived..snapshot.length).unwrap_or_default().into();
         let part = Part { rows, in_flight: snapshot.in_flight.clone(), at: snapshot.at };
-        ctx.send(ctx.config().vault(), Message::Part(take.round, Box::new(part)));
+        ctx.send(ctx.config().vault(), Message::Part(take.round, part));
     }
 }
 
@@ -215,12 +215,18 @@ impl Service {
         }
     }
 
-    pub(super) fn on_restore(&mut self, on: Timeline, disk: u16, part: Part, ctx: &mut Ctx<'_>) {
+    pub(super) fn on_restore(
+        &mut self,
+        on: Timeline,
+        disk: u16,
+        mut part: Part,
+        ctx: &mut Ctx<'_>,
+    ) {
         if disk != self.disk {
             return; // An earlier disk may have run on that timeline already.
         }
         if self.database.timeline < on {
-            let (services, mut part) = (ctx.config().services, Box::new(part));
+            let services = ctx.config().services;
             if !ctx.step(Step::RestoreChannels) {
                 part.in_flight.clear();
             }

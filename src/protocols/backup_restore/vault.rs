@@ -15,6 +15,7 @@ use super::{
 use crate::{
     base::{
         ids::{NodeId, NodeSet, OpId},
+        list::List,
         table::Set,
         time::{Duration, Time},
     },
@@ -28,7 +29,7 @@ use serde::{Deserialize, Serialize};
 /// What the vault logs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    Stored { at: Time, parts: Vec<(NodeId, Part)> },
+    Stored { at: Time, parts: List<(NodeId, Part)> },
     Restoring { cause: Cause, to: Backup },
 }
 
@@ -44,8 +45,8 @@ pub enum Cause {
 pub struct Backup {
     /// When it was complete. With `Archive` the horizon: every archive is complete up to this timestamp.
     at: Time,
-    lengths: Vec<usize>,
-    in_flight: Vec<Transfer>,
+    lengths: List<usize>,
+    in_flight: List<Transfer>,
 }
 
 /// The vault.
@@ -55,16 +56,16 @@ pub struct Vault {
     timeline: Timeline,
     /// How many backups this timeline has.
     rounds: u32,
-    archives: Vec<Vec<Row>>,
+    archives: List<List<Row>>,
     /// Oldest first, from the empty state on.
-    backups: Vec<Backup>,
-    disks: Vec<u16>,
+    backups: List<Backup>,
+    disks: List<u16>,
     has_rewound: bool,
 
     // Lost in a crash.
     /// Services that owe a part, and the parts of the others.
     collecting: NodeSet,
-    parts: Vec<(NodeId, Part)>,
+    parts: List<(NodeId, Part)>,
     /// Services that have not resumed.
     restoring: NodeSet,
 }
@@ -100,7 +101,7 @@ impl Vault {
             in_flight.retain(|transfer| ctx.config().owner(transfer.to) == service);
             let nth = usize::from(service.0);
             let part = Part { rows: self.archives[nth].clone(), in_flight, at: *at };
-            ctx.send(service, Message::Restore(self.timeline, self.disks[nth], Box::new(part)));
+            ctx.send(service, Message::Restore(self.timeline, self.disks[nth], part));
         }
         ctx.set_timer(ctx.config().timeout, Timer::Retry);
     }
@@ -207,20 +208,20 @@ impl Vault {
 impl Vault {
     pub(super) fn new(config: &Config) -> Self {
         let services = usize::from(config.services);
-        let empty = Backup { lengths: vec![0; services], ..Backup::default() };
-        let (archives, disks) = (vec![Vec::new(); services], vec![0; services]);
-        Self { archives, disks, backups: vec![empty], ..Self::default() }
+        let empty = Backup { lengths: List::filled(0, services), ..Backup::default() };
+        let (archives, disks) = (List::filled(List::new(), services), List::filled(0, services));
+        Self { archives, disks, backups: List::from([empty]), ..Self::default() }
     }
 
     pub(super) fn apply(&mut self, record: Logged<Record>) {
         match record.into_inner() {
             Record::Stored { at, parts } => {
-                let mut in_flight = Vec::new();
+                let mut in_flight = List::new();
                 for (service, part) in parts {
                     self.archives[usize::from(service.0)].extend(part.rows);
                     in_flight.extend(part.in_flight);
                 }
-                let lengths = self.archives.iter().map(Vec::len).collect();
+                let lengths = self.archives.iter().map(|list| list.len()).collect();
                 self.backups.push(Backup { at, lengths, in_flight });
                 self.rounds += 1;
             }

@@ -112,7 +112,9 @@ impl Source {
     /// The schema that was in force behind a commit, from which on the log is there.
     fn schema_at(&self, position: Version) -> Schema {
         let later = self.database.changes_after(position).into_iter().flatten();
-        let is_altered_later = later.map(LogEntry::of).any(|entry| entry.altered.is_some());
+        let is_altered_later = later
+            .flat_map(|commit| &*commit.changes)
+            .any(|change| change.id.table == super::Name::Layouts);
         if is_altered_later { Schema::First } else { self.schema() } // It is altered once.
     }
 }

@@ -17,7 +17,7 @@
 
 use super::{Booked, Ctx, Step};
 use crate::{
-    base::{table::Table, time::Duration},
+    base::{list::List, table::Table, time::Duration},
     blocks::{bank_account::Kind, event_log::Stored},
 };
 use serde::{Deserialize, Serialize};
@@ -82,16 +82,18 @@ impl Shape {
     }
 
     /// The projection: to which rows an event adds what.
-    pub(super) fn adds(self, stored: &Stored<Booked>) -> Vec<(u32, i64)> {
+    pub(super) fn adds(self, stored: &Stored<Booked>) -> List<(u32, i64)> {
         let (account, event) = (stored.stream, &stored.event.event);
         match (self, event.kind) {
-            (Self::KeyValue, _) => vec![(account, event.means())],
-            (Self::Document, _) => vec![(account, event.means()), (account ^ 1, event.means())],
-            (Self::Search, _) => vec![(account, 1)],
-            (Self::TimeSeries, _) => vec![(weekday(day(stored)), event.means())],
-            (Self::Graph, Kind::Opened) => vec![(account, 0)],
-            (Self::Graph, Kind::Sent { to }) => vec![(account, 1), (to, 1)],
-            (Self::Graph, _) => Vec::new(),
+            (Self::KeyValue, _) => List::from([(account, event.means())]),
+            (Self::Document, _) => {
+                List::from([(account, event.means()), (account ^ 1, event.means())])
+            }
+            (Self::Search, _) => List::from([(account, 1)]),
+            (Self::TimeSeries, _) => List::from([(weekday(day(stored)), event.means())]),
+            (Self::Graph, Kind::Opened) => List::from([(account, 0)]),
+            (Self::Graph, Kind::Sent { to }) => List::from([(account, 1), (to, 1)]),
+            (Self::Graph, _) => List::new(),
         }
     }
 
@@ -101,7 +103,7 @@ impl Shape {
         stored: &Stored<Booked>,
         newest: u64,
         ctx: &mut Ctx<'_>,
-    ) -> Vec<Change> {
+    ) -> List<Change> {
         let (mut adds, mut begins) = (self.adds(stored), true);
         match self {
             // A later event of a row that is not here has nothing to be added to.

@@ -16,6 +16,7 @@ use super::{
     settings::{Place, Results, Update},
     shapes::{Change, Shape},
 };
+use crate::base::list::List;
 use crate::{
     base::ids::{NodeId, OpId},
     blocks::{
@@ -44,14 +45,14 @@ impl Cqrs {
     }
 
     /// The events of a command, each with its account, if it is allowed.
-    fn judge(&self, account: u32, command: &Command) -> Option<Vec<(u32, Event)>> {
+    fn judge(&self, account: u32, command: &Command) -> Option<List<(u32, Event)>> {
         let event = self.account(account).decide(command)?;
         match *command {
             Command::Send { to, amount } => {
                 let received = self.account(to).decide(&Command::Receive(amount))?;
-                (to != account).then(|| vec![(account, event), (to, received)])
+                (to != account).then(|| List::from([(account, event), (to, received)]))
             }
-            _ => Some(vec![(account, event)]),
+            _ => Some(List::from([(account, event)])),
         }
     }
 
@@ -69,7 +70,7 @@ impl Cqrs {
             let (position, version) = (self.log.begin(), self.log.version(stream) + 1);
             Stored { position, stream, version, command, event: Booked { at, event } }
         });
-        let events: Vec<_> = stored.collect();
+        let events: List<_> = stored.collect();
         let end = events.last().map_or(after, |stored| stored.position);
         self.apply(ctx.force(Step::ForceEvent, Record::Appended(events.clone())));
         ctx.reply_seen(op, Answer::Done, end);
@@ -125,7 +126,7 @@ impl Cqrs {
     ) {
         let end = self.log.settled();
         let events = self.log.after(after).take_while(|stored| stored.position <= end);
-        let events: Vec<_> = events.take(EVENTS_MAX).cloned().collect();
+        let events: List<_> = events.take(EVENTS_MAX).cloned().collect();
         if !events.is_empty() || query.is_some() {
             ctx.send(from, Message::Events(Batch { after, events, end, query }));
         }

@@ -17,7 +17,7 @@ use super::{
     shapes::{Change, Rows, Shape, day},
 };
 use crate::{
-    base::{ids::OpId, table::Table},
+    base::{ids::OpId, list::List, table::Table},
     blocks::event_log::Stored,
     engine::{operations::Answer, protocol::Protocol as _, words::patterns::Shows},
 };
@@ -38,11 +38,11 @@ pub struct Projected {
     pub(super) edition: Edition,
     /// Its position behind them.
     pub(super) upto: u64,
-    changes: Vec<Change>,
+    changes: List<Change>,
     /// Events that it cannot read.
-    aside: Vec<Stored<Booked>>,
+    aside: List<Stored<Booked>>,
     /// The commands that they came of.
-    pub(super) commands: Vec<u64>,
+    pub(super) commands: List<u64>,
 }
 
 /// The state of a view.
@@ -53,11 +53,11 @@ pub(super) struct View {
     rows: Rows,
     built: Option<Rows>,
     /// Events that it could not read.
-    aside: Vec<Stored<Booked>>,
+    aside: List<Stored<Booked>>,
     // Lost in a crash.
     queries: Table<OpId, Query>,
     /// What a search index has, and does not show yet.
-    hidden: Vec<Change>,
+    hidden: List<Change>,
     /// Up to which event it shows all.
     shown: u64,
     /// The last day of which it has an event.
@@ -160,7 +160,7 @@ impl Cqrs {
         if self.view.built.is_some() {
             self.ask_for_more(Edition::Built, ctx);
         }
-        let queries: Vec<OpId> = self.view.queries.keys().copied().collect();
+        let queries: List<OpId> = self.view.queries.keys().copied().collect();
         queries.into_iter().for_each(|query| self.pursue(query, ctx));
     }
 
@@ -197,7 +197,7 @@ impl Cqrs {
             self.project(events, ctx);
         } else if let Some(last) = events.last() {
             let (upto, changes) = (last.position, self.changes(&events, ctx));
-            let (aside, commands) = (Vec::new(), Vec::new());
+            let (aside, commands) = (List::new(), List::new());
             let projected = Projected { edition, upto, changes, aside, commands };
             self.apply(ctx.write(Record::Projected(projected)));
         }
@@ -207,8 +207,8 @@ impl Cqrs {
         }
     }
 
-    fn changes(&mut self, events: &[Stored<Booked>], ctx: &mut Ctx<'_>) -> Vec<Change> {
-        let mut changes = Vec::new();
+    fn changes(&mut self, events: &[Stored<Booked>], ctx: &mut Ctx<'_>) -> List<Change> {
+        let mut changes = List::new();
         for stored in events {
             self.view.newest = self.view.newest.max(day(stored));
             changes.extend(self.view.shape.changes(stored, self.view.newest, ctx));
@@ -217,7 +217,7 @@ impl Cqrs {
     }
 
     /// Adds events to the rows that are read.
-    fn project(&mut self, mut events: Vec<Stored<Booked>>, ctx: &mut Ctx<'_>) {
+    fn project(&mut self, mut events: List<Stored<Booked>>, ctx: &mut Ctx<'_>) {
         let nth = ctx.config().poison.unwrap_or(u64::MAX);
         let is_poison = |stored: &Stored<Booked>| stored.position.is_multiple_of(nth);
         let first = events.iter().position(is_poison);
@@ -226,7 +226,7 @@ impl Cqrs {
         }
         let Some(upto) = events.last().map(|stored| stored.position) else { return };
         let commands = events.iter().map(|stored| stored.command).collect();
-        let (aside, events): (Vec<_>, Vec<_>) = events.into_iter().partition(is_poison);
+        let aside: List<_> = events.extract_if(.., |stored| is_poison(stored)).collect();
         if !aside.is_empty() {
             ctx.set_timer(ctx.config().repair, Timer::Repair);
         }
@@ -343,7 +343,7 @@ impl Cqrs {
             Awaits::End | Awaits::Row | Awaits::Delay => false,
         };
         let ready = view.queries.iter().filter(|(_, query)| is_ready(query));
-        let ready: Vec<(OpId, u32)> = ready.map(|(op, query)| (*op, query.row)).collect();
+        let ready: List<(OpId, u32)> = ready.map(|(op, query)| (*op, query.row)).collect();
         for (op, row) in ready {
             let is_evicted = view_lacks(&self.view, row) && ctx.step(Step::LoadEvicted);
             if is_evicted {

@@ -17,7 +17,7 @@ use super::{
     settings::{Config, OWNER, Way},
 };
 use crate::{
-    base::{ids::NodeId, table::Table},
+    base::{ids::NodeId, list::List, table::Table},
     blocks::broker::{self, Batch, Consumer, Delivery, Partition},
     engine::protocol::Logged,
 };
@@ -93,8 +93,8 @@ impl Replica {
     }
 
     /// What is newer than what is known of its row, here or in this message.
-    fn take(&mut self, read: Option<Read>, changes: Vec<Change>, ctx: &mut Ctx<'_>) {
-        let mut newer: Vec<Change> = Vec::new();
+    fn take(&mut self, read: Option<Read>, changes: List<Change>, ctx: &mut Ctx<'_>) {
+        let mut newer: List<Change> = List::new();
         for change in changes {
             let known = newer.iter().rev().find(|known| known.key == change.key);
             let known = known.or_else(|| self.rows.get(&change.key)).map(|known| known.version);
@@ -117,7 +117,7 @@ impl Replica {
 
     pub(super) fn on_batch(&mut self, batch: Batch<Event>, ctx: &mut Ctx<'_>) {
         let partition = batch.asked.partition;
-        let (mut upto, mut changes) = (None, Vec::new());
+        let (mut upto, mut changes) = (None, List::new());
         for Delivery { at, event, .. } in self.consumer.fresh(batch, None, ctx) {
             if event.schema <= self.knows {
                 changes.push(event.change);
@@ -158,7 +158,7 @@ impl Replica {
     pub(super) fn on_found(
         &mut self,
         asked: Place,
-        changes: Vec<Change>,
+        changes: List<Change>,
         next: Option<Place>,
         ctx: &mut Ctx<'_>,
     ) {

@@ -21,6 +21,7 @@ use crate::base::order::Order as _;
 use crate::{
     base::{
         ids::{NodeId, OpId},
+        list::List,
         table::Table,
         time::{Duration, Time},
     },
@@ -161,7 +162,7 @@ impl Owner {
     }
 
     /// What the log has behind a commit; what is cut off is in the broker.
-    fn changes_after(&self, after: Version) -> Vec<Change> {
+    fn changes_after(&self, after: Version) -> List<Change> {
         let after = after.max(self.database.changes_kept_after());
         let commits = self.database.changes_after(after).into_iter().flatten();
         commits.flat_map(changes).collect()
@@ -175,13 +176,13 @@ impl Owner {
     }
 
     /// Rows that are newer by a column, oldest first, and the mark of the newest.
-    fn newer(&self, since: u64, ctx: &mut Ctx<'_>) -> (Vec<Change>, Option<Place>) {
-        let Way::Polling { by, .. } = ctx.config().way else { return (Vec::new(), None) };
+    fn newer(&self, since: u64, ctx: &mut Ctx<'_>) -> (List<Change>, Option<Place>) {
+        let Way::Polling { by, .. } = ctx.config().way else { return (List::new(), None) };
         let marked = self.rows().map(|(change, row)| match by {
             Column::UpdatedAt => (row.updated_at.as_nanos(), change),
             Column::Version => (change.version.0, change),
         });
-        let mut newer: Vec<(u64, Change)> = marked.filter(|(mark, _)| since < *mark).collect();
+        let mut newer: List<(u64, Change)> = marked.filter(|(mark, _)| since < *mark).collect();
         // A table without marks has nothing to show for a deleted row.
         if newer.iter().any(|(_, change)| change.value.is_none())
             && (by == Column::UpdatedAt || !ctx.step(Step::TellOfDeleted))
@@ -193,7 +194,7 @@ impl Owner {
         (newer.into_iter().map(|(_, change)| change).collect(), upto)
     }
 
-    fn page(&self, from: u32, config: &Config) -> (Vec<Change>, Option<Place>) {
+    fn page(&self, from: u32, config: &Config) -> (List<Change>, Option<Place>) {
         let mut rows = self.rows().map(|(change, _)| change).filter(|change| from <= change.key);
         let page = rows.by_ref().take(config.page_rows.into()).collect();
         (page, rows.next().map(|change| Place::Key(change.key)))

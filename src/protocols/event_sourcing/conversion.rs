@@ -14,7 +14,7 @@
 
 use super::{Ctx, EventSourcing, Record, Step, Timer, settings::Conversion};
 use crate::{
-    base::{table::Table, time::Duration},
+    base::{list::List, table::Table, time::Duration},
     blocks::bank_account::{Event, NEWEST},
     engine::protocol::Protocol as _,
 };
@@ -97,7 +97,7 @@ impl EventSourcing {
     }
 
     /// The events of a stream between two versions, from the copies as far as these go.
-    pub(super) fn events(&self, stream: u32, after: u64, upto: u64) -> Vec<Event> {
+    pub(super) fn events(&self, stream: u32, after: u64, upto: u64) -> List<Event> {
         let copied = self.converted.of(stream).iter().cloned();
         let covered = self.converted.covers.get(&stream).copied().unwrap_or(0);
         let behind = self.log.stream(stream).skip(covered).map(|it| it.event.clone());

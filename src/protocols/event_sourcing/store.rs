@@ -15,6 +15,7 @@ use super::{
     Ctx, EventSourcing, Loaded, Message, Record, Step, Timer, follower, handler::line_item,
     partitions::Waiter, time_travel::Millis,
 };
+use crate::base::list::List;
 use crate::{
     base::ids::NodeId,
     blocks::{
@@ -94,7 +95,7 @@ impl EventSourcing {
     }
 
     /// All events of a command, each with its own position and version.
-    fn batch(&self, first: &Stored<Event>, further: Vec<Event>) -> Vec<Stored<Event>> {
+    fn batch(&self, first: &Stored<Event>, further: Vec<Event>) -> List<Stored<Event>> {
         let taken = self.log.taken().max(first.position);
         let further = further.into_iter().zip(1..).map(|(event, nth)| {
             let (version, command) = (first.version + nth, line_item(first.command, nth));
@@ -143,7 +144,7 @@ impl EventSourcing {
         let (settled, last) = (self.log.settled(), self.log.last());
         let upto = if settled < last && ctx.step(Step::WaitForOpen) { settled } else { last };
         let events = self.log.after(after).take_while(|stored| stored.position <= upto);
-        let events: Vec<_> = events.take(EVENTS_MAX).cloned().collect();
+        let events: List<_> = events.take(EVENTS_MAX).cloned().collect();
         if !events.is_empty() {
             ctx.send(from, Message::Events(events));
         }

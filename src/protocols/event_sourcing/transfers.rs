@@ -16,6 +16,7 @@ use super::{
     Ctx, EventSourcing, Message, Record, Step, Timer,
     handler::{Asker, Want, Work, command, number},
 };
+use crate::base::list::List;
 use crate::{
     base::ids::NodeId,
     blocks::{
@@ -46,7 +47,8 @@ impl EventSourcing {
                 ctx.send(partition, Message::Follow(self.position(partition)));
             }
         }
-        for (number, transfer) in &self.open.clone() {
+        let open: List<_> = self.open.iter().map(|(number, open)| (*number, *open)).collect();
+        for (number, transfer) in &open {
             let receive = Want::Command(Command::Receive(transfer.amount));
             self.move_on((*number, *transfer), (1, transfer.to, receive), ctx);
         }
@@ -76,7 +78,7 @@ impl EventSourcing {
     pub(super) fn on_events(
         &mut self,
         from: NodeId,
-        mut events: Vec<Stored<Event>>,
+        mut events: List<Stored<Event>>,
         ctx: &mut Ctx<'_>,
     ) {
         events.retain(|stored| self.position(from) < stored.position);

@@ -14,7 +14,7 @@ use super::{Charge, Ctx, Outcome, Record, Reply, Step, Timer};
 use crate::{
     base::{
         ids::{NodeId, OpId},
-        table::Table,
+        table::Numbered,
     },
     blocks::rpc::{self, CallId, Caller, Ended, Steps, Why},
     engine::{
@@ -28,11 +28,11 @@ use serde::Serialize;
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Front {
     // Replayed from the log.
-    asked: Table<OpId, Charge>,
+    asked: Numbered<OpId, Charge>,
     // Lost in a crash.
     caller: Caller<Charge>,
     /// How many servers were asked, one after the other.
-    rounds: Table<OpId, u32>,
+    rounds: Numbered<OpId, u32>,
 }
 
 impl Front {
@@ -123,7 +123,7 @@ impl Front {
 
     pub(super) fn apply(&mut self, record: Logged<Record>) {
         match record.into_inner() {
-            Record::Asked(op, charge) => _ = self.asked.insert(op, charge),
+            Record::Asked(op, charge) => self.asked.insert(op, charge),
             Record::Closed(op) => {
                 self.asked.remove(&op);
                 self.rounds.remove(&op);

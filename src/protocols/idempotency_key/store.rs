@@ -20,7 +20,7 @@ use super::{
     Statement, Step, Timer,
 };
 use crate::{
-    base::{ids::NodeId, table::Set},
+    base::{ids::NodeId, list::List, table::Set},
     blocks::database::{self, Database, Retention, Transaction, Version},
     engine::protocol::Logged,
 };
@@ -136,7 +136,7 @@ impl Store {
             row.outcome.is_some() && row.at.is_some_and(|at| now.saturating_since(at) > life)
         };
         let rows = self.database.scan(Keys).filter(|(_, row)| is_over(row));
-        let expired: Vec<_> = rows.map(|(key, _)| key).collect();
+        let expired: List<_> = rows.map(|(key, _)| key).collect();
         let mut txn = self.database.begin();
         for key in expired {
             txn.delete(Keys, key).expect("a row that was just scanned is there");

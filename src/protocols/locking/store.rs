@@ -13,6 +13,7 @@ use super::{
     Config, Ctx, Locking, Message, Record, Row, Step, Timer, Transaction,
     settings::{Deadlocks, Scheme},
 };
+use crate::base::list::List;
 use crate::{
     base::ids::{NodeId, OpId, TxnId},
     blocks::database::{Asked, Mode},
@@ -36,7 +37,7 @@ impl Locking {
         &mut self,
         from: NodeId,
         (op, number): (OpId, u64),
-        (keys, lock): (Vec<u32>, Option<Mode>),
+        (keys, lock): (List<u32>, Option<Mode>),
         ctx: &mut Ctx<'_>,
     ) {
         if self.done.contains_key(&op) {
@@ -124,7 +125,7 @@ impl Locking {
         &mut self,
         from: NodeId,
         (op, number): (OpId, u64),
-        (keys, mode): (Vec<u32>, Mode),
+        (keys, mode): (List<u32>, Mode),
         ctx: &mut Ctx<'_>,
     ) {
         let txn = TxnId::from(op);
@@ -152,7 +153,7 @@ impl Locking {
             next += 1;
             let Some(session) = self.sessions.get(&txn) else { continue };
             let row = (session.wants, self.row(session.wants, ctx.config()));
-            ctx.send(session.worker, Message::Rows(session.op, session.number, vec![row]));
+            ctx.send(session.worker, Message::Rows(session.op, session.number, List::from([row])));
             if !ctx.step(Step::HoldLocks) {
                 granted.extend(self.locks.release(txn));
             }

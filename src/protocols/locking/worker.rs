@@ -16,6 +16,7 @@ use super::{
 use crate::{
     base::{
         ids::{NodeId, OpId},
+        list::List,
         table::Table,
         time::{Duration, Time},
     },
@@ -63,7 +64,7 @@ impl Job {
             stage: Stage::Begins,
             failures: 0,
             number: 0,
-            rows: Table::new(),
+            rows: Table::from_spare(),
             since: Time::ZERO,
             paused: Duration::ZERO,
         }
@@ -75,8 +76,8 @@ impl Job {
     }
 
     /// The rows that it needs and has not read, in the order in which it thinks of them.
-    fn missing(&self) -> Vec<u32> {
-        let mut keys = vec![self.from, self.to];
+    fn missing(&self) -> List<u32> {
+        let mut keys = List::from([self.from, self.to]);
         if self.other() != self.to {
             keys.insert(1, self.other());
         }
@@ -161,7 +162,7 @@ impl Locking {
         &mut self,
         op: OpId,
         number: u64,
-        rows: Vec<(u32, Row)>,
+        rows: List<(u32, Row)>,
         ctx: &mut Ctx<'_>,
     ) {
         let Some(job) = self.jobs.get_mut(&op) else { return };
@@ -218,6 +219,7 @@ impl Locking {
 
     pub(super) fn finish(&mut self, op: OpId, answer: Answer, ctx: &mut Ctx<'_>) {
         let Some(job) = self.jobs.remove(&op) else { return };
+        job.rows.into_spare();
         ctx.cancel_timer(Timer::Next(op));
         ctx.reply(op, answer);
         let ends_itself = ctx.config().scheme == Scheme::Pessimistic && answer == Answer::Done;
@@ -229,7 +231,7 @@ impl Locking {
 }
 
 /// What a worker reads next: all at once, or one row after the other if it locks them.
-fn next_rows(job: &Job, ctx: &mut Ctx<'_>) -> (Vec<u32>, Option<Mode>) {
+fn next_rows(job: &Job, ctx: &mut Ctx<'_>) -> (List<u32>, Option<Mode>) {
     let mut keys = job.missing();
     if ctx.config().scheme != Scheme::Pessimistic {
         return (keys, None);

@@ -12,6 +12,7 @@ use super::{
     Change, Ctx, MOVER, Message, Migration, Record, Request, Row, Step, Timer, mover::Ticket,
     phases::Stage, settings::Approach,
 };
+use crate::base::list::List;
 use crate::{
     base::ids::{NodeId, NodeSet, OpId},
     engine::{
@@ -49,10 +50,10 @@ impl Migration {
     }
 
     /// The stores that a request has still to reach, in order.
-    fn missing(&self, request: &Request, approach: Approach) -> Vec<NodeId> {
+    fn missing(&self, request: &Request, approach: Approach) -> List<NodeId> {
         let routes = self.stage.routes(request.key, approach);
         if request.row.is_none() {
-            return vec![routes.reads];
+            return List::from([routes.reads]);
         }
         let writes = routes.writes.into_iter().flatten();
         writes.filter(|store| !request.kept.contains(*store)).collect()
@@ -150,7 +151,7 @@ impl Migration {
     }
 
     fn go_on_with_all(&mut self, ctx: &mut Ctx<'_>) {
-        let open: Vec<OpId> = self.open.keys().copied().collect();
+        let open: List<OpId> = self.open.keys().copied().collect();
         open.into_iter().for_each(|op| self.go_on(op, ctx));
     }
 
@@ -162,7 +163,7 @@ impl Migration {
             return self.enter(self.stage.back(), ctx);
         }
         let late = self.open.iter().filter(|(_, request)| request.waited > 1);
-        let late: Vec<OpId> = late.map(|(op, _)| *op).collect();
+        let late: List<OpId> = late.map(|(op, _)| *op).collect();
         late.into_iter().for_each(|op| self.go_on(op, ctx));
         self.change(ctx);
     }

@@ -15,6 +15,7 @@ use super::{
     phases::{Phase, Stage},
 };
 use crate::base::ids::NodeId;
+use crate::base::list::List;
 use serde::{Deserialize, Serialize};
 
 /// A phase as one boot of the application has begun it.
@@ -40,7 +41,7 @@ pub(super) struct Job {
     /// The question that is open.
     question: Option<(u64, NodeId, Message)>,
     /// From where to where rows are copied, one after the other.
-    passes: Vec<(NodeId, NodeId)>,
+    passes: List<(NodeId, NodeId)>,
     /// The last row that was copied.
     after: Option<u32>,
 }
@@ -88,14 +89,16 @@ impl Migration {
         let (old, new) = stage.stores();
         match stage.phase {
             _ if stage.is_over() => {}
-            Phase::Backfill => self.copy(vec![(old, new)], ctx),
-            Phase::Verify if ctx.step(Step::Verify) => self.copy(vec![(old, new), (new, old)], ctx),
+            Phase::Backfill => self.copy(List::from([(old, new)]), ctx),
+            Phase::Verify if ctx.step(Step::Verify) => {
+                self.copy(List::from([(old, new), (new, old)]), ctx)
+            }
             Phase::TakeDown => self.ask(old, |number| Message::TakeDown(number, stage), ctx),
             _ => self.stay(stage, ctx),
         }
     }
 
-    fn copy(&mut self, passes: Vec<(NodeId, NodeId)>, ctx: &mut Ctx<'_>) {
+    fn copy(&mut self, passes: List<(NodeId, NodeId)>, ctx: &mut Ctx<'_>) {
         (self.job.passes, self.job.after) = (passes, None);
         self.list(ctx);
     }
@@ -109,7 +112,7 @@ impl Migration {
         self.ask(from, |number| Message::List(number, stage, after, fence), ctx);
     }
 
-    pub(super) fn on_rows(&mut self, number: u64, rows: Vec<(u32, Row)>, ctx: &mut Ctx<'_>) {
+    pub(super) fn on_rows(&mut self, number: u64, rows: List<(u32, Row)>, ctx: &mut Ctx<'_>) {
         if !self.is_answered(number) {
             return;
         }

@@ -7,6 +7,7 @@
 //! ```
 
 use super::{Change, Ctx, MOVER, Message, Migration, Record, Row, Step, Timer, phases::Stage};
+use crate::base::list::List;
 use crate::{
     base::ids::{NodeId, OpId},
     engine::protocol::Protocol as _,
@@ -26,12 +27,12 @@ impl Migration {
         }
         if self.is_newer(key, row) || !ctx.step(Step::CompareWrites) {
             let record = match row.value {
-                None if !ctx.step(Step::MarkDeleted) => Record::Removed(0, vec![key]),
-                _ => Record::Rows(vec![(key, row)], tell),
+                None if !ctx.step(Step::MarkDeleted) => Record::Removed(0, List::from([key])),
+                _ => Record::Rows(List::from([(key, row)]), tell),
             };
             self.apply(ctx.force(Step::ForceRows, record));
             if let Some(store) = tell {
-                ctx.send(store, Message::Copy(row.version, vec![(key, row)]));
+                ctx.send(store, Message::Copy(row.version, List::from([(key, row)])));
             }
         }
         ctx.send(super::APPLICATION, Message::Kept(op, row.version));
@@ -55,7 +56,7 @@ impl Migration {
         &mut self,
         from: NodeId,
         number: u64,
-        mut rows: Vec<(u32, Row)>,
+        mut rows: List<(u32, Row)>,
         ctx: &mut Ctx<'_>,
     ) {
         if ctx.step(Step::CompareCopies) {
@@ -101,7 +102,7 @@ impl Migration {
             let row = self.rows.get(key).filter(|row| row.version == *version);
             let row = row.expect("a row is told in the version that is kept");
             if *version <= self.overdue {
-                ctx.send(*store, Message::Copy(*version, vec![(*key, *row)]));
+                ctx.send(*store, Message::Copy(*version, List::from([(*key, *row)])));
             }
         }
         self.overdue = self.untold.values().map(|(version, _)| *version).max().unwrap_or(0);

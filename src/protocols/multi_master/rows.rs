@@ -20,7 +20,7 @@
 //! Limits: an empty row remains, with its vector, and requests are remembered for ever.
 
 use crate::{
-    base::{ids::OpId, table::Set},
+    base::{ids::OpId, list::List, table::Set},
     blocks::seen::{Seen, Tag},
 };
 use serde::{Deserialize, Serialize};
@@ -38,7 +38,7 @@ pub struct Stamp {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Written {
     /// The items that the row holds, in order: a value, a cart, nothing.
-    Items(Vec<i64>),
+    Items(List<i64>),
     /// All that a master ever added to a counter, and all that it took from it.
     Count(i64, i64),
 }
@@ -59,7 +59,7 @@ pub struct Row {
     /// The changes that went into it.
     seen: Seen,
     /// What is left of them, in the order of their tags.
-    versions: Vec<Version>,
+    versions: List<Version>,
     /// The requests that asked for them, where clients ask again.
     #[serde(default, skip_serializing_if = "Set::is_empty")]
     requests: Set<Done>,
@@ -92,6 +92,11 @@ pub enum Rule {
 }
 
 impl Row {
+    /// Whether it has no items.
+    pub fn is_empty(&self) -> bool {
+        self.versions.iter().all(|version| version.written == Written::Items(List::new()))
+    }
+
     /// The changes that went into it.
     pub fn seen(&self) -> &Seen {
         &self.seen
@@ -111,10 +116,10 @@ impl Row {
     /// one: who replaced what one of them wrote has replaced the other, too.
     pub fn drop_repeated(&mut self) {
         let is_gone = |done: &&Done| !self.versions.iter().any(|held| held.tag == done.change);
-        let gone: Vec<OpId> =
+        let gone: List<OpId> =
             self.requests.iter().filter(is_gone).map(|done| done.request).collect();
         let gone = self.requests.iter().filter(|done| gone.contains(&done.request));
-        let gone: Vec<Tag> = gone.map(|done| done.change).collect();
+        let gone: List<Tag> = gone.map(|done| done.change).collect();
         self.versions.retain(|held| !gone.contains(&held.tag));
     }
 
@@ -124,7 +129,7 @@ impl Row {
     }
 
     /// The tags of some versions.
-    pub fn tags(&self, of: impl Fn(&Version) -> bool) -> Vec<Tag> {
+    pub fn tags(&self, of: impl Fn(&Version) -> bool) -> List<Tag> {
         self.versions.iter().filter(|version| of(version)).map(|version| version.tag).collect()
     }
 
@@ -138,8 +143,8 @@ impl Row {
     }
 
     /// What a reader finds: the union of all carts, by maximum; or the sum of all counts.
-    pub fn items(&self) -> Vec<i64> {
-        let (mut items, mut sum) = (Vec::new(), None);
+    pub fn items(&self) -> List<i64> {
+        let (mut items, mut sum) = (List::new(), None);
         for version in &self.versions {
             match &version.written {
                 Written::Items(more) => items = union_by_maximum(&items, more),
@@ -178,7 +183,7 @@ impl Row {
         };
         self.versions.retain(stays);
         let news = other.versions.iter().filter(|version| !self.seen.covers(version.tag));
-        let news: Vec<Version> = news.cloned().collect();
+        let news: List<Version> = news.cloned().collect();
         self.settle(news.into_iter(), rule);
         self.seen.join(&other.seen);
         self.requests.extend(other.requests.iter().copied());
@@ -202,8 +207,8 @@ impl Row {
 }
 
 /// Of each item as many as either has: two sorted lists become one.
-fn union_by_maximum(one: &[i64], other: &[i64]) -> Vec<i64> {
-    let (mut all, mut rest) = (Vec::with_capacity(one.len() + other.len()), other);
+fn union_by_maximum(one: &[i64], other: &[i64]) -> List<i64> {
+    let (mut all, mut rest) = (List::new(), other);
     for item in one {
         let before = rest.partition_point(|its| its < item);
         all.extend_from_slice(&rest[..before]);
@@ -229,15 +234,15 @@ mod tests {
     type Step = (u32, u64, u8);
 
     /// All rows that three masters ever hold when they do this.
-    fn told(steps: &[Step], rule: Rule) -> Vec<Row> {
-        let (mut rows, mut all) = (vec![Row::default(); 3], vec![Row::default()]);
+    fn told(steps: &[Step], rule: Rule) -> List<Row> {
+        let (mut rows, mut all) = (vec![Row::default(); 3], List::from([Row::default()]));
         for (nth, &(master, time, what)) in steps.iter().enumerate() {
             let at = master as usize;
             if what < 3 {
                 let other = rows[usize::from(what)].clone();
                 rows[at].merge(&other, rule);
             } else {
-                let written = (what != 3).then(|| Written::Items(vec![nth as i64]));
+                let written = (what != 3).then(|| Written::Items(List::from([nth as i64])));
                 let stamp = Stamp { time, count: 0 };
                 let replaced = rows[at].tags(|_| what < 6 && rule == Rule::Beside);
                 rows[at].change((master, stamp), &replaced, written, rule);
@@ -276,7 +281,7 @@ mod tests {
                 }
             }
             let sum: i64 = asked.iter().map(|request| i64::from(*request)).sum();
-            let expected = if asked.is_empty() { Vec::new() } else { vec![sum] };
+            let expected = if asked.is_empty() { List::new() } else { List::from([sum]) };
             prop_assert_eq!(merged(&rows, Rule::Beside).items(), expected);
         }
 

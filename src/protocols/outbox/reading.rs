@@ -19,7 +19,7 @@ use super::settings::{Cursor, Publish};
 use super::{Config, Ctx, Event, Message, Name, OutboxTable, Row, Service, Step};
 use crate::base::order::Order as _;
 use crate::{
-    base::{ids::NodeId, time::Duration},
+    base::{ids::NodeId, list::List, time::Duration},
     blocks::database::{Commit, OutOfReach, Version},
 };
 
@@ -56,7 +56,7 @@ impl Service {
     /// Deletes what a relay says is published, and lets go of the log that all have read.
     fn prune(&mut self, relay: NodeId, after: u64, ctx: &mut Ctx<'_>) {
         let rows = self.placed(relay, ctx.config());
-        let done: Vec<u64> =
+        let done: List<u64> =
             rows.into_iter().filter(|row| row.0 <= after).map(|(_, row, _)| row).collect();
         if done.is_empty() || !ctx.step(Step::Prune) {
             return;
@@ -86,12 +86,12 @@ impl Service {
             Publish::Tailing { .. } => self.logged(relay, after, config),
             Publish::Polling { .. } | Publish::DualWrite { .. } => self.placed(relay, config),
         };
-        let mut rows: Vec<Placed> = rows.into_iter().filter(|row| after < row.0).collect();
+        let mut rows: List<Placed> = rows.into_iter().filter(|row| after < row.0).collect();
         rows.order_by_key(|row| row.0);
         let upto = self.settled_before(after, &rows, ctx);
         rows.retain(|row| row.0 < upto);
         rows.truncate(config.batch_max.into());
-        let places: Vec<u64> = rows.iter().map(|row| row.0).collect();
+        let places: List<u64> = rows.iter().map(|row| row.0).collect();
         if !rows.is_sorted_by_key(|row| row.1) && !ctx.step(Step::InOrderOfCommits) {
             rows.order_by_key(|row| row.1);
         }
@@ -133,7 +133,7 @@ impl Service {
     }
 
     /// The rows of a relay's share that stand in the table.
-    pub(super) fn placed(&self, relay: NodeId, config: &Config) -> Vec<Placed> {
+    pub(super) fn placed(&self, relay: NodeId, config: &Config) -> List<Placed> {
         let by_id = config.publish.is_by_id();
         let rows = self.database.scan(OutboxTable).map(|(id, event)| {
             let commit = self.database.row_version(OutboxTable, id).0;
@@ -143,7 +143,7 @@ impl Service {
     }
 
     /// Those that the log of the database tells of, be they deleted by now or not.
-    fn logged(&self, relay: NodeId, after: u64, config: &Config) -> Vec<Placed> {
+    fn logged(&self, relay: NodeId, after: u64, config: &Config) -> List<Placed> {
         let changes = match self.database.changes_after(Version(after)) {
             Ok(changes) => changes,
             // A relay that lost its cursor: what is cut off was published.
@@ -151,7 +151,7 @@ impl Service {
                 let kept = self.database.changes_after(kept_after);
                 kept.expect("that is where it begins")
             }
-            Err(OutOfReach::Ahead { .. }) => return Vec::new(),
+            Err(OutOfReach::Ahead { .. }) => return List::new(),
         };
         let written = changes.flat_map(|Commit { version, changes }| {
             let rows = changes.iter().filter(|change| change.id.table == Name::OutboxTable);

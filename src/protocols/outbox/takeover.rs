@@ -15,6 +15,7 @@
 //! Limits: who is silent is told by the clock of the database.
 
 use super::{Claims, Config, Ctx, Event, Orders, OutboxTable, Service, reading::Placed};
+use crate::base::list::List;
 use crate::base::order::Order as _;
 use crate::{base::ids::NodeId, blocks::database::Version};
 
@@ -46,7 +47,7 @@ impl Service {
     }
 
     /// The rows of a share, in the order in which they would go out.
-    fn rows_of(&self, share: NodeId, config: &Config) -> Vec<Placed> {
+    fn rows_of(&self, share: NodeId, config: &Config) -> List<Placed> {
         let mut rows = self.placed(self.publisher(share), config);
         rows.retain(|(_, row, event)| config.share_of((*row, event.key)) == Some(share));
         rows.order_by_key(|row| row.0);
@@ -58,7 +59,7 @@ impl Service {
     }
 
     /// The claim comes last: after a crash before it the rows belong to whom they belonged.
-    fn claim(&mut self, share: NodeId, mut rows: Vec<Placed>, relay: NodeId, ctx: &mut Ctx<'_>) {
+    fn claim(&mut self, share: NodeId, mut rows: List<Placed>, relay: NodeId, ctx: &mut Ctx<'_>) {
         rows.order_by_key(|(.., event)| self.committed_at(event));
         for (_, row, event) in rows {
             let mut txn = self.database.begin();

@@ -15,6 +15,7 @@
 
 use crate::base::{
     ids::{Lsn, OpId},
+    list::List,
     table::Table,
 };
 use serde::{Deserialize, Serialize};
@@ -51,7 +52,7 @@ pub struct Entry {
 
 /// Changes in the order of the log. On a screen a long row is told by its ends.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entries(pub(super) Vec<Entry>);
+pub struct Entries(pub(super) List<Entry>);
 
 impl fmt::Debug for Entries {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -89,7 +90,7 @@ pub struct Tail {
 /// The log of one node.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Log {
-    entries: Vec<Entry>,
+    entries: List<Entry>,
     /// Oldest first. Those that began after the last entry are known, and not reached yet.
     terms: Vec<Began>,
     /// Where each request stands, so that one that comes again is recognised.
@@ -99,7 +100,7 @@ pub(super) struct Log {
 impl Default for Log {
     fn default() -> Self {
         let terms = vec![Began { term: Term(1), after: Lsn(0) }];
-        Self { entries: Vec::new(), terms, places: Table::new() }
+        Self { entries: List::new(), terms, places: Table::new() }
     }
 }
 

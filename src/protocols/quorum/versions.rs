@@ -50,8 +50,18 @@ impl fmt::Debug for Version {
 }
 
 /// What is held of one key: nothing, one version, or siblings. Sorted by tag.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions(SmallVec<[Version; 1]>);
+
+impl Clone for Versions {
+    #[inline]
+    fn clone(&self) -> Self {
+        match &self.0[..] {
+            [only] => Self::of(only.clone()),
+            _ => Self(self.0.clone()),
+        }
+    }
+}
 
 impl Versions {
     /// Just this one.

@@ -16,6 +16,7 @@ use super::{
     Order, What,
     settings::{Config, bit},
 };
+use crate::base::list::List;
 use crate::{
     blocks::broker::Position,
     engine::facts::{Fact, Facts, SagaEnd, StepKind},
@@ -30,7 +31,7 @@ pub struct Turn {
     pub(super) saga: u64,
     pub(super) order: Order,
     /// What the saga sets out to do, where it begins: which steps each waits for, and its kind.
-    pub(super) plan: Vec<(u32, StepKind)>,
+    pub(super) plan: List<(u32, StepKind)>,
     /// Where the event stands in the broker's log.
     pub(super) at: Option<Position>,
     pub(super) heard: Option<What>,

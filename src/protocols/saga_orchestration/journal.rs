@@ -10,6 +10,7 @@
 //! again: it knows what it has done.
 
 use super::{At, Ctx, Orchestrator, Order, Step, settings::Plan};
+use crate::base::list::List;
 use crate::{
     blocks::database::{self, Key},
     engine::facts::{Fact, Facts, SagaEnd, StepKind},
@@ -34,7 +35,7 @@ pub struct Saga {
     pub(super) number: u64,
     pub(super) order: Order,
     pub(super) course: Course,
-    pub(super) steps: Vec<State>,
+    pub(super) steps: List<State>,
     /// Steps whose services hold a lock for it, one bit each, once it is over.
     pub(super) held: u32,
 }
@@ -105,10 +106,10 @@ impl Orchestrator {
 
     pub(super) fn commit(&mut self, saga: Saga, end: Option<SagaEnd>) -> database::Record<Row> {
         let number = saga.number;
-        let plan = self.plan.clone();
+        let is_new = self.database.get(Plans, number).is_none();
         let mut txn = self.database.begin();
-        if txn.get(Plans, number).is_none() {
-            let steps = plan.steps.iter().map(|step| (step.after, step.kind)).collect();
+        if is_new {
+            let steps = self.plan.steps.iter().map(|step| (step.after, step.kind)).collect();
             txn.put(Plans, number, steps);
         }
         txn.put(Sagas, number, saga);

@@ -20,6 +20,7 @@ use super::{
 use crate::{
     base::{
         ids::{NodeId, OpId},
+        list::List,
         table::Table,
         time::Duration,
     },
@@ -281,7 +282,7 @@ impl Page {
             None => Answer::Done,
         };
         let wanted = self.shape.rows().count() as u32;
-        let mut rows = Vec::with_capacity(wanted as usize);
+        let mut rows = List::new();
         rows.extend(self.shape.rows().filter_map(|row| {
             let age_max = match (config.source(row.0), cached) {
                 (Source::Served, _) => Some(cached.unwrap_or_default()),

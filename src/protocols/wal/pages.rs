@@ -13,7 +13,7 @@
 //!
 //! Limits: a damaged page is not rebuilt from older segments, even where they are still there.
 
-use crate::base::{ids::Lsn, table::Table};
+use crate::base::{ids::Lsn, list::List, table::Table};
 use crate::{blocks::journal::Verify, engine::disk::SECTOR_BYTES};
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
@@ -28,7 +28,7 @@ pub(super) struct Page {
     /// The latest change in it when it was written out last.
     pub(super) written: Lsn,
     /// One value per key, 0 before its first write.
-    pub(super) values: Vec<i64>,
+    pub(super) values: List<i64>,
 }
 
 /// What is wrong with a page or with the checkpoint.
@@ -66,8 +66,9 @@ impl Refusal {
 }
 
 impl Change {
-    pub(super) fn encode(self) -> Vec<u8> {
-        [&self.key.to_le_bytes()[..], &self.value.to_le_bytes()].concat()
+    pub(super) fn encode(self) -> [u8; 12] {
+        let both = u128::from(self.value as u64) << 32 | u128::from(self.key);
+        std::array::from_fn(|place| both.to_le_bytes()[place])
     }
 
     /// What a frame holds; garbage where nobody checked the frame.
@@ -84,8 +85,8 @@ impl Page {
     }
 
     /// Its bytes, at most a sector.
-    pub(super) fn encode(&self, number: u32) -> Vec<u8> {
-        let mut bytes = vec![0; 4];
+    pub(super) fn encode(&self, number: u32) -> List<u8> {
+        let mut bytes = List::from([0; 4]);
         bytes.extend(number.to_le_bytes());
         bytes.extend(u64::from(self.lsn.0).to_le_bytes());
         bytes.extend(self.values.iter().flat_map(|value| value.to_le_bytes()));
@@ -125,7 +126,7 @@ pub(super) struct Checkpoint {
     /// Everything up to here is in the pages.
     pub(super) redo: Lsn,
     /// Each page that was ever written, with the latest change in it.
-    pub(super) pages: Vec<(u32, Lsn)>,
+    pub(super) pages: List<(u32, Lsn)>,
 }
 
 impl Checkpoint {
@@ -134,8 +135,8 @@ impl Checkpoint {
         Self { redo, pages: written.map(|(number, page)| (*number, page.written)).collect() }
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
-        let mut bytes = vec![0; 4];
+    pub(super) fn encode(&self) -> List<u8> {
+        let mut bytes = List::from([0; 4]);
         bytes.extend((self.pages.len() as u32).to_le_bytes());
         bytes.extend(u64::from(self.redo.0).to_le_bytes());
         for (number, lsn) in &self.pages {
@@ -202,7 +203,7 @@ mod tests {
 
     #[test]
     fn a_page_is_read_back_where_it_was_written_and_nowhere_else() {
-        let page = Page { lsn: Lsn(7), written: Lsn(7), values: vec![5, 0, -3] };
+        let page = Page { lsn: Lsn(7), written: Lsn(7), values: [5, 0, -3].into() };
         let bytes = page.encode(4);
         assert_eq!(Page::decode(&bytes, 4, 3, Verify::Chained), Ok(Some(page)));
         assert_eq!(Page::decode(&bytes, 5, 3, Verify::Chained), Err(Flaw::Misplaced(4)));
@@ -211,8 +212,8 @@ mod tests {
 
     #[test]
     fn every_flipped_bit_of_a_page_and_of_a_checkpoint_is_seen() {
-        let page = Page { lsn: Lsn(7), written: Lsn(7), values: vec![5] };
-        let checkpoint = Checkpoint { redo: Lsn(6), pages: vec![(4, Lsn(7)), (9, Lsn(2))] };
+        let page = Page { lsn: Lsn(7), written: Lsn(7), values: [5].into() };
+        let checkpoint = Checkpoint { redo: Lsn(6), pages: [(4, Lsn(7)), (9, Lsn(2))].into() };
         let (page, kept) = (page.encode(4), checkpoint.encode());
         assert_eq!(Checkpoint::decode(&kept), Ok(checkpoint));
         for bit in 0..page.len() * 8 {

@@ -15,6 +15,7 @@ use super::{
     Level,
     log::{Access, Kind, Log, NONE, Object, Outcome},
 };
+use crate::base::list::List;
 
 /// Something that one read shows.
 pub(super) struct Direct {
@@ -157,7 +158,7 @@ fn internal(log: &Log, reader: u32, object: u32) -> Direct {
 }
 
 /// What steps wrote to an object.
-fn own(log: &Log, steps: &[Access], object: u32) -> Vec<u32> {
+fn own(log: &Log, steps: &[Access], object: u32) -> List<u32> {
     let written = steps.iter().filter_map(|access| match *access {
         Access::Write(version) if log.versions[version as usize].object == object => Some(version),
         _ => None,

@@ -11,6 +11,7 @@
 //! would have found.
 
 use super::log::{Access, Kind, Log, NONE, Object, Outcome, Transaction, Version};
+use crate::base::list::List;
 use crate::base::order::Order as _;
 use crate::{base::time::Time, checkers::history::calls::Moment};
 
@@ -42,14 +43,16 @@ pub(in crate::checkers) struct Chain {
     /// What it was at first.
     pub(in crate::checkers) initial: i64,
     /// First those that committed, in their order, then all others.
-    pub(in crate::checkers) changes: Vec<Change>,
+    pub(in crate::checkers) changes: List<Change>,
 }
 
 /// The log that these changes make.
 pub(in crate::checkers) fn told(transactions: &[Told], chains: &[Chain]) -> Log {
     let mut log = Log::new(Kind::RwRegister);
     log.is_ordered = true;
-    let mut steps: Vec<Vec<Access>> = vec![Vec::new(); transactions.len()];
+    log.objects.reserve(chains.len());
+    log.versions.reserve(chains.iter().map(|chain| chain.changes.len()).sum());
+    let mut steps: Vec<List<Access>> = vec![List::new(); transactions.len()];
     for chain in chains {
         let object = log.objects.len() as u32;
         let first = log.versions.len() as u32;
@@ -80,7 +83,9 @@ pub(in crate::checkers) fn told(transactions: &[Told], chains: &[Chain]) -> Log 
         let longest = (first..first + landed).collect();
         log.objects.push(Object { key, longest, reader: NONE });
     }
-    let mut instants: Vec<Time> =
+    log.transactions.reserve(transactions.len());
+    log.accesses.reserve(2 * log.versions.len());
+    let mut instants: List<Time> =
         transactions.iter().flat_map(|told| [Some(told.begun), told.ended]).flatten().collect();
     instants.order();
     instants.dedup();

@@ -1,0 +1,271 @@
+//! Lists that use the memory of earlier ones, for what is made and dropped at every event.
+//!
+//! ```text
+//!   dropped ──emptied──▶ spare vectors of this thread, by item type ──▶ the next list that is filled
+//! ```
+//!
+//! A [`List`] prints, serializes and compares like a `Vec`, so putting one into a message changes no hash.
+//! Only empty memory passes from list to list, so no run can depend on it. Items stored inline were
+//! rejected for messages: every message of the protocol would grow to the size of the longest list.
+//!
+//! Limits: a thread keeps at most 1 MiB for each item type, and no vector above 16 KiB.
+
+use serde::{Deserialize, Serialize};
+use std::{
+    any::{Any, TypeId},
+    cell::RefCell,
+    fmt,
+    hash::{Hash, Hasher},
+    ops::{Deref, DerefMut},
+};
+
+const KEPT_BYTES_MAX: usize = 1 << 20;
+const VECTOR_BYTES_MAX: usize = 16 << 10;
+/// Further item types have no spare vectors.
+const TYPES_MAX: usize = 256;
+
+/// A `Vec` that takes its memory from dropped lists.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct List<T: 'static>(Vec<T>);
+
+/// The spare vectors of one item type.
+struct Spare<T> {
+    vectors: Vec<Vec<T>>,
+    bytes: usize,
+}
+
+type Shelf = Option<(TypeId, Box<dyn Any>)>;
+
+std::thread_local! {
+    static SHELVES: RefCell<[Shelf; TYPES_MAX]> = const { RefCell::new([const { None }; TYPES_MAX]) };
+}
+
+/// Turns a `TypeId`, which is a hash already, into a number.
+struct Place(u64);
+
+impl Hasher for Place {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 ^= bytes.first().map_or(0, |byte| u64::from(*byte));
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
+/// Visits the spare vectors of a type, unless the thread is ending or has no room for the type.
+#[inline(always)]
+fn visit(of: TypeId, new: fn() -> Box<dyn Any>, visit: impl FnOnce(&mut dyn Any)) {
+    let mut first = Place(0);
+    of.hash(&mut first);
+    _ = SHELVES.try_with(|shelves| {
+        let mut shelves = shelves.borrow_mut();
+        for step in 0..TYPES_MAX {
+            let shelf = &mut shelves[(first.0 as usize + step) % TYPES_MAX];
+            let (known, spare) = shelf.get_or_insert_with(|| (of, new()));
+            if *known == of {
+                return visit(spare.as_mut());
+            }
+        }
+    });
+}
+
+impl<T> List<T> {
+    /// An empty list; takes no memory yet.
+    pub const fn new() -> Self {
+        Self(Vec::new())
+    }
+
+    /// So many copies of an item.
+    pub fn filled(item: T, count: usize) -> Self
+    where
+        T: Clone,
+    {
+        let mut list = Self::new();
+        list.resize(count, item);
+        list
+    }
+
+    /// A list without memory takes a spare vector; one with memory gives it away.
+    #[inline(never)]
+    fn exchange(&mut self) {
+        self.0.clear();
+        let bytes = |vector: &Vec<T>| vector.capacity() * size_of::<T>();
+        let new = || Box::new(Spare::<T> { vectors: Vec::new(), bytes: 0 }) as Box<dyn Any>;
+        visit(TypeId::of::<T>(), new, |spare| {
+            let spare: &mut Spare<T> = spare.downcast_mut().expect("a shelf holds one type");
+            let own = bytes(&self.0);
+            if own == 0 {
+                self.0 = spare.vectors.pop().unwrap_or_default();
+                spare.bytes -= bytes(&self.0);
+            } else if own <= VECTOR_BYTES_MAX && spare.bytes + own <= KEPT_BYTES_MAX {
+                spare.bytes += own;
+                spare.vectors.push(std::mem::take(&mut self.0));
+            }
+        });
+    }
+}
+
+impl<T> Drop for List<T> {
+    #[inline]
+    fn drop(&mut self) {
+        if self.0.capacity() > 0 {
+            self.exchange();
+        }
+    }
+}
+
+impl<T> Deref for List<T> {
+    type Target = Vec<T>;
+
+    #[inline]
+    fn deref(&self) -> &Vec<T> {
+        &self.0
+    }
+}
+
+impl<T> DerefMut for List<T> {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut Vec<T> {
+        if self.0.capacity() == 0 {
+            self.exchange();
+        }
+        &mut self.0
+    }
+}
+
+impl<T> Default for List<T> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<T: Clone> Clone for List<T> {
+    #[inline]
+    fn clone(&self) -> Self {
+        self.as_slice().into()
+    }
+}
+
+impl<T: fmt::Debug> fmt::Debug for List<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl<T: PartialEq, const COUNT: usize> PartialEq<[T; COUNT]> for List<T> {
+    fn eq(&self, other: &[T; COUNT]) -> bool {
+        self.0 == other
+    }
+}
+
+impl<T: Clone> From<&[T]> for List<T> {
+    #[inline]
+    fn from(items: &[T]) -> Self {
+        let mut list = Self::new();
+        if !items.is_empty() {
+            list.extend_from_slice(items);
+        }
+        list
+    }
+}
+
+impl<T, const COUNT: usize> From<[T; COUNT]> for List<T> {
+    fn from(items: [T; COUNT]) -> Self {
+        items.into_iter().collect()
+    }
+}
+
+impl<T> From<Vec<T>> for List<T> {
+    fn from(items: Vec<T>) -> Self {
+        Self(items)
+    }
+}
+
+impl<T> From<List<T>> for Vec<T> {
+    fn from(mut list: List<T>) -> Self {
+        std::mem::take(&mut list.0)
+    }
+}
+
+impl<T> FromIterator<T> for List<T> {
+    fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
+        let mut list = Self::new();
+        for item in items {
+            list.push(item);
+        }
+        list
+    }
+}
+
+impl<'a, T> IntoIterator for &'a List<T> {
+    type Item = &'a T;
+    type IntoIter = std::slice::Iter<'a, T>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.iter()
+    }
+}
+
+impl<T> IntoIterator for List<T> {
+    type Item = T;
+    type IntoIter = IntoIter<T>;
+
+    fn into_iter(mut self) -> IntoIter<T> {
+        self.0.reverse();
+        IntoIter(self)
+    }
+}
+
+/// The items of a list, in order. It keeps the list, last item first, so that its memory is used again.
+#[derive(Debug)]
+pub struct IntoIter<T: 'static>(List<T>);
+
+impl<T> Iterator for IntoIter<T> {
+    type Item = T;
+
+    fn next(&mut self) -> Option<T> {
+        self.0.0.pop()
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        (self.0.len(), Some(self.0.len()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::digest::digest;
+
+    #[test]
+    fn a_list_cannot_be_told_from_a_vector() {
+        let list = List::from([List::from([1, 2]), List::new()]);
+        let vector = vec![vec![1, 2], Vec::new()];
+        assert_eq!(format!("{list:#?}"), format!("{vector:#?}"));
+        assert_eq!(digest(&list).fold, digest(&vector).fold);
+        assert_eq!(ron::to_string(&list), ron::to_string(&vector));
+        assert!(list.into_iter().flatten().eq([1, 2]));
+    }
+
+    #[test]
+    fn the_next_list_gets_the_memory_and_none_of_the_items() {
+        let mut half_read = (0..100_i16).collect::<List<_>>().into_iter();
+        assert_eq!(half_read.next(), Some(0));
+        drop(half_read);
+        let next = List::from([7_i16]);
+        assert_eq!(next, [7]);
+        assert!(next.capacity() >= 100);
+    }
+
+    #[test]
+    fn what_a_thread_keeps_is_bounded() {
+        drop(List::from(vec![0_i8; VECTOR_BYTES_MAX + 1]));
+        (0..100).for_each(|_| drop(List::from(vec![0_i8; VECTOR_BYTES_MAX])));
+        let next: Vec<_> = (0..101).map(|_| List::from([0_i8])).collect();
+        let kept = next.iter().map(|list| list.capacity()).filter(|room| *room > 100);
+        assert_eq!(kept.sum::<usize>(), KEPT_BYTES_MAX);
+    }
+}

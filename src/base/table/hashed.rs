@@ -1,0 +1,81 @@
+//! A map without an order, for keys that are looked up far more often than listed.
+//!
+//! ```text
+//!   key ──digest──▶ Chains ──▶ place among the entries
+//! ```
+//!
+//! The digest is the same on every machine, so the entries stand alike in equal runs. Equal maps may
+//! still list them differently: whoever folds or prints them sorts them first.
+
+use super::Chains;
+use crate::base::digest::digest;
+use serde::Serialize;
+
+/// A map from `K` to `V`. Equal keys must serialize alike.
+#[derive(Clone, Debug)]
+pub(crate) struct Hashed<K, V> {
+    entries: Vec<(K, V)>,
+    chains: Chains,
+}
+
+impl<K, V> Default for Hashed<K, V> {
+    fn default() -> Self {
+        Self { entries: Vec::new(), chains: Chains::default() }
+    }
+}
+
+impl<K: Eq + Serialize, V> Hashed<K, V> {
+    pub(crate) fn clear(&mut self) {
+        self.entries.clear();
+        self.chains.clear();
+    }
+
+    /// All entries, in no order.
+    pub(crate) fn entries(&self) -> &[(K, V)] {
+        &self.entries
+    }
+
+    /// The place of a key, or else its hash.
+    #[inline]
+    fn find(&self, key: &K) -> Result<usize, u64> {
+        let hash = digest(key).fold.short();
+        self.chains.find(hash, |place| self.entries[place].0 == *key).ok_or(hash)
+    }
+
+    pub(crate) fn get(&self, key: &K) -> Option<&V> {
+        self.find(key).ok().map(|place| &self.entries[place].1)
+    }
+
+    pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        self.find(key).ok().map(|place| &mut self.entries[place].1)
+    }
+
+    pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
+        match self.find(&key) {
+            Ok(place) => return Some(std::mem::replace(&mut self.entries[place].1, value)),
+            Err(hash) => self.add(hash, key, value),
+        };
+        None
+    }
+
+    pub(crate) fn entry_or_default(&mut self, key: K) -> &mut V
+    where
+        V: Default,
+    {
+        let place = self.find(&key).unwrap_or_else(|hash| self.add(hash, key, V::default()));
+        &mut self.entries[place].1
+    }
+
+    fn add(&mut self, hash: u64, key: K, value: V) -> usize {
+        self.chains.push(hash);
+        super::make_room(&mut self.entries);
+        self.entries.push((key, value));
+        self.entries.len() - 1
+    }
+
+    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
+        let place = self.find(key).ok()?;
+        self.chains.swap_remove(place);
+        Some(self.entries.swap_remove(place).1)
+    }
+}

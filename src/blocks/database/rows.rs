@@ -1,0 +1,80 @@
+//! The committed rows of a database: found by hash, and scanned by the sorted keys of their table.
+//!
+//! ```text
+//!   get ──▶ Hashed              scan ──▶ keys of the table, in order ──▶ Hashed
+//! ```
+//!
+//! One sorted map for all tables was rejected: every statement searched it two or three times.
+
+use super::{Key, RowId, Schema, Stored};
+use crate::base::table::{Hashed, Pages, Table};
+use serde::{Serialize, Serializer, ser::SerializeMap};
+use std::{fmt, ops::Bound};
+
+#[derive(Clone)]
+pub(super) struct Rows<S: Schema> {
+    stored: Hashed<RowId<S::Name>, Stored<S>>,
+    keys: Table<S::Name, Pages<u128, ()>>,
+}
+
+/// A number that is ordered as the key is.
+fn wide(key: Key) -> u128 {
+    u128::from(key.0) << 64 | u128::from(key.1)
+}
+
+impl<S: Schema> Rows<S> {
+    pub(super) fn new() -> Self {
+        Self { stored: Hashed::default(), keys: Table::new() }
+    }
+
+    pub(super) fn get(&self, id: &RowId<S::Name>) -> Option<&Stored<S>> {
+        self.stored.get(id)
+    }
+
+    pub(super) fn insert(&mut self, id: RowId<S::Name>, row: Stored<S>) {
+        if self.stored.insert(id, row).is_none() {
+            self.keys.entry_or_default(id.table).insert(wide(id.key), ());
+        }
+    }
+
+    pub(super) fn remove(&mut self, id: &RowId<S::Name>) {
+        if self.stored.remove(id).is_some() {
+            self.keys.entry_or_default(id.table).remove(&wide(id.key));
+        }
+    }
+
+    /// The rows of a table from a bound on, in the order of their keys.
+    pub(super) fn scan(
+        &self,
+        table: S::Name,
+        from: Bound<Key>,
+    ) -> impl Iterator<Item = (RowId<S::Name>, &Stored<S>)> {
+        static NONE: Pages<u128, ()> = Pages::new();
+        let keys = self.keys.get(&table).unwrap_or(&NONE).range_from(from.map(wide).as_ref());
+        keys.map(move |(&key, ())| {
+            let id = RowId { table, key: Key((key >> 64) as u64, key as u64) };
+            (id, self.get(&id).expect("a listed key has a row"))
+        })
+    }
+
+    /// All rows, by table and key.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (RowId<S::Name>, &Stored<S>)> {
+        self.keys.keys().flat_map(|table| self.scan(*table, Bound::Unbounded))
+    }
+}
+
+impl<S: Schema> fmt::Debug for Rows<S> {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.debug_map().entries(self.iter()).finish()
+    }
+}
+
+impl<S: Schema> Serialize for Rows<S> {
+    fn serialize<W: Serializer>(&self, serializer: W) -> Result<W::Ok, W::Error> {
+        let mut map = serializer.serialize_map(Some(self.stored.entries().len()))?;
+        for (id, row) in self.iter() {
+            map.serialize_entry(&id, row)?;
+        }
+        map.end()
+    }
+}
