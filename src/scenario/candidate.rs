@@ -1,10 +1,10 @@
-//! Candidates: drafts that a search runs by the hundred, loaded without writing their scripts down.
+//! Candidates: drafts that a search runs by the hundred, loaded without writing their long lists down.
 //!
 //! ```text
-//!   draft ──▶ text without the script ──load──▶ plan ◀──resolve── the script, as it is in memory
+//!   draft ──▶ text without requests and script ──load──▶ plan ◀── both, as they are in memory
 //! ```
 //!
-//! A frozen run has a line for each message, and reading those back took most of the time of shrinking.
+//! A frozen run has a line for each request and message; reading those back costs more than the run.
 //! The result of a search is loaded from its whole text, so the file that is kept has been run.
 
 use super::{
@@ -14,24 +14,33 @@ use super::{
     script::{FateText, ScriptText},
     write::Draft,
 };
-use crate::base::digest::{digest, digest_after};
+use crate::{
+    base::digest::{digest, digest_after},
+    workload::requests::Asked,
+};
 
 /// A draft on its way to a plan.
 pub(crate) struct Candidate<'d> {
     text: String,
-    script: &'d ScriptText,
+    draft: &'d Draft,
 }
 
 impl<'d> Candidate<'d> {
     pub(crate) fn of(draft: &'d Draft) -> Self {
-        Self { text: draft.text_with("()"), script: &draft.script }
+        Self { text: draft.text_with(&[], "()"), draft }
     }
 
     /// A word that equal drafts share.
     pub(crate) fn name(&self) -> u64 {
         let ScriptText { otherwise, messages, forces, syncs, timers, choices, clocks, core } =
-            self.script;
+            &self.draft.script;
         let mut fold = digest(&(&self.text, *otherwise as u8, choices, clocks, core)).fold;
+        for asked in &self.draft.operations {
+            let Asked { at, client, op, node, ask } = asked;
+            fold =
+                digest_after(fold, &(at.as_nanos(), client, op, node, ask, self.draft.word(asked)))
+                    .fold;
+        }
         for line in messages {
             let (kind, spans) = match &line.fate {
                 FateText::Lost => (0, &[][..]),
@@ -51,8 +60,8 @@ impl<'d> Candidate<'d> {
         fold.end() as u64
     }
 
-    /// Its plan, whose text lacks the script; `None` if the draft is no scenario.
+    /// Its plan, whose text lacks requests and script; `None` if the draft is no scenario.
     pub(crate) fn plan(&self, registry: &Registry, name: &str) -> Option<Plan> {
-        load_with(registry, name, &self.text, self.script)
+        load_with(registry, name, &self.text, self.draft)
     }
 }

@@ -30,7 +30,11 @@ pub(super) fn misfits(
         return Vec::new();
     }
     let is_understood = |asked: &RequestKind| understands.iter().any(|known| known.is(*asked));
-    let strange = workload.asks().into_iter().filter(|asked| !is_understood(asked));
+    let mut strange = workload.asks();
+    strange.retain(|asked| !is_understood(asked));
+    if strange.is_empty() {
+        return Vec::new();
+    }
     let known = understands.iter().map(|kind| format!("`{}`", kind.name())).collect::<Vec<_>>();
     let fitting = registry.workloads().iter().filter(|entry| {
         let asks = asked_by_default(entry);
@@ -46,7 +50,7 @@ pub(super) fn misfits(
         let mistake = Diagnostic::error(Code::NotApplicable, place(text, node, asked), message);
         mistake.label("asked for here").help(help.clone())
     };
-    strange.map(say).collect()
+    strange.into_iter().map(say).collect()
 }
 
 /// The workloads that ask for something when they are written without settings.

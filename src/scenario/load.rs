@@ -20,7 +20,7 @@ use super::{
     presets,
     registry::Registry,
     resolve::{Resolver, compile, fixed},
-    script::ScriptText,
+    write::Draft,
 };
 use crate::{
     base::{
@@ -52,6 +52,7 @@ use crate::{
         setup::{Service, Setup},
         weather::Weather,
     },
+    workload::requests,
 };
 use std::sync::Arc;
 
@@ -88,7 +89,7 @@ pub fn load(registry: &Registry, name: &str, edited: &Edited) -> Result<Plan, Lo
         LoadError { text: text.clone(), mistakes }
     };
     let tree = Tree::parse(text).map_err(|mistake| fail(vec![mistake]))?;
-    let mut loader = Loader { registry, text, root: &tree.root, script: None, found: Vec::new() };
+    let mut loader = Loader { registry, text, root: &tree.root, draft: None, found: Vec::new() };
     let whole = crate::base::text::source::Span { start: 0, end: text.len() };
     let scenario = loader.keep(decode_parsed(text, &tree.root, whole));
     let plan = loader.plan(name, scenario);
@@ -101,23 +102,23 @@ pub fn load(registry: &Registry, name: &str, edited: &Edited) -> Result<Plan, Lo
     }
 }
 
-/// Loads a text of our own writing with a script that is not in it.
+/// Loads a text of our own writing with the requests and the script of a draft.
 pub(super) fn load_with(
     registry: &Registry,
     name: &str,
     text: &str,
-    script: &ScriptText,
+    draft: &Draft,
 ) -> Option<Plan> {
     let root = &Tree::parse(text).ok()?.root;
-    let mut loader = Loader { registry, text, root, script: Some(script), found: Vec::new() };
+    let mut loader = Loader { registry, text, root, draft: Some(draft), found: Vec::new() };
     let nothing = crate::base::text::source::Span { start: 0, end: 0 };
     let scenario = loader.keep(decode_parsed(text, root, nothing));
     loader.plan(name, scenario).filter(|_| loader.found.is_empty())
 }
 
 struct Loader<'a> {
-    /// The script, where it is not the text's.
-    script: Option<&'a ScriptText>,
+    /// Has the requests and the script, where the text does not.
+    draft: Option<&'a Draft>,
     registry: &'a Registry,
     text: &'a str,
     root: &'a Node,
@@ -201,7 +202,7 @@ impl Loader<'_> {
         protocol: (&dyn Configured, &Catalog),
         heal_at: Option<Time>,
     ) -> Vec<Diagnostic> {
-        if !self.found.is_empty() || self.script.is_some() {
+        if !self.found.is_empty() || self.draft.is_some() {
             return Vec::new();
         }
         idle::warnings((self.text, self.root), scenario, protocol, heal_at)
@@ -309,6 +310,11 @@ impl Loader<'_> {
     }
 
     fn workload(&mut self) -> Option<Arc<dyn Workload>> {
+        if let Some(draft) = self.draft {
+            return requests::listed(
+                draft.operations.iter().map(|asked| (asked, draft.word(asked))),
+            );
+        }
         let text = self.text;
         let node = self.root.field(text, "workload")?;
         let named = self.keep(decode_named(text, node).map_err(|mistake| vec![mistake]))?;
@@ -416,7 +422,8 @@ impl Loader<'_> {
         let place = self.root.field(text, "workload").unwrap_or(self.root);
         let targets = named.iter().filter_map(|name| resolver.node(name, place)).collect();
         let place = self.root.field(text, "script").unwrap_or(self.root);
-        let script = resolver.script(self.script.unwrap_or(&scenario.script), place);
+        let script =
+            resolver.script(self.draft.map_or(&scenario.script, |draft| &draft.script), place);
         self.found.append(&mut resolver.found);
         Resolved { rules, ablated, service, links, targets, script, by_label }
     }

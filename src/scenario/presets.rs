@@ -108,7 +108,8 @@ pub(super) fn configure(
             return Err([vec![wrong], others].concat());
         }
     };
-    read(protocol, &preset.fill(protocol, &written)).or_else(|with_preset| {
+    let alone = format!("(protocol: {})", node.text(&written));
+    read(protocol, &preset.fill(protocol, &alone)).or_else(|with_preset| {
         read(protocol, &written)?; // Mistakes of the file are reported where the file has them.
         let moved = with_preset.into_iter().map(|wrong| Diagnostic { span: field.span, ..wrong });
         Err(moved.collect())
@@ -201,12 +202,17 @@ impl Preset {
         }
         let defaults = protocol.default_settings();
         let Ok(usual) = Tree::parse(&defaults) else { return filled.text };
+        let before = filled.text.clone();
+        let Ok(written) = Tree::parse(&before) else { return before };
+        let at = |path: [&str; 2]| {
+            path.iter().try_fold(&written.root, |node, name| node.field(&before, name))
+        };
         for (part, field) in parts(protocol) {
-            let path = format!("{part}.{field}");
-            if let Ok(value) = usual.find(&defaults, &path)
-                && says(&filled.text, part)
-            {
-                self.fill_in(&mut filled, &path, value.text(&defaults));
+            if at(["protocol", part]).is_some_and(|part| part.field(&before, field).is_none()) {
+                let path = format!("{part}.{field}");
+                if let Ok(value) = usual.find(&defaults, &path) {
+                    self.fill_in(&mut filled, &path, value.text(&defaults));
+                }
             }
         }
         filled.text

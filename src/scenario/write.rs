@@ -78,11 +78,11 @@ pub struct Draft {
 impl Draft {
     /// The text of the file.
     pub fn text(&self) -> String {
-        self.text_with(&self.decisions())
+        self.text_with(&self.operations, &self.decisions())
     }
 
-    /// The same with this text for its script.
-    pub(super) fn text_with(&self, script: &str) -> String {
+    /// The same with these requests, and this text for its script.
+    pub(super) fn text_with(&self, operations: &[Asked], script: &str) -> String {
         let mut text = String::new();
         for line in &self.story {
             put(&mut text, format_args!("{}\n", format!("// {line}").trim_end()));
@@ -95,7 +95,7 @@ impl Draft {
         if let Some(service) = &self.service {
             field(&mut text, "service", service);
         }
-        let asked = self.operations.iter().map(|asked| self.asked(asked)).collect::<Vec<_>>();
+        let asked = operations.iter().map(|asked| self.asked(asked)).collect::<Vec<_>>();
         field(&mut text, "workload", &format!("Requests({})", list(&asked, 1)));
         field(&mut text, "patience", &quoted(&self.patience.to_string()));
         if let Some(clients) = &self.clients {
@@ -119,13 +119,16 @@ impl Draft {
     /// A request, in words of the protocol where it was made in them.
     fn asked(&self, asked: &Asked) -> String {
         let text = line(asked);
-        let word = asked.op.and_then(|op| self.words.get(&op));
-        match (word, text.rfind("ask: ")) {
-            (Some(word), Some(place)) if RequestKind::of(asked.ask).is_word() => {
-                format!("{}ask: {word})", &text[..place])
-            }
+        match (self.word(asked), text.rfind("ask: ")) {
+            (Some(word), Some(place)) => format!("{}ask: {word})", &text[..place]),
             _ => text,
         }
+    }
+
+    /// The word of the protocol in which a request was made.
+    pub(super) fn word(&self, asked: &Asked) -> Option<&str> {
+        let word = self.words.get(&asked.op?)?;
+        RequestKind::of(asked.ask).is_word().then_some(word)
     }
 
     fn disk(&self) -> String {

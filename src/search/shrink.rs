@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Every subset of a script is a script, so candidates need no repair: what is taken away happens as
-//! if nothing odd had been decided. A candidate goes through the text that will be written in the
+//! if nothing odd had been decided. The result is loaded from the text that is written in the
 //! end, so that what was tried is what is kept. The result is 1-minimal: taking any one fault,
 //! operation or decision away loses the fingerprint, which the last round has shown. Shrinking a
 //! sequence of draws was rejected: taking one away gives all later ones another meaning.
@@ -30,7 +30,7 @@ use crate::{
     scenario::{
         candidate::Candidate,
         load::load,
-        plan::{Plan, Runner},
+        plan::Plan,
         registry::Registry,
         run::Run,
         write::{Draft, Size},
@@ -176,24 +176,20 @@ impl Seen {
     }
 }
 
-/// Whether the run of a script fails in the wanted way; only hashed, for there are many.
-pub(super) fn has_wanted(plan: &Plan, catch: &Catch, wanted: &Fingerprint) -> bool {
-    runs_into(&mut plan.runner(), plan, catch, wanted)
+/// How the run of a script fails within a bound on events, and how many it had. It is not recorded.
+pub(super) fn failures(plan: &Plan, catch: &Catch, events_max: u64) -> (Vec<Fingerprint>, u64) {
+    let (mut runner, mut judgements) = (plan.runner(), Vec::new());
+    runner.limit(events_max);
+    let found = match catch(&mut || judgements = runner.judge(Seed(1)).1) {
+        Ok(()) => judgements.iter().filter_map(|one| Fingerprint::of(one, &plan.catalog)).collect(),
+        Err(panic) => vec![Fingerprint::of_panic(&panic, &plan.catalog)],
+    };
+    (found, runner.simulation().counters().events)
 }
 
 /// From how many events on a changed run is of another size than one with these.
 pub(super) fn far_more_than(events: u64) -> u64 {
     10 * events + 100_000
-}
-
-fn runs_into(runner: &mut Runner<'_>, plan: &Plan, catch: &Catch, wanted: &Fingerprint) -> bool {
-    let mut judgements = Vec::new();
-    let ended = catch(&mut || judgements = runner.judge(Seed(1)).1);
-    if let Err(panic) = ended {
-        return Fingerprint::of_panic(&panic, &plan.catalog) == *wanted;
-    }
-    let mut found = judgements.iter().filter_map(|one| Fingerprint::of(one, &plan.catalog));
-    found.any(|found| found == *wanted)
 }
 
 struct Shrinker<'a> {
@@ -229,11 +225,9 @@ impl Shrinker<'_> {
 
     /// A far longer run is no smaller failure: without its settings a protocol may poll every millisecond for days.
     fn fails_soon(&mut self, plan: &Plan) -> bool {
-        let mut runner = plan.runner();
-        runner.limit(self.events_max.unwrap_or(u64::MAX));
-        let fails = runs_into(&mut runner, plan, self.tools.catch, self.wanted);
-        let events = runner.simulation().counters().events;
-        fails && events < *self.events_max.get_or_insert(far_more_than(events))
+        let (found, events) = failures(plan, self.tools.catch, self.events_max.unwrap_or(u64::MAX));
+        found.contains(self.wanted)
+            && events < *self.events_max.get_or_insert(far_more_than(events))
     }
 
     /// Takes a candidate that still fails.

@@ -24,7 +24,7 @@
 
 use super::{
     fingerprint::Fingerprint,
-    shrink::{Seen, Shrunk, Tools, far_more_than, has_wanted},
+    shrink::{Seen, Shrunk, Tools, failures, far_more_than},
 };
 use crate::{
     base::{ids::Seed, text::source::Edited, time::Duration},
@@ -32,6 +32,7 @@ use crate::{
     scenario::{
         candidate::Candidate,
         model::{Do, Fault, SpanText},
+        plan::Plan,
         script::{ChoiceLine, ClockLine, FateText, MessageLine, Part, ScriptText, SpanLine},
         write::Draft,
     },
@@ -92,7 +93,7 @@ pub fn why(
     changed.extend(small.shorter());
     let whole = Asker { tools, draft: &shrunk.frozen, wanted };
     changed.extend(whole.restored());
-    changed.extend(alternatives.iter().filter_map(|one| whole.setting(one)));
+    changed.extend(whole.with_each(alternatives).unwrap_or_default());
     changed
 }
 
@@ -113,18 +114,28 @@ impl Asker<'_> {
         Some(draft)
     }
 
-    fn see(&self, draft: &Draft) -> Option<Seen> {
+    fn plan(&self, draft: &Draft) -> Option<Plan> {
         if has_stopped() {
             return None;
         }
-        let plan = Candidate::of(draft).plan(self.tools.registry, "changed")?;
-        // A run that was stopped has nothing to say, nor has what would follow from it.
-        Some(Seen::of(&plan, Seed(1), self.tools.catch)).filter(|_| !has_stopped())
+        Candidate::of(draft).plan(self.tools.registry, "changed")
     }
 
     fn ask(&self, kind: Kind, what: String, draft: Draft) -> Option<Changed> {
-        let seen = self.see(&draft)?;
-        let found = seen.fingerprints();
+        self.ask_within(&self.plan(&draft)?, u64::MAX, (kind, what, draft))
+    }
+
+    /// Nothing for a run that reaches a bound on events. Only a run that holds is recorded.
+    fn ask_within(
+        &self,
+        plan: &Plan,
+        events_max: u64,
+        (kind, what, draft): (Kind, String, Draft),
+    ) -> Option<Changed> {
+        let (found, events) = failures(plan, self.tools.catch, events_max);
+        if events >= events_max {
+            return None;
+        }
         let outcome = if found.contains(self.wanted) {
             Outcome::StillViolated
         } else if found.is_empty() {
@@ -132,22 +143,17 @@ impl Asker<'_> {
         } else {
             Outcome::Otherwise(found)
         };
-        let seen = (outcome == Outcome::Holds).then_some(seen);
-        Some(Changed { what, kind, outcome, seen, draft })
-    }
-
-    /// The settings of the protocol, those that are left out included.
-    fn settings(&self, draft: &Draft) -> Option<String> {
-        let plan = Candidate::of(draft).plan(self.tools.registry, "changed")?;
-        Some(plan.configured.settings())
+        let seen = (outcome == Outcome::Holds).then(|| Seen::of(plan, Seed(1), self.tools.catch));
+        // A run that was stopped has nothing to say, nor has what would follow from it.
+        Some(Changed { what, kind, outcome, seen, draft }).filter(|_| !has_stopped())
     }
 
     /// Whether it fails as before with one thing changed; nothing when an end is wanted. Only the
     /// verdicts are looked at, since there are many such runs.
     fn still_violated(&self, change: impl FnOnce(&mut Draft)) -> Option<bool> {
         let draft = self.changed(change)?;
-        let plan = Candidate::of(&draft).plan(self.tools.registry, "changed");
-        let fails = plan.is_some_and(|plan| has_wanted(&plan, self.tools.catch, self.wanted));
+        let found = self.plan(&draft).map(|plan| failures(&plan, self.tools.catch, u64::MAX).0);
+        let fails = found.is_some_and(|found| found.contains(self.wanted));
         Some(fails).filter(|_| !has_stopped())
     }
 
@@ -262,31 +268,22 @@ impl Asker<'_> {
         (0..self.draft.ablate.len()).filter_map(back).collect()
     }
 
-    /// Another setting of the protocol; nothing where it is the setting, or makes no sense here.
-    fn setting(&self, alternative: &Alternative) -> Option<Changed> {
-        let Alternative { settings, called } = *alternative;
-        let mut edited = Edited::new(&self.draft.protocol);
-        for (field, value) in settings {
-            edited.set(field, value, called).ok()?;
-        }
-        let draft = self.changed(|draft| draft.protocol = edited.text)?;
-        if self.settings(&draft)? == self.settings(self.draft)? {
-            return None; // It may be the default and stand nowhere.
-        }
-        let most = far_more_than(self.events(self.draft, u64::MAX)?);
-        if self.events(&draft, most)? >= most {
-            return None; // Intervals of milliseconds, in a run of days.
-        }
-        self.ask(Kind::Setting, format!("with {called}"), draft)
-    }
-
-    /// How many events a draft runs, up to a bound.
-    fn events(&self, draft: &Draft, most: u64) -> Option<u64> {
-        let plan = Candidate::of(draft).plan(self.tools.registry, "changed")?;
-        let mut runner = plan.runner();
-        runner.limit(most);
-        _ = (self.tools.catch)(&mut || _ = runner.judge(Seed(1))); // A panic is a result, too.
-        Some(runner.simulation().counters().events)
+    /// Each other setting of the protocol, but for those that it has, or that make no sense here.
+    fn with_each(&self, alternatives: &[Alternative]) -> Option<Vec<Changed>> {
+        let plan = self.plan(self.draft)?;
+        let own = plan.configured.settings(); // With the defaults, which stand nowhere.
+        // Intervals of milliseconds make no sense in a run of days.
+        let most = far_more_than(failures(&plan, self.tools.catch, u64::MAX).1);
+        let with = |&Alternative { settings, called }: &Alternative| {
+            let mut edited = Edited::new(&self.draft.protocol);
+            for (field, value) in settings {
+                edited.set(field, value, called).ok()?;
+            }
+            let draft = self.changed(|draft| draft.protocol = edited.text)?;
+            let plan = self.plan(&draft).filter(|plan| plan.configured.settings() != own)?;
+            self.ask_within(&plan, most, (Kind::Setting, format!("with {called}"), draft))
+        };
+        Some(alternatives.iter().filter_map(with).collect())
     }
 }
 

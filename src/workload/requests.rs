@@ -18,10 +18,11 @@
 mod words;
 
 use super::WorkloadEntry;
-use crate::base::order::Order as _;
+
 use crate::{
     base::{
         ids::{ClientId, OpId},
+        table::Set,
         text::{
             decode::Named,
             diagnostic::{Code, Diagnostic},
@@ -87,7 +88,7 @@ struct Requests {
 struct Line {
     asked: Asked,
     /// In a word of the protocol.
-    word: Option<Spelled>,
+    word: Option<Box<Spelled>>,
 }
 
 fn build(text: &str, named: &Named<'_>) -> Result<Arc<dyn Workload>, Vec<Diagnostic>> {
@@ -97,23 +98,38 @@ fn build(text: &str, named: &Named<'_>) -> Result<Arc<dyn Workload>, Vec<Diagnos
 
     let (text, mut spelled) = words::set_aside(text, named);
     let List(list) = named.decode(&text)?;
-    let lines = list.iter().cloned().enumerate();
-    let lines = lines.map(|(place, asked)| Line { asked, word: spelled.remove(&place) }).collect();
-    let bad = |reason: &str| {
-        Err(vec![Diagnostic::error(Code::BadSetting, named.name_span, reason).label("here")])
-    };
-    if list.is_empty() {
-        return bad("there is at least one request");
+    let lines = list.into_iter().enumerate();
+    let lines =
+        lines.map(|(place, asked)| Line { asked, word: spelled.remove(&place).map(Box::new) });
+    checked(lines.collect()).map_err(|reason| {
+        vec![Diagnostic::error(Code::BadSetting, named.name_span, reason).label("here")]
+    })
+}
+
+/// The workload of requests that are in memory, some with the text of their word.
+pub(crate) fn listed<'a>(
+    list: impl Iterator<Item = (&'a Asked, Option<&'a str>)>,
+) -> Option<Arc<dyn Workload>> {
+    let lines = list.map(|(asked, word)| Line {
+        asked: asked.clone(),
+        word: word.map(Spelled::of).map(Box::new),
+    });
+    checked(lines.collect()).ok()
+}
+
+fn checked(lines: Vec<Line>) -> Result<Arc<dyn Workload>, &'static str> {
+    if lines.is_empty() {
+        return Err("there is at least one request");
     }
-    if list.windows(2).any(|pair| pair[1].at < pair[0].at) {
-        return bad("requests come in the order of their instants");
+    if !lines.is_sorted_by_key(|line| line.asked.at) {
+        return Err("requests come in the order of their instants");
     }
-    if list.iter().any(|asked| asked.client == 0 || asked.op == Some(0)) {
-        return bad("clients and operations are counted from 1");
+    if lines.iter().any(|Line { asked, .. }| asked.client == 0 || asked.op == Some(0)) {
+        return Err("clients and operations are counted from 1");
     }
     let requests = Requests::of(lines);
     if !requests.has_distinct_numbers() {
-        return bad("two requests have the same number: give each an `op` of its own");
+        return Err("two requests have the same number: give each an `op` of its own");
     }
     Ok(Arc::new(requests))
 }
@@ -121,9 +137,8 @@ fn build(text: &str, named: &Named<'_>) -> Result<Arc<dyn Workload>, Vec<Diagnos
 impl Requests {
     fn of(lines: Vec<Line>) -> Self {
         let list = || lines.iter().map(|line| &line.asked);
-        let mut named: Vec<String> = list().filter_map(|asked| asked.node.clone()).collect();
-        named.order();
-        named.dedup();
+        let named: Set<&String> = list().filter_map(|asked| asked.node.as_ref()).collect();
+        let named = named.iter().copied().cloned().collect();
         let clients = list().map(|asked| asked.client).max().unwrap_or(1);
         let listed = list().map(|asked| (asked.at, ClientId(asked.client - 1))).collect();
         let mut by_client = vec![Vec::new(); usize::from(clients)];
@@ -136,10 +151,10 @@ impl Requests {
     fn has_distinct_numbers(&self) -> bool {
         let of = |(client, list): (usize, &Vec<Line>)| {
             let client = ClientId(client as u16);
-            (0..list.len() as u64).map(|nth| self.number(client, nth)).collect::<Vec<_>>()
+            (0..list.len() as u64).map(move |nth| self.number(client, nth))
         };
         let mut numbers: Vec<OpId> = self.clients.iter().enumerate().flat_map(of).collect();
-        numbers.order();
+        numbers.sort_unstable();
         numbers.windows(2).all(|pair| pair[0] != pair[1])
     }
 
@@ -176,10 +191,8 @@ impl Workload for Requests {
             Some(word) => word.kind(), // One that nobody knows has been reported.
             None => Some(RequestKind::of(line.asked.ask)),
         };
-        let mut kinds: Vec<_> = self.clients.iter().flatten().filter_map(kind).collect();
-        kinds.order();
-        kinds.dedup();
-        kinds
+        let kinds: Set<_> = self.clients.iter().flatten().filter_map(kind).collect();
+        kinds.iter().copied().collect()
     }
 
     fn learn(&mut self, words: &[&'static WordInfo]) -> Vec<Diagnostic> {

@@ -14,12 +14,12 @@ use super::{Shrinker, freeze};
 use crate::base::order::Order as _;
 use crate::{
     base::{
-        text::source::{Edited, Node, Tree, splice},
+        text::source::{Node, Tree, splice},
         time::Duration,
     },
     engine::{script::Decision, trace::Kind},
     scenario::{
-        load::load,
+        candidate::Candidate,
         model::{Do, Fault, Group, SpanText, When, Who},
         script::{FateText, MessageLine, Part, ScriptText},
         write::{Draft, retain_nodes},
@@ -114,13 +114,13 @@ impl Shrinker<'_> {
             Self::compress_operations,
             Self::renumber,
         ];
-        let before = self.best.text();
+        let before = Candidate::of(&self.best).name();
         for pass in passes {
             if !self.is_over() {
                 pass(self);
             }
         }
-        self.best.text() != before
+        Candidate::of(&self.best).name() != before
     }
 
     /// Takes settings of the protocol away for which the default does as well.
@@ -158,7 +158,7 @@ impl Shrinker<'_> {
         bare.faults.clear();
         bare.script = ScriptText::default();
         bare.operations.iter_mut().for_each(|asked| asked.node = None);
-        let plan = load(self.tools.registry, "bare", &Edited::new(bare.text())).ok()?;
+        let plan = Candidate::of(&bare).plan(self.tools.registry, "bare")?;
         let exists =
             |name: &str| name.starts_with("client") || plan.catalog.find_node(name).is_some();
         retain_nodes(&mut draft.script, exists);

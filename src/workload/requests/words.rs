@@ -58,6 +58,11 @@ pub(super) fn set_aside(text: &str, named: &Named<'_>) -> (String, Table<usize, 
 }
 
 impl Spelled {
+    /// A word that stands in no file.
+    pub(super) fn of(text: &str) -> Self {
+        Self { text: text.to_owned(), at: 0, meant: None }
+    }
+
     /// Reads it, now that the words are known.
     pub(super) fn learn(
         &mut self,
