@@ -16,7 +16,8 @@ use std::{
     cell::RefCell,
     fmt,
     hash::{Hash, Hasher},
-    ops::{Deref, DerefMut},
+    ops::{Deref, DerefMut, Index, IndexMut},
+    slice::SliceIndex,
 };
 
 const KEPT_BYTES_MAX: usize = 1 << 20;
@@ -55,21 +56,39 @@ impl Hasher for Place {
     }
 }
 
-/// Visits the spare vectors of a type, unless the thread is ending or has no room for the type.
-#[inline(always)]
-fn visit(of: TypeId, new: fn() -> Box<dyn Any>, visit: impl FnOnce(&mut dyn Any)) {
-    let mut first = Place(0);
-    of.hash(&mut first);
-    _ = SHELVES.try_with(|shelves| {
-        let mut shelves = shelves.borrow_mut();
-        for step in 0..TYPES_MAX {
-            let shelf = &mut shelves[(first.0 as usize + step) % TYPES_MAX];
-            let (known, spare) = shelf.get_or_insert_with(|| (of, new()));
-            if *known == of {
-                return visit(spare.as_mut());
+impl<T: 'static> Spare<T> {
+    /// Visits the spare vectors of this type, unless the thread is ending or has no room for the type.
+    #[inline(always)]
+    fn visit(visit: impl FnOnce(&mut Self)) {
+        let (of, mut first) = (TypeId::of::<T>(), Place(0));
+        of.hash(&mut first);
+        let first = first.0 as usize % TYPES_MAX;
+        _ = SHELVES.try_with(|shelves| {
+            let mut shelves = shelves.borrow_mut();
+            let spare = match &mut shelves[first] {
+                Some((known, spare)) if *known == of => Some(spare.as_mut()),
+                _ => search(&mut shelves, (of, first), || {
+                    Box::new(Self { vectors: Vec::new(), bytes: 0 })
+                }),
+            };
+            if let Some(spare) = spare {
+                visit(spare.downcast_mut().expect("a shelf holds one type"));
             }
-        }
-    });
+        });
+    }
+}
+
+/// The shelf of a type that is new, or whose first place is taken.
+#[cold]
+fn search(
+    shelves: &mut [Shelf; TYPES_MAX],
+    (of, first): (TypeId, usize),
+    new: fn() -> Box<dyn Any>,
+) -> Option<&mut dyn Any> {
+    let (before, behind) = shelves.split_at_mut(first);
+    let fits = |shelf: &&mut Shelf| shelf.as_ref().is_none_or(|(known, _)| *known == of);
+    let shelf = behind.iter_mut().chain(before).find(fits)?;
+    Some(shelf.get_or_insert_with(|| (of, new())).1.as_mut())
 }
 
 impl<T> List<T> {
@@ -88,23 +107,66 @@ impl<T> List<T> {
         list
     }
 
-    /// A list without memory takes a spare vector; one with memory gives it away.
-    #[inline(never)]
-    fn exchange(&mut self) {
+    /// The items, to be changed. Like the next three it takes no memory for an empty list.
+    #[inline]
+    pub fn as_mut_slice(&mut self) -> &mut [T] {
+        &mut self.0
+    }
+
+    /// Removes all items.
+    #[inline]
+    pub fn clear(&mut self) {
         self.0.clear();
-        let bytes = |vector: &Vec<T>| vector.capacity() * size_of::<T>();
-        let new = || Box::new(Spare::<T> { vectors: Vec::new(), bytes: 0 }) as Box<dyn Any>;
-        visit(TypeId::of::<T>(), new, |spare| {
-            let spare: &mut Spare<T> = spare.downcast_mut().expect("a shelf holds one type");
-            let own = bytes(&self.0);
-            if own == 0 {
-                self.0 = spare.vectors.pop().unwrap_or_default();
-                spare.bytes -= bytes(&self.0);
-            } else if own <= VECTOR_BYTES_MAX && spare.bytes + own <= KEPT_BYTES_MAX {
-                spare.bytes += own;
-                spare.vectors.push(std::mem::take(&mut self.0));
+    }
+
+    /// Keeps the first items.
+    #[inline]
+    pub fn truncate(&mut self, count: usize) {
+        self.0.truncate(count);
+    }
+
+    /// Keeps the items for which `keep` is true.
+    pub fn retain(&mut self, keep: impl FnMut(&T) -> bool) {
+        self.0.retain(keep);
+    }
+
+    #[inline(never)]
+    fn take_memory(&mut self) {
+        Spare::visit(|spare| {
+            if let Some(vector) = spare.vectors.pop() {
+                spare.bytes -= vector.capacity() * size_of::<T>();
+                self.0 = vector;
             }
         });
+    }
+
+    #[inline(never)]
+    fn give_memory(&mut self) {
+        let mut vector = std::mem::take(&mut self.0);
+        vector.clear(); // Before the visit: items may hold lists.
+        let bytes = vector.capacity() * size_of::<T>();
+        Spare::visit(|spare| {
+            if (1..=VECTOR_BYTES_MAX).contains(&bytes) && spare.bytes + bytes <= KEPT_BYTES_MAX {
+                spare.bytes += bytes;
+                spare.vectors.push(vector);
+            }
+        });
+    }
+}
+
+impl<T, I: SliceIndex<[T]>> Index<I> for List<T> {
+    type Output = I::Output;
+
+    #[inline]
+    fn index(&self, index: I) -> &I::Output {
+        &self.0[index]
+    }
+}
+
+impl<T, I: SliceIndex<[T]>> IndexMut<I> for List<T> {
+    #[inline]
+    fn index_mut(&mut self, index: I) -> &mut I::Output {
+        &mut self.0[index]
     }
 }
 
@@ -112,7 +174,7 @@ impl<T> Drop for List<T> {
     #[inline]
     fn drop(&mut self) {
         if self.0.capacity() > 0 {
-            self.exchange();
+            self.give_memory();
         }
     }
 }
@@ -130,7 +192,7 @@ impl<T> DerefMut for List<T> {
     #[inline]
     fn deref_mut(&mut self) -> &mut Vec<T> {
         if self.0.capacity() == 0 {
-            self.exchange();
+            self.take_memory();
         }
         &mut self.0
     }

@@ -175,6 +175,9 @@ pub struct Database<S: Schema> {
     // Lost in a crash.
     taken: Small<S::Name, u64>,
     locks: Locks<RowId<S::Name>>,
+    /// Empty: the memory of the last transaction, for the next one.
+    #[serde(skip)]
+    spare: Draft<S>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -204,6 +207,7 @@ impl<S: Schema> Database<S> {
             retention,
             taken: Small::new(),
             locks: Locks::default(),
+            spare: Draft::default(),
         }
     }
 
@@ -231,6 +235,15 @@ impl<S: Schema> Database<S> {
     pub fn scan<T: Table<Schema = S>>(&self, _: T) -> impl Iterator<Item = (Key, &T::Row)> {
         let rows = self.rows.scan(T::NAME, Bound::Unbounded);
         rows.map(|(id, stored)| (id.key, T::typed(&stored.row)))
+    }
+
+    /// The same, each with the commit that wrote it last.
+    pub(crate) fn scan_versions<T: Table<Schema = S>>(
+        &self,
+        _: T,
+    ) -> impl Iterator<Item = (Key, Version, &T::Row)> {
+        let rows = self.rows.scan(T::NAME, Bound::Unbounded);
+        rows.map(|(id, stored)| (id.key, stored.version, T::typed(&stored.row)))
     }
 
     /// The rows of a table behind a key, in the order of their keys.
@@ -284,7 +297,8 @@ impl<S: Schema> Database<S> {
 impl<S: Schema> Database<S> {
     /// A transaction that has seen and written nothing.
     pub fn begin(&mut self) -> Transaction<'_, S> {
-        self.resume(Draft::from_spare())
+        let draft = std::mem::take(&mut self.spare);
+        self.resume(draft)
     }
 
     /// Goes on with a transaction that was set aside. Other transactions may have committed since.

@@ -161,18 +161,20 @@ impl SagaIsolation {
     fn dirty_reads(&self) -> Judgement {
         let (mut looks, mut dirty, mut first) = (0, 0, None::<[Signal; 3]>);
         for moves in self.accounts.values() {
+            let mut backs: Table<u64, usize> = Table::new(); // Where each saga first takes a change back.
+            for (place, one) in moves.iter().enumerate().filter(|(_, one)| one.way == Way::Back) {
+                backs.or_insert_with(one.saga, || place);
+            }
+            let mut doomed: Vec<(&Move, usize)> = Vec::new();
             for (place, look) in moves.iter().enumerate() {
-                let before = moves[..place].iter().filter(|one| one.saga != look.saga);
-                if look.way == Way::Back || before.clone().next().is_none() {
+                doomed.extend(backs.get(&look.saga).map(|&back| (look, back)));
+                doomed.retain(|&(_, back)| place < back);
+                if look.way == Way::Back || moves[..place].iter().all(|one| one.saga == look.saga) {
                     continue;
                 }
                 looks += 1;
-                let found = before.clone().rev().find_map(|one| {
-                    let takes_back = |m: &&Move| m.saga == one.saga && m.way == Way::Back;
-                    let is_over = moves[..place].iter().any(|m| takes_back(&m));
-                    let back = moves[place..].iter().find(takes_back).filter(|_| !is_over)?;
-                    Some([one.signal, look.signal, back.signal])
-                });
+                let found = doomed.iter().rfind(|(one, _)| one.saga != look.saga);
+                let found = found.map(|&(one, back)| [one.signal, look.signal, moves[back].signal]);
                 dirty += u64::from(found.is_some());
                 first = first.or(found);
             }

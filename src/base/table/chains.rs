@@ -6,14 +6,16 @@
 //!
 //! It cannot be iterated, so no run depends on its order, and it knows no type, so it is compiled once.
 
+use crate::base::list::List;
+
 const END: u32 = u32::MAX;
 
 /// The places of a vector's items, by hash.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Chains {
     /// A power of two, at least four times as many as there are items; none before the first item.
-    heads: Vec<u32>,
-    links: Vec<Link>,
+    heads: List<u32>,
+    links: List<Link>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -67,8 +69,9 @@ impl Chains {
         let heads = (4 * self.heads.len()).max(64);
         self.heads.clear();
         self.heads.resize(heads, END);
-        self.links.reserve_exact(heads / 4 - self.links.len());
-        for (place, link) in (0..).zip(&mut self.links) {
+        let room = heads / 4 - self.links.len();
+        self.links.reserve_exact(room);
+        for (place, link) in (0..).zip(self.links.as_mut_slice()) {
             link.next = std::mem::replace(&mut self.heads[link.hash as usize & (heads - 1)], place);
         }
     }

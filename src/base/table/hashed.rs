@@ -8,19 +8,19 @@
 //! still list them differently: whoever folds or prints them sorts them first.
 
 use super::Chains;
-use crate::base::digest::digest;
+use crate::base::{digest::digest, list::List};
 use serde::Serialize;
 
 /// A map from `K` to `V`. Equal keys must serialize alike.
 #[derive(Clone, Debug)]
-pub(crate) struct Hashed<K, V> {
-    entries: Vec<(K, V)>,
+pub(crate) struct Hashed<K: 'static, V: 'static> {
+    entries: List<(K, V)>,
     chains: Chains,
 }
 
 impl<K, V> Default for Hashed<K, V> {
     fn default() -> Self {
-        Self { entries: Vec::new(), chains: Chains::default() }
+        Self { entries: List::new(), chains: Chains::default() }
     }
 }
 
@@ -73,9 +73,11 @@ impl<K: Eq + Serialize, V> Hashed<K, V> {
         self.entries.len() - 1
     }
 
-    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
+    /// Removes a key, and answers its place among the entries. The last entry moves there.
+    pub(crate) fn remove(&mut self, key: &K) -> Option<usize> {
         let place = self.find(key).ok()?;
         self.chains.swap_remove(place);
-        Some(self.entries.swap_remove(place).1)
+        self.entries.swap_remove(place);
+        Some(place)
     }
 }

@@ -8,7 +8,10 @@
 //! serializes in key order, like a [`Table`](super::Table).
 
 use super::Pages;
-use crate::base::ids::{OpId, TxnId};
+use crate::base::{
+    ids::{OpId, TxnId},
+    list::List,
+};
 use serde::{Serialize, Serializer, ser::SerializeMap};
 use std::fmt;
 
@@ -40,15 +43,15 @@ impl Number for TxnId {
 
 /// A map from `K` to `V`, with the names of `Table`.
 #[derive(Clone)]
-pub(crate) struct Numbered<K, V> {
-    places: Vec<u16>,
-    entries: Vec<(K, V)>,
+pub(crate) struct Numbered<K: 'static, V: 'static> {
+    places: List<u16>,
+    entries: List<(K, V)>,
     far: Pages<K, V>,
 }
 
 impl<K: Number, V> Numbered<K, V> {
     pub(crate) const fn new() -> Self {
-        Self { places: Vec::new(), entries: Vec::new(), far: Pages::new() }
+        Self { places: List::new(), entries: List::new(), far: Pages::new() }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -81,7 +84,7 @@ impl<K: Number, V> Numbered<K, V> {
             return rarely(|| self.far.get_mut(key));
         }
         let place = self.place(*key);
-        self.entries.get_mut(place).map(|(_, value)| value)
+        self.entries.as_mut_slice().get_mut(place).map(|(_, value)| value)
     }
 
     #[inline]
@@ -93,14 +96,14 @@ impl<K: Number, V> Numbered<K, V> {
     pub(crate) fn insert(&mut self, key: K, value: V) {
         match self.get_mut(&key) {
             Some(known) => *known = value,
-            None => self.add(key, value),
+            None => self.add(key, || value),
         }
     }
 
     #[inline]
     pub(crate) fn or_insert_with(&mut self, key: K, make: impl FnOnce() -> V) -> &mut V {
         if !self.contains_key(&key) {
-            self.add(key, make());
+            self.add(key, make);
         }
         self.get_mut(&key).expect("it was there, or was added")
     }
@@ -113,9 +116,9 @@ impl<K: Number, V> Numbered<K, V> {
         self.or_insert_with(key, V::default)
     }
 
-    fn add(&mut self, key: K, value: V) {
+    fn add(&mut self, key: K, make: impl FnOnce() -> V) {
         if key.number() >= NEAR {
-            return rarely(|| _ = self.far.insert(key, value));
+            return rarely(|| _ = self.far.insert(key, make()));
         }
         let number = key.number() as usize;
         if self.places.len() <= number {
@@ -123,7 +126,7 @@ impl<K: Number, V> Numbered<K, V> {
         }
         self.places[number] = self.entries.len() as u16;
         super::make_room(&mut self.entries);
-        self.entries.push((key, value));
+        self.entries.extend(std::iter::once_with(|| (key, make()))); // Made in its place.
     }
 
     pub(crate) fn remove(&mut self, key: &K) -> Option<V> {

@@ -1,7 +1,7 @@
 //! The committed rows of a database: found by hash, and scanned by the sorted keys of their table.
 //!
 //! ```text
-//!   get ──▶ Hashed              scan ──▶ keys of the table, in order ──▶ Hashed
+//!   get ──▶ Hashed              scan ──▶ keys of the table, in order, each with the place of its row
 //! ```
 //!
 //! One sorted map for all tables was rejected: every statement searched it two or three times.
@@ -14,7 +14,7 @@ use std::{fmt, ops::Bound};
 #[derive(Clone)]
 pub(super) struct Rows<S: Schema> {
     stored: Hashed<RowId<S::Name>, Stored<S>>,
-    keys: Table<S::Name, Pages<u128, ()>>,
+    keys: Table<S::Name, Pages<u128, usize>>,
 }
 
 /// A number that is ordered as the key is.
@@ -33,13 +33,21 @@ impl<S: Schema> Rows<S> {
 
     pub(super) fn insert(&mut self, id: RowId<S::Name>, row: Stored<S>) {
         if self.stored.insert(id, row).is_none() {
-            self.keys.entry_or_default(id.table).insert(wide(id.key), ());
+            self.list(self.stored.entries().len() - 1);
         }
     }
 
     pub(super) fn remove(&mut self, id: &RowId<S::Name>) {
-        if self.stored.remove(id).is_some() {
+        if let Some(place) = self.stored.remove(id) {
             self.keys.entry_or_default(id.table).remove(&wide(id.key));
+            self.list(place);
+        }
+    }
+
+    /// Lists the row that has come to a place, if one has.
+    fn list(&mut self, place: usize) {
+        if let Some((id, _)) = self.stored.entries().get(place) {
+            self.keys.entry_or_default(id.table).insert(wide(id.key), place);
         }
     }
 
@@ -49,11 +57,11 @@ impl<S: Schema> Rows<S> {
         table: S::Name,
         from: Bound<Key>,
     ) -> impl Iterator<Item = (RowId<S::Name>, &Stored<S>)> {
-        static NONE: Pages<u128, ()> = Pages::new();
+        static NONE: Pages<u128, usize> = Pages::new();
         let keys = self.keys.get(&table).unwrap_or(&NONE).range_from(from.map(wide).as_ref());
-        keys.map(move |(&key, ())| {
-            let id = RowId { table, key: Key((key >> 64) as u64, key as u64) };
-            (id, self.get(&id).expect("a listed key has a row"))
+        keys.map(|(_, &place)| {
+            let (id, row) = &self.stored.entries()[place];
+            (*id, row)
         })
     }
 

@@ -208,11 +208,11 @@ impl<'a, S: Schema> Transaction<'a, S> {
     /// which it must do before it commits anything else.
     #[must_use = "a record takes effect when it is logged and applied"]
     pub fn commit(self) -> Record<S> {
-        let Draft { seen, mut writes, .. } = self.draft;
+        let Draft { mut seen, mut writes, .. } = self.draft;
         let changes: Arc<[Change<S>]> =
             writes.drain().map(|(id, row)| Change { id, row }).collect();
-        seen.into_spare();
-        writes.into_spare();
+        seen.clear();
+        self.database.spare = Draft { seen, writes, scanned: Small::new() };
         Record::Committed(Commit { version: self.database.version().next(), changes })
     }
 
@@ -248,12 +248,6 @@ impl<'a, S: Schema> Transaction<'a, S> {
     fn write(&mut self, row: RowId<S::Name>, any: Option<S>) {
         self.touch(row);
         self.draft.writes.insert(row, any);
-    }
-}
-
-impl<S: Schema> Draft<S> {
-    pub(super) fn from_spare() -> Self {
-        Self { seen: Small::from_spare(), scanned: Small::new(), writes: Small::from_spare() }
     }
 }
 

@@ -18,7 +18,7 @@ use super::{
     Verify, file_of,
     frame::{self, ALIGNMENT, Frame, Kind},
 };
-use crate::{base::ids::Lsn, engine::disk::FileName};
+use crate::{base::ids::Lsn, base::list::List, engine::disk::FileName};
 use std::fmt;
 
 /// The bytes of one segment file.
@@ -167,7 +167,9 @@ impl<'a> Reader<'a> {
         }
         let reading = &mut self.reading;
         if frame.kind == Kind::Change {
-            reading.entries.push(Entry { lsn: frame.lsn, payload: frame.payload.to_vec() });
+            reading
+                .entries
+                .push(Entry { lsn: frame.lsn, payload: List::from(frame.payload).into() });
         }
         reading.last = frame.lsn;
         reading.synced = reading.synced.max(frame.synced);

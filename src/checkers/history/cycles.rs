@@ -11,55 +11,64 @@
 //! breadth first, because it is shown to people.
 
 use crate::base::list::List;
-use smallvec::SmallVec;
 
 /// Edges of a graph, by their origins.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Graph {
-    edges: List<SmallVec<[u32; 4]>>,
+    /// The first and the last edge of each node.
+    ends: List<(u32, u32)>,
+    /// Where each edge leads, and the next one of its origin.
+    edges: List<(u32, u32)>,
 }
+
+const NONE: u32 = u32::MAX;
 
 impl Graph {
     /// So many nodes without edges.
     pub(super) fn new(nodes: usize) -> Self {
-        Self { edges: List::filled(SmallVec::new(), nodes) }
+        Self { ends: List::filled((NONE, NONE), nodes), edges: List::new() }
     }
 
     /// One node more; gives its number.
     pub(super) fn add_node(&mut self) -> u32 {
-        self.edges.push(SmallVec::new());
-        self.edges.len() as u32 - 1
+        self.ends.push((NONE, NONE));
+        self.ends.len() as u32 - 1
     }
 
     /// An edge.
     pub(super) fn add(&mut self, from: u32, to: u32) {
-        self.edges[from as usize].push(to);
+        let (edge, (first, last)) = (self.edges.len() as u32, &mut self.ends[from as usize]);
+        match std::mem::replace(last, edge) {
+            NONE => *first = edge,
+            before => self.edges[before as usize].1 = edge,
+        }
+        self.edges.push((to, NONE));
     }
 
     /// The component of each node: equal for nodes that reach each other.
     pub(super) fn components(&self) -> List<u32> {
-        let nodes = self.edges.len();
+        let nodes = self.ends.len();
         let (mut order, mut low) = (List::filled(0_u32, nodes), List::filled(0_u32, nodes));
         let mut component = List::filled(u32::MAX, nodes);
         let (mut met, mut found) = (0, 0);
         let mut open: List<u32> = List::new();
-        let mut path: List<(u32, usize)> = List::new();
+        let mut path: List<(u32, u32)> = List::new();
         for root in 0..nodes as u32 {
             if order[root as usize] != 0 {
                 continue;
             }
-            path.push((root, 0));
+            path.push((root, self.ends[root as usize].0));
             while let Some((node, next)) = path.pop() {
                 let place = node as usize;
-                if next == 0 {
+                if order[place] == 0 {
                     met += 1;
                     (order[place], low[place]) = (met, met);
                     open.push(node);
                 }
-                if let Some(&to) = self.edges[place].get(next) {
-                    path.push((node, next + 1));
+                if let Some(&(to, next)) = self.edges.get(next as usize) {
+                    path.push((node, next));
                     if order[to as usize] == 0 {
-                        path.push((to, 0));
+                        path.push((to, self.ends[to as usize].0));
                     } else if component[to as usize] == u32::MAX {
                         low[place] = low[place].min(order[to as usize]);
                     }
@@ -84,14 +93,16 @@ impl Graph {
 
     /// The nodes of a shortest path, both ends included; `None` if there is none.
     pub(super) fn path(&self, from: u32, to: u32) -> Option<Vec<u32>> {
-        let mut came_from = vec![u32::MAX; self.edges.len()];
+        let mut came_from = vec![u32::MAX; self.ends.len()];
         let mut queue = std::collections::VecDeque::from([from]);
         came_from[from as usize] = from;
         while let Some(node) = queue.pop_front() {
             if node == to {
                 break;
             }
-            for &next in &self.edges[node as usize] {
+            let mut edge = self.ends[node as usize].0;
+            while let Some(&(next, behind)) = self.edges.get(edge as usize) {
+                edge = behind;
                 if came_from[next as usize] == u32::MAX {
                     came_from[next as usize] = node;
                     queue.push_back(next);

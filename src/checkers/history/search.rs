@@ -25,6 +25,7 @@ use super::{
     calls::Call,
     models::{Object, State},
 };
+use crate::base::list::List;
 use memory::Memory;
 use timeline::{Bits, Timeline};
 
@@ -64,25 +65,25 @@ pub(super) fn search(calls: &[Call], object: &mut impl Object, states_max: u64) 
 
 struct Search<'s, O> {
     object: &'s mut O,
-    observes: Vec<bool>,
+    observes: List<bool>,
     /// Calls by their ends; unknown ones are not among them.
-    by_end: Vec<u32>,
+    by_end: List<u32>,
     /// The place of each call in `by_end`; `u32::MAX` for the unknown.
-    ends: Vec<u32>,
+    ends: List<u32>,
     /// The bit of each call, and its kind: calls of one kind ask and answer the same.
-    bits: Vec<u32>,
-    kinds: Vec<u32>,
+    bits: List<u32>,
+    kinds: List<u32>,
     /// In which round of looking around each kind was last among the choices.
-    last_met: Vec<u64>,
+    last_met: List<u64>,
     round: u64,
     timeline: Timeline,
     /// How many of `by_end` are in the order without a gap.
     passed: u32,
-    open: Vec<u64>,
-    is_taken: Vec<bool>,
-    order: Vec<(u32, State)>,
-    frames: Vec<Frame>,
-    choices: Vec<u32>,
+    open: List<u64>,
+    is_taken: List<bool>,
+    order: List<(u32, State)>,
+    frames: List<Frame>,
+    choices: List<u32>,
     memory: Memory,
     /// How many configurations were looked at, those met before among them.
     met: u64,
@@ -100,10 +101,10 @@ struct Frame {
 
 impl<'s, O: Object> Search<'s, O> {
     fn new(calls: &[Call], object: &'s mut O) -> Self {
-        let mut by_end: Vec<u32> = (0..calls.len() as u32).collect();
+        let mut by_end: List<u32> = (0..calls.len() as u32).collect();
         by_end.retain(|&call| calls[call as usize].ended.is_some());
         by_end.sort_unstable_by_key(|&call| calls[call as usize].end_rank());
-        let mut ends = vec![u32::MAX; calls.len()];
+        let mut ends = List::filled(u32::MAX, calls.len());
         for (&call, place) in by_end.iter().zip(0..) {
             ends[call as usize] = place;
         }
@@ -117,15 +118,15 @@ impl<'s, O: Object> Search<'s, O> {
             ends,
             bits,
             kinds,
-            last_met: vec![0; kinds_len],
+            last_met: List::filled(0, kinds_len),
             round: 0,
             timeline,
             passed: 0,
-            open: vec![0; words],
-            is_taken: vec![false; calls.len()],
-            order: Vec::new(),
-            frames: Vec::new(),
-            choices: Vec::new(),
+            open: List::filled(0, words),
+            is_taken: List::filled(false, calls.len()),
+            order: List::new(),
+            frames: List::new(),
+            choices: List::new(),
             memory: Memory::new(1 + certain_words, 1 + words),
             met: 0,
         }
@@ -286,8 +287,8 @@ impl<'s, O: Object> Search<'s, O> {
 }
 
 /// Numbers for actions: equal ones for calls that ask and answer the same.
-fn kinds(calls: &[Call]) -> (Vec<u32>, usize) {
-    let mut actions: Vec<_> = calls.iter().map(|call| call.action).collect();
+fn kinds(calls: &[Call]) -> (List<u32>, usize) {
+    let mut actions: List<_> = calls.iter().map(|call| call.action).collect();
     actions.sort_unstable();
     actions.dedup();
     let place = |call: &Call| actions.partition_point(|known| *known < call.action) as u32;

@@ -19,7 +19,7 @@ use crate::{
         ids::{NodeId, TxnId},
         list::List,
         order::Order as _,
-        table::Table,
+        table::{Numbered, Table},
     },
     checkers::{Witness, evidence::witness},
     engine::{signal::Signal, words::patterns::Saw},
@@ -67,7 +67,7 @@ impl Heard {
         if self.reads.is_empty() || level < Level::RepeatableRead {
             return None;
         }
-        let circle = shortest(self.edges(keys))?;
+        let circle = shortest(&self.edges(keys))?;
         let missed = circle.iter().filter(|edge| edge.why == Why::Missed).count();
         let name = ["G1c", "G-single", "G2-item"][missed.min(2)];
         let words: Vec<String> = circle.iter().map(Edge::words).collect();
@@ -75,9 +75,9 @@ impl Heard {
         Some(witness(format!("{name}: {}", words.join("; ")), &cited))
     }
 
-    fn edges(&self, keys: &[Key]) -> Vec<Edge> {
+    fn edges(&self, keys: &[Key]) -> List<Edge> {
         let mut landed: Table<(NodeId, u32), &[Stage]> = Table::new();
-        let mut edges = Vec::new();
+        let mut edges = List::new();
         for key in keys {
             let stages = &key.stages[..key.landed];
             landed.insert((key.stages[0].node, key.name), stages);
@@ -118,22 +118,35 @@ impl Heard {
 }
 
 /// The shortest way from a transaction back to itself.
-fn shortest(mut edges: Vec<Edge>) -> Option<Vec<Edge>> {
-    // Who has nobody before is in no circle; in most runs that leaves nobody.
-    loop {
-        let mut later: List<TxnId> = edges.iter().map(|edge| edge.to).collect();
-        later.sort_unstable();
-        let before = edges.len();
-        edges.retain(|edge| later.binary_search(&edge.from).is_ok());
-        if edges.len() == before {
-            break;
-        }
-    }
+fn shortest(edges: &[Edge]) -> Option<Vec<Edge>> {
+    let mut edges = behind_circles(edges);
     edges.order_by_key(|edge| edge.from);
     let mut starts: Vec<TxnId> = edges.iter().map(|edge| edge.from).collect();
     starts.dedup();
     let circles = starts.into_iter().filter_map(|start| around(start, &edges));
     circles.min_by_key(Vec::len)
+}
+
+/// Takes away who has nobody before, again and again (Kahn 1962). In most runs no edge is left.
+fn behind_circles(edges: &[Edge]) -> Vec<Edge> {
+    let mut ends: List<(TxnId, TxnId)> = edges.iter().map(|edge| (edge.from, edge.to)).collect();
+    ends.sort_unstable();
+    let mut before: Numbered<TxnId, u32> = Numbered::new();
+    for edge in edges {
+        before.entry_or_default(edge.from);
+        *before.entry_or_default(edge.to) += 1;
+    }
+    let mut free: List<TxnId> =
+        before.iter().filter(|(_, count)| **count == 0).map(|(txn, _)| *txn).collect();
+    while let Some(txn) = free.pop() {
+        let first = ends.partition_point(|(from, _)| *from < txn);
+        for &(_, to) in ends[first..].iter().take_while(|(from, _)| *from == txn) {
+            let left = before.entry_or_default(to);
+            *left -= 1;
+            free.extend((*left == 0).then_some(to));
+        }
+    }
+    edges.iter().filter(|edge| before.get(&edge.from) != Some(&0)).copied().collect()
 }
 
 fn around(start: TxnId, edges: &[Edge]) -> Option<Vec<Edge>> {

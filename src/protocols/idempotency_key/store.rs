@@ -137,11 +137,11 @@ impl Store {
         };
         let rows = self.database.scan(Keys).filter(|(_, row)| is_over(row));
         let expired: List<_> = rows.map(|(key, _)| key).collect();
-        let mut txn = self.database.begin();
-        for key in expired {
-            txn.delete(Keys, key).expect("a row that was just scanned is there");
-        }
-        if !txn.is_read_only() {
+        if !expired.is_empty() {
+            let mut txn = self.database.begin();
+            for key in expired {
+                txn.delete(Keys, key).expect("a row that was just scanned is there");
+            }
             let record = txn.commit();
             self.database.apply(ctx.force(Step::ForceCommit, record));
         }

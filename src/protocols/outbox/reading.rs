@@ -55,18 +55,17 @@ impl Service {
 
     /// Deletes what a relay says is published, and lets go of the log that all have read.
     fn prune(&mut self, relay: NodeId, after: u64, ctx: &mut Ctx<'_>) {
-        let rows = self.placed(relay, ctx.config());
-        let done: List<u64> =
-            rows.into_iter().filter(|row| row.0 <= after).map(|(_, row, _)| row).collect();
+        let mut done = self.placed(relay, ctx.config());
+        done.retain(|row| row.0 <= after);
         if done.is_empty() || !ctx.step(Step::Prune) {
             return;
         }
         if matches!(ctx.config().publish, Publish::Polling { cursor: Cursor::GapAware { .. }, .. })
         {
-            self.pruned = done.iter().copied().fold(self.pruned, u64::max);
+            self.pruned = done.iter().map(|row| row.1).fold(self.pruned, u64::max);
         }
         let mut txn = self.database.begin();
-        for row in done {
+        for &(_, row, _) in &done {
             txn.delete(OutboxTable, row).expect("it was found in this handler");
         }
         let record = txn.commit();
@@ -82,20 +81,21 @@ impl Service {
     /// The rows of a relay's share that follow a place, in the order in which they go out.
     fn rows(&mut self, relay: NodeId, after: u64, ctx: &mut Ctx<'_>) -> Vec<(u64, Event)> {
         let config = ctx.config();
-        let rows = match config.publish {
+        let mut rows = match config.publish {
             Publish::Tailing { .. } => self.logged(relay, after, config),
             Publish::Polling { .. } | Publish::DualWrite { .. } => self.placed(relay, config),
         };
-        let mut rows: List<Placed> = rows.into_iter().filter(|row| after < row.0).collect();
-        rows.order_by_key(|row| row.0);
+        rows.retain(|row| after < row.0);
+        rows[..].order_by_key(|row| row.0);
         let upto = self.settled_before(after, &rows, ctx);
         rows.retain(|row| row.0 < upto);
         rows.truncate(config.batch_max.into());
-        let places: List<u64> = rows.iter().map(|row| row.0).collect();
+        let mut sent: Vec<_> = rows.iter().map(|&(place, _, event)| (place, event)).collect();
         if !rows.is_sorted_by_key(|row| row.1) && !ctx.step(Step::InOrderOfCommits) {
             rows.order_by_key(|row| row.1);
+            sent.iter_mut().zip(&rows).for_each(|(sent, row)| sent.1 = row.2);
         }
-        places.into_iter().zip(rows).map(|(place, (.., event))| (place, event)).collect()
+        sent
     }
 
     /// Below this place no row will come any more, as far as the cursor can tell.
@@ -135,10 +135,10 @@ impl Service {
     /// The rows of a relay's share that stand in the table.
     pub(super) fn placed(&self, relay: NodeId, config: &Config) -> List<Placed> {
         let by_id = config.publish.is_by_id();
-        let rows = self.database.scan(OutboxTable).map(|(id, event)| {
-            let commit = self.database.row_version(OutboxTable, id).0;
-            (if by_id { id.0 } else { commit }, id.0, *event)
-        });
+        let rows = self
+            .database
+            .scan_versions(OutboxTable)
+            .map(|(id, Version(commit), event)| (if by_id { id.0 } else { commit }, id.0, *event));
         rows.filter(|(_, row, event)| self.is_for(relay, (*row, event.key), config)).collect()
     }
 

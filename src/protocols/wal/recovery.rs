@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     base::ids::Lsn,
+    base::list::List,
     blocks::journal::{self, Journal, Reading, Verify},
     engine::{disk::SECTOR_BYTES, facts::Fact},
 };
@@ -38,11 +39,11 @@ impl Wal {
         let checkpoint =
             Checkpoint::decode(&checkpoint).map_err(|flaw| Refusal::about(CHECKPOINT, flaw))?;
         self.load_pages(&pages, &checkpoint, ctx)?;
-        let reading = journal::read(&segments, verify(ctx))
+        let mut reading = journal::read(&segments, verify(ctx))
             .map_err(|damage| Refusal { lsn: damage.lsn, why: damage.to_string() })?;
         self.compare(&reading, &checkpoint)?;
-        for entry in &reading.entries {
-            let change = Change::decode(&entry.payload);
+        for entry in &mut reading.entries {
+            let change = Change::decode(&List::from(std::mem::take(&mut entry.payload)));
             self.redo(entry.lsn, change, ctx);
             match self.duty {
                 Duty::Standby => ctx.state(Fact::Applied(u64::from(entry.lsn.0))),

@@ -10,17 +10,18 @@
 //! written once this alone leaves a search hardly any choice.
 
 use super::{Object, State};
+use crate::base::list::List;
 use crate::checkers::history::calls::{Action, Call, Seen, Value};
 
 /// A register and the calls on it.
 #[derive(Clone, Debug)]
 pub(in crate::checkers::history) struct Registers {
-    calls: Vec<Step>,
-    values: Vec<Value>,
+    calls: List<Step>,
+    values: List<Value>,
     initial: State,
     /// By value: how many ended calls outside of the order need it, and how many calls give it.
-    needed: Vec<u32>,
-    given: Vec<u32>,
+    needed: List<u32>,
+    given: List<u32>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +37,7 @@ const ANY: State = State::MAX;
 impl Registers {
     /// The register for these calls, with what it holds at first.
     pub(in crate::checkers::history) fn new(calls: &[Call], initial: Value) -> Self {
-        let mut values = vec![initial];
+        let mut values = List::from([initial]);
         for call in calls {
             let (needs, avoids, gives) = meaning(call.action);
             values.extend([needs, avoids, gives].into_iter().flatten());
@@ -51,8 +52,9 @@ impl Registers {
             let must_happen = call.ended.is_some();
             Step { needs: place(needs), avoids: place(avoids), gives: place(gives), must_happen }
         };
-        let steps: Vec<Step> = calls.iter().map(step).collect();
-        let (mut needed, mut given) = (vec![0; values.len()], vec![0; values.len()]);
+        let steps: List<Step> = calls.iter().map(step).collect();
+        let (mut needed, mut given) =
+            (List::filled(0, values.len()), List::filled(0, values.len()));
         for step in &steps {
             count(&mut needed, if step.must_happen { step.needs } else { ANY }, 1);
             count(&mut given, step.gives, 1);

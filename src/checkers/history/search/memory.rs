@@ -12,6 +12,7 @@ use super::{
     super::index::{Index, hash},
     State,
 };
+use crate::base::list::List;
 
 /// The configurations met so far, each in the same number of words: what is certain first, then
 /// which unknown calls are in the order.
@@ -23,12 +24,12 @@ use super::{
 pub(super) struct Memory {
     certain: usize,
     stride: usize,
-    words: Vec<u64>,
+    words: List<u64>,
     index: Index,
     /// By what is certain: the last configuration met. Behind each, the one before.
     groups: Index,
-    last: Vec<u32>,
-    before: Vec<u32>,
+    last: List<u32>,
+    before: List<u32>,
 }
 
 /// How many configurations of a group are looked at.
@@ -39,7 +40,7 @@ const NONE: u32 = u32::MAX;
 impl Memory {
     pub(super) fn new(certain: usize, stride: usize) -> Self {
         let (index, groups) = (Index::default(), Index::default());
-        let (words, last, before) = (Vec::new(), Vec::new(), Vec::new());
+        let (words, last, before) = (List::new(), List::new(), List::new());
         Self { certain, stride, words, index, groups, last, before }
     }
 

@@ -8,14 +8,15 @@
 //! next is found without looking at what is in the order already. Links of a call that was taken
 //! stay as they are, so that putting back in the reverse order restores the list.
 
+use crate::base::list::List;
 use crate::checkers::history::calls::Call;
 
 /// Invocations and ends in order, as a list from which calls can be taken and put back.
 pub(super) struct Timeline {
     /// Entries: the invocation of call `i` is `2 i`, its end `2 i + 1`, the head comes last. The
     /// end of a call that has none is linked to itself.
-    next: Vec<u32>,
-    before: Vec<u32>,
+    next: List<u32>,
+    before: List<u32>,
 }
 
 impl Timeline {
@@ -72,8 +73,8 @@ impl Timeline {
     /// For each call a bit that no call has which is open at the same time. Calls that never end
     /// have bits of their own, in words of their own.
     pub(super) fn bits(&self, calls: &[Call]) -> Bits {
-        let (mut bits, mut free, mut width) = (vec![0; calls.len()], Vec::new(), 0);
-        let mut unknown = Vec::new();
+        let (mut bits, mut free, mut width) = (List::filled(0, calls.len()), List::new(), 0);
+        let mut unknown = List::new();
         let mut at = self.after(self.head());
         while at != self.head() {
             let call = (at / 2) as usize;
@@ -99,7 +100,7 @@ impl Timeline {
 
 /// The bits of calls, and in how many words they lie: first those of calls that end.
 pub(super) struct Bits {
-    pub(super) bits: Vec<u32>,
+    pub(super) bits: List<u32>,
     pub(super) certain_words: usize,
     pub(super) words: usize,
 }

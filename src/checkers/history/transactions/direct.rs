@@ -42,7 +42,7 @@ pub(super) fn first(log: &Log, counts: &[bool], level: Level) -> Option<Direct> 
 
 /// What the longest list of an object shows; all others are beginnings of it.
 fn of_list(log: &Log, object: &Object, level: Level) -> Option<Direct> {
-    let mut sorted = object.longest.clone();
+    let mut sorted = List::from(&object.longest[..]);
     sorted.sort_unstable();
     let twice = sorted.windows(2).find(|two| two[0] == two[1]).map(|two| two[0]);
     if let Some(version) = twice {
