@@ -256,7 +256,7 @@ impl Checker for CountsAddUp {
         ensure(property == COUNTS, "this check does not judge that")?;
         ensure(evidence::settled(signals), "faults were never over")?;
         let cited = find(witness, signals)?;
-        let [(position, signal)] = cited.as_slice() else {
+        let [(_, signal)] = cited.as_slice() else {
             return Err("one node is needed".to_owned());
         };
         let (What::Stated(node, Fact::Holds { key, value, .. })
@@ -266,7 +266,10 @@ impl Checker for CountsAddUp {
         };
         ensure(evidence::is_up(signals, node), "the node is down")?;
         let held = evidence::held(signals, node, key);
-        ensure(held.contains(&(*position, value)), "it holds something else in the end")?;
+        ensure(
+            held.iter().any(|(at, _)| signals[*at] == *signal),
+            "it holds something else in the end",
+        )?;
         self.is_wrong_sum(signals, key, (held.len() == 1).then_some(value))
     }
 }

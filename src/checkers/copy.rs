@@ -526,7 +526,7 @@ fn differs(cited: &[Found], signals: &[Signal], due: Time) -> Result<(), String>
     let (copies, down) = copies_at(signals, commit.key);
     let wrong = |copy: &Said| copy.value.is_some() && copy.value != commit.value;
     if cited.len() == 2 {
-        let cites = |copy: &Said| cited.iter().any(|(position, _)| *position == copy.position);
+        let cites = |copy: &Said| cited.iter().any(|(_, signal)| *signal == signals[copy.position]);
         return ensure(copies.iter().any(|copy| wrong(copy) && cites(copy)), "no copy holds that");
     }
     let same = copies.iter().any(|copy| copy.value == commit.value);

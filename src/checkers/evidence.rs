@@ -136,6 +136,7 @@ pub fn decision_word(decision: Decision) -> &'static str {
 pub type Found = (usize, Signal);
 
 /// Finds the cited signals, in the order of the citations; each stands for one citation only.
+/// One event may say the same twice, as a replay does. The first is found: compare signals, not positions.
 ///
 /// # Errors
 /// When the witness cites nothing, or something that no signal says.

@@ -131,7 +131,8 @@ impl Checker for Progress {
             };
             ensure(self.waiting.contains(&node), "the node waits for nothing")?;
             ensure(evidence::is_up(signals, node), "the node is down")?;
-            ensure(last(node) == Some(position), "the node was not silent after that")?;
+            let is_last = last(node).is_some_and(|last| signals[last] == signals[position]);
+            ensure(is_last, "the node was not silent after that")?;
             ensure(witness.sentence.contains(self.catalog.node(node)), "the node is not named")?;
             nodes.push(node);
         }

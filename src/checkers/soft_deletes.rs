@@ -327,13 +327,14 @@ impl SoftDeletes {
 // The witness, checked again. Each gives whether it is one, and nothing where other things are cited.
 
 /// The row that a signal says is held, and where; only if that is so in the end.
-fn row((position, signal): &Found, signals: &[Signal]) -> Option<(NodeId, u32, i64)> {
+fn row((_, signal): &Found, signals: &[Signal]) -> Option<(NodeId, u32, i64)> {
     let (What::Stated(node, Fact::Holds { key, value, .. })
     | What::Replayed(node, Fact::Holds { key, value, .. })) = signal.what
     else {
         return None;
     };
-    let is_first = evidence::held(signals, node, key).first() == Some(&(*position, value));
+    let is_first =
+        evidence::held(signals, node, key).first().is_some_and(|(at, _)| signals[*at] == *signal);
     (is_first && evidence::is_up(signals, node)).then_some((node, key, value))
 }
 

@@ -143,7 +143,8 @@ impl Checker for StaysDeleted {
         ensure(before.iter().any(|(_, before)| *before == value), "it was not held before")?;
         ensure(evidence::is_up(signals, by), "its holder is down")?;
         let in_the_end = evidence::held(signals, by, key);
-        ensure(in_the_end.contains(&(position, value)), "it is not held in the end")?;
+        let is_held = in_the_end.iter().any(|(at, _)| signals[*at] == signals[position]);
+        ensure(is_held, "it is not held in the end")?;
         ensure(was_written_before(signals, (key, value), gone), "it may have been written again")
     }
 }

@@ -137,3 +137,20 @@ fn without_a_step_some_order_leaves_two_masters_apart() {
         assert_eq!(report.violations[0].violation.property, "strong_convergence");
     }
 }
+
+#[test]
+fn a_witness_stands_when_a_replay_states_its_fact_twice() {
+    let text = r#"Scenario(
+        title: "Two values are replayed",
+        protocol: MultiMaster(masters: 2),
+        workload: Requests([
+            (at: "0s", node: "m1", ask: Append(key: 0, value: 1)),
+            (at: "0s", node: "m1", ask: Append(key: 0, value: 2)),
+        ]),
+        faults: [(id: "crash", when: At("200ms"), do: Crash(node: Node("m1"), down: "1ms"))],
+        checks: [CountsAddUp],
+        run: (for: "1s", quiet_tail: "500ms"),
+    )"#;
+    let run = crate::pattern::plan("twice", text, &[]).runner().run(Seed(1), Recording::Full);
+    assert!(crate::pattern::falls("counts_add_up", &run.judgements));
+}
