@@ -107,10 +107,16 @@ impl<T> List<T> {
         list
     }
 
-    /// The items, to be changed. Like the next three it takes no memory for an empty list.
+    /// The items, to be changed. Like the next four it takes no memory for an empty list.
     #[inline]
     pub fn as_mut_slice(&mut self) -> &mut [T] {
         &mut self.0
+    }
+
+    /// The items in order, to be changed.
+    #[inline]
+    pub(crate) fn iter_mut(&mut self) -> std::slice::IterMut<'_, T> {
+        self.0.iter_mut()
     }
 
     /// Removes all items.

@@ -84,9 +84,9 @@ fn file_of(segment: u32) -> FileName {
 /// Reads the bytes of all segments; what the handler does next waits for the disk.
 pub fn segments<P: Protocol>(ctx: &mut Ctx<'_, P>) -> Vec<Segment> {
     let names = ctx.file_names().into_iter().filter(|name| name.word() == "log");
-    let numbers = names.filter_map(FileName::number).collect::<Vec<_>>();
+    let numbers = names.filter_map(FileName::number);
     let segment = |number| Segment { number, bytes: ctx.read_file(file_of(number), 0..u32::MAX) };
-    numbers.into_iter().map(segment).collect()
+    numbers.map(segment).collect()
 }
 
 impl Journal {

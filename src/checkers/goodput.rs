@@ -29,7 +29,7 @@ use crate::{
         digest::Fold,
         ids::OpId,
         quantity::Probability,
-        table::Table,
+        table::Numbered,
         time::{Duration, Time},
     },
     engine::{
@@ -92,8 +92,8 @@ struct Goodput {
     knowledge: Knowledge,
     /// When a fault struck or a node booted, for the last time.
     struck: Time,
-    asked: Table<OpId, (Time, Option<(Ending, Signal)>)>,
-    arrived: Table<OpId, u32>,
+    asked: Numbered<OpId, (Time, Option<(Ending, Signal)>)>,
+    arrived: Numbered<OpId, u32>,
     /// The first arrival too many.
     broken: Option<Witness>,
 }
@@ -107,7 +107,7 @@ impl Checker for Goodput {
         self.knowledge.on_signal(signal);
         match signal.what {
             What::Disturbed | What::Crashed(_) | What::Booted(_) => self.struck = signal.at,
-            What::Invoked(op, ..) => _ = self.asked.insert(op, (signal.at, None)),
+            What::Invoked(op, ..) => self.asked.insert(op, (signal.at, None)),
             What::Ended(op, ending) => {
                 if let Some((_, ended)) = self.asked.get_mut(&op) {
                     *ended = Some((ending, *signal));
@@ -160,7 +160,7 @@ impl Checker for Goodput {
 
     fn fold(&self, fold: &mut Fold) {
         fold.word(u64::from(self.broken.is_some()));
-        for (op, times) in &self.arrived {
+        for (op, times) in self.arrived.iter() {
             fold.words([u64::from(op.0), u64::from(*times)]);
         }
     }

@@ -244,12 +244,12 @@ impl Recovery {
 
     fn on_recovered(&mut self, recovered: &Recovered, signal: &Signal) {
         let Recovered { node, upto, how, length, synced, .. } = *recovered;
-        let name = self.catalog.node(node).to_owned();
         let at = signal.at;
         let on_disk = self.on_disk.of(node);
         *on_disk = self.lineage.synced(node).max(*on_disk);
         self.exercises(PREFIX, length > 0);
         if upto > length {
+            let name = self.catalog.node(node);
             let sentence =
                 format!("{name} recovered all up to {upto} at {at}; the log ended at {length}");
             self.breaks(PREFIX, || witness(sentence, &[*signal]));

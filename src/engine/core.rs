@@ -484,6 +484,7 @@ impl Core {
         let fetch = |waiting: &Waiting| {
             if let Event::Deliver(envelope) = &waiting.event {
                 std::hint::black_box(self.cells[usize::from(envelope.to.0)].busy);
+                self.payloads.fetch(envelope.message);
             }
         };
         let (at, waiting) = self.agenda.take(end, fetch)?;

@@ -146,7 +146,7 @@ enum NameChange {
 
 /// Names, each with its file, sorted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-struct Names(Vec<(FileName, FileId)>);
+struct Names(List<(FileName, FileId)>);
 
 impl Names {
     fn get(&self, name: FileName) -> Option<FileId> {
@@ -186,7 +186,7 @@ pub(super) struct Disk {
     names: Names,
     stable_names: Names,
     /// Changes that the stable names do not have, oldest first.
-    changes: Vec<NameChange>,
+    changes: List<NameChange>,
     /// How many of them a sync is writing.
     flying_changes: Option<Upto>,
     changed: Upto,
@@ -535,7 +535,7 @@ impl Disk {
     /// two nodes that hold the same are the same.
     fn number_anew(&mut self) {
         let mut files = Table::new();
-        for (nth, (_, named)) in (1..).zip(&mut self.stable_names.0) {
+        for (nth, (_, named)) in (1..).zip(self.stable_names.0.iter_mut()) {
             let file = self.files.remove(named).expect("a file has one name");
             *named = FileId(nth);
             files.insert(*named, file);

@@ -30,6 +30,7 @@ use crate::base::{
 pub struct Endpoint(pub u16);
 
 impl From<NodeId> for Endpoint {
+    #[inline]
     fn from(node: NodeId) -> Self {
         Self(node.0)
     }

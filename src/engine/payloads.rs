@@ -53,6 +53,8 @@ pub(super) trait Payloads {
     fn discard(&mut self, payload: Payload);
     fn copy(&mut self, message: MessageSlot) -> MessageSlot;
     fn topic(&self, message: MessageSlot) -> Topic;
+    /// Brings a message into the cache, if its slot is in use.
+    fn fetch(&self, message: MessageSlot);
     fn facts(&self, record: RecordSlot, facts: &mut Facts);
     /// The place of an equal timer among those that are set.
     fn find(&self, timer: TimerSlot, among: &[SetTimer]) -> Option<usize>;
@@ -191,6 +193,10 @@ impl<P: Protocol> Payloads for Store<P> {
 
     fn topic(&self, message: MessageSlot) -> Topic {
         P::topic(self.messages.get(message.0))
+    }
+
+    fn fetch(&self, message: MessageSlot) {
+        std::hint::black_box(self.messages.values[message.0 as usize].is_some());
     }
 
     fn facts(&self, record: RecordSlot, facts: &mut Facts) {

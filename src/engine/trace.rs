@@ -107,6 +107,7 @@ pub enum Kind {
 }
 
 impl Kind {
+    #[inline]
     const fn code(self) -> u64 {
         match self {
             Self::Send => 1,

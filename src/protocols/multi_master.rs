@@ -410,6 +410,13 @@ impl MultiMaster {
     }
 
     fn on_compare(&mut self, from: NodeId, theirs: &[(u32, Seen)], ctx: &mut Ctx<'_>) {
+        if theirs
+            .iter()
+            .map(|(key, seen)| (key, seen))
+            .eq(self.rows.iter().map(|(key, row)| (key, row.seen())))
+        {
+            return;
+        }
         let mut keys: List<u32> = theirs.iter().map(|(key, _)| *key).collect();
         keys.extend(self.rows.keys());
         keys.sort_unstable();

@@ -209,7 +209,7 @@ pub struct Wal {
     vouched: Lsn,
     forcing: Forcing,
     /// What clients are told once all up to a position is safe.
-    waiting: Vec<(Lsn, OpId, Answer)>,
+    waiting: List<(Lsn, OpId, Answer)>,
     /// A checkpoint under way.
     writing: Option<Writing>,
     /// Changes that the standby may not have, oldest first.

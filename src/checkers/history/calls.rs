@@ -327,8 +327,8 @@ impl History {
     /// Orders the events of one instant: each by how often its process has turned from ending to
     /// invoking, invocations before ends.
     fn order_instant(&self, moments: &mut [(u64, u64, u32)]) {
-        let mut turns: Table<u32, (u32, u32)> = Table::new();
-        let mut keys = Vec::with_capacity(moments.len());
+        let mut turns: Table<u32, (u32, u32)> = Table::from_spare();
+        let mut keys = crate::base::list::List::new();
         for &moment in moments.iter() {
             let (end, call) = (moment.2 & 1, &self.calls[(moment.2 >> 1) as usize]);
             let (turn, last) = turns.entry_or_default(call.process);
@@ -336,6 +336,7 @@ impl History {
             *last = end;
             keys.push((*turn, end, moment));
         }
+        turns.into_spare();
         keys.order_by_key(|&(turn, end, (_, event, code))| (turn, end, event, code));
         for (place, key) in keys.into_iter().enumerate() {
             moments[place] = key.2;

@@ -20,6 +20,7 @@
 
 use super::{Kind, What};
 use crate::{
+    base::list::List,
     base::{
         ids::NodeId,
         quantity::Probability,
@@ -162,7 +163,7 @@ fn order_flow() -> Vec<StepPlan> {
 /// The steps of every saga, numbered.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Plan {
-    pub(super) steps: Vec<Planned>,
+    pub(super) steps: List<Planned>,
     /// The step that decides races.
     pub(super) pivot: u16,
 }
@@ -247,7 +248,9 @@ impl Config {
             let number = plan.steps.len() as u16;
             let before = self.numbers(&step.after).filter(|&before| before < number);
             let after = before.fold(0, |all, before| all | bit(before));
-            for (_, planned) in (0..).zip(&mut plan.steps).filter(|(s, _)| after >> s & 1 == 1) {
+            for (_, planned) in
+                (0..).zip(plan.steps.as_mut_slice()).filter(|(s, _)| after >> s & 1 == 1)
+            {
                 planned.behind |= bit(number);
                 planned.above |= if step.kind == StepKind::Retriable { 0 } else { bit(number) };
             }

@@ -18,6 +18,7 @@
 //! Limits: 32 steps in all. Nothing may be parallel to a pivot but what comes after it.
 
 use crate::{
+    base::list::List,
     base::{
         ids::NodeId,
         quantity::Probability,
@@ -31,6 +32,7 @@ use crate::{
     },
 };
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 crate::settings! {
     /// Settings of the protocol.
@@ -270,7 +272,7 @@ fn order_flow() -> Vec<StepPlan> {
 /// The steps of every saga, unfolded and numbered.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Plan {
-    pub(super) steps: Vec<Planned>,
+    pub(super) steps: List<Planned>,
 }
 
 /// One step of a plan.
@@ -413,7 +415,7 @@ struct Unfolding<'a> {
 impl Unfolding<'_> {
     /// Unfolds the steps of one saga that wait for `outer`. Returns its last ones.
     fn unfold(&mut self, steps: &[StepPlan], outer: u32) -> u32 {
-        let mut known: Vec<(&str, u32)> = Vec::new();
+        let mut known: SmallVec<[(&str, u32); 8]> = SmallVec::new();
         let mut awaited = 0;
         for step in steps {
             let mut after = outer;

@@ -29,6 +29,8 @@ use std::ops::Range;
 
 /// The largest setting of a protocol that is taken for a number of things.
 const COUNT_MAX: u64 = 64;
+/// So many operations are thinned out one by one at little cost.
+const OPERATIONS_FEW: usize = 64;
 /// How often a distance is halved.
 const HALVINGS: u32 = 12;
 
@@ -38,6 +40,9 @@ impl Shrinker<'_> {
         let is_late = |line: &MessageLine| matches!(line.fate, FateText::Takes(_));
         let is_copied = |line: &MessageLine| matches!(line.fate, FateText::Copies(_));
         for part in Part::ALL {
+            if part == Part::Choices && !self.best.script.choices.is_empty() {
+                self.halve_operations();
+            }
             let all = 0..self.best.script.count(part);
             self.attempt(|draft| draft.script.part(part).remove(all));
             if part == Part::Messages {
@@ -52,6 +57,13 @@ impl Shrinker<'_> {
             self.attempt(|draft| draft.faults.retain(|fault| class_of(fault) != class));
         }
         self.attempt(|draft| draft.script.messages.retain(|line| !is_late(line)));
+    }
+
+    /// Takes the later half of many operations away. Without its choices a long run may still fail, for a
+    /// reason that needs all of its length: nobody refuses an order, until the stock is gone.
+    fn halve_operations(&mut self) {
+        let halve = |draft: &mut Draft| draft.operations.truncate(draft.operations.len() / 2);
+        while self.best.operations.len() > OPERATIONS_FEW && self.attempt(halve) {}
     }
 
     /// Takes single things away. Says whether anything could go.

@@ -16,6 +16,7 @@ use super::{
     direct::external,
     log::{Access, Kind, Log, NONE, Outcome},
 };
+use crate::base::list::List;
 use crate::base::order::Order as _;
 use crate::checkers::history::cycles::Graph;
 
@@ -44,14 +45,14 @@ pub(super) struct Edge {
 
 /// All edges that a level goes by.
 pub(super) struct Web {
-    pub(super) edges: Vec<Edge>,
+    pub(super) edges: List<Edge>,
     pub(super) nodes: u32,
     transactions: u32,
     has_two_points: bool,
 }
 
 /// The versions of every object in an order; for lists the known part comes first.
-pub(super) type Orders = Vec<Vec<u32>>;
+pub(super) type Orders = Vec<List<u32>>;
 
 /// Of a register's versions, which one it is in the order of its object.
 fn places(log: &Log, orders: &Orders) -> Vec<usize> {
@@ -70,7 +71,7 @@ impl Web {
         let transactions = log.transactions.len() as u32;
         let has_two_points = level == Level::SnapshotIsolation;
         let nodes = transactions * if has_two_points { 2 } else { 1 };
-        let mut web = Self { edges: Vec::new(), nodes, transactions, has_two_points };
+        let mut web = Self { edges: List::new(), nodes, transactions, has_two_points };
         if has_two_points {
             for number in 0..transactions {
                 web.add(web.start(number), number, Why::Way);

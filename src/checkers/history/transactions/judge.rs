@@ -221,7 +221,8 @@ impl Judge<'_> {
     /// Versions in the order in which their transactions ended; what lists tell comes first.
     fn orders(&self) -> Orders {
         let log = self.log;
-        let mut orders: Orders = log.objects.iter().map(|object| object.longest.clone()).collect();
+        let mut orders: Orders =
+            log.objects.iter().map(|object| object.longest[..].into()).collect();
         let mut is_known = vec![false; log.versions.len()];
         orders.iter().flatten().for_each(|version| is_known[*version as usize] = true);
         let end = |number: &u32| {
