@@ -46,7 +46,7 @@ impl Holdings {
             What::Booted(node) => {
                 let holder = self.0.of(node);
                 holder.down = false;
-                holder.held.values_mut().for_each(|list| list.clear());
+                holder.held.values_mut().for_each(List::clear);
             }
             What::Invoked(..) | What::Ended(..) | What::Disturbed | What::Healed => {}
         }

@@ -271,7 +271,7 @@ impl ser::Serializer for &mut Folder {
         self.seen = Seen::Enough;
         value.serialize(self)
     }
-    #[inline]
+    #[inline(always)]
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         self,
         _: &'static str,

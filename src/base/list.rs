@@ -36,6 +36,11 @@ struct Spare<T> {
     bytes: usize,
 }
 
+/// What a spare vector takes, with its place on the shelf and the allocator's own words.
+fn bytes<T>(vector: &Vec<T>) -> usize {
+    vector.capacity() * size_of::<T>() + 2 * size_of::<Vec<T>>()
+}
+
 type Shelf = Option<(TypeId, Box<dyn Any>)>;
 
 std::thread_local! {
@@ -115,7 +120,7 @@ impl<T> List<T> {
 
     /// The items in order, to be changed.
     #[inline]
-    pub(crate) fn iter_mut(&mut self) -> std::slice::IterMut<'_, T> {
+    pub fn iter_mut(&mut self) -> std::slice::IterMut<'_, T> {
         self.0.iter_mut()
     }
 
@@ -140,7 +145,7 @@ impl<T> List<T> {
     fn take_memory(&mut self) {
         Spare::visit(|spare| {
             if let Some(vector) = spare.vectors.pop() {
-                spare.bytes -= vector.capacity() * size_of::<T>();
+                spare.bytes -= bytes(&vector);
                 self.0 = vector;
             }
         });
@@ -150,9 +155,9 @@ impl<T> List<T> {
     fn give_memory(&mut self) {
         let mut vector = std::mem::take(&mut self.0);
         vector.clear(); // Before the visit: items may hold lists.
-        let bytes = vector.capacity() * size_of::<T>();
+        let bytes = bytes(&vector);
         Spare::visit(|spare| {
-            if (1..=VECTOR_BYTES_MAX).contains(&bytes) && spare.bytes + bytes <= KEPT_BYTES_MAX {
+            if bytes <= VECTOR_BYTES_MAX && spare.bytes + bytes <= KEPT_BYTES_MAX {
                 spare.bytes += bytes;
                 spare.vectors.push(vector);
             }
@@ -179,7 +184,7 @@ impl<T, I: SliceIndex<[T]>> IndexMut<I> for List<T> {
 impl<T> Drop for List<T> {
     #[inline]
     fn drop(&mut self) {
-        if self.0.capacity() > 0 {
+        if self.0.capacity() > 0 && size_of::<T>() > 0 {
             self.give_memory();
         }
     }
@@ -277,6 +282,15 @@ impl<'a, T> IntoIterator for &'a List<T> {
     }
 }
 
+impl<'a, T> IntoIterator for &'a mut List<T> {
+    type Item = &'a mut T;
+    type IntoIter = std::slice::IterMut<'a, T>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.iter_mut()
+    }
+}
+
 impl<T> IntoIterator for List<T> {
     type Item = T;
     type IntoIter = IntoIter<T>;
@@ -331,9 +345,10 @@ mod tests {
     #[test]
     fn what_a_thread_keeps_is_bounded() {
         drop(List::from(vec![0_i8; VECTOR_BYTES_MAX + 1]));
-        (0..100).for_each(|_| drop(List::from(vec![0_i8; VECTOR_BYTES_MAX])));
+        let largest = VECTOR_BYTES_MAX - bytes(&Vec::<i8>::new());
+        (0..100).for_each(|_| drop(List::from(vec![0_i8; largest])));
         let next: Vec<_> = (0..101).map(|_| List::from([0_i8])).collect();
-        let kept = next.iter().map(|list| list.capacity()).filter(|room| *room > 100);
+        let kept = next.iter().map(|list| bytes(list)).filter(|room| *room > 100);
         assert_eq!(kept.sum::<usize>(), KEPT_BYTES_MAX);
     }
 }

@@ -11,8 +11,10 @@
 //! once does so after it has heard, whether its next question is planned then or was long ago.
 //!
 //! A cancelled entry is not searched for: the caller compares the low half of the popped key with
-//! what its slot remembers, and calls [`Queue::retain`] when the dead outnumber the living. A binary heap of whole events was rejected: it moves payloads, and costs half as much
-//! again where few events wait.
+//! what its slot remembers, and calls [`Queue::retain`] when the dead outnumber the living. A binary heap
+//! of whole events was rejected: it moves payloads, and costs half as much again where few events wait.
+//!
+//! The engine keeps near events on the ring of `agenda.rs`, and only the others here.
 //!
 //! Limits: 16 million pending events, 2^37 insertions in a run; both are asserted.
 

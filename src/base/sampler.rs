@@ -343,6 +343,7 @@ fn pareto(scale: u64, inverse_shape: u64, word: u64) -> u64 {
 }
 
 /// The table may overshoot by a millionth, hence the limit.
+#[inline(always)]
 fn log_uniform(lowest: u64, highest: u64, octaves: u64, word: u64) -> u64 {
     let value = times_power_of_two(lowest, high_half(octaves, word));
     u64::try_from(value).unwrap_or(u64::MAX).min(highest)

@@ -167,7 +167,7 @@ pub enum OutOfReach {
 pub struct Database<S: Schema> {
     // Replayed from the log.
     version: Version,
-    rows: Rows<S>,
+    rows: Box<Rows<S>>,
     marks: Small<S::Name, Marks>,
     commits: VecDeque<Commit<S>>,
     // A setting.
@@ -175,9 +175,6 @@ pub struct Database<S: Schema> {
     // Lost in a crash.
     taken: Small<S::Name, u64>,
     locks: Locks<RowId<S::Name>>,
-    /// Empty: the memory of the last transaction, for the next one.
-    #[serde(skip)]
-    spare: Draft<S>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -201,13 +198,12 @@ impl<S: Schema> Database<S> {
     pub fn new(retention: Retention) -> Self {
         Self {
             version: Version::NONE,
-            rows: Rows::new(),
+            rows: Box::new(Rows::new()),
             marks: Small::new(),
             commits: VecDeque::new(),
             retention,
             taken: Small::new(),
             locks: Locks::default(),
-            spare: Draft::default(),
         }
     }
 
@@ -297,7 +293,7 @@ impl<S: Schema> Database<S> {
 impl<S: Schema> Database<S> {
     /// A transaction that has seen and written nothing.
     pub fn begin(&mut self) -> Transaction<'_, S> {
-        let draft = std::mem::take(&mut self.spare);
+        let draft = std::mem::take(&mut self.rows.spare);
         self.resume(draft)
     }
 
@@ -411,7 +407,7 @@ impl<S: Schema> Database<S> {
 
     fn restore(&mut self, snapshot: Snapshot<S>) {
         self.version = snapshot.version;
-        self.rows = Rows::new();
+        *self.rows = Rows::new();
         snapshot.rows.into_iter().for_each(|(id, row)| self.rows.insert(id, row));
         self.marks = snapshot.marks.into_iter().collect();
         self.commits = snapshot.commits.into();

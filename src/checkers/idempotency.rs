@@ -283,7 +283,7 @@ impl Idempotency {
     }
 
     fn one_charge(&self) -> Judgement {
-        let mut first: Table<u64, (i64, Signal)> = Table::new();
+        let mut first: Numbered<u64, (i64, Signal)> = Numbered::new();
         let broken = self.charges.iter().find_map(|&(Body { key, amount }, signal)| {
             let Some(&(before, earlier)) = first.get(&key) else {
                 first.insert(key, (amount, signal));
@@ -335,7 +335,7 @@ impl Idempotency {
         let ok = self.answered().filter(Answered::is_ok).map(|one| (one.body, one.signal));
         let mut done: List<(Body, Signal)> = charged.chain(ok).collect();
         done.order_by_key(|(_, signal)| (signal.at, signal.event));
-        let mut first: Table<u64, (i64, Signal)> = Table::new();
+        let mut first: Numbered<u64, (i64, Signal)> = Numbered::new();
         let broken = done.into_iter().find_map(|(Body { key, amount }, signal)| {
             let &mut (before, earlier) = first.or_insert_with(key, || (amount, signal));
             (before != amount).then(|| {
@@ -346,12 +346,13 @@ impl Idempotency {
                 witness(sentence, &[earlier, signal])
             })
         });
-        let mut amounts: Table<u64, List<i64>> = Table::new();
+        let mut amounts: Numbered<u64, Option<i64>> = Numbered::new(); // `None` where they differ.
         for Request { body, .. } in self.requests.values() {
-            amounts.entry_or_default(body.key).push(body.amount);
+            amounts
+                .or_insert_with(body.key, || Some(body.amount))
+                .take_if(|first| *first != body.amount);
         }
-        let contested =
-            |one: &Answered| amounts[&one.body.key].iter().any(|a| *a != one.body.amount);
+        let contested = |one: &Answered| amounts.get(&one.body.key) == Some(&None);
         let exercised = self.answered().filter(contested).count() as u64;
         let note = count(exercised, "answer", "answers") + " about contested keys";
         judge(ANOTHER_BODY, broken, exercised, note)

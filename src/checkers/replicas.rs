@@ -154,7 +154,7 @@ impl Checker for Replicas {
             What::Booted(node) => {
                 let replica = self.nodes.of(node);
                 (replica.down, replica.booted) = (false, Some(*signal));
-                replica.held.values_mut().for_each(|list| list.clear());
+                replica.held.values_mut().for_each(List::clear);
                 replica.emptied.clear();
                 self.last_boot = Some(*signal);
             }

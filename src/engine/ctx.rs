@@ -584,13 +584,14 @@ impl<'a, P: Protocol> Ctx<'a, P> {
     }
 
     /// The handler has returned: parks what waits, or lets the node die.
-    #[inline]
+    #[inline(always)]
     pub(super) fn finish(&mut self) {
         if self.mode != Mode::Live || self.core.cell(self.me).is_doomed() {
             self.park_or_die();
         }
     }
 
+    #[inline(never)]
     fn park_or_die(&mut self) {
         let Self { me, ref mut core, mode, effects_left, parked, force, waits, .. } = *self;
         let cell = core.cell(me);

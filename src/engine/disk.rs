@@ -535,7 +535,7 @@ impl Disk {
     /// two nodes that hold the same are the same.
     fn number_anew(&mut self) {
         let mut files = Table::new();
-        for (nth, (_, named)) in (1..).zip(self.stable_names.0.iter_mut()) {
+        for (nth, (_, named)) in (1..).zip(&mut self.stable_names.0) {
             let file = self.files.remove(named).expect("a file has one name");
             *named = FileId(nth);
             files.insert(*named, file);

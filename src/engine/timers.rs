@@ -46,7 +46,7 @@ impl Timers {
     }
 
     /// Adds a timer; `known` is its digest, if the caller has it.
-    #[inline]
+    #[inline(always)]
     pub(super) fn push(&mut self, timer: SetTimer, known: Option<u64>, values: &Values) {
         self.set.push(timer);
         if self.is_indexed() {

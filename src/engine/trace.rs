@@ -107,7 +107,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    #[inline]
+    #[inline(always)]
     const fn code(self) -> u64 {
         match self {
             Self::Send => 1,
@@ -186,7 +186,7 @@ impl Entry {
 }
 
 /// When, what and where an event was, in one word.
-#[inline]
+#[inline(always)]
 fn place(at: Time, kind: Kind, (who, peer): (Endpoint, Endpoint), label: u16) -> u64 {
     let place = u64::from(label) << 32 | u64::from(who.0) << 16 | u64::from(peer.0);
     at.as_nanos().rotate_left(20) ^ kind.code() << 56 ^ place
@@ -220,7 +220,7 @@ impl Trace {
     }
 
     /// Counts and folds an event; [`Trace::record`] may add its entry.
-    #[inline]
+    #[inline(always)]
     pub(super) fn note(
         &mut self,
         at: Time,
@@ -237,7 +237,7 @@ impl Trace {
     }
 
     /// Counts an event.
-    #[inline]
+    #[inline(always)]
     pub(super) fn count(&mut self) -> EventId {
         self.events += 1;
         self.until_prefix = self.until_prefix.wrapping_sub(1);

@@ -413,7 +413,7 @@ impl<P: Protocol> World<P> {
 
     fn wake(&mut self, node: NodeId, timer: TimerSlot, content: u64) {
         self.with(node, [content, 3], |state, ctx| {
-            state.on_timer(ctx.payloads().timers.take(timer.0), ctx)
+            state.on_timer(ctx.payloads().timers.take(timer.0), ctx);
         });
     }
 

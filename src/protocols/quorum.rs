@@ -30,8 +30,8 @@
 //! (1995) for the register and its write-back; Lynch & Shvartsman (1997) for many writers. A
 //! coordinator keeps nothing durable: what it was doing when it crashed is left half done.
 //!
-//! This file is long because a pattern is one file; it reads in the order in which an operation
-//! runs. Limits: to delete is to write 0, which replicas forget after `tombstone_life`; membership is
+//! This file is long because it follows an operation from end to end; repair is in `quorum/repair.rs`.
+//! Limits: to delete is to write 0, which replicas forget after `tombstone_life`; membership is
 //! fixed; where siblings are kept, the coordinator remembers what each client has seen (in Dynamo the
 //! client carries it), and a read answers one of them. Replicas compare lists of tags, not Merkle trees.
 

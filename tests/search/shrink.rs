@@ -392,3 +392,11 @@ fn what_a_sync_took_is_taken_away_where_it_does_not_matter() {
     let shrunk = shrink_draft(tools, frozen, &wanted).expect("it fails so");
     assert_eq!(shrunk.draft.script.syncs, []);
 }
+
+#[test]
+fn a_failure_that_needs_one_refusal_does_not_shrink_to_a_hundred_orders() {
+    let plan = plan(include_str!("../../scenarios/saga_orchestration/lost_update.ron"));
+    let (seed, wanted) = &failures(&plan, "saga.balance", 1)[0];
+    let orders = shrunk(&plan, *seed, wanted).draft.operations.len();
+    assert!(orders <= 10, "{orders} orders");
+}

@@ -71,7 +71,7 @@ impl Chains {
         self.heads.resize(heads, END);
         let room = heads / 4 - self.links.len();
         self.links.reserve_exact(room);
-        for (place, link) in (0..).zip(self.links.as_mut_slice()) {
+        for (place, link) in (0..).zip(&mut self.links) {
             link.next = std::mem::replace(&mut self.heads[link.hash as usize & (heads - 1)], place);
         }
     }

@@ -36,7 +36,7 @@ impl<K: Eq + Serialize, V> Hashed<K, V> {
     }
 
     /// The place of a key, or else its hash.
-    #[inline]
+    #[inline(always)]
     fn find(&self, key: &K) -> Result<usize, u64> {
         let hash = digest(key).fold.short();
         self.chains.find(hash, |place| self.entries[place].0 == *key).ok_or(hash)

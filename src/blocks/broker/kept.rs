@@ -175,7 +175,7 @@ impl<E: Clone> Kept<E> {
                 self.append(partition, Entry { event, at, origin: None });
             }
             Record::Subscribed { group, topics } => {
-                _ = self.subscribed.insert(group, topics.into())
+                _ = self.subscribed.insert(group, topics.into());
             }
             Record::Committed { group, done } => self.commit(group, done),
             Record::Attempted { group, at, attempts } => {

@@ -6,7 +6,7 @@
 //!
 //! One sorted map for all tables was rejected: every statement searched it two or three times.
 
-use super::{Key, RowId, Schema, Stored};
+use super::{Draft, Key, RowId, Schema, Stored};
 use crate::base::table::{Hashed, Pages, Table};
 use serde::{Serialize, Serializer, ser::SerializeMap};
 use std::{fmt, ops::Bound};
@@ -15,6 +15,8 @@ use std::{fmt, ops::Bound};
 pub(super) struct Rows<S: Schema> {
     stored: Hashed<RowId<S::Name>, Stored<S>>,
     keys: Table<S::Name, Pages<u128, usize>>,
+    /// Empty: the memory of the last transaction, for the next one.
+    pub(super) spare: Draft<S>,
 }
 
 /// A number that is ordered as the key is.
@@ -24,7 +26,7 @@ fn wide(key: Key) -> u128 {
 
 impl<S: Schema> Rows<S> {
     pub(super) fn new() -> Self {
-        Self { stored: Hashed::default(), keys: Table::new() }
+        Self { stored: Hashed::default(), keys: Table::new(), spare: Draft::default() }
     }
 
     pub(super) fn get(&self, id: &RowId<S::Name>) -> Option<&Stored<S>> {

@@ -212,7 +212,7 @@ impl<'a, S: Schema> Transaction<'a, S> {
         let changes: Arc<[Change<S>]> =
             writes.drain().map(|(id, row)| Change { id, row }).collect();
         seen.clear();
-        self.database.spare = Draft { seen, writes, scanned: Small::new() };
+        self.database.rows.spare = Draft { seen, writes, scanned: Small::new() };
         Record::Committed(Commit { version: self.database.version().next(), changes })
     }
 

@@ -71,7 +71,8 @@ type At = Option<Time>;
 /// A situation, and what is known of its future.
 struct Place {
     shown: Situation,
-    cell: Cell,
+    /// Boxed, because a vector of aligned items is copied when it grows.
+    cell: Box<Cell>,
     jobs: VecDeque<Job>,
     armed: Vec<Armed>,
     whole: Table<(Stimulus, At), Range<u32>>,
@@ -281,9 +282,10 @@ impl Nodes {
             timers: self.may_fire(&armed),
             local,
         };
-        let cell = cell.clone();
+        let cell = Box::new(cell.clone());
         let records = cell.log.entries().count() + cell.held.len();
-        self.place_bytes += size_of::<Place>() + 2 * self.world.keep(node) + records * RECORD_BYTES;
+        self.place_bytes +=
+            size_of::<(Place, Cell)>() + 2 * self.world.keep(node) + records * RECORD_BYTES;
         let (whole, cut) = (Table::new(), Table::new());
         self.places.push(Place { shown, cell, jobs, armed, whole, cut });
         self.place_of.insert(key, id);

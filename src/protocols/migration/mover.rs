@@ -91,7 +91,7 @@ impl Migration {
             _ if stage.is_over() => {}
             Phase::Backfill => self.copy(List::from([(old, new)]), ctx),
             Phase::Verify if ctx.step(Step::Verify) => {
-                self.copy(List::from([(old, new), (new, old)]), ctx)
+                self.copy(List::from([(old, new), (new, old)]), ctx);
             }
             Phase::TakeDown => self.ask(old, |number| Message::TakeDown(number, stage), ctx),
             _ => self.stay(stage, ctx),

@@ -248,9 +248,7 @@ impl Config {
             let number = plan.steps.len() as u16;
             let before = self.numbers(&step.after).filter(|&before| before < number);
             let after = before.fold(0, |all, before| all | bit(before));
-            for (_, planned) in
-                (0..).zip(plan.steps.as_mut_slice()).filter(|(s, _)| after >> s & 1 == 1)
-            {
+            for (_, planned) in (0..).zip(&mut plan.steps).filter(|(s, _)| after >> s & 1 == 1) {
                 planned.behind |= bit(number);
                 planned.above |= if step.kind == StepKind::Retriable { 0 } else { bit(number) };
             }
