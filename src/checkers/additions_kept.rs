@@ -255,22 +255,20 @@ impl Checker for CountsAddUp {
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
         ensure(property == COUNTS, "this check does not judge that")?;
         ensure(evidence::settled(signals), "faults were never over")?;
-        let cited = find(witness, signals)?;
-        let [(_, signal)] = cited.as_slice() else {
-            return Err("one node is needed".to_owned());
-        };
-        let (What::Stated(node, Fact::Holds { key, value, .. })
-        | What::Replayed(node, Fact::Holds { key, value, .. })) = signal.what
-        else {
-            return Err("nobody holds it".to_owned());
-        };
-        ensure(evidence::is_up(signals, node), "the node is down")?;
-        let held = evidence::held(signals, node, key);
-        ensure(
-            held.iter().any(|(at, _)| signals[*at] == *signal),
-            "it holds something else in the end",
-        )?;
-        self.is_wrong_sum(signals, key, (held.len() == 1).then_some(value))
+        evidence::stands(witness, signals, |cited| {
+            let [(position, signal)] = cited else {
+                return Err("one node is needed".to_owned());
+            };
+            let (What::Stated(node, Fact::Holds { key, value, .. })
+            | What::Replayed(node, Fact::Holds { key, value, .. })) = signal.what
+            else {
+                return Err("nobody holds it".to_owned());
+            };
+            ensure(evidence::is_up(signals, node), "the node is down")?;
+            let held = evidence::held(signals, node, key);
+            ensure(held.contains(&(*position, value)), "it holds something else in the end")?;
+            self.is_wrong_sum(signals, key, (held.len() == 1).then_some(value))
+        })
     }
 }
 

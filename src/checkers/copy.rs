@@ -26,7 +26,7 @@
 
 use super::{
     CheckEntry, Checker, Finish, Judgement, PropertyInfo, Witness,
-    evidence::{self, Found, ensure, find, witness},
+    evidence::{self, Found, ensure, witness},
     knowledge::{ByNode, Weather, count, judge, judge_at_rest},
     numbered::{About, about},
 };
@@ -185,13 +185,12 @@ impl Checker for Copy {
     }
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
-        let cited = find(witness, signals)?;
-        match property {
-            ORDER => is_out_of_order(&cited, signals),
-            COMPLETE => is_missed(&cited, signals, self.due),
-            CONVERGES => differs(&cited, signals, self.due),
+        evidence::stands(witness, signals, |cited| match property {
+            ORDER => is_out_of_order(cited, signals),
+            COMPLETE => is_missed(cited, signals, self.due),
+            CONVERGES => differs(cited, signals, self.due),
             _ => evidence::no_such_property(property),
-        }
+        })
     }
 
     fn explorable(&self) -> &'static [&'static str] {
@@ -526,7 +525,7 @@ fn differs(cited: &[Found], signals: &[Signal], due: Time) -> Result<(), String>
     let (copies, down) = copies_at(signals, commit.key);
     let wrong = |copy: &Said| copy.value.is_some() && copy.value != commit.value;
     if cited.len() == 2 {
-        let cites = |copy: &Said| cited.iter().any(|(_, signal)| *signal == signals[copy.position]);
+        let cites = |copy: &Said| cited.iter().any(|(position, _)| *position == copy.position);
         return ensure(copies.iter().any(|copy| wrong(copy) && cites(copy)), "no copy holds that");
     }
     let same = copies.iter().any(|copy| copy.value == commit.value);

@@ -136,7 +136,6 @@ pub fn decision_word(decision: Decision) -> &'static str {
 pub type Found = (usize, Signal);
 
 /// Finds the cited signals, in the order of the citations; each stands for one citation only.
-/// One event may say the same twice, as a replay does. The first is found: compare signals, not positions.
 ///
 /// # Errors
 /// When the witness cites nothing, or something that no signal says.
@@ -239,6 +238,42 @@ pub fn known(signals: &[Signal], node: NodeId) -> impl Iterator<Item = (usize, F
             }
             _ => None,
         }
+    })
+}
+
+/// Finds the cited signals and checks them. One event may say the same twice, as a replay does, and a
+/// citation fits either: the witness stands if it does in one reading.
+pub(super) fn stands(
+    witness: &Witness,
+    signals: &[Signal],
+    check: impl Fn(&[Found]) -> Result<(), String>,
+) -> Result<(), String> {
+    let first = find(witness, signals)?;
+    check(&first).or_else(|reason| {
+        ensure(
+            has_reading(&mut Vec::new(), &first, signals, &|cited| check(cited).is_ok()),
+            &reason,
+        )
+    })
+}
+
+/// Whether the remaining citations can be given signals, each its own, so that all fit. Mostly the last
+/// of equal signals is meant, so that is tried first.
+fn has_reading(
+    read: &mut Vec<Found>,
+    rest: &[Found],
+    signals: &[Signal],
+    fits: &dyn Fn(&[Found]) -> bool,
+) -> bool {
+    let Some((&(first, signal), rest)) = rest.split_first() else { return fits(read) };
+    (first..signals.len()).rev().filter(|at| signals[*at] == signal).any(|at| {
+        if read.contains(&(at, signal)) {
+            return false;
+        }
+        read.push((at, signal));
+        let has = has_reading(read, rest, signals, fits);
+        read.pop();
+        has
     })
 }
 

@@ -17,7 +17,7 @@
 use super::{
     CheckEntry, Checker, Finish, Judgement, PropertyInfo, Witness,
     due::Due,
-    evidence::{self, ensure, find, witness},
+    evidence::{self, ensure, witness},
     knowledge::{Knowledge, Weather, count, judge_at_rest, order},
 };
 use crate::engine::{
@@ -104,22 +104,24 @@ impl Checker for Forgetting {
         if property != FORGETTING {
             return evidence::no_such_property(property);
         }
-        let [(position, signal)] = find(witness, signals)?[..] else {
-            return Err("one event is needed".to_owned());
-        };
-        let (What::Stated(node, Fact::Remembers(txn)) | What::Replayed(node, Fact::Remembers(txn))) =
-            signal.what
-        else {
-            return Err("the cited event begins no memory".to_owned());
-        };
-        ensure(self.due.is_due(signal.at), "it has time")?;
-        ensure(evidence::settled(signals), "faults were never over")?;
-        ensure(evidence::is_up(signals, node), "the node is down")?;
-        let known: Vec<_> = evidence::known(signals, node).collect();
-        ensure(known.iter().any(|&(at, _)| at == position), "the memory did not survive")?;
-        let mut later = known.iter().filter(|&&(at, _)| at > position);
-        let ends = [Fact::Forgot(txn), Fact::Remembers(txn)];
-        ensure(!later.any(|(_, fact)| ends.contains(fact)), "it was forgotten, or begun anew")
+        evidence::stands(witness, signals, |cited| {
+            let [(position, signal)] = cited[..] else {
+                return Err("one event is needed".to_owned());
+            };
+            let (What::Stated(node, Fact::Remembers(txn))
+            | What::Replayed(node, Fact::Remembers(txn))) = signal.what
+            else {
+                return Err("the cited event begins no memory".to_owned());
+            };
+            ensure(self.due.is_due(signal.at), "it has time")?;
+            ensure(evidence::settled(signals), "faults were never over")?;
+            ensure(evidence::is_up(signals, node), "the node is down")?;
+            let known: Vec<_> = evidence::known(signals, node).collect();
+            ensure(known.iter().any(|&(at, _)| at == position), "the memory did not survive")?;
+            let mut later = known.iter().filter(|&&(at, _)| at > position);
+            let ends = [Fact::Forgot(txn), Fact::Remembers(txn)];
+            ensure(!later.any(|(_, fact)| ends.contains(fact)), "it was forgotten, or begun anew")
+        })
     }
 }
 

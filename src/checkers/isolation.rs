@@ -214,16 +214,17 @@ impl Heard {
         }
     }
 
-    fn keys(&self) -> Vec<Key> {
-        let mut first: Table<(TxnId, NodeId), usize> = Table::new();
+    fn keys(&self) -> List<Key> {
+        let mut first: Table<(TxnId, NodeId), usize> = Table::from_spare();
         for stage in &self.stages {
             first.or_insert_with((stage.txn, stage.node), || stage.place);
         }
-        let mut stages: Vec<_> = self.stages.iter().map(|s| (self.landing(s), *s)).collect();
+        let mut stages: List<_> = self.stages.iter().map(|s| (self.landing(s), *s)).collect();
         stages.order_by_key(|(landing, stage)| {
             let begun = first.get(&(stage.txn, stage.node)).copied();
             ((stage.node, stage.key), landing.is_none(), *landing, begun, stage.place)
         });
+        first.into_spare();
         let keys =
             stages.chunk_by(|one, next| (one.1.node, one.1.key) == (next.1.node, next.1.key));
         let key = |of_key: &[(Option<usize>, Stage)]| {
@@ -241,7 +242,7 @@ impl Heard {
 
     /// What the judge is told; of a transaction that only some nodes committed, two parts.
     fn log(&self, keys: &[Key]) -> transactions::Log {
-        let mut places: Table<(TxnId, bool), u32> = Table::new();
+        let mut places: Table<(TxnId, bool), u32> = Table::from_spare();
         let mut all: List<Told> = List::new();
         let mut chains = List::new();
         for key in keys {
@@ -259,6 +260,7 @@ impl Heard {
             let name = format!("key {}", key.name);
             chains.push(Chain { name, initial: key.initial, changes });
         }
+        places.into_spare();
         transactions::told(&all, &chains)
     }
 

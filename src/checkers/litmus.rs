@@ -256,6 +256,7 @@ impl<'a> Case<'a> {
         let judgement = self.judgement(property, signals);
         assert_eq!(judgement.verdict.word(), word, "{judgement:?} of {signals:#?}");
         variations::agree(self, signals);
+        variations::stutter(self, signals);
         judgement
     }
 }

@@ -20,7 +20,7 @@
 use super::{
     CheckEntry, Checker, Finish, Judgement, PropertyInfo, Witness,
     due::Due,
-    evidence::{self, ensure, find, place, witness},
+    evidence::{self, ensure, place, witness},
     knowledge::{ByNode, Knowledge, Weather, count, judge, judge_at_rest},
 };
 use crate::{
@@ -121,25 +121,31 @@ impl Checker for Progress {
             return evidence::no_such_property(property);
         }
         ensure(evidence::settled(signals), "faults were never over")?;
-        let cited = find(witness, signals)?;
-        let last = |node| signals.iter().rposition(|signal| place(&signal.what) == Some(node));
-        let mut nodes = Vec::new();
-        for (position, signal) in cited {
-            let Some(node) = place(&signal.what) else {
-                ensure(signal.what == What::Healed, "an event of no node, nor the end of faults")?;
-                continue;
-            };
-            ensure(self.waiting.contains(&node), "the node waits for nothing")?;
-            ensure(evidence::is_up(signals, node), "the node is down")?;
-            let is_last = last(node).is_some_and(|last| signals[last] == signals[position]);
-            ensure(is_last, "the node was not silent after that")?;
-            ensure(witness.sentence.contains(self.catalog.node(node)), "the node is not named")?;
-            nodes.push(node);
-        }
-        let is_shown = |node: &NodeId| nodes.contains(node) || last(*node).is_none();
-        ensure(!self.waiting.is_empty(), "nobody waits")?;
-        ensure(self.waiting.iter().all(is_shown), "somebody who waits is left out")?;
-        Ok(())
+        evidence::stands(witness, signals, |cited| {
+            let last = |node| signals.iter().rposition(|signal| place(&signal.what) == Some(node));
+            let mut nodes = Vec::new();
+            for &(position, signal) in cited {
+                let Some(node) = place(&signal.what) else {
+                    ensure(
+                        signal.what == What::Healed,
+                        "an event of no node, nor the end of faults",
+                    )?;
+                    continue;
+                };
+                ensure(self.waiting.contains(&node), "the node waits for nothing")?;
+                ensure(evidence::is_up(signals, node), "the node is down")?;
+                ensure(last(node) == Some(position), "the node was not silent after that")?;
+                ensure(
+                    witness.sentence.contains(self.catalog.node(node)),
+                    "the node is not named",
+                )?;
+                nodes.push(node);
+            }
+            let is_shown = |node: &NodeId| nodes.contains(node) || last(*node).is_none();
+            ensure(!self.waiting.is_empty(), "nobody waits")?;
+            ensure(self.waiting.iter().all(is_shown), "somebody who waits is left out")?;
+            Ok(())
+        })
     }
 }
 

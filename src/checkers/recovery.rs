@@ -345,7 +345,8 @@ impl Recovery {
     /// All is told that the last recovery came to.
     fn close(&mut self) {
         let Some(open) = self.open.take() else { return };
-        let name = self.catalog.node(open.node).to_owned();
+        let catalog = Arc::clone(&self.catalog);
+        let name = catalog.node(open.node);
         let (upto, at) = (open.upto, open.signal.at);
         if let Some((says, mut cited)) = differs(&self.lineage, &open) {
             let sentence = format!("{name} recovered all up to {upto} at {at}; {says}");

@@ -22,7 +22,7 @@
 
 use super::{
     CheckEntry, Checker, Finish, Judgement, NoSettings, PropertyInfo, Witness,
-    evidence::{self, Found, ensure, find, witness},
+    evidence::{self, Found, ensure, witness},
     knowledge::{count, judge},
 };
 use crate::{
@@ -115,26 +115,29 @@ impl Checker for SagaIsolation {
         if property != DIRTY_READ && property != LOST_UPDATE {
             return evidence::no_such_property(property);
         }
-        let mut cited = find(witness, signals)?;
-        cited.order_by_key(|(position, _)| *position);
-        let [first, between, last] = cited.as_slice() else {
-            return Err("three changes of a balance are needed".to_owned());
-        };
-        let [one, other, back] = [moved(first)?, moved(between)?, moved(last)?];
-        ensure(one.1 == other.1 && other.1 == back.1, "they are of different balances")?;
-        ensure(one.0 == back.0 && one.0 != other.0, "they are not of two sagas")?;
-        let undoes = |found: &Found| {
-            signals[..found.0].iter().any(|signal| {
+        evidence::stands(witness, signals, |cited| {
+            let mut cited = cited.to_vec();
+            cited.order_by_key(|(position, _)| *position);
+            let [first, between, last] = cited.as_slice() else {
+                return Err("three changes of a balance are needed".to_owned());
+            };
+            let [one, other, back] = [moved(first)?, moved(between)?, moved(last)?];
+            ensure(one.1 == other.1 && other.1 == back.1, "they are of different balances")?;
+            ensure(one.0 == back.0 && one.0 != other.0, "they are not of two sagas")?;
+            let undoes = |found: &Found| {
+                signals[..found.0].iter().any(|signal| {
                 let same = (signal.at, signal.event) == (found.1.at, found.1.event);
                 same && matches!(signal.what, What::Stated(_, Fact::UndidStep(of, _)) if of == back.0)
             })
-        };
-        ensure(undoes(last) && !undoes(first), "nothing is taken back")?;
-        if property == DIRTY_READ {
-            return Ok(());
-        }
-        let own: i128 = signals[..last.0].iter().filter_map(|signal| own_move(signal, one)).sum();
-        ensure(i128::from(back.2) != -own, "it takes back what it did")
+            };
+            ensure(undoes(last) && !undoes(first), "nothing is taken back")?;
+            if property == DIRTY_READ {
+                return Ok(());
+            }
+            let own: i128 =
+                signals[..last.0].iter().filter_map(|signal| own_move(signal, one)).sum();
+            ensure(i128::from(back.2) != -own, "it takes back what it did")
+        })
     }
 }
 

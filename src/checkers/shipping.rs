@@ -19,7 +19,7 @@
 
 use super::{
     CheckEntry, Checker, Finish, Judgement, NoSettings, PropertyInfo, Witness,
-    evidence::{self, Found, ensure, find, place, stated, witness},
+    evidence::{self, Found, ensure, place, stated, witness},
     knowledge::{count, judge},
     lineage::Lineage,
     recovery::recheck,
@@ -95,12 +95,11 @@ impl Checker for Shipping {
     }
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
-        let cited = find(witness, signals)?;
-        match property {
-            DURABLE_FIRST => is_early(&cited, signals),
-            ORDER => is_unordered(&cited, signals),
+        evidence::stands(witness, signals, |cited| match property {
+            DURABLE_FIRST => is_early(cited, signals),
+            ORDER => is_unordered(cited, signals),
             _ => evidence::no_such_property(property),
-        }
+        })
     }
 
     fn explorable(&self) -> &'static [&'static str] {

@@ -19,7 +19,7 @@
 use super::{
     CheckEntry, Checker, Finish, Judgement, PropertyInfo, Witness,
     due::Due,
-    evidence::{self, Found, find, witness},
+    evidence::{self, Found, witness},
     knowledge::{Weather, count, judge, judge_at_rest},
 };
 use crate::{
@@ -221,19 +221,22 @@ impl Checker for SoftDeletes {
     }
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
-        let cited = find(witness, signals)?;
-        let is_broken = match property {
-            UNSEEN => was_deleted(&cited, signals),
-            REFERENCES | UNIQUE | WHOLE if !evidence::settled(signals) => Some(false),
-            REFERENCES | UNIQUE | WHOLE if !cited.iter().all(|(_, it)| self.due.is_due(it.at)) => {
-                Some(false)
-            }
-            REFERENCES => dangles(&cited, signals),
-            UNIQUE => are_twins(&cited, signals),
-            WHOLE => is_torn(&cited, signals),
-            _ => return evidence::no_such_property(property),
-        };
-        evidence::ensure(is_broken == Some(true), "that is no violation")
+        evidence::stands(witness, signals, |cited| {
+            let is_broken = match property {
+                UNSEEN => was_deleted(cited, signals),
+                REFERENCES | UNIQUE | WHOLE if !evidence::settled(signals) => Some(false),
+                REFERENCES | UNIQUE | WHOLE
+                    if !cited.iter().all(|(_, it)| self.due.is_due(it.at)) =>
+                {
+                    Some(false)
+                }
+                REFERENCES => dangles(cited, signals),
+                UNIQUE => are_twins(cited, signals),
+                WHOLE => is_torn(cited, signals),
+                _ => return evidence::no_such_property(property),
+            };
+            evidence::ensure(is_broken == Some(true), "that is no violation")
+        })
     }
 }
 
@@ -327,14 +330,13 @@ impl SoftDeletes {
 // The witness, checked again. Each gives whether it is one, and nothing where other things are cited.
 
 /// The row that a signal says is held, and where; only if that is so in the end.
-fn row((_, signal): &Found, signals: &[Signal]) -> Option<(NodeId, u32, i64)> {
+fn row((position, signal): &Found, signals: &[Signal]) -> Option<(NodeId, u32, i64)> {
     let (What::Stated(node, Fact::Holds { key, value, .. })
     | What::Replayed(node, Fact::Holds { key, value, .. })) = signal.what
     else {
         return None;
     };
-    let is_first =
-        evidence::held(signals, node, key).first().is_some_and(|(at, _)| signals[*at] == *signal);
+    let is_first = evidence::held(signals, node, key).first() == Some(&(*position, value));
     (is_first && evidence::is_up(signals, node)).then_some((node, key, value))
 }
 

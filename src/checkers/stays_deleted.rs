@@ -20,7 +20,7 @@
 use super::{
     CheckEntry, Checker, Finish, Judgement, PropertyInfo, Witness,
     due::Due,
-    evidence::{self, ensure, find, witness},
+    evidence::{self, ensure, witness},
     knowledge::{Weather, count, judge_at_rest, order},
 };
 use crate::{
@@ -121,31 +121,36 @@ impl Checker for StaysDeleted {
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
         ensure(property == STAYS, "this check does not judge that")?;
         ensure(evidence::settled(signals), "faults were never over")?;
-        let cited = find(witness, signals)?;
-        let gone = cited.iter().find_map(|(position, signal)| match signal.what {
-            What::Stated(node, Fact::Lacks { key }) => Some((*position, node, key, signal.at)),
-            _ => None,
-        });
-        let Some((gone, node, key, at)) = gone else {
-            return Err("no deletion is cited".to_owned());
-        };
-        let held = cited.iter().find_map(|(position, signal)| match signal.what {
-            What::Stated(by, Fact::Holds { key: of, value, .. })
-            | What::Replayed(by, Fact::Holds { key: of, value, .. }) => {
-                (of == key).then_some((*position, by, value))
-            }
-            _ => None,
-        });
-        let Some((position, by, value)) = held else { return Err("nobody holds it".to_owned()) };
-        ensure(cited.len() == 2, "something else is cited")?;
-        ensure(self.due.is_due(at), "it has time")?;
-        let before = evidence::held(&signals[..gone], node, key);
-        ensure(before.iter().any(|(_, before)| *before == value), "it was not held before")?;
-        ensure(evidence::is_up(signals, by), "its holder is down")?;
-        let in_the_end = evidence::held(signals, by, key);
-        let is_held = in_the_end.iter().any(|(at, _)| signals[*at] == signals[position]);
-        ensure(is_held, "it is not held in the end")?;
-        ensure(was_written_before(signals, (key, value), gone), "it may have been written again")
+        evidence::stands(witness, signals, |cited| {
+            let gone = cited.iter().find_map(|(position, signal)| match signal.what {
+                What::Stated(node, Fact::Lacks { key }) => Some((*position, node, key, signal.at)),
+                _ => None,
+            });
+            let Some((gone, node, key, at)) = gone else {
+                return Err("no deletion is cited".to_owned());
+            };
+            let held = cited.iter().find_map(|(position, signal)| match signal.what {
+                What::Stated(by, Fact::Holds { key: of, value, .. })
+                | What::Replayed(by, Fact::Holds { key: of, value, .. }) => {
+                    (of == key).then_some((*position, by, value))
+                }
+                _ => None,
+            });
+            let Some((position, by, value)) = held else {
+                return Err("nobody holds it".to_owned());
+            };
+            ensure(cited.len() == 2, "something else is cited")?;
+            ensure(self.due.is_due(at), "it has time")?;
+            let before = evidence::held(&signals[..gone], node, key);
+            ensure(before.iter().any(|(_, before)| *before == value), "it was not held before")?;
+            ensure(evidence::is_up(signals, by), "its holder is down")?;
+            let in_the_end = evidence::held(signals, by, key);
+            ensure(in_the_end.contains(&(position, value)), "it is not held in the end")?;
+            ensure(
+                was_written_before(signals, (key, value), gone),
+                "it may have been written again",
+            )
+        })
     }
 }
 

@@ -17,7 +17,7 @@
 
 use super::{
     CheckEntry, Checker, Finish, Judgement, NoSettings, PropertyInfo, Witness,
-    evidence::{self, ensure, find, witness},
+    evidence::{self, ensure, witness},
     knowledge::{count, judge},
 };
 use crate::{
@@ -113,11 +113,12 @@ impl Checker for StrongConvergence {
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
         ensure(property == STRONG, "this check does not judge that")?;
-        let cited = find(witness, signals)?;
-        let [(one, _), (other, _)] = cited.as_slice() else {
-            return Err("two replicas are needed".to_owned());
-        };
-        differ(signals, *one.min(other), *one.max(other))
+        evidence::stands(witness, signals, |cited| {
+            let [(one, _), (other, _)] = cited else {
+                return Err("two replicas are needed".to_owned());
+            };
+            differ(signals, *one.min(other), *one.max(other))
+        })
     }
 
     fn explorable(&self) -> &'static [&'static str] {

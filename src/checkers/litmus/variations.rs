@@ -211,3 +211,19 @@ pub(super) fn told(story: &[Signal]) -> String {
     let line = |signal: &Signal| format!("\n  {:?} {} {:?}", signal.event, signal.at, signal.what);
     story.iter().map(line).collect()
 }
+
+/// Each fact is said twice in its event, and so replayed: whatever is found then passes its recheck.
+pub(super) fn stutter(case: &Case<'_>, signals: &[Signal]) {
+    let said = |signal: &Signal| match signal.what {
+        What::Stated(node, fact) | What::Replayed(node, fact)
+            if !matches!(fact, Fact::Own { .. }) =>
+        {
+            Some((node, fact))
+        }
+        _ => None,
+    };
+    for twice in signals.iter().filter_map(said) {
+        let told = |signal: &Signal| vec![*signal; 1 + usize::from(said(signal) == Some(twice))];
+        case.judgements(&signals.iter().flat_map(told).collect::<Vec<_>>());
+    }
+}

@@ -9,7 +9,7 @@
 
 use super::super::{
     Witness,
-    evidence::{self, Found, ensure, find, place, stated},
+    evidence::{self, Found, ensure, place, stated},
     lineage::Name,
 };
 use super::{ACKNOWLEDGED, IDEMPOTENT, PREFIX, READ, REFUSAL};
@@ -25,15 +25,14 @@ use crate::{
 };
 
 pub(super) fn recheck(property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
-    let cited = find(witness, signals)?;
-    match property {
-        PREFIX => no_prefix(&cited, signals),
-        ACKNOWLEDGED => is_lost(&cited, signals, |op| told(signals, op)),
-        READ => is_lost(&cited, signals, |op| was_read(signals, op)),
-        IDEMPOTENT => comes_to_something_else(&cited, signals),
-        REFUSAL => refuses_wrongly(&cited, signals),
+    evidence::stands(witness, signals, |cited| match property {
+        PREFIX => no_prefix(cited, signals),
+        ACKNOWLEDGED => is_lost(cited, signals, |op| told(signals, op)),
+        READ => is_lost(cited, signals, |op| was_read(signals, op)),
+        IDEMPOTENT => comes_to_something_else(cited, signals),
+        REFUSAL => refuses_wrongly(cited, signals),
         _ => evidence::no_such_property(property),
-    }
+    })
 }
 
 /// The lineage after these signals, and who serves it. Where nodes lead terms, whoever leads the newest
