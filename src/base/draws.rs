@@ -250,4 +250,17 @@ mod tests {
         // Five standard deviations of a binomial of 60,000 at 1/6 are 456.
         assert!(counts.iter().all(|count: &i32| (count - 10_000).abs() < 456), "{counts:?}");
     }
+
+    #[test]
+    fn looking_for_a_small_word_sees_exactly_the_words_of_its_attempts() {
+        for attempt in 0..500 {
+            let key = Draws::new(Seed(attempt.into())).key(Purpose::Faults, [0; 4]);
+            let least =
+                (0..32).map(|nth| key.word(attempt + nth / 8, nth % 8)).min().expect("32 words");
+            assert!(
+                key.has_word_upto::<4>(attempt, least)
+                    && !key.has_word_upto::<4>(attempt, least - 1)
+            );
+        }
+    }
 }

@@ -2,7 +2,7 @@
 //! drawn; where a timed run is compared with that, it keeps what it ever sent.
 //!
 //! ```text
-//!   handler ──effects.rs──▶ send · set_timer · force · reply · chance
+//!   handler ───effects────▶ send · set_timer · force · reply · chance
 //!                             │ Untimed: put into the tray, the explorer decides
 //!                             └ Timed: noted as the past, and time goes on as usual
 //! ```

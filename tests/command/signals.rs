@@ -55,7 +55,7 @@ fn interrupted(after: Duration, signal: &str, arguments: &[&str]) -> (Option<i32
 fn every_long_command_ends_soon_and_tells_what_it_has() {
     let (swept, studied, shrunk) = (out("swept"), out("studied"), out("shrunk.ron"));
     let study = "scenarios/studies/abort_by_loss.ron";
-    let mutant = ["--set", "ablate=[\"ForceDecision\"]"];
+    let storm = "scenarios/retry_storm/the_outage_ends_and_the_storm_stays.ron@1";
     let long = ["--set", "run.for=1h", "--set", "workload.until=50min", HEAVY[0], HEAVY[1]];
     let with = |verb, run| [&[verb, run], &long[..]].concat();
     let calm = "scenarios/two_phase_commit/happy_path.ron";
@@ -77,20 +77,7 @@ fn every_long_command_ends_soon_and_tells_what_it_has() {
         ("-TERM", &["ablate", SWARM, "-n", "10000000"], "interrupted"),
         ("-INT", &["matrix", WINDOW, "-k", "40", "--pairs", "1000000"], "interrupted"),
         ("-INT", &["explore", SWARM, "--crashes", "3", "--operations", "4"], "interrupted"),
-        (
-            "-INT",
-            &[
-                "shrink",
-                &format!("{SWARM}@26"),
-                mutant[0],
-                mutant[1],
-                "--set",
-                "workload.rate=300/s",
-                "-o",
-                &shrunk,
-            ],
-            "",
-        ),
+        ("-INT", &["shrink", storm, "-o", &shrunk], ""),
     ];
     for (signal, arguments, word) in commands {
         let (code, said) = interrupted(Duration::from_millis(700), signal, arguments);

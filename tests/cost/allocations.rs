@@ -51,45 +51,48 @@ fn a_warm_world_allocates_nothing_per_event() {
     }
 }
 
-/// What a warm swarm may allocate in a hundred events, checks included. Ten is the aim; most patterns keep
-/// lists in their messages, records and words, and must not get worse.
-const PER_HUNDRED_EVENTS: &[(&str, u64)] = &[
-    ("backup_restore", 40),
-    ("cdc", 65),
-    ("cqrs", 200),
-    ("data_sync", 50),
-    ("event_sourcing", 45),
-    ("idempotency_key", 25),
-    ("locking", 150),
-    ("migration", 100),
-    ("multi_master", 1185),
-    ("outbox", 35),
-    ("primary_replica", 45),
-    ("quorum", 15),
-    ("retry_storm", 10),
-    ("saga_choreography", 50),
-    ("saga_orchestration", 240),
-    ("services", 45),
-    ("soft_delete", 95),
-    ("two_phase_commit", 10),
-    ("wal", 115),
+/// A warm swarm allocates at most so often in a hundred events, checks included.
+const PER_HUNDRED_EVENTS: u64 = 10;
+/// These allocate more, mostly for public types: the `Vec`s in a broker's messages and in change events,
+/// and the `Arc` of a commit.
+const ABOVE: [(&str, u64); 5] = [
+    ("cdc", 54),
+    ("data_sync", 23),
+    ("outbox", 19),
+    ("saga_choreography", 36),
+    ("saga_orchestration", 56),
 ];
+
+fn per_hundred_events(pattern: &str) -> u64 {
+    let plan = crate::pattern::scenario(&format!("{pattern}/swarm"), &[]);
+    let mut runner = plan.runner();
+    let mut events = |seed| {
+        runner.judge(Seed(seed));
+        runner.simulation().counters().events
+    };
+    (1..=5).for_each(|seed| _ = events(seed));
+    let before = counting::allocations();
+    let all: u64 = (6..=25).map(events).sum();
+    (100 * (counting::allocations() - before)).div_ceil(all)
+}
 
 #[test]
 fn no_swarm_allocates_more_than_it_is_known_to() {
-    let mut worse = Vec::new();
-    for &(pattern, most) in PER_HUNDRED_EVENTS {
-        let plan = crate::pattern::scenario(&format!("{pattern}/swarm"), &[]);
-        let mut runner = plan.runner();
-        let mut events = |seed| {
-            runner.judge(Seed(seed));
-            runner.simulation().counters().events
-        };
-        (1..=5).for_each(|seed| _ = events(seed));
-        let before = counting::allocations();
-        let all: u64 = (6..=25).map(events).sum();
-        let found = (100 * (counting::allocations() - before)).div_ceil(all);
+    let (mut worse, mut swarms) = (Vec::new(), 0);
+    let folders = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios"))
+        .expect("they are shipped");
+    for folder in folders.flatten().filter(|folder| folder.path().join("swarm.ron").exists()) {
+        let pattern = folder.file_name().to_string_lossy().into_owned();
+        let most = ABOVE
+            .iter()
+            .find(|(name, _)| *name == pattern)
+            .map_or(PER_HUNDRED_EVENTS, |(_, most)| *most);
+        swarms += 1;
+        // On a thread of its own, so that no swarm finds the spare lists of another.
+        let found = std::thread::scope(|scope| scope.spawn(|| per_hundred_events(&pattern)).join())
+            .expect("the swarm runs");
         worse.extend((found > most).then_some((pattern, found)));
     }
+    assert!(swarms >= 19, "{swarms} swarms");
     assert!(worse.is_empty(), "{worse:?}");
 }

@@ -316,6 +316,10 @@ mod tests {
             }
             assert_eq!(agenda.iter().count(), model.len());
             assert_eq!(agenda.slots.len() > MANY, most > MANY);
+            assert!(
+                (most, span) != (300, 5_000) || agenda.width_bits < WIDTH_BITS,
+                "crowds narrow the buckets"
+            );
         }
     }
 }

@@ -6,7 +6,7 @@
 //!   simplify    fewer nodes · cuts into losses · anchors · shorter and rounder spans · a shorter run
 //! ```
 //!
-//! Order matters for speed only: every step is tried again until a whole round changes nothing.
+//! Steps are tried again until a whole round changes nothing; their order decides which minimum is found.
 //! Numbers go down by halving the distance to what is usual, and then to their first digit, since a
 //! reader asks what 37.2 ms means and not what 40 ms means.
 
