@@ -118,7 +118,7 @@ impl Key {
 /// A table of fixed size, in which keys share counts, was tried and rejected: a heartbeat that
 /// shares a count with a message moves its draws, within a few runs of thirty messages each. This one
 /// grows with the number of names, and keeps its memory. Most names are new ones: they touch four bytes of
-/// the index and the end of the counts, which stay in the cache where a table of whole keys does not.
+/// the index and the end of the counts. With thousands of nodes even that misses the cache.
 #[derive(Clone, Debug)]
 pub struct Attempts {
     /// Open addressing. A cell is 0, or high bits of a key above its place in `counts`, from 1.

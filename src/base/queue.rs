@@ -79,6 +79,11 @@ impl Tag {
     }
 }
 
+#[inline]
+fn key(at: Time, tag: Tag) -> u128 {
+    u128::from(at.as_nanos()) << 64 | u128::from(tag.0)
+}
+
 /// Pending events by time, class and order of insertion.
 #[derive(Clone, Debug, Default)]
 pub struct Queue {
@@ -130,7 +135,7 @@ impl Queue {
     /// Adds an entry.
     #[inline]
     pub fn push(&mut self, at: Time, tag: Tag) {
-        let key = u128::from(at.as_nanos()) << 64 | u128::from(tag.0);
+        let key = key(at, tag);
         if self.shape != Shape::Sorted {
             return self.push_among_many(key);
         }

@@ -228,9 +228,8 @@ impl<S: Schema> Database<S> {
     }
 
     /// All rows of a table, in the order of their keys.
-    pub fn scan<T: Table<Schema = S>>(&self, _: T) -> impl Iterator<Item = (Key, &T::Row)> {
-        let rows = self.rows.scan(T::NAME, Bound::Unbounded);
-        rows.map(|(id, stored)| (id.key, T::typed(&stored.row)))
+    pub fn scan<T: Table<Schema = S>>(&self, table: T) -> impl Iterator<Item = (Key, &T::Row)> {
+        self.scan_versions(table).map(|(key, _, row)| (key, row))
     }
 
     /// The same, each with the commit that wrote it last.

@@ -8,8 +8,7 @@
 //! This split is what lets a handler's effects act at once, without a list between them: the node
 //! is borrowed from `states`, everything it can touch is here. What an effect does is in
 //! `effects.rs` and `sending.rs`, what faults do in `inject.rs`, what clients do in `asking.rs`;
-//! here are the data,
-//! scheduling and the reset.
+//! here are the data, scheduling and the reset.
 //!
 //! Its last field holds the protocol's payloads. A world knows their types; every method here sees them as
 //! `dyn Payloads`, and so is compiled once for all protocols.

@@ -52,7 +52,7 @@ pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
     const PROMISES: Promises<Self::Config> = Promises::NONE;
 
     /// A node with more timers than this finds them by their digests instead of comparing each. A protocol
-    /// that sets timers for every request runs faster with about 4.
+    /// that sets timers for every request runs faster with about 4. Equal timers must serialize alike.
     const TIMERS_SCANNED_MAX: usize = 95;
 
     /// Its settings, read from the scenario: `TwoPhaseCommit(participants: 3)`.

@@ -93,7 +93,9 @@ pub fn why(
     changed.extend(small.shorter());
     let whole = Asker { tools, draft: &shrunk.frozen, wanted };
     changed.extend(whole.restored());
-    changed.extend(whole.with_each(alternatives).unwrap_or_default());
+    if !alternatives.is_empty() {
+        changed.extend(whole.with_each(alternatives).unwrap_or_default());
+    }
     changed
 }
 

@@ -8,7 +8,7 @@
 //! On the ring an event is added, taken and cancelled in a few steps, however many are pending. Where an
 //! event waits never changes the order. A tournament tree was rejected: it was slower than a sorted vector.
 
-use super::{Class, MANY, Queue, Tag};
+use super::{Class, MANY, Queue, Tag, key};
 use crate::base::time::Time;
 
 const BUCKETS: usize = 64 * 64;
@@ -57,11 +57,6 @@ struct Ring {
     heads: [u16; BUCKETS],
     words: [u64; 64],
     summary: u64,
-}
-
-#[inline]
-fn key(at: Time, tag: Tag) -> u128 {
-    u128::from(at.as_nanos()) << 64 | u128::from(tag.0)
 }
 
 impl Ring {

@@ -4,7 +4,7 @@
 //!   t7 ──places[7]──▶ entries, in no order            from number 4,096 on: Pages
 //! ```
 //!
-//! Nothing is searched and nothing moves, where a sorted vector does both. It iterates, prints and
+//! A near key is not searched for, and removing it moves one entry. It iterates, prints and
 //! serializes in key order, like a [`Table`](super::Table).
 
 use super::Pages;
