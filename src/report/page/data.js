@@ -5,7 +5,6 @@
 //
 // An event is an index everywhere in the program; only people see numbers.
 
-const data = JSON.parse(document.getElementById("data").textContent);
 const ends = data.ends;
 const NODES = data.about.nodes;
 const END = data.about.end;

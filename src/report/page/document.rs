@@ -22,8 +22,8 @@ use crate::{
 use sha2::{Digest, Sha256};
 use std::fmt::Write as _;
 
-/// The viewer's source files, in dependency order. They share one scope.
-const VIEWER_SOURCES: [&str; 14] = [
+/// The scripts that draw a run from `data`, in dependency order. They share one scope.
+const SHARED_SCRIPTS: &str = concat!(
     include_str!("data.js"),
     include_str!("words.js"),
     include_str!("scale.js"),
@@ -34,16 +34,21 @@ const VIEWER_SOURCES: [&str; 14] = [
     include_str!("lifelines.js"),
     include_str!("diagram.js"),
     include_str!("minimap.js"),
+    include_str!("charts.js"),
+);
+/// The scripts of the report's own panels and controls.
+const REPORT_SCRIPTS: &str = concat!(
     include_str!("table.js"),
     include_str!("state.js"),
     include_str!("panels.js"),
     include_str!("main.js"),
-];
+);
 const STYLE: &str = concat!(include_str!("page.css"), include_str!("parts.css"));
 
 /// Concatenates the viewer's sources inside a function scope.
 fn viewer_script() -> String {
-    format!("\n\"use strict\";\n(() => {{\n{}}})();\n", VIEWER_SOURCES.concat())
+    let load = include_str!("load.js");
+    format!("\n\"use strict\";\n(() => {{\n{load}{SHARED_SCRIPTS}{REPORT_SCRIPTS}}})();\n")
 }
 
 /// Builds the complete HTML document.

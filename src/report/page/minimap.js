@@ -87,6 +87,7 @@ function paintWindow() {
   pen.setTransform(1, 0, 0, 1, 0, 0);
   pen.clearRect(0, 0, canvas.width, canvas.height);
   if (still.width) pen.drawImage(still, 0, 0);
+  if (!scale) return;
   pen.setTransform(ratio, 0, 0, ratio, 0, 0);
   const from = atY(scale, scroller.scrollTop + 30), to = atY(scale, scroller.scrollTop + scroller.clientHeight);
   const x0 = (from / END) * wide, x1 = Math.max(x0 + 3, (to / END) * wide);

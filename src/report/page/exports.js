@@ -1,0 +1,7 @@
+// Ends the playground's `createViewer(data)`, whose body is the shared scripts of the report.
+// `tests/javascript/viewer.d.ts` declares the types of these names.
+
+return {
+  E, codeOf, textOf, wayOf, wordOf, isLoss, isEverywhere, lastAt, instant, span, clip,
+  view, diagram, layOut, redraw, hit, reveal, yAt, readColours, paintMinimap, chartFigure,
+};
