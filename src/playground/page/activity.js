@@ -1,0 +1,85 @@
+// Runs the user's commands one after another, with progress, cancellation and error messages.
+//
+// `<html data-state>` is "busy" while a command is queued or running, and "ready" otherwise.
+
+import { assign, byId } from "./dom.js";
+
+/** @typedef {{signal: AbortSignal, progress: (label: string, done?: number, total?: number) => void}} Task */
+
+const NOTICE_MS = 8000;
+
+let queue = Promise.resolve();
+let pending = 0;
+let controller = new AbortController();
+let noticeTimer = 0;
+
+/**
+ * Announces a text to screen readers.
+ * @param {string} text
+ */
+export function announce(text) {
+  byId("live").textContent = text;
+}
+
+/**
+ * Shows a message. An error stays until it is dismissed or the next command starts.
+ * @param {string} text
+ * @param {"info" | "error"} kind
+ */
+export function notify(text, kind = "info") {
+  clearTimeout(noticeTimer);
+  byId("notice-text").textContent = text;
+  assign(byId("notice"), { hidden: false, "data-kind": kind });
+  announce(text);
+  if (kind === "info") noticeTimer = setTimeout(dismiss, NOTICE_MS);
+}
+
+function dismiss() {
+  byId("notice").hidden = true;
+}
+
+/** @type {Task["progress"]} */
+function progress(label, done, total) {
+  byId("activity-label").textContent = label;
+  assign(byId("progress"), { value: done, max: total });
+}
+
+/** @param {unknown} error */
+export const messageOf = (error) => (error instanceof Error ? error.message : String(error));
+
+/**
+ * Queues a command, so that it sees the result of every earlier one. The promise never rejects.
+ * @param {string} label
+ * @param {(task: Task) => Promise<void>} command
+ */
+export function perform(label, command) {
+  const { signal } = controller;
+  pending++;
+  document.documentElement.dataset.state = "busy";
+  byId("activity").hidden = false;
+  queue = queue.then(async () => {
+    try {
+      signal.throwIfAborted();
+      dismiss();
+      progress(label);
+      await command({ signal, progress });
+    } catch (error) {
+      if (signal.aborted) notify("Cancelled.");
+      else notify(messageOf(error), "error");
+    }
+    if (--pending > 0) return;
+    byId("activity").hidden = true;
+    document.documentElement.dataset.state = "ready";
+  });
+  return queue;
+}
+
+/** Cancels the running command and the queued ones. Returns whether there were any. */
+export function cancel() {
+  controller.abort();
+  controller = new AbortController();
+  return pending > 0;
+}
+
+byId("cancel").addEventListener("click", cancel);
+byId("dismiss").addEventListener("click", dismiss);

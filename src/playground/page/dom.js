@@ -1,0 +1,94 @@
+// Builds elements. Strings become text nodes and attribute values, so markup in a scenario stays text.
+
+/** @typedef {Record<string, string | number | boolean | undefined | ((event: any) => unknown)>} Attributes */
+/** @typedef {Node | string | false | null | undefined} Child */
+
+/**
+ * Sets attributes. A function is a listener for the event of that name; `false` removes an attribute.
+ * @template {Element} T
+ * @param {T} element
+ * @param {Attributes} attributes
+ */
+export function assign(element, attributes) {
+  for (const [name, value] of Object.entries(attributes)) {
+    if (typeof value === "function") element.addEventListener(name, value);
+    else if (value === undefined || value === false) element.removeAttribute(name);
+    else element.setAttribute(name, value === true ? "" : String(value));
+  }
+  return element;
+}
+
+/** @param {Child[]} children */
+const present = (children) => children.filter((child) => typeof child === "string" || child instanceof Node);
+
+/**
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag
+ * @param {Attributes} attributes
+ * @param {Child[]} children
+ */
+export function html(tag, attributes = {}, ...children) {
+  const element = assign(document.createElement(tag), attributes);
+  element.append(...present(children));
+  return element;
+}
+
+/**
+ * @template {keyof SVGElementTagNameMap} Tag
+ * @param {Tag} tag
+ * @param {Attributes} attributes
+ * @param {Child[]} children
+ */
+export function svg(tag, attributes = {}, ...children) {
+  const element = assign(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes);
+  element.append(...present(children));
+  return element;
+}
+
+/**
+ * @param {Attributes} attributes
+ * @param {Child[]} children
+ */
+export const button = (attributes, ...children) => html("button", { type: "button", ...attributes }, ...children);
+
+/**
+ * Returns the element of `index.html` with this id.
+ * @template {Element} [T=HTMLElement]
+ * @param {string} id
+ * @param {new () => T} [type]
+ * @returns {T}
+ */
+export function byId(id, type) {
+  const element = document.querySelector(`#${id}`);
+  if (!(element instanceof (type ?? HTMLElement))) throw new Error(`the page has no #${id} of this type`);
+  return /** @type {T} */ (element);
+}
+
+/**
+ * Replaces an element's children. The focus moves to the new element with the same id.
+ * @param {Element} parent
+ * @param {Child[]} children
+ */
+export function fill(parent, ...children) {
+  const focused = parent.contains(document.activeElement) ? document.activeElement?.id : undefined;
+  parent.replaceChildren(...present(children));
+  if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
+}
+
+/**
+ * Returns a description with its `backticked` parts as code elements.
+ * @param {string} text
+ */
+export const prose = (text) => text.split("`").map((part, index) => (index % 2 ? html("code", {}, part) : part));
+
+/**
+ * @param {number} count
+ * @param {string} singular
+ */
+export const plural = (count, singular, many = `${singular}s`) => `${count.toLocaleString("en")} ${count === 1 ? singular : many}`;
+
+/**
+ * Formats a simulated time.
+ * @param {number} nanoseconds
+ */
+export const seconds = (nanoseconds, decimals = 3) => `${(nanoseconds / 1e9).toFixed(decimals)} s`;

@@ -1,0 +1,71 @@
+// Encodes a run in a URL fragment, which browsers do not send to a server.
+//
+//   #scenario=NAME&seed=7&t=NANOSECONDS&hash=PREFIX&text=DEFLATE_BASE64URL
+//
+// Without `text`, NAME is a shipped scenario. Only `scenario` is required.
+
+/** @import { Draft } from "./types.js" */
+
+/** @typedef {{name: string, seed: string, text: string | null, time: number | null, hash: string}} Link */
+
+/** A short link can inflate to any size, so decoding stops here. */
+export const TEXT_BYTES_MAX = 1 << 20;
+const HASH_DIGITS = 12;
+
+/** @param {string} text */
+async function compress(text) {
+  const stream = new Blob([text]).stream().pipeThrough(new CompressionStream("deflate"));
+  const bytes = new Uint8Array(await new Response(stream).arrayBuffer());
+  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join("")).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+}
+
+/** @param {string} encoded */
+async function decompress(encoded) {
+  const bytes = Uint8Array.from(atob(encoded.replaceAll("-", "+").replaceAll("_", "/")), (letter) => letter.charCodeAt(0));
+  const reader = new Blob([bytes]).stream().pipeThrough(new DecompressionStream("deflate")).getReader();
+  const chunks = [];
+  for (let size = 0; ; ) {
+    const { done, value } = await reader.read();
+    if (done) return new Blob(chunks).text();
+    size += value.length;
+    if (size > TEXT_BYTES_MAX) throw new RangeError("The scenario in this link is larger than 1 MiB.");
+    chunks.push(value);
+  }
+}
+
+/**
+ * Returns a seed in canonical form, or throws if the text is none.
+ * @param {string} text
+ */
+export function parseSeed(text) {
+  if (/^\d{1,20}$/.test(text) && BigInt(text) < 2n ** 64n) return String(BigInt(text));
+  throw new Error(`The seed "${text.slice(0, 40)}" is not a whole number from 0 to ${2n ** 64n - 1n}.`);
+}
+
+/**
+ * @param {Draft} draft
+ * @param {string | undefined} hash
+ * @param {number} [time]
+ */
+export async function encodeFragment({ name, text, seed, shipped }, hash, time) {
+  const fields = new URLSearchParams({ scenario: name, seed });
+  if (time !== undefined) fields.set("t", String(Math.round(time)));
+  if (hash) fields.set("hash", hash.slice(0, HASH_DIGITS));
+  if (!shipped) fields.set("text", await compress(text));
+  return `#${String(fields).replaceAll("%2F", "/")}`;
+}
+
+/**
+ * Decodes the fragment of a URL. Returns null if it names no scenario.
+ * @param {string} url
+ * @returns {Promise<Link | null>}
+ */
+export async function decodeFragment(url) {
+  const fields = new URLSearchParams(url.slice(url.indexOf("#") + 1).trim()), name = fields.get("scenario"), encoded = fields.get("text");
+  if (!name) return null;
+  const text = encoded === null ? null : await decompress(encoded).catch((error) => {
+    throw error instanceof RangeError ? error : new Error("The scenario in this link is damaged. Check that the whole link was copied.");
+  });
+  const time = Number(fields.get("t") ?? NaN);
+  return { name, text, seed: parseSeed(fields.get("seed") ?? "1"), time: Number.isFinite(time) ? time : null, hash: fields.get("hash") ?? "" };
+}

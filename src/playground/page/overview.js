@@ -1,0 +1,112 @@
+// The result of the run: a summary that is always visible, and a panel with every verdict.
+
+import { perform } from "./activity.js";
+import { button, byId, fill, html, plural, prose, seconds } from "./dom.js";
+import { player } from "./player.js";
+import { session } from "./session.js";
+import { definePanel, showTab } from "./tabs.js";
+import { term } from "./terms.js";
+
+/** @import { Run, Verdict } from "./types.js" */
+
+const MARKS = { violated: "✗", unknown: "?", holds: "✓", not_exercised: "–" };
+
+/** @param {Run | null} run */
+export const violationsOf = (run) => run?.verdicts.filter(({ verdict }) => verdict === "violated") ?? [];
+
+/**
+ * Moves to an event that a verdict cites, or to its time if the run has no details there.
+ * @param {Verdict["citations"][number]} citation
+ */
+export function showCitation({ event, at }) {
+  player.seek(at);
+  player.seekEvent(event - (player.trace?.events.first ?? 0));
+}
+
+/**
+ * @param {number} time
+ * @param {() => void} go
+ */
+export function timeLink(time, go = () => player.seek(time)) {
+  const click = () => {
+    go();
+    byId("transport").scrollIntoView({ block: "nearest" });
+  };
+  return button({ class: "event", title: "Go to this time", click }, seconds(time));
+}
+
+/** @param {Verdict} verdict */
+function citationList({ citations }) {
+  const items = citations.map((citation) => html(
+    "li",
+    { "data-cites": citation.event },
+    timeLink(citation.at, () => showCitation(citation)),
+    html("span", {}, citation.node && `${citation.node} `, citation.says),
+  ));
+  return items.length > 0 && html("ul", { class: "plain timed" }, ...items);
+}
+
+/** @param {Verdict} result */
+function verdictItem(result) {
+  const { property, verdict, note, witness } = result;
+  return html(
+    "li",
+    { class: `verdict ${verdict}`, "data-property": property },
+    html("span", { class: "mark", "aria-hidden": "true" }, MARKS[verdict]),
+    html("div", {}, term(property), " ", html("span", { class: "word" }, term(verdict.replace("_", " "))), html("p", {}, witness || note), citationList(result)),
+  );
+}
+
+function renderPanel() {
+  const { run } = session;
+  if (!run) return fill(byId("overview"), html("p", { class: "note" }, "There is no run to show."));
+  const order = Object.keys(MARKS), verdicts = [...run.verdicts].sort((a, b) => order.indexOf(a.verdict) - order.indexOf(b.verdict));
+  const highlights = run.highlights.map(({ at, text }) => html("li", {}, timeLink(at), html("span", {}, text)));
+  const story = html("p", { class: "story-text" }, ...prose(run.story)), isStoryFirst = violationsOf(run).length === 0 && session.draft.shipped;
+  fill(
+    byId("overview"),
+    isStoryFirst && story,
+    html("h2", {}, "Properties"),
+    html("ul", { class: "plain" }, ...verdicts.map(verdictItem)),
+    ...(highlights.length ? [html("h2", {}, "Key events"), html("ul", { class: "plain timed", id: "highlights" }, ...highlights)] : []),
+    html("h2", {}, "Scenario"),
+    !isStoryFirst && story,
+    html(
+      "dl",
+      {},
+      html("dt", {}, "Protocol"), html("dd", {}, term(run.protocol)),
+      html("dt", {}, term("expected", "Expected")), html("dd", {}, run.expectation.expected),
+      html("dt", {}, term("seed", "Seed")), html("dd", {}, session.draft.seed),
+      html("dt", {}, term("trace", "Trace hash")), html("dd", {}, html("code", { id: "hash" }, run.hash)),
+    ),
+  );
+}
+
+/** @param {Run} run */
+function summaryOf(run) {
+  const [first, ...others] = violationsOf(run), citation = first?.citations.at(-1);
+  if (first) {
+    return [
+      html("h2", {}, "✗ ", term(first.property), " is violated", others.length > 0 && ` (and ${others.length} more)`),
+      html("p", {}, citation && timeLink(citation.at, () => showCitation(citation)), " ", first.witness.split("\n")[0]),
+    ];
+  }
+  const counts = [["holds", "hold"], ["not_exercised", "not exercised"], ["unknown", "unknown"]].flatMap(([word, label]) => {
+    const count = run.verdicts.filter(({ verdict }) => verdict === word).length;
+    return count ? [word === "holds" ? plural(count, "property holds", "properties hold") : `${count} ${label}`] : [];
+  });
+  return [html("h2", {}, "✓ No violation in this run"), html("p", {}, counts.join(", ") || "The scenario has no checks.")];
+}
+
+function renderSummary() {
+  const { run, diagnostics } = session, error = diagnostics.find(({ severity }) => severity === "error");
+  byId("outcome").dataset.outcome = !run ? "error" : violationsOf(run).length ? "violated" : "holds";
+  if (run) return fill(byId("summary"), ...summaryOf(run));
+  const remedy = error
+    ? button({ class: "link", click: () => showTab("tab-text") }, `Line ${error.start.line}`)
+    : button({ class: "link", click: () => perform("Simulating", (task) => session.open(session.draft, task)) }, "Run again");
+  fill(byId("summary"), html("h2", {}, error ? "The scenario has an error" : "The run did not finish"), html("p", {}, remedy, " ", ...prose(error?.message ?? "")));
+}
+
+session.changed.listen(renderSummary);
+definePanel("overview", renderPanel);

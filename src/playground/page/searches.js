@@ -1,0 +1,92 @@
+// The three searches: find a failing seed, shrink the failing run, and find the causes of its failure.
+
+import { notify, perform } from "./activity.js";
+import { button, byId, fill, html, plural } from "./dom.js";
+import { showCitation, violationsOf } from "./overview.js";
+import { backend, session, subjectOf } from "./session.js";
+import { showTab } from "./tabs.js";
+
+/** @import { Task } from "./activity.js" */
+
+/** @typedef {{change: string, outcome: string, sets: [string, string][]}} Cause */
+
+const SEEDS_MAX = 10_000;
+/** The seeds of one request, so that it ends within the server's time limit. */
+const SEEDS_PER_REQUEST = 50;
+
+const causes = byId("causes", HTMLDialogElement);
+
+/**
+ * Returns the options of a request that reports its progress in runs.
+ * @param {Task} task
+ * @param {string} label
+ */
+function reporting({ signal, progress }, label) {
+  return { signal, onProgress: (/** @type {{done: number}} */ { done }) => progress(`${label}: ${plural(done, "run")}`) };
+}
+
+function showViolation() {
+  const citation = violationsOf(session.run)[0]?.citations.at(-1);
+  if (citation) showCitation(citation);
+  showTab("tab-overview");
+}
+
+/** @param {Task} task */
+async function find(task) {
+  const { draft, run } = session;
+  // If this run already fails as the scenario expects, only another failure is of interest.
+  const any = violationsOf(run).length === 0;
+  for (let tried = 0; tried < SEEDS_MAX; tried += SEEDS_PER_REQUEST) {
+    const onProgress = ({ done = 0 }) => task.progress(`Searching: ${plural(tried + done, "seed")}`, tried + done, SEEDS_MAX);
+    onProgress({});
+    const from = String(BigInt.asUintN(64, BigInt(draft.seed) + BigInt(tried + 1)));
+    const response = await backend.request({ type: "find", ...subjectOf(draft), from, count: SEEDS_PER_REQUEST, any }, { signal: task.signal, onProgress });
+    if (!response.found) continue;
+    await session.open({ ...draft, seed: response.found.seed, from: undefined }, task);
+    showViolation();
+    return notify(`Seed ${response.found.seed} violates ${response.found.properties.join(", ")}. Tried ${plural(tried + response.tried, "seed")}.`);
+  }
+  notify(`None of ${plural(SEEDS_MAX, "seed")} has ${any ? "a" : "an unexpected"} violation. Add faults or untick a step.`);
+}
+
+/** @param {Task} task */
+async function shrink(task) {
+  const { draft } = session;
+  const { text, seed, summary, runs } = await backend.request({ type: "shrink", ...subjectOf(draft) }, reporting(task, "Shrinking"));
+  await session.open({ name: draft.name, text, seed, shipped: false }, task);
+  showViolation();
+  notify(`Shrunk in ${plural(runs, "run")}: ${summary}`);
+}
+
+/** @param {Cause} cause */
+function causeItem({ change, sets }) {
+  const apply = () => {
+    causes.close();
+    perform("Simulating", (task) => session.edit(sets.map(([path, value]) => ({ type: "set", path, value })), task));
+  };
+  return html("li", { class: "entry heading" }, html("span", {}, change), sets.length > 0 && button({ "aria-label": `Apply: ${change}`, click: apply }, "Apply"));
+}
+
+/** @param {Task} task */
+async function why(task) {
+  /** @type {{text: string, report: {causes: Cause[]}}} */
+  const { text, report } = await backend.request({ type: "why", ...subjectOf(session.draft) }, reporting(task, "Finding causes"));
+  const fixes = report.causes.filter(({ outcome }) => outcome === "holds");
+  fill(
+    byId("causes-body"),
+    html("p", {}, `The run was repeated with ${plural(report.causes.length, "change")}, one at a time. `, fixes.length ? "With this seed, it passes:" : "None of them makes it pass."),
+    html("ul", { class: "plain" }, ...fixes.map(causeItem)),
+    html("details", { open: fixes.length === 0 }, html("summary", {}, "Full report"), html("pre", {}, text)),
+  );
+  causes.showModal();
+}
+
+byId("find").addEventListener("click", () => perform("Searching", find));
+byId("shrink").addEventListener("click", () => perform("Shrinking", shrink));
+byId("why").addEventListener("click", () => perform("Finding causes", why));
+session.changed.listen(() => {
+  const isFailing = violationsOf(session.run).length > 0;
+  byId("find", HTMLButtonElement).disabled = !session.run;
+  byId("shrink", HTMLButtonElement).disabled = !isFailing;
+  byId("why", HTMLButtonElement).disabled = !isFailing;
+});

@@ -1,0 +1,157 @@
+// The scenario being edited, its latest run, and the undo history.
+//
+//   action ──edit──▶ text ──run──▶ Run ──▶ `changed` ──▶ views and panels
+//
+// The methods that take a `Task` are called inside `perform`, which runs one command at a time.
+
+import { connect } from "./backend.js";
+import { Signal } from "./signal.js";
+
+/** @import { Task } from "./activity.js" */
+/** @import { Action, Diagnostic, Draft, Run, RunResponse } from "./types.js" */
+
+/** The number of events that a run has in detail, as in a report. */
+const EVENTS_MAX = 50_000;
+const HISTORY_MAX = 200;
+
+export const backend = connect();
+
+/**
+ * Returns a scenario's name without its folder, in characters that are safe in a file name and a command.
+ * @param {Draft} draft
+ */
+export const stemOf = (draft) => draft.name.replace(/^.*\//, "").replace(/[^\w]/g, "_").slice(0, 80) || "scenario";
+
+/**
+ * Returns the fields that identify a run in a request.
+ * @param {Draft} draft
+ */
+export const subjectOf = (draft) => ({ name: stemOf(draft), text: draft.text, seed: draft.seed });
+
+class Session {
+  /** @type {Draft} */
+  draft = { name: "", text: "", seed: "1", shipped: false };
+  /** @type {Diagnostic[]} */
+  diagnostics = [];
+  /** @type {Run | null} The run of `draft`; null if it has errors or did not finish. */
+  run = null;
+  /** @type {Draft[]} */
+  past = [];
+  /** @type {Draft[]} */
+  future = [];
+  changed = new Signal();
+  #wasTyped = false;
+
+  /**
+   * Makes `draft` current, even if it does not run, so that its text can be corrected.
+   * @param {Draft} draft
+   * @param {Task} task
+   */
+  async open(draft, task) {
+    this.#remember();
+    await this.#show(draft, task);
+  }
+
+  /**
+   * Takes the editor's text. Consecutive typing is one undo step.
+   * @param {string} text
+   * @param {Task} task
+   */
+  async type(text, task) {
+    if (text === this.draft.text) return;
+    if (!this.#wasTyped) this.#remember();
+    this.#wasTyped = true;
+    await this.#show({ ...this.draft, text, shipped: false }, task);
+  }
+
+  /**
+   * Applies edits as one undo step. Throws, and changes nothing, if the result does not run.
+   * @param {Action[]} actions
+   * @param {Task} task
+   */
+  async edit(actions, task) {
+    let draft = this.draft;
+    for (const action of actions) {
+      const { text } = await backend.request({ type: "edit", ...subjectOf(draft), action }, { signal: task.signal });
+      draft = { ...draft, text, shipped: false };
+    }
+    const response = await simulate(draft, task);
+    const error = response.diagnostics.find(({ severity }) => severity === "error");
+    if (error) throw new Error([error.message, ...error.help].join("\n"));
+    this.#remember();
+    this.#accept(draft, response);
+  }
+
+  /**
+   * Repeats the run with its detailed events starting at a time.
+   * @param {number} time
+   * @param {Task} task
+   */
+  async detailFrom(time, task) {
+    const draft = { ...this.draft, from: Math.floor(time) };
+    this.#accept(draft, await simulate(draft, task));
+  }
+
+  /** @param {Task} task */
+  undo(task) {
+    return this.#move(this.past, this.future, task);
+  }
+
+  /** @param {Task} task */
+  redo(task) {
+    return this.#move(this.future, this.past, task);
+  }
+
+  /**
+   * @param {Draft[]} from
+   * @param {Draft[]} to
+   * @param {Task} task
+   */
+  async #move(from, to, task) {
+    const draft = from.pop();
+    if (!draft) return;
+    to.push(this.draft);
+    this.#wasTyped = false;
+    await this.#show(draft, task);
+  }
+
+  #remember() {
+    if (this.draft.name) this.past = [...this.past, this.draft].slice(-HISTORY_MAX);
+    this.future = [];
+    this.#wasTyped = false;
+  }
+
+  /**
+   * @param {Draft} draft
+   * @param {Task} task
+   */
+  async #show(draft, task) {
+    /** @type {RunResponse} */
+    let response = { diagnostics: [], run: null };
+    try {
+      response = await simulate(draft, task);
+    } finally {
+      this.#accept(draft, response);
+    }
+  }
+
+  /**
+   * @param {Draft} draft
+   * @param {RunResponse} response
+   */
+  #accept(draft, { diagnostics, run }) {
+    Object.assign(this, { draft, diagnostics, run });
+    this.changed.emit();
+  }
+}
+
+/**
+ * @param {Draft} draft
+ * @param {Task} task
+ * @returns {Promise<RunResponse>}
+ */
+function simulate(draft, { signal }) {
+  return backend.request({ type: "run", ...subjectOf(draft), events_max: EVENTS_MAX, from: draft.from }, { signal });
+}
+
+export const session = new Session();

@@ -1,0 +1,118 @@
+// A control for each setting of the scenario, generated from the setting's description.
+
+import { messageOf, perform } from "./activity.js";
+import { assign, button, byId, fill, html, prose } from "./dom.js";
+import { session } from "./session.js";
+import { definePanel } from "./tabs.js";
+
+/** @import { Setting } from "./types.js" */
+
+/** Values of these kinds are strings in RON, and are shown without their quotes. */
+const QUOTED_KINDS = ["duration", "time", "probability", "rate", "text"];
+const QUANTITY = /^(\d+(?:\.\d+)?)([a-zµ%/]*)$/;
+
+const openSections = new Set(["protocol", "workload"]);
+
+/**
+ * Applies a value. A refused value stays in its control, with the error below it.
+ * @param {Setting} setting
+ * @param {string} value
+ */
+function set({ path }, value) {
+  perform("Simulating", async (task) => {
+    try {
+      await session.edit([{ type: "set", path, value }], task);
+    } catch (error) {
+      if (task.signal.aborted) throw error;
+      document.getElementById(`set-${path}`)?.setAttribute("aria-invalid", "true");
+      document.getElementById(`error-${path}`)?.replaceChildren(...prose(messageOf(error)));
+    }
+  });
+}
+
+/**
+ * Returns buttons that halve and double a quantity.
+ * @param {Setting} setting
+ * @param {string} value
+ */
+function scaleButtons(setting, value) {
+  const [, digits, unit] = QUANTITY.exec(value) ?? [];
+  if (!Number(digits) || setting.kind === "text" || setting.kind === "ron") return [];
+  return [{ factor: 0.5, label: "÷2", verb: "Halve" }, { factor: 2, label: "×2", verb: "Double" }].map(({ factor, label, verb }) => {
+    const scaled = Number(digits) * factor, rounded = setting.kind === "integer" ? Math.floor(scaled) : Number(scaled.toPrecision(6));
+    return button({ id: `${verb.toLowerCase()}-${setting.path}`, "aria-label": `${verb} ${setting.path}`, click: () => set(setting, `${rounded}${unit}`) }, label);
+  });
+}
+
+/**
+ * @param {Setting} setting
+ * @returns {[HTMLElement, ...HTMLElement[]]} The control, and its accessories.
+ */
+function controlsOf(setting) {
+  const { kind, value, choices = [] } = setting;
+  const submit = (/** @type {{target: HTMLInputElement}} */ { target }) => {
+    const text = target.value.trim();
+    set(setting, kind === "text" && text !== "None" ? JSON.stringify(text) : text || "None");
+  };
+  if (kind === "bool" && !setting.optional) {
+    return [html("input", { type: "checkbox", checked: value === "true", change: ({ target }) => set(setting, String(target.checked)) })];
+  }
+  if (kind === "choice") {
+    const current = choices.find(({ name }) => name === /\w+/.exec(value)?.[0]);
+    const select = html(
+      "select",
+      { change: submit },
+      !current && html("option", { value }, value),
+      ...choices.map((choice) => html("option", { value: choice.value, title: choice.description, selected: choice === current }, choice.name)),
+    );
+    if (!/^\w+\(\s*["\d[]/.test(value)) return [select];
+    const text = html("input", { type: "text", id: `ron-${setting.path}`, class: "wide", value, "aria-label": `${setting.path} as text`, change: submit });
+    return [select, text];
+  }
+  const shown = QUOTED_KINDS.includes(kind) ? value.replace(/^"(.*)"$/, "$1") : value;
+  const input = html("input", { type: "text", class: kind === "ron" && "wide", value: shown.replace(/\s*\n\s*/g, " "), spellcheck: "false", title: setting.accepts, change: submit });
+  if (kind === "integer" && !setting.optional) assign(input, { type: "number", min: setting.min ?? false, max: setting.max ?? false });
+  if (kind !== "ron" || !value.includes("\n")) return [input, ...scaleButtons(setting, shown)];
+  return [html("textarea", { class: "wide", rows: Math.min(8, value.split("\n").length), spellcheck: "false", change: submit }, value)];
+}
+
+/** @param {Setting} setting */
+function settingItem(setting) {
+  const { path, description, written, value, choices } = setting, [control, ...accessories] = controlsOf(setting);
+  const meaning = choices?.find(({ name }) => name === /\w+/.exec(value)?.[0]);
+  assign(control, { id: `set-${path}`, "aria-describedby": `about-${path} error-${path}` });
+  return html(
+    "li",
+    { class: "entry setting" },
+    html("label", { for: control.id, class: written && "written" }, path.slice(path.indexOf(".") + 1)),
+    control,
+    ...accessories,
+    html("p", { id: `about-${path}`, class: "quiet" }, ...prose(description), ...prose(meaning?.description ? ` \`${meaning.name}\`: ${meaning.description}` : "")),
+    html("p", { id: `error-${path}`, class: "error", role: "alert" }),
+  );
+}
+
+/**
+ * @param {string} name
+ * @param {Setting[]} settings
+ */
+function section(name, settings) {
+  const toggle = () => (details.open ? openSections.add(name) : openSections.delete(name));
+  const details = html(
+    "details",
+    { open: openSections.has(name), toggle },
+    html("summary", { id: `section-${name}` }, name),
+    html("ul", { class: "plain" }, ...settings.map(settingItem)),
+  );
+  return details;
+}
+
+/** @param {Setting} setting */
+const sectionOf = ({ path }) => /^\w*/.exec(path)?.[0] ?? "";
+
+definePanel("settings", () => {
+  const settings = session.run?.settings;
+  if (!settings) return fill(byId("settings"), html("p", { class: "note" }, "There is no run to show."));
+  const names = [...new Set(settings.map(sectionOf))];
+  fill(byId("settings"), ...names.map((name) => section(name, settings.filter((setting) => sectionOf(setting) === name))));
+});

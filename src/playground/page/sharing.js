@@ -1,0 +1,89 @@
+// Keeps the address in step with the run, opens links, and offers the link and the file.
+
+import { notify, perform } from "./activity.js";
+import { openShipped } from "./chooser.js";
+import { byId, html } from "./dom.js";
+import { decodeFragment, encodeFragment } from "./fragment.js";
+import { player } from "./player.js";
+import { backend, session, stemOf } from "./session.js";
+
+/** @import { Task } from "./activity.js" */
+
+const dialog = byId("sharing", HTMLDialogElement);
+const link = byId("link", HTMLInputElement);
+const pasted = byId("pasted", HTMLInputElement);
+
+/**
+ * Opens the run in a URL's fragment. Returns false if the fragment names no scenario.
+ * @param {string} url
+ * @param {Task} task
+ */
+export async function openLink(url, task) {
+  const decoded = await decodeFragment(url);
+  if (!decoded) return false;
+  const { name, text, seed, time, hash } = decoded;
+  if (text === null) await openShipped(name, seed, task);
+  else await session.open({ name, text, seed, shipped: false }, task);
+  if (time !== null) player.seek(time);
+  if (session.run && !session.run.hash.startsWith(hash)) {
+    notify("This run has a different hash than the shared one. The link was edited, or made with another version or program.", "error");
+  }
+  return true;
+}
+
+async function updateAddress() {
+  const { draft, run } = session, fragment = await encodeFragment(draft, run?.hash);
+  if (session.draft === draft) history.replaceState(null, "", fragment);
+}
+
+async function share() {
+  const { draft, run } = session, fragment = await encodeFragment(draft, run?.hash, player.cursor.time);
+  // The server's address contains its token, and is of no use on another machine.
+  const isLocal = backend.kind === "server";
+  link.value = isLocal ? fragment : `${location.origin}${location.pathname}${fragment}`;
+  byId("sharing-hint").textContent = isLocal
+    ? "This link has the scenario, the seed and the current time, but not your server's private address. To open it, paste it into this dialog in any playground."
+    : "This link has the scenario, the seed and the current time.";
+  byId("command").textContent = `splitbrain run ${stemOf(draft)}.ron --seed ${draft.seed}`;
+  byId("copy").textContent = "Copy";
+  dialog.showModal();
+}
+
+async function copy() {
+  link.select();
+  try {
+    await navigator.clipboard.writeText(link.value);
+    byId("copy").textContent = "Copied";
+  } catch {
+    byId("copy").textContent = "Press Ctrl+C";
+  }
+}
+
+async function download() {
+  const { draft } = session, name = `${stemOf(draft)}.ron`;
+  const href = URL.createObjectURL(new Blob([draft.text], { type: "application/octet-stream" }));
+  html("a", { href, download: name }).click();
+  URL.revokeObjectURL(href);
+  notify(`To reproduce this run: splitbrain run ${name} --seed ${draft.seed}`);
+}
+
+function openPasted() {
+  const url = pasted.value;
+  pasted.value = "";
+  dialog.close();
+  perform("Opening the link", async (task) => {
+    if (!(await openLink(url, task))) throw new Error("This link names no scenario. It must contain #scenario=.");
+  });
+}
+
+session.changed.listen(updateAddress);
+byId("share").addEventListener("click", () => perform("Encoding the link", share));
+byId("download").addEventListener("click", () => perform("Downloading", download));
+byId("copy").addEventListener("click", copy);
+byId("open-link").addEventListener("click", openPasted);
+pasted.addEventListener("keydown", (event) => {
+  if (event.key !== "Enter") return;
+  event.preventDefault();
+  openPasted();
+});
+addEventListener("hashchange", ({ newURL }) => perform("Opening the link", async (task) => void (await openLink(newURL, task))));

@@ -1,0 +1,70 @@
+// The playback controls, the current event, and the timeline, which is the report's overview.
+
+import { announce, perform } from "./activity.js";
+import { assign, byId, plural, seconds } from "./dom.js";
+import { player } from "./player.js";
+import { session } from "./session.js";
+
+/** @import { Trace } from "./trace.js" */
+
+const scrub = byId("scrub", HTMLInputElement);
+const clock = byId("clock", HTMLInputElement);
+const speed = byId("speed", HTMLSelectElement);
+
+/**
+ * @param {Trace} trace
+ * @param {number} event
+ */
+function describe({ viewer, events }, event) {
+  if (event < 0) return "";
+  const { name } = events.kinds[events.kind[event]], text = viewer.textOf(event);
+  const isMessage = ["Send", "Deliver", "Invoke", "Reply", "End"].includes(viewer.codeOf(event));
+  return [viewer.wayOf(event), isMessage && name, viewer.isLoss(event) ? text.replace(/^(.*?) {2}(lost: .*)$/, "$2: $1") : text].filter(Boolean).join(" ");
+}
+
+function showCursor() {
+  const { trace, cursor, playing } = player;
+  if (!trace) return;
+  const event = describe(trace, cursor.event), time = seconds(cursor.time, 4);
+  byId("play").textContent = playing ? "Pause" : "Play";
+  clock.value = (cursor.time / 1e9).toFixed(4);
+  assign(byId("event"), { title: event, "data-event": trace.number(cursor.event) }).textContent = event;
+  byId("playhead").style.left = `${(100 * cursor.time) / trace.end}%`;
+  scrub.valueAsNumber = (Number(scrub.max) * cursor.time) / trace.end;
+  scrub.setAttribute("aria-valuetext", time);
+  if (!playing) announce(`${time}: ${event}`);
+}
+
+export function paintTimeline() {
+  player.trace?.viewer.readColours();
+  player.trace?.viewer.paintMinimap();
+}
+
+function showTrace() {
+  if (!player.trace) return;
+  const { events, run, end } = player.trace, { total } = run.page.about;
+  byId("tail").hidden = run.faults_until >= end;
+  byId("tail").style.left = `${(100 * run.faults_until) / end}%`;
+  byId("window").hidden = events.n === total;
+  byId("window-text").textContent =
+    `This run has ${plural(total, "event")}. Messages and states are loaded from ${seconds(events.at[0])} to ${seconds(events.at[events.n - 1])}.`;
+  paintTimeline();
+}
+
+player.loaded.listen(showTrace);
+player.moved.listen(showCursor);
+new ResizeObserver(paintTimeline).observe(byId("timeline"));
+byId("play").addEventListener("click", () => player.toggle());
+byId("rewind").addEventListener("click", () => player.seek(0));
+byId("step-back").addEventListener("click", () => player.step(-1));
+byId("step").addEventListener("click", () => player.step(1));
+byId("load-window").addEventListener("click", () => perform("Simulating", (task) => session.detailFrom(player.cursor.time, task)));
+clock.addEventListener("focus", () => player.pause());
+clock.addEventListener("change", () => {
+  const time = Math.round(Number.parseFloat(clock.value) * 1e9);
+  player.seek(Number.isNaN(time) ? player.cursor.time : time);
+});
+scrub.addEventListener("input", () => player.seek(Math.round(((player.trace?.end ?? 0) * scrub.valueAsNumber) / Number(scrub.max))));
+speed.addEventListener("change", () => {
+  player.speed = speed.value === "real" ? "real" : Number(speed.value);
+});

@@ -1,0 +1,78 @@
+// The types of the back end's responses. Times are in nanoseconds, and seeds are decimal strings.
+
+/**
+ * @typedef {object} Draft The input of a run, and the unit of undo.
+ * @property {string} name
+ * @property {string} text
+ * @property {string} seed
+ * @property {boolean} shipped Whether `text` is the unchanged text of the shipped scenario `name`.
+ * @property {number} [from] The start of the detailed events of a long run; by default they surround its violation.
+ */
+
+/**
+ * @typedef {object} Diagnostic
+ * @property {"error" | "warning"} severity
+ * @property {string} code
+ * @property {string} message
+ * @property {string[]} help
+ * @property {{line: number, column: number, offset: number}} start
+ * @property {{line: number, column: number, offset: number}} end
+ */
+
+/**
+ * @typedef {object} Verdict
+ * @property {string} property
+ * @property {"holds" | "violated" | "unknown" | "not_exercised"} verdict
+ * @property {string} note
+ * @property {string} witness
+ * @property {{event: number, at: number, node: string | null, says: string}[]} citations
+ */
+
+/**
+ * @typedef {object} Setting
+ * @property {string} path
+ * @property {string} description
+ * @property {"bool" | "integer" | "duration" | "time" | "probability" | "rate" | "text" | "choice" | "ron"} kind
+ * @property {string} accepts
+ * @property {string} value In RON.
+ * @property {boolean} written Whether the scenario sets the value.
+ * @property {boolean} optional
+ * @property {number | null} min
+ * @property {number | null} max
+ * @property {{name: string, description: string, value: string}[]} [choices]
+ */
+
+/** @typedef {{node: number, about: string, since: number, until: number | null}} Span */
+
+/**
+ * @typedef {object} Page The data of a report, as far as the playground reads it.
+ * @property {{end: number, total: number, nodes: number}} about
+ * @property {{name: string, role: string}[]} ends The nodes, then the clients.
+ * @property {Record<"doubts" | "locks" | "down" | "paused" | "cuts", Span[]> & {rules: {id: string, events: number[]}[]}} background
+ * @property {object[]} charts
+ */
+
+/**
+ * @typedef {object} Run
+ * @property {string} hash
+ * @property {string} title
+ * @property {string} protocol
+ * @property {string} story
+ * @property {{met: "yes" | "no" | "undecided", expected: string}} expectation
+ * @property {Verdict[]} verdicts
+ * @property {{at: number, until: number | null, symbol: string, text: string}[]} highlights
+ * @property {Page} page
+ * @property {{id: string, text: string, description: string, injected: number, blocks: [number, number][]}[]} faults
+ * @property {{name: string, description: string, guards: string, omitted: boolean}[]} steps
+ * @property {{node: number, at: number}[]} leaders
+ * @property {number} faults_until The start of the quiet tail, or the end of the run.
+ * @property {Setting[]} settings
+ */
+
+/** @typedef {{diagnostics: Diagnostic[], run: Run | null}} RunResponse */
+
+/** @typedef {{type: string} & Record<string, string | number | boolean>} Action An edit of the text. */
+
+/** @typedef {{name: string, group: string, title: string, protocol: string}} Listed A shipped scenario. */
+
+export {};

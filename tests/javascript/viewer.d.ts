@@ -1,0 +1,46 @@
+// The types of `createViewer`: the report's scripts, with the names in `src/report/page/exports.js`.
+
+/** The events of a run as columns. An event is an index into them. */
+interface Events {
+  /** The id of event 0. */
+  first: number;
+  n: number;
+  kinds: { code: string; name: string }[];
+  at: Float64Array;
+  kind: Uint8Array;
+  who: Uint16Array;
+  peer: Uint16Array;
+  label: Uint16Array;
+  /** For each send, the events that deliver or lose its message. */
+  arrivals: Map<number, number[]>;
+}
+
+/** The vertical position of each event; NaN if it is hidden. */
+interface Scale {
+  y: Float64Array;
+}
+
+interface Viewer {
+  E: Events;
+  codeOf(event: number): string;
+  textOf(event: number): string;
+  wayOf(event: number): string;
+  wordOf(text: string): string;
+  isLoss(event: number): boolean;
+  isEverywhere(event: number): boolean;
+  lastAt(time: number): number;
+  clip(text: string, length: number): string;
+  /** The selected event, and the endpoints without a column. */
+  view: { e: number; hide: number[] };
+  diagram: { scale: Scale | null };
+  layOut(): void;
+  redraw(): void;
+  hit(x: number, y: number): number;
+  reveal(event: number): void;
+  yAt(scale: Scale, time: number): number;
+  readColours(): void;
+  paintMinimap(): void;
+  chartFigure(chart: object): HTMLElement;
+}
+
+export function createViewer(data: object): Viewer;
