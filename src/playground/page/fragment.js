@@ -1,6 +1,6 @@
 // Encodes a run in a URL fragment, which browsers do not send to a server.
 //
-//   #scenario=NAME&seed=7&t=NANOSECONDS&hash=PREFIX&text=DEFLATE_BASE64URL
+//   #v=1&scenario=NAME&seed=7&t=NANOSECONDS&hash=PREFIX&text=DEFLATE_BASE64URL
 //
 // Without `text`, NAME is a shipped scenario. Only `scenario` is required.
 
@@ -11,6 +11,7 @@
 /** A short link can inflate to any size, so decoding stops here. */
 export const TEXT_BYTES_MAX = 1 << 20;
 const HASH_DIGITS = 12;
+const FORMAT = "1";
 
 /** @param {string} text */
 async function compress(text) {
@@ -48,7 +49,7 @@ export function parseSeed(text) {
  * @param {number} [time]
  */
 export async function encodeFragment({ name, text, seed, shipped }, hash, time) {
-  const fields = new URLSearchParams({ scenario: name, seed });
+  const fields = new URLSearchParams({ v: FORMAT, scenario: name, seed });
   if (time !== undefined) fields.set("t", String(Math.round(time)));
   if (hash) fields.set("hash", hash.slice(0, HASH_DIGITS));
   if (!shipped) fields.set("text", await compress(text));
@@ -62,6 +63,7 @@ export async function encodeFragment({ name, text, seed, shipped }, hash, time) 
  */
 export async function decodeFragment(url) {
   const fields = new URLSearchParams(url.slice(url.indexOf("#") + 1).trim()), name = fields.get("scenario"), encoded = fields.get("text");
+  if ((fields.get("v") ?? FORMAT) !== FORMAT) throw new Error("This link has a newer format. Open it with a newer splitbrain.");
   if (!name) return null;
   const text = encoded === null ? null : await decompress(encoded).catch((error) => {
     throw error instanceof RangeError ? error : new Error("The scenario in this link is damaged. Check that the whole link was copied.");

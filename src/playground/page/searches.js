@@ -11,8 +11,6 @@ import { showTab } from "./tabs.js";
 /** @typedef {{change: string, outcome: string, sets: [string, string][]}} Cause */
 
 const SEEDS_MAX = 10_000;
-/** The seeds of one request, so that it ends within the server's time limit. */
-const SEEDS_PER_REQUEST = 50;
 
 const causes = byId("causes", HTMLDialogElement);
 
@@ -36,15 +34,18 @@ async function find(task) {
   const { draft, run } = session;
   // If this run already fails as the scenario expects, only another failure is of interest.
   const any = violationsOf(run).length === 0;
-  for (let tried = 0; tried < SEEDS_MAX; tried += SEEDS_PER_REQUEST) {
+  // At its time limit, the server returns the seeds tried so far.
+  for (let tried = 0; tried < SEEDS_MAX; ) {
     const onProgress = ({ done = 0 }) => task.progress(`Searching: ${plural(tried + done, "seed")}`, tried + done, SEEDS_MAX);
     onProgress({});
     const from = String(BigInt.asUintN(64, BigInt(draft.seed) + BigInt(tried + 1)));
-    const response = await backend.request({ type: "find", ...subjectOf(draft), from, count: SEEDS_PER_REQUEST, any }, { signal: task.signal, onProgress });
+    const response = await backend.request({ type: "find", ...subjectOf(draft), from, count: SEEDS_MAX - tried, any }, { signal: task.signal, onProgress });
+    if (response.tried === 0) throw new Error("The first seed did not finish within the time limit.");
+    tried += response.tried;
     if (!response.found) continue;
     await session.open({ ...draft, seed: response.found.seed, from: undefined }, task);
     showViolation();
-    return notify(`Seed ${response.found.seed} violates ${response.found.properties.join(", ")}. Tried ${plural(tried + response.tried, "seed")}.`);
+    return notify(`Seed ${response.found.seed} violates ${response.found.properties.join(", ")}. Tried ${plural(tried, "seed")}.`);
   }
   notify(`None of ${plural(SEEDS_MAX, "seed")} has ${any ? "a" : "an unexpected"} violation. Add faults or untick a step.`);
 }

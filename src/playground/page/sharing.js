@@ -72,7 +72,7 @@ function openPasted() {
   pasted.value = "";
   dialog.close();
   perform("Opening the link", async (task) => {
-    if (!(await openLink(url, task))) throw new Error("This link names no scenario. It must contain #scenario=.");
+    if (!(await openLink(url, task))) throw new Error("This link names no scenario. Paste it with everything from # on.");
   });
 }
 

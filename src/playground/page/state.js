@@ -44,7 +44,7 @@ async function render() {
   let fields = new Map();
   try {
     const request = { type: "inspect", ...subjectOf(session.draft), event: trace.number(event), node: trace.name(node) };
-    fields = new Map((await backend.request(request)).nodes[0].fields);
+    fields = new Map((await backend.request(request)).fields);
     fill(body, table(fields, shown?.trace === trace && shown.node === node ? shown.fields : undefined));
   } catch (error) {
     fill(body, html("p", { class: "error" }, messageOf(error)));

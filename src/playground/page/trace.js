@@ -104,7 +104,7 @@ export class Trace {
    * @param {number} time
    */
   blockedLinks(time) {
-    return this.active("cuts", time).flatMap(({ about }) => this.run.faults.find(({ id }) => id === about)?.blocks ?? []);
+    return this.active("cuts", time).flatMap(({ about }) => this.run.faults.find(({ id }) => id === about)?.links ?? []);
   }
 
   /**

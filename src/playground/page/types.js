@@ -62,7 +62,7 @@
  * @property {Verdict[]} verdicts
  * @property {{at: number, until: number | null, symbol: string, text: string}[]} highlights
  * @property {Page} page
- * @property {{id: string, text: string, description: string, injected: number, blocks: [number, number][]}[]} faults
+ * @property {{id: string, text: string, description: string, injected: number, links: [number, number][]}[]} faults
  * @property {{name: string, description: string, guards: string, omitted: boolean}[]} steps
  * @property {{node: number, at: number}[]} leaders
  * @property {number} faults_until The start of the quiet tail, or the end of the run.
