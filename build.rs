@@ -1,8 +1,9 @@
-//! Puts exercises, scenarios and studies into the library, so that an installed program has them.
+//! Embeds exercises, scenarios, studies and the playground, so that an installed program has them.
 //!
 //! ```text
 //!   book/course/**  ──▶  OUT_DIR/course.rs: [("00_hello_drop/task.md", include_str!("…")), …]
 //!   scenarios/**    ──▶  OUT_DIR/scenarios.rs, likewise
+//!   src/playground/page/**  ──▶  OUT_DIR/playground.rs, likewise
 //! ```
 //!
 //! A table of every file below each folder, in order. A new exercise is a new folder and no code: a
@@ -15,7 +16,11 @@ use std::{
 };
 
 /// Each folder, and the table that it becomes.
-const FOLDERS: [(&str, &str); 2] = [("book/course", "course.rs"), ("scenarios", "scenarios.rs")];
+const FOLDERS: [(&str, &str); 3] = [
+    ("book/course", "course.rs"),
+    ("scenarios", "scenarios.rs"),
+    ("src/playground/page", "playground.rs"),
+];
 
 fn main() -> io::Result<()> {
     let out = std::env::var_os("OUT_DIR").ok_or(io::ErrorKind::NotFound)?;

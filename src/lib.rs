@@ -23,6 +23,7 @@
 //! | measure | [`study`] |
 //! | present results | [`report`]: screens, timelines, diagrams, exports |
 //! | test an existing library | [`engine::api::replayable`] wraps its state; [`testing`] sweeps from a `#[test]` |
+//! | embed the simulator in a page | [`playground::respond`] answers JSON requests, also on WebAssembly |
 //! | build a command line | [`cli::main_with`] |
 //!
 //! # A run
@@ -84,6 +85,11 @@
 //! - **Sources.** Each protocol and property cites the paper that defines it, in its header and in
 //!   [`PropertyInfo::source`](checkers::PropertyInfo::source).
 
+#![cfg_attr(
+    target_family = "wasm",
+    allow(dead_code, unused_imports, reason = "much of the crate is used only by `cli`")
+)]
+
 pub mod prelude;
 
 pub mod base;
@@ -107,7 +113,13 @@ pub mod study;
 
 pub mod course;
 
+mod diagnosis;
+mod manual;
+pub mod playground;
+
+#[cfg(not(target_family = "wasm"))]
 pub mod cli;
+#[cfg(not(target_family = "wasm"))]
 pub mod testing;
 
 #[doc(hidden)]

@@ -24,6 +24,23 @@ try() {
     "$program" "$@" | tail -n 3
 }
 
+# Starts the playground, and fetches its page, a script of the report and a run.
+play() {
+    local url server
+    echo '$ splitbrain play'
+    exec 3< <(exec "$program" play)
+    server=$!
+    read -r url <&3
+    local get=(curl --silent --show-error --fail --noproxy '*') status=0
+    local scenario='Scenario(title: \"t\", protocol: TwoPhaseCommit(), checks: [], run: (for: \"1s\"),'
+    scenario+=' workload: Requests([(at: \"1ms\", ask: Transfer(from: 1, to: 2, amount: 5))]))'
+    [[ $("${get[@]}" "$url") == *"<html"* && $("${get[@]}" "${url}report/viewer.js") == *createViewer* ]] &&
+        [[ $("${get[@]}" --data "{\"type\": \"run\", \"text\": \"$scenario\"}" "${url}api") == *'"hash"'* ]] ||
+        status=1
+    kill "$server"
+    return $status
+}
+
 # use PROGRAM SOURCE: does a first hour's work in an empty folder.
 use() {
     local program=$1 source=$2 empty
@@ -38,6 +55,7 @@ use() {
     try exercise init course
     try new scenario mine.ron --from two_phase_commit/partition
     try run mine.ron
+    play
     try new node demo
     try check demo/register.ron
     try new protocol box_office --source "$source"

@@ -14,6 +14,7 @@
 //! Limits: a schema does not store defaults; they are read from a value of the type.
 
 mod printed;
+pub(crate) mod values;
 
 use super::{
     quantity::{Exponent, Offset, PartsPerMillion, Probability, Rate},

@@ -15,6 +15,7 @@ pub(super) mod list;
 pub(super) mod matrix;
 pub(super) mod merge;
 pub(super) mod new;
+pub(super) mod play;
 pub(super) mod replay;
 pub(super) mod report;
 pub(super) mod run;

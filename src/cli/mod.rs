@@ -106,6 +106,8 @@ enum Command {
     Replay(commands::replay::Arguments),
     /// Write a run as a self-contained HTML page.
     Report(commands::report::Arguments),
+    /// Serve the playground: watch, break and edit scenarios in a browser.
+    Play(commands::play::Arguments),
     /// Compare two runs: where they diverge, and how their results differ.
     Diff(commands::diff::Arguments),
     /// Check a recorded history or log: linearizability, isolation, sessions, or your own rules.
@@ -255,6 +257,7 @@ fn dispatch(environment: &Environment<'_>, command: Command) -> exit::Code {
         Command::Why(arguments) => commands::why::why(environment, &arguments),
         Command::Replay(arguments) => commands::replay::replay(environment, &arguments),
         Command::Report(arguments) => commands::report::report(environment, &arguments),
+        Command::Play(arguments) => commands::play::play(environment, &arguments),
         Command::Diff(arguments) => commands::diff::diff(environment, &arguments),
         Command::Judge(arguments) => commands::judge::judge(environment, &arguments),
         Command::Check(arguments) => commands::check::check(environment, &arguments),

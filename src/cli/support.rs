@@ -13,8 +13,6 @@ pub(super) mod overrides;
 pub(super) mod panics;
 pub(super) mod paths;
 pub(super) mod program;
-pub(super) mod regression;
-pub(super) mod request_pages;
 pub(super) mod shell;
 pub(super) mod summary;
 pub(super) mod threads;

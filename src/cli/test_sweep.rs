@@ -13,7 +13,6 @@ use super::{
     support::{
         embedded, file_io,
         panics::displayed,
-        regression,
         threads::{INTERRUPTED, ThreadPool, thread_count},
     },
 };
@@ -22,6 +21,7 @@ use crate::{
         ids::Seed,
         text::diagnostic::{Colour, Diagnostic, Source, render},
     },
+    diagnosis::regression,
     report::{
         failure_summary::failure_summary,
         page::{PageOptions, page},

@@ -19,9 +19,11 @@ mod events;
 mod states;
 mod strings;
 
+pub(crate) use self::{document::viewer_module, states::snapshot_fields};
+
 use super::{charts, event_format::EventFormatter, spans::RunSpans};
 use crate::{
-    base::ids::EventId,
+    base::{ids::EventId, time::Time},
     checkers::Verdict,
     engine::observe::trace::ENGINE_EPOCH,
     scenario::{plan::Plan, run::Run},
@@ -55,31 +57,18 @@ impl Default for PageOptions {
 /// # Panics
 /// Panics if `run` was not recorded from `plan`.
 pub fn page(run: &Run, plan: &Plan, options: &PageOptions) -> String {
-    let formatter = EventFormatter::of(run);
-    let spans = RunSpans::of(run);
     let window = detail_window(run, options.events_max);
     let mut strings = StringInterner::default();
-    let data = ViewerData {
-        schema: "splitbrain.report/1",
-        about: RunMetadata::of(run, options),
-        ends: context::endpoints(run, &formatter),
-        events: EventColumns::of(run, &formatter, window.clone(), &mut strings),
-        overview: Overview::of(run),
-        background: RunContext::of(run, plan, &spans),
-        states: StateHistory::of(run, plan, window, &mut strings),
-        charts: charts::all(run, plan)
-            .into_iter()
-            .map(|(name, chart)| EmbeddedChart::of(name, chart))
-            .collect(),
-        scenario: &plan.text,
-        strings: strings.into_strings(),
-    };
+    let mut data = ViewerData::events(run, plan, options, window.clone(), &mut strings);
+    data.states = StateHistory::of(run, plan, window, &mut strings);
+    data.add_charts(run, plan);
+    data.strings = strings.into_strings();
     document::document(run, options, &data)
 }
 
 /// The JSON data that the viewer reads.
 #[derive(Serialize)]
-struct ViewerData<'a> {
+pub(crate) struct ViewerData<'a> {
     schema: &'static str,
     about: RunMetadata<'a>,
     ends: Vec<context::EndpointInfo>,
@@ -90,6 +79,57 @@ struct ViewerData<'a> {
     charts: Vec<EmbeddedChart>,
     scenario: &'a str,
     strings: Vec<String>,
+}
+
+impl<'a> ViewerData<'a> {
+    /// Returns the data without node states and charts, which are slow to compute. The detailed
+    /// events start at `from`, or by default surround the violation.
+    pub(crate) fn brief(
+        run: &'a Run,
+        plan: &'a Plan,
+        options: &'a PageOptions,
+        from: Option<Time>,
+    ) -> Self {
+        let window = match from {
+            Some(from) => {
+                let start_max = run.entries.len().saturating_sub(options.events_max);
+                let start = run.entries.partition_point(|entry| entry.at < from).min(start_max);
+                start..start + options.events_max.min(run.entries.len())
+            }
+            None => detail_window(run, options.events_max),
+        };
+        let mut strings = StringInterner::default();
+        let data = Self::events(run, plan, options, window, &mut strings);
+        Self { strings: strings.into_strings(), ..data }
+    }
+
+    pub(crate) fn add_charts(&mut self, run: &Run, plan: &Plan) {
+        let charts = charts::all(run, plan).into_iter();
+        self.charts = charts.map(|(name, chart)| EmbeddedChart::of(name, chart)).collect();
+    }
+
+    /// Returns the data with `states`, `charts` and `strings` left empty.
+    fn events(
+        run: &'a Run,
+        plan: &'a Plan,
+        options: &'a PageOptions,
+        window: Range<usize>,
+        strings: &mut StringInterner,
+    ) -> Self {
+        let formatter = EventFormatter::of(run);
+        Self {
+            schema: "splitbrain.report/1",
+            about: RunMetadata::of(run, options),
+            ends: context::endpoints(run, &formatter),
+            events: EventColumns::of(run, &formatter, window, strings),
+            overview: Overview::of(run),
+            background: RunContext::of(run, plan, &RunSpans::of(run)),
+            states: StateHistory::default(),
+            charts: Vec::new(),
+            scenario: &plan.text,
+            strings: Vec::new(),
+        }
+    }
 }
 
 #[derive(Serialize)]

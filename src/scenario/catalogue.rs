@@ -17,6 +17,9 @@ pub struct Group {
     pub protocols: &'static [&'static str],
 }
 
+/// The shipped scenarios and studies: each path below `scenarios/` with its text, sorted by path.
+pub(crate) static FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
+
 /// All groups, in order.
 pub const GROUPS: &[Group] = &[
     Group { title: "A. Atomic commit", protocols: &["TwoPhaseCommit"] },

@@ -20,6 +20,7 @@ use crate::{
         quantity::{PartsPerMillion, Probability},
         sampler::Distribution,
         settings::{ArgumentSchema, Bounds, Described, Quantity, SettingsSchema},
+        text::{decode::decode, source::Span},
         time::{Duration, Time, serialize_as_text},
     },
     blocks::rpc::Retry,
@@ -99,6 +100,13 @@ pub struct Scenario {
     pub ties: TieBreak,
     /// The duration of the run and of its final fault-free period.
     pub run: Phases,
+}
+
+impl Scenario {
+    /// Decodes a file without resolving its names. Returns `None` if it has an error.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        decode(text, Span { start: 0, end: text.len() }).ok()
+    }
 }
 
 fn patience() -> Duration {

@@ -464,7 +464,7 @@ pub(super) fn trigger_inside(run: &Run, entry: &TraceEntry, effects: u32) -> Tri
 }
 
 /// Returns a script line for each message, unless it arrived once with its default latency.
-pub(super) fn message_lines(
+pub(crate) fn message_lines(
     run: &Run,
     default_latency: impl Fn(MessageKey) -> Duration,
 ) -> Vec<MessageLine> {
@@ -484,7 +484,7 @@ pub(super) fn message_lines(
 }
 
 /// Returns the script line that gives a message this outcome.
-pub(super) fn message_line(catalog: &Catalog, key: MessageKey, fate: DeliverySpec) -> MessageLine {
+pub(crate) fn message_line(catalog: &Catalog, key: MessageKey, fate: DeliverySpec) -> MessageLine {
     let label = match key.carried {
         TrafficKind::Message(label) => catalog.messages.names()[usize::from(label)].clone(),
         TrafficKind::Request => REQUEST.to_owned(),

@@ -25,6 +25,7 @@ mod libraries;
 mod malformed;
 mod outside;
 mod pipelines;
+mod playground;
 mod presets;
 mod programs;
 mod python;

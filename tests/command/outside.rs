@@ -186,6 +186,18 @@ fn its_protocol_check_and_workload_are_listed_explained_and_suggested() {
 }
 
 #[test]
+fn its_protocol_runs_in_the_playground() {
+    let (home, program) = built();
+    let mut command = Command::new(program);
+    let server =
+        crate::playground::Server::of(command.current_dir(home).args(["play", UNDER_FAULTS]));
+    let run = &server.run_initial()["run"];
+    assert_eq!(run["protocol"], "BoxOffice");
+    assert!(run["settings"].to_string().contains("protocol.on_silence"));
+    assert!(well(&["run", UNDER_FAULTS, "-f", "json"]).contains(run["hash"].as_str().unwrap()));
+}
+
+#[test]
 fn it_runs_with_reports_and_holds_under_faults() {
     let out = folder("reports").to_str().unwrap().to_owned();
     let screen = well(&["run", UNDER_FAULTS, "--report", "--out", &out, "--verify-determinism"]);

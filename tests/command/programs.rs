@@ -62,7 +62,7 @@ impl Folder {
         fs::read_to_string(self.0.join(name)).unwrap()
     }
 
-    fn command(&self, arguments: &[&str]) -> Command {
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
         command.current_dir(&self.0).args(arguments).env_remove("CLICOLOR_FORCE");
         command

@@ -115,6 +115,22 @@ fn an_exception_has_a_seed_a_traceback_and_a_page_and_shrinks() {
 }
 
 #[test]
+fn the_playground_runs_the_latest_code_of_a_node() {
+    let Some(project) = Project::new("playground", &[]) else { return };
+    let play = ["play", "register.ron", "--program", &project.program];
+    let server = crate::playground::Server::of(&mut project.folder.command(&play));
+    let hash = server.run_initial()["run"]["hash"].take();
+    let run = ["run", "register.ron", "-f", "json", "--program", &project.program];
+    let output = project.folder.command(&run).output().unwrap();
+    assert_says(&String::from_utf8(output.stdout).unwrap(), &[hash.as_str().unwrap()]);
+
+    project.replace("return int(value)", "raise KeyError('edited')");
+    let verdict = server.run_initial()["run"]["verdicts"][0].take();
+    assert_eq!(verdict["property"], "panic");
+    assert_says(verdict["witness"].as_str().unwrap(), &["KeyError: 'edited'"]);
+}
+
+#[test]
 fn a_hang_shows_where_the_program_is_stuck() {
     let Some(project) = Project::faulty("hang") else { return };
     let said = project.expect(1, "run s.ron --program-timeout 2s");

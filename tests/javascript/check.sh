@@ -10,11 +10,13 @@ rm -rf "$TOOLS"/*.{json,mjs} "$TOOLS/page"
 mkdir -p "$TOOLS/page/report"
 cp tests/javascript/*.{json,mjs} "$TOOLS"
 cp src/playground/page/*.js "$TOOLS/page"
+mkdir "$TOOLS/page/static"
+cp book/playground/*.js "$TOOLS/page/static"
 cp tests/javascript/viewer.d.ts "$TOOLS/page/report"
 cd "$TOOLS"
 
 # A lock file would record the address of the local registry, so package.json pins the tools instead.
 npm install --no-package-lock --ignore-scripts --no-audit --no-fund --prefer-offline --loglevel=error
-node_modules/.bin/eslint --max-warnings 0 ./*.mjs page/*.js
+node_modules/.bin/eslint --max-warnings 0 ./*.mjs page/*.js page/static/*.js
 node_modules/.bin/tsc --checkJs --strict --noEmit
 node_modules/.bin/tsc --checkJs --strict --noEmit --project tsconfig.page.json

@@ -1,7 +1,7 @@
 //! The house rules between modules: which arrows there may be.
 //!
 //! ```text
-//!   main → cli → { search, explore, study, course, report } → scenario
+//!   main → cli → playground → { diagnosis, manual } → { search, explore, study, course, report } → scenario
 //!     scenario → { protocols, workload } → blocks → vocabulary → engine → base
 //!     scenario → checkers → trackers → vocabulary         { search, study, report } → trackers
 //! ```
@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Who may import whom. A row names only rows above it, so there can be no cycle.
-const ARROWS: [(&str, &[&str]); 14] = [
+const ARROWS: [(&str, &[&str]); 17] = [
     ("base", &[]),
     ("engine", &["base"]),
     ("vocabulary", &["base", "engine"]),
@@ -41,6 +41,26 @@ const ARROWS: [(&str, &[&str]); 14] = [
     (
         "course",
         &["base", "engine", "vocabulary", "checkers", "scenario", "search", "report", "study"],
+    ),
+    ("diagnosis", &["base", "engine", "checkers", "scenario", "search", "report"]),
+    (
+        "manual",
+        &["base", "engine", "checkers", "blocks", "protocols", "workload", "scenario", "study"],
+    ),
+    (
+        "playground",
+        &[
+            "base",
+            "engine",
+            "trackers",
+            "checkers",
+            "workload",
+            "scenario",
+            "search",
+            "report",
+            "diagnosis",
+            "manual",
+        ],
     ),
 ];
 

@@ -6,7 +6,7 @@
 //!
 //! The scenario's checks are left out, so the list is available while a rule has an error.
 
-use super::{explain::wrap, run::parse_override};
+use super::run::parse_override;
 use crate::{
     base::{ids::Seed, text::sanitize::sanitize_lines},
     checkers::rules::{EventType, Events as _, Recorder},
@@ -15,6 +15,7 @@ use crate::{
         exit::Code,
         support::{panics::catch_panic, threads::is_interrupted},
     },
+    manual::wrap,
     report::{
         events::{event_line, events_of},
         json::SCHEMA,

@@ -15,7 +15,6 @@ mod watch;
 mod workspace;
 
 use self::workspace::{Progress, Workspace};
-use super::explain::wrap;
 use crate::{
     base::text::diagnostic::suggest,
     cli::{
@@ -36,6 +35,7 @@ use crate::{
             verify,
         },
     },
+    manual::wrap,
     search::block::PanicCatcher,
 };
 use clap::Subcommand;

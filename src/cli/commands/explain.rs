@@ -1,46 +1,12 @@
-//! `explain`: prints the documentation of any term used in scenarios or in output.
+//! `explain`: prints the manual's page for a term, or lists all terms.
 //!
 //! ```text
-//!   protocol · step · check · property · workload · fault · distribution · block · section
-//!   metric · setting · preset · output label · study field · closed form · SB0101 · exit code
+//!   explain WORD ──▶ an exit code's table │ the manual's page │ a suggestion
 //! ```
-//!
-//! Pages come from the registry, the doc comments of steps and settings, and a glossary of output
-//! labels. An unknown topic gets a suggestion. Without a topic, all topics are listed.
-
-mod glossary;
-pub(crate) mod preset;
-mod setting_index;
-
-pub(crate) mod settings;
-mod studies;
 
 use crate::{
-    base::{
-        sampler::Distribution,
-        settings::{
-            ArgumentSchema as Described, Defaults, Described as _, SettingsSchema, VariantSchema,
-        },
-        text::diagnostic::{Code as MistakeCode, suggest},
-    },
-    blocks,
-    checkers::{self, CheckEntry, PropertyInfo},
-    cli::{Environment, exit, support::request_pages},
-    engine::{
-        api::{guarantees::GuaranteeInfo, protocol::StepInfo},
-        clients::retry_policy::ServerSelection,
-        faults::{CrashMode, DiskFault},
-        sim::{runner::ProtocolFactory, setup::HandlerConcurrency},
-        storage::device::FailedSync,
-    },
-    protocols::PROCESS,
-    scenario::{
-        model::{FaultSpec, SECTIONS, TriggerSpec},
-        presets,
-        registry::Registry,
-    },
-    study::{closed_forms, metrics},
-    workload,
+    cli::{Environment, exit},
+    manual::{self, names_match, topics, wrap},
 };
 
 /// Arguments of `explain`.
@@ -57,68 +23,21 @@ pub(crate) fn explain(environment: &Environment<'_>, arguments: &Arguments) -> e
         return exit::Code::AsExpected;
     }
     let (topic, registry) = (&*arguments.topic.join(" "), environment.registry);
-    let page = exit_code_page(topic)
-        .or_else(|| error_code_page(topic))
-        .or_else(|| protocol_page(environment, topic))
-        .or_else(|| preset::page(topic))
-        .or_else(|| step_pages(environment, topic))
-        .or_else(|| check_page(environment, topic))
-        .or_else(|| workload_page(environment, topic))
-        .or_else(|| choice_pages(topic, "a fault", &fault_choices()))
-        .or_else(|| choice_pages(topic, "a latency distribution", choices(Distribution::form())))
-        .or_else(|| settings_page(topic, "a building block", blocks::SETTINGS))
-        .or_else(|| settings_page(topic, "a section of a scenario", SECTIONS))
-        .or_else(|| metric_page(topic))
-        .or_else(|| choice_pages(topic, "when a fault is injected", choices(TriggerSpec::form())))
-        .or_else(|| choice_pages(topic, "a choice of a setting", &policy_choices()))
-        .or_else(|| request_pages::custom_type_page(registry, topic))
-        .or_else(|| studies::page(topic))
-        .or_else(|| request_pages::request_page(registry, topic));
-    // A lowercase topic can be both an output label and a scenario section: show both pages.
-    let is_label = !topic.starts_with(char::is_uppercase) || page.is_none();
-    let label = glossary::page(topic).filter(|_| is_label);
-    let pages: Vec<String> = label.into_iter().chain(page).collect();
-    let page = match pages.as_slice() {
-        [] => setting_index::page(registry, topic),
-        pages => Some(pages.join("\n") + &see_also(registry, topic)),
+    let Some(page) = exit_code_page(topic).or_else(|| manual::page(registry, topic)) else {
+        return environment.usage_error(&format!(
+            "{}\n\
+             protocols, steps, properties, faults, settings, codes and the labels on screens have pages\n\
+             `splitbrain explain` lists them",
+            manual::unknown_topic(registry, topic)
+        ));
     };
-    match page {
-        Some(page) => {
-            environment.print(&page);
-            exit::Code::AsExpected
-        }
-        None => report_unknown(environment, topic),
-    }
-}
-
-/// Returns a "see also" line for the settings that share the topic's name, if any.
-fn see_also(registry: &Registry, topic: &str) -> String {
-    match setting_index::paths(registry, topic).as_slice() {
-        [] => String::new(),
-        paths => {
-            let text =
-                format!("Settings of this name: `splitbrain explain {}`", paths.join("`, `"));
-            format!("\n{}\n", wrap(&text, ""))
-        }
-    }
-}
-
-fn report_unknown(environment: &Environment<'_>, topic: &str) -> exit::Code {
-    let words = topics(environment).into_iter().flat_map(|(_, words)| words);
-    let words = words.chain(setting_index::names(environment.registry));
-    let hint =
-        suggest(topic, words).map_or_else(String::new, |near| format!(", did you mean `{near}`?"));
-    environment.eprint(&format!(
-        "error: nothing is called `{topic}`{hint}\n\
-         protocols, steps, properties, faults, settings, codes and the labels on screens have pages\n\
-         `splitbrain explain` lists them\n"
-    ));
-    exit::Code::Usage
+    environment.print(&page);
+    exit::Code::AsExpected
 }
 
 /// Formats the list of all topics.
 fn format_topics(environment: &Environment<'_>) -> String {
-    let lines = topics(environment)
+    let lines = topics(environment.registry)
         .into_iter()
         .map(|(kind, words)| wrap(&format!("{kind}: {}", words.join(", ")), "  ") + "\n");
     format!("{USAGE}\n{}", lines.collect::<String>())
@@ -132,52 +51,6 @@ It explains any word on a screen or in a scenario, such as `in doubt`, no_blocki
 Settings have pages, too. All other words, by kind:
 ";
 
-/// Returns all topic names, grouped by kind.
-fn topics<'a>(environment: &Environment<'a>) -> Vec<(&'static str, Vec<&'a str>)> {
-    let registry = environment.registry;
-    let properties = registry.checks().iter().flat_map(|check| check.properties);
-    let mut steps: Vec<&str> =
-        registry.protocols().flat_map(ProtocolFactory::steps).map(|step| step.name).collect();
-    steps.sort_unstable();
-    steps.dedup(); // Protocols share step names.
-    let codes = MistakeCode::ALL.iter().map(|code| code.as_str());
-    let choices = |form| choices(form).iter().map(|choice| choice.name);
-    let described = |all: &'static [Described]| all.iter().map(|one| one.name).collect();
-    let mut faults: Vec<&str> = fault_choices().iter().map(|fault| fault.name).collect();
-    faults.dedup();
-    vec![
-        ("protocols", registry.nameable_protocols().map(ProtocolFactory::name).collect()),
-        ("presets", presets::all().map(|preset| preset.name).collect()),
-        ("steps", steps),
-        ("checks", registry.checks().iter().map(|check| check.name).collect()),
-        ("properties", properties.map(|property| property.name).collect()),
-        ("workloads", registry.workloads().iter().map(|workload| workload.name).collect()),
-        ("faults", faults),
-        ("laws", choices(Distribution::form()).collect()),
-        ("blocks", described(blocks::SETTINGS)),
-        ("sections", described(SECTIONS)),
-        ("metrics", metrics::ALL.iter().map(|metric| metric.name).collect()),
-        (
-            "words",
-            choices(TriggerSpec::form()).chain(glossary_names(glossary::DISK_TERMS)).collect(),
-        ),
-        (
-            "screens",
-            glossary_names(glossary::RUN_TERMS)
-                .chain(glossary_names(glossary::SEARCH_TERMS))
-                .chain(glossary_names(glossary::HISTORY_TERMS))
-                .collect(),
-        ),
-        ("studies", studies::TERMS.iter().map(|word| word.0).collect()),
-        ("closed forms", closed_forms::ALL.iter().map(|form| form.name).collect()),
-        ("codes", std::iter::once("exit-codes").chain(codes).collect()),
-    ]
-}
-
-fn glossary_names(terms: &'static [glossary::Term]) -> impl Iterator<Item = &'static str> {
-    terms.iter().map(|term| term.names[0])
-}
-
 /// Returns the table of exit codes for topics such as `exit-codes`, `exit 3` or `3`.
 fn exit_code_page(topic: &str) -> Option<String> {
     let code = topic.trim_start_matches("exit").trim_start_matches(" code").trim();
@@ -186,196 +59,4 @@ fn exit_code_page(topic: &str) -> Option<String> {
     let is_requested = is_listed
         || ["exit", "exit-code", "exit-codes"].iter().any(|name| names_match(name, topic));
     is_requested.then(|| format!("{}\n", exit::TABLE))
-}
-
-fn error_code_page(topic: &str) -> Option<String> {
-    let code: MistakeCode = topic.parse().ok()?;
-    let text = wrap(code.explanation(), "");
-    Some(format!("{code}: {}\n\n{text}\n", code.title()))
-}
-
-/// Compares two names, ignoring case, underscores, hyphens and spaces.
-pub(crate) fn names_match(name: &str, topic: &str) -> bool {
-    let normalize = |text: &str| text.replace(['_', '-', ' '], "").to_lowercase();
-    normalize(name) == normalize(topic)
-}
-
-fn protocol_page(environment: &Environment<'_>, topic: &str) -> Option<String> {
-    let protocol =
-        environment.registry.nameable_protocols().find(|p| names_match(p.name(), topic))?;
-    let mut page = format!("{}: {}\n\n", protocol.name(), protocol.summary())
-        + &request_pages::supported_requests(protocol);
-    page.push_str(match protocol.name() == PROCESS.name() {
-        true => {
-            "The program declares the steps. `splitbrain new node NAME` writes one in Python.\n"
-        }
-        false => "Required steps:\n",
-    });
-    for step in protocol.steps() {
-        page.push_str(&step_lines(step));
-    }
-    page.push_str(&format_guarantees(&protocol.promises()));
-    let default_text = protocol.default_settings();
-    let settings = match protocol.settings() {
-        None => default_text,
-        Some(form) => {
-            let defaults = Defaults { text: default_text, needed: Vec::new() };
-            settings::render(protocol.name(), form, &defaults)
-        }
-    };
-    page.push_str("\nSettings, with their defaults:\n");
-    page.push_str(&indent(&settings));
-    page.push_str(&preset::protocol_presets(protocol.name()));
-    Some(page)
-}
-
-/// Formats a protocol's guarantees, followed by the settings and faults that void them.
-fn format_guarantees(guarantees: &GuaranteeInfo) -> String {
-    let GuaranteeInfo { properties, exceptions } = guarantees;
-    if properties.is_empty() {
-        return String::new();
-    }
-    let mut page = format!("\nPromises:\n{}\n", wrap(&properties.join(", "), "  "));
-    for exception in exceptions {
-        let (when, breaks) = (exception.condition(), exception.breaks.join(", "));
-        page += &wrap(&format!("not {breaks} with {when}"), "  ");
-        page += &format!("\n{}\n", wrap(&exception.reason(), "      "));
-    }
-    page
-}
-
-fn step_lines(step: &StepInfo) -> String {
-    let text = wrap(step.doc.trim(), "      ");
-    format!("  {}  guards {}\n{text}\n", step.name, step.guards)
-}
-
-fn step_pages(environment: &Environment<'_>, topic: &str) -> Option<String> {
-    let protocols = environment.registry.protocols();
-    let pages: Vec<String> = protocols
-        .flat_map(|protocol| protocol.steps().iter().map(move |step| (protocol.name(), step)))
-        .filter(|(_, step)| names_match(step.name, topic))
-        .map(|(protocol, step)| step_page(protocol, step))
-        .collect();
-    (!pages.is_empty()).then(|| pages.join("\n"))
-}
-
-fn step_page(protocol: &str, step: &StepInfo) -> String {
-    let StepInfo { name, guards, doc } = step;
-    let text = wrap(doc.trim(), "");
-    format!(
-        "{name} (a step of {protocol})\n\n{text}\n\n\
-         Omit it with --set 'ablate=[\"{name}\"]': some seeds then violate {guards}.\n"
-    )
-}
-
-fn check_page(environment: &Environment<'_>, topic: &str) -> Option<String> {
-    let checks = environment.registry.checks();
-    if let Some(entry) = checks.iter().find(|check| names_match(check.name, topic)) {
-        let pages: Vec<String> =
-            entry.properties.iter().map(|property| property_page(entry, property)).collect();
-        return Some(pages.join("\n") + &settings_of(entry.name, checkers::SETTINGS));
-    }
-    checks.iter().find_map(|entry| {
-        let property = entry.properties.iter().find(|it| {
-            names_match(it.name, topic) || checkers::rules::stands_for(it.name, topic)
-        })?;
-        Some(property_page(entry, property))
-    })
-}
-
-fn property_page(entry: &CheckEntry, property: &PropertyInfo) -> String {
-    format!(
-        "{} (judged by {})\n  Demands    {}\n  Exercised  {}\n  Source     {}\n",
-        property.name, entry.name, property.demands, property.exercised_by, property.source
-    )
-}
-
-fn workload_page(environment: &Environment<'_>, topic: &str) -> Option<String> {
-    let workloads = environment.registry.workloads();
-    let entry = workloads.iter().find(|workload| names_match(workload.name, topic))?;
-    let settings = settings_of(entry.name, workload::SETTINGS);
-    Some(format!("{} (a workload): {}\n{settings}", entry.name, entry.summary))
-}
-
-fn metric_page(topic: &str) -> Option<String> {
-    let entry = metrics::ALL.iter().find(|metric| names_match(metric.name, topic))?;
-    let settings = settings_of(entry.name, metrics::SETTINGS);
-    let (name, unit) = (entry.name, entry.unit.words());
-    Some(format!("{name} (a metric, {unit})\n\n{}\n{settings}", wrap(entry.summary, "")))
-}
-
-/// Formats the settings of the entry called `name`. Returns an empty string if there is none.
-fn settings_of(name: &str, described: &[Described]) -> String {
-    let Some(one) = described.iter().find(|one| one.name == name) else { return String::new() };
-    format_settings(name, one)
-}
-
-fn format_settings(name: &str, one: &Described) -> String {
-    let settings = settings::render(name, (one.form)(), &(one.defaults)());
-    format!("\nSettings, with their defaults:\n{}", indent(&settings))
-}
-
-fn settings_page(topic: &str, kind: &str, all: &[Described]) -> Option<String> {
-    let one = all.iter().find(|one| names_match(one.name, topic))?;
-    Some(format!("{} ({kind})\n{}", one.name, format_settings(&format!("{}: ", one.name), one)))
-}
-
-fn choices(form: SettingsSchema) -> &'static [VariantSchema] {
-    if let SettingsSchema::Choices(choices) = form { choices } else { &[] }
-}
-
-fn choice_pages(topic: &str, kind: &str, all: &[VariantSchema]) -> Option<String> {
-    let matching = all.iter().filter(|choice| names_match(choice.name, topic));
-    let pages: Vec<String> = matching.map(|choice| choice_page(choice, kind)).collect();
-    (!pages.is_empty()).then(|| pages.join("\n"))
-}
-
-fn choice_page(choice: &VariantSchema, kind: &str) -> String {
-    let (name, meaning) = (settings::signature(choice), wrap(choice.meaning, ""));
-    let parameters = match settings::describe_parameters(choice) {
-        parameters if parameters.is_empty() => parameters,
-        parameters => format!("\nSettings:\n{parameters}"),
-    };
-    format!("{name} ({kind})\n\n{meaning}\n{parameters}")
-}
-
-/// Returns the documented variants of fault actions, disk faults and crash modes.
-fn fault_choices() -> Vec<VariantSchema> {
-    [choices(FaultSpec::form()), choices(DiskFault::form()), choices(CrashMode::form())].concat()
-}
-
-/// Returns the documented variants of the policies for failed syncs, busy nodes and client routing.
-fn policy_choices() -> Vec<VariantSchema> {
-    [
-        choices(FailedSync::form()),
-        choices(HandlerConcurrency::form()),
-        choices(ServerSelection::form()),
-    ]
-    .concat()
-}
-
-/// Wraps `text` at 92 columns and prefixes each line with `indentation`.
-pub(crate) fn wrap(text: &str, indentation: &str) -> String {
-    wrap_to(text, indentation, 92)
-}
-
-/// Wraps `text` at `width` columns and prefixes each line with `indentation`.
-pub(crate) fn wrap_to(text: &str, indentation: &str, width: usize) -> String {
-    let mut lines = vec![String::from(indentation)];
-    for word in text.split_whitespace() {
-        let line = lines.last_mut().expect("there is always a line");
-        if line.len() > indentation.len() && line.chars().count() + word.chars().count() >= width {
-            lines.push(format!("{indentation}{word}"));
-        } else {
-            if line.len() > indentation.len() {
-                line.push(' ');
-            }
-            line.push_str(word);
-        }
-    }
-    lines.join("\n")
-}
-
-fn indent(text: &str) -> String {
-    text.lines().flat_map(|line| ["  ", line, "\n"]).collect()
 }

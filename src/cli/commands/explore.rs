@@ -23,11 +23,11 @@ use crate::{
         support::{
             loading::LoadedScenario,
             overrides::Overrides,
-            regression,
             shell::{set_flags, shell_path},
             threads::is_interrupted,
         },
     },
+    diagnosis::regression,
     engine::untimed::{NotExplorable, TimerOrder},
     explore::{
         breadth_first::{Progress, SearchEnd, SearchOptions, Symmetry},

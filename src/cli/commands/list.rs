@@ -10,7 +10,6 @@
 
 mod groups;
 
-use super::explain::wrap_to;
 use crate::{
     base::text::{diagnostic::Code as MistakeCode, source::SyntaxTree},
     cli::{
@@ -22,6 +21,7 @@ use crate::{
             loading::{scenario_files, study_files},
         },
     },
+    manual::wrap_to,
     scenario::{catalogue, presets},
     study::{
         closed_forms::{self, ClosedForm},

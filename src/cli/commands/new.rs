@@ -26,6 +26,7 @@ use crate::{
         support::{file_io, lookup::find, shell::shell_path},
     },
     engine::sim::runner::ProtocolFactory,
+    manual::names_match,
     protocols::PROCESS,
 };
 use clap::Subcommand;
@@ -136,14 +137,10 @@ fn read_scenario(environment: &Environment<'_>, name: &str) -> Result<String, Co
 /// Generates the starter scenario for a protocol.
 fn starter_scenario(environment: &Environment<'_>, protocol: &str) -> Result<String, Code> {
     let exact = environment.registry.protocols().find(|known| known.name() == protocol);
-    let similar = || {
-        environment
-            .registry
-            .protocols()
-            .find(|known| super::explain::names_match(known.name(), protocol))
-    };
+    let similar =
+        || environment.registry.protocols().find(|known| names_match(known.name(), protocol));
     let Some(known) = exact.or_else(similar) else {
-        if super::explain::names_match(PROCESS.name(), protocol) {
+        if names_match(PROCESS.name(), protocol) {
             let message = "`Process` needs a program: `splitbrain new node NAME` writes both";
             return Err(environment.usage_error(message));
         }

@@ -14,7 +14,6 @@ mod export;
 mod hints;
 
 use self::{export::ExportFormat, hints::event_limit_message};
-use super::explain::preset::footer;
 use crate::{
     base::{
         ids::Seed,
@@ -44,6 +43,7 @@ use crate::{
         observe::trace::{ENGINE_EPOCH, Recording},
         sim::{cancel::CANCELLED_MESSAGE, runner::StopReason, setup::RunSetup},
     },
+    manual::preset::footer,
     report::{
         charts::{self, Chart},
         event_format::EventFormatter,

@@ -21,29 +21,22 @@ use crate::{
             file_io,
             panics::catch_panic,
             paths::canonical_path,
-            regression,
             shell::shell_path,
             threads::is_interrupted,
         },
     },
-    engine::observe::trace::ENGINE_EPOCH,
-    report::failure_summary::failure_summary,
-    scenario::{plan::Plan, registry::Registry, write::DraftSize},
+    diagnosis::{
+        SelectionError, choose_fingerprint, regression,
+        shrunk::{self, format_reduced_counts, format_sizes, not_minimal_note},
+    },
+    scenario::{plan::Plan, registry::Registry},
     search::{
         fingerprint::Fingerprint,
-        shrink::{CapturedRun, ShrinkContext, ShrinkResult, reduced_counts, shrink as search},
+        shrink::{CapturedRun, ShrinkContext, ShrinkResult},
         summary::program_flags,
     },
 };
 use std::path::{Component, Path, PathBuf};
-
-/// The note for a shrunk result that may not be minimal because the run budget was exhausted.
-const BUDGET_EXHAUSTED: &str = "the budget of runs was used up: not minimal";
-const INTERRUPTED: &str = "interrupted: not minimal";
-
-fn not_minimal_note() -> &'static str {
-    if is_interrupted() { INTERRUPTED } else { BUDGET_EXHAUSTED }
-}
 
 /// Arguments that identify a failure, flattened into a subcommand's arguments.
 #[derive(Debug, clap::Args)]
@@ -138,89 +131,15 @@ pub(crate) fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
     catch_panic(work)
 }
 
-/// Shrinks a run and adds a title and header comment to the resulting scenario.
+/// Shrinks a run until its budget is used up or the user interrupts.
 pub(crate) fn shrink_run(
     registry: &Registry,
-    (plan, seed, address): (&Plan, Seed, String),
+    run: (&Plan, Seed, String),
     fingerprint: &Fingerprint,
     runs_max: u32,
 ) -> Result<ShrinkResult, String> {
-    let tools = ShrinkContext { registry, catch: &catch, runs_max };
-    let mut shrunk = search(tools, plan, seed, fingerprint).map_err(|error| error.to_string())?;
-    shrunk.draft.title = format!("{}, shrunk from seed {seed}", plan.title);
-    shrunk.draft.story = header_comment(&address, fingerprint, &shrunk);
-    Ok(shrunk)
-}
-
-/// Builds the header comment of a shrunk scenario.
-fn header_comment(address: &str, fingerprint: &Fingerprint, shrunk: &ShrinkResult) -> Vec<String> {
-    let mut lines = vec![
-        format!("{fingerprint}, found in {address} (epoch {ENGINE_EPOCH})."),
-        format!(
-            "Shrunk in {} runs: {}.",
-            shrunk.runs,
-            format_sizes(shrunk.before, shrunk.draft.size())
-        ),
-    ];
-    if shrunk.cut_short {
-        lines[1] += &format!(" But {}.", not_minimal_note());
-    }
-    lines.push(String::new());
-    let counts = format_reduced_counts(shrunk);
-    if !counts.is_empty() {
-        lines.push(format!("Fewer nodes: {}. Other settings are unchanged.", counts.join(", ")));
-    }
-    lines.extend(failure_summary(&shrunk.seen.run));
-    lines.extend(shrunk.seen.panic.iter().map(|panic| panic.replace('\n', " ")));
-    lines
-}
-
-/// Formats each node count that shrinking reduced, such as `participants 3 → 2`.
-fn format_reduced_counts(shrunk: &ShrinkResult) -> Vec<String> {
-    let counts = reduced_counts(&shrunk.frozen, &shrunk.draft).into_iter();
-    counts.map(|(path, before, after)| format!("{path} {before} → {after}")).collect()
-}
-
-pub(crate) fn format_sizes(before: DraftSize, after: DraftSize) -> String {
-    format!(
-        "{} → {} faults, {} → {} operations, {} → {} messages and {} → {} other decisions",
-        before.faults,
-        after.faults,
-        before.operations,
-        after.operations,
-        before.messages,
-        after.messages,
-        before.others,
-        after.others,
-    )
-}
-
-enum SelectionError {
-    NothingFails,
-    Usage(String),
-}
-
-/// Chooses the failure to preserve: `keep` if given, otherwise the first unexpected one, otherwise
-/// the first.
-fn choose_fingerprint(
-    plan: &Plan,
-    observed: &CapturedRun,
-    keep: Option<&str>,
-) -> Result<Fingerprint, SelectionError> {
-    let failures = observed.fingerprints();
-    let Some(first) = failures.first() else {
-        return Err(SelectionError::NothingFails);
-    };
-    if let Some(keep) = keep {
-        let is_requested = |one: &&Fingerprint| one.is_cited_by(keep);
-        let known = || failures.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        let missing = || {
-            SelectionError::Usage(format!("this run has no failure `{keep}`; it has {}", known()))
-        };
-        return failures.iter().find(is_requested).cloned().ok_or_else(missing);
-    }
-    let unexpected = failures.iter().find(|one| !one.is_expected(&plan.expect));
-    Ok(unexpected.unwrap_or(first).clone())
+    let context = ShrinkContext { registry, catch: &catch, runs_max };
+    shrunk::shrink_and_describe(context, run, fingerprint, is_interrupted)
 }
 
 /// Writes the scenario and prints the result. If writing fails, prints the scenario too, since
@@ -237,7 +156,7 @@ fn write_result(
     if to_stdout {
         environment.print(&text);
         if shrunk.cut_short {
-            environment.eprint(&format!("note: {}\n", not_minimal_note()));
+            environment.eprint(&format!("note: {}\n", not_minimal_note(is_interrupted())));
         }
         return Code::AsExpected;
     }
@@ -300,7 +219,7 @@ fn format_result(
     lines += &format!("from      {}\n", resolved.full_address(observed.run.hash));
     lines += &format!("size      {sizes}\n");
     let minimal = if shrunk.cut_short {
-        not_minimal_note().to_owned()
+        not_minimal_note(is_interrupted()).to_owned()
     } else {
         let runs = shrunk.runs;
         format!(

@@ -6,9 +6,6 @@
 //!
 //! The exit code reflects only whether there was a failure to explain.
 
-mod output;
-
-use self::output::{Commands, Report};
 use super::shrink::{FailureArguments, SelectedFailure, catch, select_failure};
 use crate::{
     base::time::Time,
@@ -22,6 +19,7 @@ use crate::{
             threads::{INTERRUPTED, ThreadPool, is_interrupted, thread_count},
         },
     },
+    diagnosis::why::{Commands, Report},
     scenario::load::{edit, load},
     search::why::{Experimenter, FailingRun, explain},
 };
@@ -79,9 +77,13 @@ pub(crate) fn why(environment: &Environment<'_>, arguments: &Arguments) -> Code 
             name: ScenarioIndex::scan().shortest_name(&resolved.file.path),
             sets: &resolved.sets,
         },
-        false => Commands::Recording(&arguments.failure.run),
+        false => Commands::Recording {
+            run: &arguments.failure.run.run,
+            sets: &arguments.failure.run.sets,
+        },
     };
-    let report = Report { failing, resolved: &resolved, explanation, commands, budget };
+    let (address, path) = (resolved.address(), resolved.file.path.display().to_string());
+    let report = Report { failing, address, path, explanation, commands, budget };
     environment.print(&match environment.format {
         Format::Human => report.text(),
         Format::Json | Format::Jsonl => format!("{}\n", report.json()),

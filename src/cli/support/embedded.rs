@@ -13,13 +13,11 @@
 //! Limits: CI settings (`scenarios/splitbrain.ron`) are project-specific and not built in.
 
 use super::file_io;
+use crate::scenario::catalogue::FILES;
 use std::path::{Component, Path, PathBuf};
 
 /// The root directory of local and built-in scenarios and studies.
 pub(crate) const ROOT: &str = "scenarios";
-
-/// The path relative to [`ROOT`] and the contents of each embedded file, sorted by path.
-const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
 
 /// Reads a local or built-in scenario or study.
 ///

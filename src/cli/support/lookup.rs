@@ -15,7 +15,7 @@ use super::{
     paths::canonical_path,
     walk,
 };
-use crate::{base::text::diagnostic::suggest, cli::commands::explain::wrap};
+use crate::{base::text::diagnostic::suggest, manual::wrap};
 use std::path::{Path, PathBuf};
 
 /// Resolves a path or name to a scenario file.

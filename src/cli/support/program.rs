@@ -54,7 +54,7 @@ impl ProgramArguments {
     }
 }
 
-fn parse_timeout(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
     match text.parse::<Duration>() {
         Ok(timeout) if timeout.is_zero() => Err("the timeout must be above zero".to_owned()),
         parsed => parsed.map_err(|error| error.to_string()),

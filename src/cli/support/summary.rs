@@ -11,10 +11,8 @@
 //! single scenario.
 
 use crate::{
-    cli::{
-        commands::{explain::wrap, sweep::table::SweepTable},
-        exit::Code,
-    },
+    cli::{commands::sweep::table::SweepTable, exit::Code},
+    manual::wrap,
     search::{
         sweep::{SweepHeader, SweepResult},
         verdict::verdict,

@@ -51,6 +51,12 @@ fn viewer_script() -> String {
     format!("\n\"use strict\";\n(() => {{\n{load}{SHARED_SCRIPTS}{REPORT_SCRIPTS}}})();\n")
 }
 
+/// Returns the drawing scripts as an ES module, for a page that shows one run after another.
+pub(crate) fn viewer_module() -> String {
+    let exports = include_str!("exports.js");
+    format!("export function createViewer(data) {{\n{SHARED_SCRIPTS}{exports}}}\n")
+}
+
 /// Builds the complete HTML document.
 pub(super) fn document(run: &Run, options: &PageOptions, data: &ViewerData<'_>) -> String {
     let script = viewer_script();

@@ -154,7 +154,7 @@ impl NodeStateDiffs {
 }
 
 /// Returns a node's status, state fields and pending work as name-value pairs.
-fn snapshot_fields(view: &NodeView) -> Vec<(String, String)> {
+pub(crate) fn snapshot_fields(view: &NodeView) -> Vec<(String, String)> {
     let conditions: Vec<&str> = view.conditions.iter().map(|one| status_text(*one)).collect();
     let mut parts = vec![("condition".to_owned(), conditions.join(" · "))];
     let fields = view.state.iter().map(|(field, value)| {

@@ -24,7 +24,10 @@ use crate::{
     base::{
         ids::NodeId,
         sampler::Distribution,
-        settings::{Defaults, Described as _, Quantity, SettingsSchema as Schema, VariantSchema},
+        settings::{
+            Defaults, Described as _, Quantity, SettingsSchema as Schema,
+            values::{child_schema, is_content, sample, scenario_syntax, variant_sample},
+        },
         text::source::{SyntaxKind, SyntaxNode, SyntaxTree},
     },
     checkers::Verdict,
@@ -35,8 +38,6 @@ use crate::{
 
 /// The (duration, count) pairs used for parameters that have no current value.
 const SAMPLES: [(&str, &str); 2] = [("\"1s\"", "10"), ("\"10ms\"", "1")];
-/// The maximum nesting depth of a generated example value, which bounds recursive schemas.
-const SAMPLE_DEPTH_MAX: u32 = 4;
 
 /// Returns all candidate fixes, in the order in which they should be tried and reported.
 pub(super) fn candidates(failing: &FailingRun<'_>) -> Vec<Change> {
@@ -106,62 +107,6 @@ fn declared(Alternative { settings, called }: &Alternative) -> Change {
     }
 }
 
-/// Strips the `Optional` and `Within` wrappers from a schema.
-fn unwrapped(schema: Schema) -> Schema {
-    match schema {
-        Schema::Optional(inner) | Schema::Within(inner, _) => unwrapped(inner()),
-        other => other,
-    }
-}
-
-/// Returns the schema of a node's field or item.
-fn child_schema(
-    schema: Option<Schema>,
-    variant: Option<&str>,
-    field: &str,
-    index: usize,
-) -> Option<Schema> {
-    match unwrapped(schema?) {
-        Schema::Choices(choices) => {
-            let chosen = choices.iter().find(|choice| Some(choice.name) == variant)?;
-            child_schema(Some(chosen.holds), None, field, index)
-        }
-        Schema::Fields(fields) => fields.iter().find(|one| one.name == field).map(|it| (it.form)()),
-        Schema::Tuple(items) => items.get(index).map(|item| item()),
-        Schema::List(item) | Schema::Map(item) => Some(item()),
-        _ => None,
-    }
-}
-
-/// Rewrites `Debug` text as a scenario would have it: without `Some` and the names of structs.
-fn scenario_syntax(text: &str, node: &SyntaxNode, schema: Option<Schema>) -> String {
-    let name = node.name(text);
-    if let (Some("Some"), [inner]) = (name, node.items()) {
-        return scenario_syntax(text, inner, schema);
-    }
-    let child = |field: &str, index: usize, child: &SyntaxNode| {
-        scenario_syntax(text, child, child_schema(schema, name, field, index))
-    };
-    let fields = node.fields().iter().map(|field| (field.name(text), &field.value));
-    let fields = fields.map(|(field, value)| format!("{field}: {}", child(field, 0, value)));
-    let items = node.items().iter().enumerate().map(|(index, item)| child("", index, item));
-    let content = fields.chain(items).collect::<Vec<_>>().join(", ");
-    let is_struct = matches!(schema.map(unwrapped), Some(Schema::Fields(_) | Schema::Tuple(_)));
-    match &node.kind {
-        SyntaxKind::Map(entries) => {
-            let entry = |(key, value): &(SyntaxNode, _)| {
-                format!("{}: {}", key.text(text), child("", 0, value))
-            };
-            format!("{{{}}}", entries.iter().map(entry).collect::<Vec<_>>().join(", "))
-        }
-        SyntaxKind::Fields(_) | SyntaxKind::Tuple(_) => {
-            format!("{}({content})", name.filter(|_| !is_struct).unwrap_or_default())
-        }
-        SyntaxKind::List(_) => format!("[{content}]"),
-        _ => node.text(text).to_owned(),
-    }
-}
-
 /// A value within the current settings.
 struct SettingNode<'a> {
     path: String,
@@ -173,15 +118,6 @@ impl SettingNode<'_> {
     /// Returns whether the value belongs to a named component.
     fn is_in_map(&self) -> bool {
         self.parent.is_some_and(|it| matches!(it.node.kind, SyntaxKind::Map(_)) || it.is_in_map())
-    }
-}
-
-/// Returns whether a component's setting holds names, rows or a program instead of a parameter.
-fn is_content(schema: Schema) -> bool {
-    match unwrapped(schema) {
-        Schema::One(Quantity::Text | Quantity::Scalar) | Schema::List(_) => true,
-        Schema::Map(inner) => is_content(inner()),
-        _ => false,
     }
 }
 
@@ -313,32 +249,6 @@ fn samples(schema: Schema) -> Vec<String> {
         Schema::Choices(_) => other_choices("", Some(schema)),
         Schema::Fields(_) => vec!["()".to_owned()], // The section's own defaults.
         _ => SAMPLES.into_iter().filter_map(|values| sample(schema, values, 0)).collect(),
-    }
-}
-
-fn variant_sample(choice: &VariantSchema, values: (&str, &str), depth: u32) -> Option<String> {
-    match choice.holds {
-        Schema::Tuple([]) => Some(choice.name.to_owned()),
-        holds => Some(format!("{}{}", choice.name, sample(holds, values, depth)?)),
-    }
-}
-
-fn sample(schema: Schema, values: (&str, &str), depth: u32) -> Option<String> {
-    let inner = |schema| sample(schema, values, depth + 1);
-    let enclose = |parts: Option<Vec<String>>| Some(format!("({})", parts?.join(", ")));
-    match schema {
-        _ if depth > SAMPLE_DEPTH_MAX => None,
-        Schema::One(Quantity::Duration) => Some(values.0.to_owned()),
-        Schema::One(Quantity::Count) => Some(values.1.to_owned()),
-        Schema::One(Quantity::Truth) => Some("true".to_owned()),
-        Schema::Optional(_) => Some("None".to_owned()),
-        Schema::Within(bounded, _) => inner(bounded()),
-        Schema::Choices(choices) => variant_sample(choices.first()?, values, depth + 1),
-        Schema::Tuple(items) => enclose(items.iter().map(|item| inner(item())).collect()),
-        Schema::Fields(fields) => enclose(
-            fields.iter().map(|it| Some(format!("{}: {}", it.name, inner((it.form)())?))).collect(),
-        ),
-        Schema::One(_) | Schema::List(_) | Schema::Map(_) => None,
     }
 }
 

@@ -9,11 +9,7 @@
 
 use super::{Change, CounterfactualOutcome, Experiment, Override};
 use crate::{
-    base::{
-        digest::hash_text,
-        ids::Seed,
-        text::{decode::decode, source::Span},
-    },
+    base::{digest::hash_text, ids::Seed},
     checkers::{CheckResult, Verdict},
     engine::{
         faults::RuleCounts,
@@ -97,7 +93,7 @@ impl FailingRun<'_> {
 
     /// Returns the scenario as written, before names are resolved.
     pub(super) fn scenario(&self) -> Option<Scenario> {
-        decode(&self.plan.text, Span { start: 0, end: self.plan.text.len() }).ok()
+        Scenario::parse(&self.plan.text)
     }
 
     fn summarize(

@@ -12,13 +12,14 @@
 
 use super::workspace::Progress;
 use crate::{
-    cli::{commands::explain::wrap, support::shell},
+    cli::support::shell,
     course::{
         claims::{ClaimResult, ClaimStatus},
         load::{Course, Exercise},
         page::level_description,
         verify::{PartOutcome, PartReport, RejectionReason},
     },
+    manual::wrap,
 };
 use serde_json::{Value, json};
 use std::path::Path;

@@ -16,7 +16,7 @@ use super::memory::format_size;
 use crate::{
     base::{text::sanitize::sanitize, time::Duration},
     checkers::PropertyInfo,
-    cli::{commands::explain::wrap, exit::Code},
+    cli::exit::Code,
     engine::{
         faults::{FaultAction, FaultRule},
         network::LinkOrder,
@@ -27,6 +27,7 @@ use crate::{
         models::ModelEntry,
         world::{Checks, ClientTimeouts, Network, WorldModel, WorldOptions},
     },
+    manual::wrap,
     scenario::plan::Plan,
 };
 use serde_json::json;

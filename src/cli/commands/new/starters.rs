@@ -11,8 +11,8 @@
 //! uses its own example, without faults.
 
 use crate::{
-    cli::commands::explain::{settings, wrap},
     engine::sim::runner::{ExampleScenario, ProtocolFactory},
+    manual::{settings, wrap},
 };
 
 /// The protocol-specific parts of a starter scenario.

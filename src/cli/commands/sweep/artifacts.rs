@@ -14,12 +14,13 @@ use super::{ScenarioVariant, SweepSession};
 use crate::{
     base::ids::Seed,
     cli::{
-        commands::shrink::{fingerprint_file_name, format_sizes, scenario_folder, shrink_run},
+        commands::shrink::{fingerprint_file_name, scenario_folder, shrink_run},
         support::{
             address::short_address, ci::ArtifactFolders, file_io, lookup::ScenarioIndex,
-            panics::displayed, paths::canonical_path, regression, shell::shell_path,
+            panics::displayed, paths::canonical_path, shell::shell_path,
         },
     },
+    diagnosis::{regression, shrunk::format_sizes},
     report::{
         screen::{Colour, SummaryContext, screen},
         space_time::{SpaceTimeOptions, space_time},

@@ -8,7 +8,7 @@
 
 use super::{Term, term};
 
-pub(in crate::cli::commands::explain) const SEARCH_TERMS: &[Term] = &[
+pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
     term(
         &["bound", "confidence", "interval", "95 % interval"],
         "How often other seeds may fail although these did not. More seeds make it smaller; it never \

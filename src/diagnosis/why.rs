@@ -11,7 +11,6 @@
 use crate::{
     base::ids::Seed,
     checkers::Verdict,
-    cli::support::address::{ResolvedRun, RunArguments},
     engine::events::{facts::Fact, signal::SignalKind},
     report::failure_summary::{failure_summary, how_decision_was_learned},
     search::{
@@ -32,13 +31,16 @@ const FIXES_MAX: usize = 5;
 const CANDIDATES_MIN: usize = 3;
 
 /// Builds the commands that repeat experiments.
-pub(super) enum Commands<'a> {
+pub(crate) enum Commands<'a> {
     Scenario {
         name: String,
         sets: &'a [Override],
     },
     /// A recorded run with no scenario file. Only `diff` can rerun it with overrides.
-    Recording(&'a RunArguments),
+    Recording {
+        run: &'a str,
+        sets: &'a [Override],
+    },
 }
 
 impl Commands<'_> {
@@ -59,7 +61,7 @@ impl Commands<'_> {
                 format!("splitbrain {start}{}{}", flags("--set", sets), flags("--set", changed))
                     + &program_flags()
             }
-            Self::Recording(RunArguments { run, sets, .. }) => {
+            Self::Recording { run, sets } => {
                 let (run, both) = (shell_quote_path(run), flags("--set", sets));
                 format!("splitbrain diff {run} {run}{both}{}", flags("--set-b", changed))
                     + &program_flags()
@@ -69,18 +71,21 @@ impl Commands<'_> {
 }
 
 /// The result of `why`, with everything needed to print it.
-pub(super) struct Report<'a> {
-    pub(super) failing: FailingRun<'a>,
-    pub(super) resolved: &'a ResolvedRun,
-    pub(super) explanation: Explanation,
-    pub(super) commands: Commands<'a>,
-    pub(super) budget: u32,
+pub(crate) struct Report<'a> {
+    pub(crate) failing: FailingRun<'a>,
+    /// The run's `SCENARIO@SEED`, with its overrides.
+    pub(crate) address: String,
+    /// The scenario's path.
+    pub(crate) path: String,
+    pub(crate) explanation: Explanation,
+    pub(crate) commands: Commands<'a>,
+    pub(crate) budget: u32,
 }
 
 impl Report<'_> {
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let Explanation { causes, candidates, untried, .. } = &self.explanation;
-        let mut text = format!("{} in {}\n\n", self.failing.target, self.resolved.address());
+        let mut text = format!("{} in {}\n\n", self.failing.target, self.address);
         let captured = self.failing.captured;
         let panic = captured.panic.iter().map(|panic| panic.replace('\n', " "));
         for line in failure_summary(&captured.run).into_iter().chain(panic) {
@@ -233,14 +238,14 @@ impl Report<'_> {
     }
 
     fn seed(&self) -> Seed {
-        self.resolved.seed
+        self.failing.captured.run.seed
     }
 
     fn command(&self, experiment: &Experiment) -> String {
         self.commands.repeat(Evidence::Run(self.seed()), &experiment.change.sets)
     }
 
-    pub(super) fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         let Explanation { causes, candidates, baseline, untried } = &self.explanation;
         let experiments = causes.iter().chain(candidates).map(|one| self.experiment_json(one));
         let baseline = baseline.map(|Baseline { seeds, failing }| {
@@ -250,7 +255,7 @@ impl Report<'_> {
         json!({
             "schema": "splitbrain.event/1",
             "type": "why",
-            "scenario": self.resolved.file.path.display().to_string(),
+            "scenario": self.path,
             "seed": self.seed().to_string(),
             "fingerprint": self.failing.target.to_string(),
             "causes": experiments.collect::<Vec<_>>(),

@@ -6,21 +6,21 @@
 //!   explain charge   understood by IdempotencyKey; asked for by Charges
 //! ```
 
+use super::{names_match, wrap};
 use crate::{
-    cli::commands::explain::{names_match, wrap},
     engine::sim::runner::ProtocolFactory,
     scenario::{registry::Registry, supported_requests::workloads_issuing},
 };
 
 /// Formats the list of requests that a protocol supports. Empty if it declares none.
-pub(crate) fn supported_requests(protocol: &dyn ProtocolFactory) -> String {
+pub(super) fn supported_requests(protocol: &dyn ProtocolFactory) -> String {
     let names: Vec<&str> = protocol.requests().iter().map(|kind| kind.name()).collect();
     if names.is_empty() { String::new() } else { format!("Understands: {}\n\n", names.join(", ")) }
 }
 
 /// Returns the `explain` text for a protocol-defined type (declared with `words!`), with a section
 /// for each protocol that declares it.
-pub(crate) fn custom_type_page(registry: &Registry, topic: &str) -> Option<String> {
+pub(super) fn custom_type_page(registry: &Registry, topic: &str) -> Option<String> {
     let pages_of = |protocol: &dyn ProtocolFactory| {
         let types = protocol.words().into_iter().filter(|info| names_match(info.name, topic));
         let page = |info: &crate::engine::events::custom::CustomTypeInfo| {
@@ -36,7 +36,7 @@ pub(crate) fn custom_type_page(registry: &Registry, topic: &str) -> Option<Strin
 }
 
 /// Returns the `explain` text for a request kind, listing the protocols and workloads that use it.
-pub(crate) fn request_page(registry: &Registry, topic: &str) -> Option<String> {
+pub(super) fn request_page(registry: &Registry, topic: &str) -> Option<String> {
     let find_request = |protocol: &dyn ProtocolFactory| {
         let kinds = protocol.requests().iter().map(|kind| kind.name());
         kinds.into_iter().find(|name| names_match(name, topic))

@@ -7,7 +7,7 @@
 
 use super::{Term, term};
 
-pub(in crate::cli::commands::explain) const HISTORY_TERMS: &[Term] = &[
+pub(in crate::manual) const HISTORY_TERMS: &[Term] = &[
     term(
         &["dependency", "ww", "wr", "rw", "so", "rt"],
         "The reason why T1 must come before T2. ww: T2 overwrote a write of T1. wr: T2 read a write \

@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# Builds the book with the playground: a static site that any web server can serve.
+#
+#   book/playground/build.sh [FOLDER]     the book in FOLDER (book/book), the playground in FOLDER/play
+#
+# Needs mdbook and Rust's target wasm32-unknown-unknown. mdbook empties FOLDER first.
+set -euo pipefail
+
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+site=${1:-$root/book/book}
+[[ $site = /* ]] || site=$PWD/$site
+cd "$root"
+
+TARGET=wasm32-unknown-unknown
+TARGET_DIR=${CARGO_TARGET_DIR:-target}/playground
+
+fail() {
+    printf 'error: %s\n' "$1" >&2
+    exit 1
+}
+
+command -v mdbook >/dev/null || fail "mdbook is missing; add it with: cargo install mdbook --locked"
+[ -d "$(rustc --print target-libdir --target $TARGET)" ] ||
+    fail "Rust's WebAssembly target is missing; add it with: rustup target add $TARGET"
+[ -z "$(ls -A "$site" 2>/dev/null)" ] || [ -f "$site/.nojekyll" ] ||
+    fail "$site has files that are not a built book; name an empty folder"
+
+# Prints the same module as `report::page::viewer_module`; tests/javascript/wasm.mjs compares them.
+viewer_module() {
+    echo 'export function createViewer(data) {'
+    sed -n '/^const SHARED_SCRIPTS/,/^);/s/.*include_str!("\(.*\)").*/\1/p' src/report/page/document.rs |
+        while read -r script; do cat "src/report/page/$script"; done
+    cat src/report/page/exports.js
+    echo '}'
+}
+
+cargo build --release --locked --target $TARGET --target-dir "$TARGET_DIR" \
+    --manifest-path book/playground/Cargo.toml
+MDBOOK_OUTPUT__HTML__ADDITIONAL_JS='["playground/links.js"]' mdbook build book --dest-dir "$site"
+
+play=$site/play
+mkdir -p "$play/report"
+cp -R src/playground/page/. "$play"
+cp book/playground/{backend,module,worker}.js "$play"
+cp "$TARGET_DIR/$TARGET/release/splitbrain_playground.wasm" "$play/splitbrain.wasm"
+cp src/report/page/{page,parts}.css "$play/report"
+viewer_module >"$play/report/viewer.js"
+grep -l '^Scenario(' scenarios/*/*.ron | sed 's|^scenarios/||; s|\.ron$||' >"$play/scenarios.txt"
+
+echo "Built $site. To try it: python3 -m http.server --bind 127.0.0.1 --directory $site"

@@ -1,0 +1,86 @@
+//! Shrinks a failing run and describes the result in the new scenario's header comment.
+//!
+//! ```text
+//!   // atomic_commit/split, found in swarm@7 (epoch 1).
+//!   // Shrunk in 212 runs: 3 → 1 faults, 40 → 1 operations, …
+//! ```
+
+use crate::{
+    base::ids::Seed,
+    engine::observe::trace::ENGINE_EPOCH,
+    report::failure_summary::failure_summary,
+    scenario::{plan::Plan, write::DraftSize},
+    search::{
+        fingerprint::Fingerprint,
+        shrink::{ShrinkContext, ShrinkResult, reduced_counts, shrink},
+    },
+};
+
+/// Returns the note for a result that may not be minimal because shrinking ended early.
+pub(crate) fn not_minimal_note(is_interrupted: bool) -> &'static str {
+    match is_interrupted {
+        true => "interrupted: not minimal",
+        false => "the budget of runs was used up: not minimal",
+    }
+}
+
+/// Shrinks a run and adds a title and header comment to the resulting scenario.
+pub(crate) fn shrink_and_describe(
+    context: ShrinkContext<'_>,
+    (plan, seed, address): (&Plan, Seed, String),
+    fingerprint: &Fingerprint,
+    is_interrupted: fn() -> bool,
+) -> Result<ShrinkResult, String> {
+    let mut shrunk = shrink(context, plan, seed, fingerprint).map_err(|error| error.to_string())?;
+    shrunk.draft.title = format!("{}, shrunk from seed {seed}", plan.title);
+    shrunk.draft.story = header_comment(&address, fingerprint, &shrunk, is_interrupted());
+    Ok(shrunk)
+}
+
+/// Builds the header comment of a shrunk scenario.
+fn header_comment(
+    address: &str,
+    fingerprint: &Fingerprint,
+    shrunk: &ShrinkResult,
+    is_interrupted: bool,
+) -> Vec<String> {
+    let mut lines = vec![
+        format!("{fingerprint}, found in {address} (epoch {ENGINE_EPOCH})."),
+        format!(
+            "Shrunk in {} runs: {}.",
+            shrunk.runs,
+            format_sizes(shrunk.before, shrunk.draft.size())
+        ),
+    ];
+    if shrunk.cut_short {
+        lines[1] += &format!(" But {}.", not_minimal_note(is_interrupted));
+    }
+    lines.push(String::new());
+    let counts = format_reduced_counts(shrunk);
+    if !counts.is_empty() {
+        lines.push(format!("Fewer nodes: {}. Other settings are unchanged.", counts.join(", ")));
+    }
+    lines.extend(failure_summary(&shrunk.seen.run));
+    lines.extend(shrunk.seen.panic.iter().map(|panic| panic.replace('\n', " ")));
+    lines
+}
+
+/// Formats each node count that shrinking reduced, such as `participants 3 → 2`.
+pub(crate) fn format_reduced_counts(shrunk: &ShrinkResult) -> Vec<String> {
+    let counts = reduced_counts(&shrunk.frozen, &shrunk.draft).into_iter();
+    counts.map(|(path, before, after)| format!("{path} {before} → {after}")).collect()
+}
+
+pub(crate) fn format_sizes(before: DraftSize, after: DraftSize) -> String {
+    format!(
+        "{} → {} faults, {} → {} operations, {} → {} messages and {} → {} other decisions",
+        before.faults,
+        after.faults,
+        before.operations,
+        after.operations,
+        before.messages,
+        after.messages,
+        before.others,
+        after.others,
+    )
+}

@@ -1,0 +1,172 @@
+//! The server answers only its own page, within limits of size and time.
+//!
+//! ```text
+//!   a valid request ──one part changed──▶ refused ──▶ the server still answers
+//! ```
+
+use super::Server;
+use serde_json::json;
+use std::{
+    io::{BufRead, BufReader, Read},
+    net::Shutdown,
+    process::Command,
+};
+
+/// Sends `list` with one part of the HTTP request replaced, and returns the status.
+fn status_with(server: &Server, old: &str, new: &str) -> u16 {
+    let valid = server.post(&json!({ "type": "list" }));
+    assert!(valid.contains(old), "{old}");
+    let (status, _, body) = server.exchange(&valid.replace(old, new));
+    assert_eq!(body.contains("happy_path"), status == 200, "{new}");
+    status
+}
+
+fn get(server: &Server, path: &str) -> (u16, String, String) {
+    server.exchange(&format!("GET {path} HTTP/1.1\r\nHost: {}\r\n\r\n", server.host))
+}
+
+#[test]
+fn a_request_needs_the_token_of_this_server() {
+    let (server, other) = (Server::start(&[]), Server::start(&[]));
+    let token = &server.token;
+    assert!(server.host.starts_with("127.0.0.1:") && token.len() == 32);
+    assert_eq!(status_with(&server, token, token), 200);
+    assert_eq!(status_with(&server, &format!("/{token}"), ""), 403);
+    for wrong in ["", &token[..31], &format!("{token}0"), &other.token] {
+        assert_eq!(status_with(&server, token, wrong), 403, "{wrong}");
+    }
+    for path in ["/", "/index.html"] {
+        let (status, head, body) = get(&server, path);
+        assert!(status == 403 && !(head + &body).contains(token), "{path}");
+    }
+}
+
+#[test]
+fn another_host_or_origin_is_refused() {
+    let server = Server::start(&[]);
+    let host = &server.host;
+    assert_eq!(status_with(&server, "127.0.0.1", "localhost"), 200);
+    // After DNS rebinding, Host and Origin agree with each other.
+    for name in ["other.invalid", "127.0.0.1.other.invalid", "localhost:1@other.invalid"] {
+        assert_eq!(status_with(&server, "127.0.0.1", name), 403, "{name}");
+    }
+    assert_eq!(status_with(&server, &format!("Host: {host}\r\n"), ""), 403);
+    for origin in ["http://other.invalid", "http://127.0.0.1:1", &format!("https://{host}"), "null"]
+    {
+        assert_eq!(status_with(&server, &format!("http://{host}"), origin), 403, "{origin}");
+    }
+}
+
+#[test]
+fn oversized_and_malformed_requests_are_refused() {
+    let server = Server::start(&[]);
+    let large = server.post(&json!({ "type": "run", "text": " ".repeat(1 << 20) }));
+    let (status, _, body) = server.exchange(&large);
+    assert!(status == 413 && body.contains("exceeds 1048576 bytes"), "{body}");
+    assert_eq!(status_with(&server, "Length: 15", &format!("Length: {}", u64::MAX)), 413);
+    assert_eq!(status_with(&server, "Length: 15", "Length: -1"), 400);
+    assert_eq!(
+        status_with(&server, "Origin", &format!("X: {}\r\nOrigin", "x".repeat(1 << 17))),
+        431
+    );
+    assert_eq!(status_with(&server, "HTTP/1.1", "nonsense"), 400);
+    assert!(server.error(json!({ "type": "fly" })).starts_with("invalid request"));
+    assert!(
+        server.error(json!({ "type": "run", "text": "", "seed": "-1" })).contains("not a seed")
+    );
+    let find = json!({ "type": "find", "text": "", "from": "1", "count": 100_001 });
+    assert!(server.error(find).contains("from 1 to 100000"));
+    assert_eq!(status_with(&server, "POST", "POST"), 200);
+}
+
+#[test]
+fn only_embedded_files_are_served() {
+    let server = Server::start(&[]);
+    let file = |name: &str| get(&server, &format!("/{}/{name}", server.token));
+    let (status, head, body) = file("");
+    assert!(status == 200 && body.contains("<html"));
+    assert!(head.contains("text/html") && head.contains("default-src 'none'"), "{head}");
+    assert!(file("report/viewer.js").2.starts_with("export function createViewer"));
+    for name in ["Cargo.toml", "../Cargo.toml", "../mod.rs", "report/../../../Cargo.toml"] {
+        assert_eq!(file(name).0, 404, "{name}");
+    }
+    let own_file = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/two_phase_commit/swarm");
+    assert!(server.error(json!({ "type": "open", "name": own_file })).contains("no scenario"));
+}
+
+#[test]
+fn a_scenario_cannot_start_a_program() {
+    let server = Server::start(&[]);
+    let text = server.open("two_phase_commit/happy_path");
+    let action = json!({ "type": "set", "path": "protocol", "value": "Process()" });
+    let text = server.edit(&text, action);
+    let response = server.call(json!({ "type": "run", "text": text, "program": "true" }));
+    assert!(response["run"].is_null());
+    assert!(response["diagnostics"].to_string().contains("no program is given"), "{response}");
+}
+
+#[test]
+fn a_runaway_run_stops_at_the_time_limit() {
+    let endless = ["--set", "run.for=100000s", "--set", "workload.until=99999s"];
+    let server = Server::start(
+        &[&["two_phase_commit/happy_path", "--time-limit", "100ms"][..], &endless].concat(),
+    );
+    let text = &server.call(json!({ "type": "list" }))["initial"]["text"];
+    for kind in ["run", "inspect", "shrink", "why"] {
+        let request = json!({ "type": kind, "text": text, "event": u32::MAX, "node": "c" });
+        assert!(server.error(request).contains("exceeded the time limit"), "{kind}");
+    }
+    let find = server.call(json!({ "type": "find", "text": text, "from": "1", "count": 9 }));
+    assert_eq!(find, json!({ "tried": 0, "found": null }));
+}
+
+#[test]
+fn a_search_stops_when_its_client_leaves() {
+    let server = Server::start(&["--time-limit", "1000s"]);
+    let text = server.open("two_phase_commit/happy_path");
+    let find = json!({ "type": "find", "text": text, "from": "1", "count": 100_000 });
+    let mut stream = BufReader::new(server.connect(&server.post(&find)));
+    assert!((&mut stream).lines().any(|line| line.unwrap().contains("progress")));
+    // The server sees the same as for a closed connection, but its response still arrives.
+    stream.get_ref().shutdown(Shutdown::Write).unwrap();
+    let mut rest = String::new();
+    stream.read_to_string(&mut rest).unwrap();
+    let response: serde_json::Value = serde_json::from_str(rest.lines().last().unwrap()).unwrap();
+    assert!(response["tried"].as_u64().unwrap() < 100_000, "{response}");
+}
+
+#[test]
+fn a_port_in_use_and_an_unknown_scenario_are_usage_errors() {
+    let server = Server::start(&[]);
+    let port = server.host.rsplit(':').next().unwrap();
+    for (arguments, message) in [
+        (&["--port", port][..], "choose another --port"),
+        (&["hapy_path"], "there is no scenario"),
+        (&["--set", "a=1"], "name one"),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        let output = command.arg("play").args(arguments).output().unwrap();
+        assert_eq!(output.status.code(), Some(2));
+        assert!(String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
+    }
+}
+
+#[test]
+fn an_address_with_another_hash_is_refused() {
+    let server = Server::start(&["two_phase_commit/happy_path@3"]);
+    let hash = server.run_initial()["run"]["hash"].take();
+    let address = |seed| format!("two_phase_commit/happy_path@{seed}-{}", hash.as_str().unwrap());
+    Server::start(&[&address(3)]);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    assert_eq!(command.args(["play", &address(4)]).output().unwrap().status.code(), Some(5));
+}
+
+#[test]
+#[cfg(unix)]
+fn an_interrupt_stops_the_server() {
+    let mut server = Server::start(&[]);
+    let _idle = server.connect("");
+    let pid = server.child.id().to_string();
+    assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
+    assert_eq!(server.child.wait().unwrap().code(), Some(130));
+}
