@@ -40,6 +40,7 @@ mod saga_swarm;
 mod services;
 mod soft_delete;
 mod swarm;
+mod swarm_coverage;
 mod system;
 mod wal_explored;
 mod wal_ground_truth;

@@ -1,0 +1,122 @@
+//! The swarms alone, without any scripted scenario, catch the omission of each required step.
+//!
+//! ```text
+//!   scenarios/*/swarm*.ron × seeds, one step omitted ──▶ the property that it guards is violated
+//!   the same swarms × the same seeds, no step omitted ──▶ every property holds
+//! ```
+//!
+//! A protocol's swarms take turns, seed by seed, until the first catch. A table from steps to swarms
+//! would be faster, but every new step would need a row.
+
+#![expect(clippy::unwrap_used, reason = "a test that cannot list the scenarios fails")]
+
+use crate::pattern::{falls, hold, plan, text};
+use splitbrain::{
+    base::ids::Seed,
+    engine::api::protocol::StepInfo,
+    scenario::{plan::Plan, registry::Registry},
+};
+use std::fs;
+
+const SEEDS_MAX: u64 = 2_000;
+
+/// The steps that no swarm catches within `SEEDS_MAX` seeds: protocol, step and reason.
+const UNCAUGHT: [(&str, &str, &str); 5] = [
+    (
+        "MultiMaster",
+        "KnowRequest",
+        "it needs client retries, which can violate `replicas_keep` even with the step",
+    ),
+    ("Raft", "CommitBeforeChange", "`raft/swarm_membership` first catches it at seed 2,239"),
+    (
+        "Relay",
+        "ForceAccept",
+        "`Delivery` counts an item as accepted only while a node has its record",
+    ),
+    (
+        "Services",
+        "SpreadExpiry",
+        "its effect is statistical, and its scenario needs 3,000 requests per run to show it",
+    ),
+    ("System", "Force", "each scenario defines its own architecture, so there is no swarm"),
+];
+
+/// A shipped swarm.
+struct Swarm {
+    /// Its path below `scenarios/`, without the extension.
+    path: String,
+    /// Its plan with no step omitted.
+    plan: Plan,
+}
+
+impl Swarm {
+    fn load(path: String) -> Self {
+        Self { plan: plan(&path, &text(&path), &[]), path }
+    }
+
+    fn checks(&self, property: &str) -> bool {
+        self.plan.runner().judge(Seed(1)).1.iter().any(|result| result.property == property)
+    }
+
+    fn without(&self, step: &StepInfo) -> Plan {
+        plan(&self.path, &text(&self.path), &[("ablate", &format!("[{:?}]", step.name))])
+    }
+}
+
+fn swarms() -> Vec<Swarm> {
+    let mut paths = Vec::new();
+    let root = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios")).unwrap();
+    for folder in root.map(Result::unwrap).filter(|entry| entry.path().is_dir()) {
+        for file in fs::read_dir(folder.path()).unwrap() {
+            let file = file.unwrap().file_name().into_string().unwrap();
+            if let Some(name) = file.strip_suffix(".ron").filter(|name| name.starts_with("swarm")) {
+                paths.push(format!("{}/{name}", folder.file_name().display()));
+            }
+        }
+    }
+    paths.sort();
+    paths.into_iter().map(Swarm::load).collect()
+}
+
+/// Returns the address of the first run that violates the step's property without the step.
+fn first_catch(swarms: &[Swarm], protocol: &str, step: &StepInfo) -> Option<String> {
+    let plans: Vec<Plan> = swarms
+        .iter()
+        .filter(|swarm| swarm.plan.protocol == protocol && swarm.checks(step.guards))
+        .map(|swarm| swarm.without(step))
+        .collect();
+    let mut runners: Vec<_> = plans.iter().map(Plan::runner).collect();
+    (1..=SEEDS_MAX).find_map(|seed| {
+        let index = runners
+            .iter_mut()
+            .position(|runner| falls(step.guards, &runner.judge(Seed(seed)).1))?;
+        Some(format!("{}@{seed}", plans[index].name))
+    })
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "about 100,000 runs: needs optimization")]
+fn swarms_catch_every_omitted_step_except_the_listed_ones() {
+    let swarms = swarms();
+    let mut uncaught = Vec::new();
+    for protocol in Registry::built_in().protocols() {
+        for step in protocol.steps() {
+            match first_catch(&swarms, protocol.name(), step) {
+                Some(address) => println!("{:28} caught at {address}", step.name),
+                None => uncaught.push((protocol.name(), step.name)),
+            }
+        }
+    }
+    uncaught.sort_unstable();
+    assert_eq!(uncaught, UNCAUGHT.map(|(protocol, step, _)| (protocol, step)));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "about 130,000 runs: needs optimization")]
+fn every_swarm_holds_with_no_step_omitted() {
+    let swarms = swarms();
+    assert!(swarms.len() >= 60, "{} swarms", swarms.len());
+    for swarm in swarms {
+        hold(&swarm.plan, SEEDS_MAX);
+    }
+}
