@@ -26,6 +26,7 @@ use crate::{
         observe::trace::TraceKind,
     },
     scenario::{
+        load::is_removal,
         model::{DurationSpec, Fault, FaultSpec, Group, Scenario, TargetNode, TriggerSpec},
         plan::Plan,
         script::{DeliverySpec, MessageLine},
@@ -99,6 +100,9 @@ pub(super) fn edit(backend: &Backend<'_>, request: &EditRequest) -> Result<Strin
     let text = &subject.text;
     match action {
         Action::Set { path, value } => {
+            if let Some((list, index)) = list_item(text, path).filter(|_| is_removal(path, value)) {
+                return remove(text, list, index);
+            }
             let expanded = expand_section(backend, subject, path);
             set(expanded.as_ref().unwrap_or(text), path, value)
         }
@@ -143,8 +147,19 @@ fn scenario(text: &str) -> Result<Scenario, String> {
     Scenario::parse(text).ok_or_else(|| "the scenario has an error: correct it first".to_owned())
 }
 
+/// Sets a value like `--set`, but gives a new top-level field its own line, above `checks`.
 fn set(text: &str, path: &str, value: &str) -> Result<String, String> {
-    splice(text, path, value).map(|edited| edited.text).map_err(|error| error.to_string())
+    let section = path.split('.').next().unwrap_or_default();
+    let with_section = || {
+        let root = SyntaxTree::parse(text).ok()?.root;
+        let at = root.fields().iter().find(|field| field.name(text) == "checks")?.name.start;
+        let is_new =
+            root.field(text, section).is_none() && section.chars().all(char::is_alphabetic);
+        let indent = indentation(text, at).filter(|_| is_new)?;
+        Some(format!("{}{section}: (),\n{indent}{}", &text[..at], &text[at..]))
+    };
+    let edited = splice(with_section().as_deref().unwrap_or(text), path, value);
+    edited.map(|edited| edited.text).map_err(|error| error.to_string())
 }
 
 /// Writes out as little as possible around an omitted setting, so that setting it changes nothing
@@ -197,9 +212,9 @@ fn remove_fault(text: &str, id: &str) -> Result<String, String> {
     if let Some(index) = scenario(text)?.faults.iter().position(|fault| fault.id == id) {
         return remove(text, "faults", index);
     }
-    let index = id.strip_prefix(MESSAGES_PATH).map(|index| index.trim_matches(['[', ']']));
-    let index = index.and_then(|index| index.parse().ok());
-    remove(text, MESSAGES_PATH, index.ok_or_else(|| format!("no fault is called `{id}`"))?)
+    let message = list_item(text, id).filter(|(list, _)| *list == MESSAGES_PATH);
+    let (list, index) = message.ok_or_else(|| format!("no fault is called `{id}`"))?;
+    remove(text, list, index)
 }
 
 /// Loses the message that `event` sends or delivers.
@@ -234,6 +249,13 @@ fn list(text: &str, path: &str) -> Option<SyntaxNode> {
     tree.find(text, path).ok().filter(|node| matches!(node.kind, SyntaxKind::List(_))).cloned()
 }
 
+/// Splits the path of a list item into the list's path and the item's index.
+fn list_item<'p>(text: &str, path: &'p str) -> Option<(&'p str, usize)> {
+    let list_path = &path[..path.rfind(['.', '['])?];
+    let item = SyntaxTree::parse(text).ok()?.find(text, path).ok()?.span;
+    Some((list_path, list(text, list_path)?.items().iter().position(|it| it.span == item)?))
+}
+
 /// Returns the white space between the start of a line and `at`, or `None` if text is there.
 fn indentation(text: &str, at: usize) -> Option<&str> {
     let before = &text[text[..at].rfind('\n')? + 1..at];
@@ -253,10 +275,16 @@ fn comma_after(text: &str, end: usize) -> Option<usize> {
 
 /// Appends an item to the list at `path`, in the list's own layout. A missing list is created.
 fn append(text: &str, path: &str, item: &str) -> Result<String, String> {
-    let Some(list) = list(text, path) else { return create_list(text, path, item) };
+    let Some(list) = list(text, path) else {
+        return match item.starts_with('(') {
+            true => set(text, path, &format!("[\n        {item},\n    ]")),
+            false => set(text, path, &format!("[{item}]")),
+        };
+    };
     let (mut text, close) = (text.to_owned(), list.span.end - 1);
     let Some(last) = list.items().last() else {
-        text.insert_str(list.span.start + 1, item);
+        let row = indentation(&text, close).map(|indent| format!("\n{indent}    {item},"));
+        text.insert_str(list.span.start + 1, row.as_deref().unwrap_or(item));
         return Ok(text);
     };
     let has_comma = comma_after(&text, last.span.end).is_some();
@@ -269,23 +297,6 @@ fn append(text: &str, path: &str, item: &str) -> Result<String, String> {
         _ => text.insert_str(last.span.end, &format!(", {item}")),
     }
     Ok(text)
-}
-
-/// Adds a list with one item. A new top-level field gets its own line, above `checks`.
-fn create_list(text: &str, path: &str, item: &str) -> Result<String, String> {
-    let root = SyntaxTree::parse(text).map_err(|error| error.message)?.root;
-    let (section, inner) = path.split_once('.').map_or((path, None), |it| (it.0, Some(it.1)));
-    let checks = root.fields().iter().find(|field| field.name(text) == "checks");
-    let place = checks.and_then(|it| Some((it.name.start, indentation(text, it.name.start)?)));
-    let Some((at, indent)) = place.filter(|_| root.field(text, section).is_none()) else {
-        return set(text, path, &format!("[{item}]"));
-    };
-    let value = match item.starts_with('(') {
-        true => format!("[\n{indent}{indent}{item},\n{indent}]"),
-        false => format!("[{item}]"),
-    };
-    let value = inner.map_or(value.clone(), |inner| format!("({inner}: {value})"));
-    Ok(format!("{}{section}: {value},\n{indent}{}", &text[..at], &text[at..]))
 }
 
 /// Removes an item from the list at `path`. Unlike `--set PATH=None`, it keeps adjacent comments.

@@ -13,7 +13,7 @@ use crate::{
     base::{
         settings::{
             Bounds, Defaults, Described as _, Quantity, SettingsSchema as Schema, VariantSchema,
-            values::{is_content, scenario_syntax, unwrapped, variant_sample},
+            values::{ExampleValues, is_content, scenario_syntax, unwrapped, variant_sample},
         },
         text::source::{SyntaxKind, SyntaxNode, SyntaxTree},
     },
@@ -27,8 +27,17 @@ use crate::{
 };
 use serde::Serialize;
 
-/// The duration and the count in the example of a variant that is not chosen.
-const EXAMPLE_VALUES: (&str, &str) = ("\"100ms\"", "3");
+/// The parameters in the example of a variant that is not chosen.
+const EXAMPLE_VALUES: ExampleValues<'_> = &[
+    (Quantity::Duration, "\"100ms\""),
+    (Quantity::PointInTime, "\"1s\""),
+    (Quantity::Count, "3"),
+    (Quantity::Amount, "3"),
+    (Quantity::Truth, "true"),
+    (Quantity::Probability, "\"10%\""),
+    (Quantity::Rate, "\"50/s\""),
+    (Quantity::Exponent, "\"1.5\""),
+];
 
 #[derive(Serialize)]
 pub(super) struct Setting {

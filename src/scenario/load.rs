@@ -80,13 +80,16 @@ pub fn edit(text: &str, sets: &[(String, String)]) -> Result<EditedText, PathErr
             rules_file::add(&mut edited, path, value)?;
             continue;
         }
-        let is_removal = value.trim() == "None"
-            && matches!(path.split(['.', '[']).next(), Some("faults" | "script"));
-        if !(is_removal && edited.remove_item(path)) {
+        if !(is_removal(path, value) && edited.remove_item(path)) {
             edited.set(path, value, &format!("--set {path}={value}"))?;
         }
     }
     Ok(edited)
+}
+
+/// Returns whether an override removes its target, provided that this is a list item.
+pub(crate) fn is_removal(path: &str, value: &str) -> bool {
+    value.trim() == "None" && matches!(path.split(['.', '[']).next(), Some("faults" | "script"))
 }
 
 /// Loads a scenario from its text.

@@ -8,6 +8,9 @@
 use super::{Quantity, SettingsSchema as Schema, VariantSchema};
 use crate::base::text::source::{SyntaxKind, SyntaxNode};
 
+/// The value to use for each kind of scalar in an example.
+pub(crate) type ExampleValues<'a> = &'a [(Quantity, &'a str)];
+
 /// The maximum nesting depth of a generated example value, which bounds recursive schemas.
 const SAMPLE_DEPTH_MAX: u32 = 4;
 
@@ -76,10 +79,10 @@ pub(crate) fn is_content(schema: Schema) -> bool {
     }
 }
 
-/// Returns an example of a variant. `values` are the duration and the count to use in it.
+/// Returns an example of a variant.
 pub(crate) fn variant_sample(
     choice: &VariantSchema,
-    values: (&str, &str),
+    values: ExampleValues<'_>,
     depth: u32,
 ) -> Option<String> {
     match choice.holds {
@@ -88,15 +91,15 @@ pub(crate) fn variant_sample(
     }
 }
 
-/// Returns an example value, or `None` for texts, lists and maps.
-pub(crate) fn sample(schema: Schema, values: (&str, &str), depth: u32) -> Option<String> {
+/// Returns an example value, or `None` if it needs a list, a map or a scalar that `values` lacks.
+pub(crate) fn sample(schema: Schema, values: ExampleValues<'_>, depth: u32) -> Option<String> {
     let inner = |schema| sample(schema, values, depth + 1);
     let enclose = |parts: Option<Vec<String>>| Some(format!("({})", parts?.join(", ")));
     match schema {
         _ if depth > SAMPLE_DEPTH_MAX => None,
-        Schema::One(Quantity::Duration) => Some(values.0.to_owned()),
-        Schema::One(Quantity::Count) => Some(values.1.to_owned()),
-        Schema::One(Quantity::Truth) => Some("true".to_owned()),
+        Schema::One(quantity) => {
+            values.iter().find(|(kind, _)| *kind == quantity).map(|(_, value)| (*value).to_owned())
+        }
         Schema::Optional(_) => Some("None".to_owned()),
         Schema::Within(bounded, _) => inner(bounded()),
         Schema::Choices(choices) => variant_sample(choices.first()?, values, depth + 1),
@@ -104,6 +107,6 @@ pub(crate) fn sample(schema: Schema, values: (&str, &str), depth: u32) -> Option
         Schema::Fields(fields) => enclose(
             fields.iter().map(|it| Some(format!("{}: {}", it.name, inner((it.form)())?))).collect(),
         ),
-        Schema::One(_) | Schema::List(_) | Schema::Map(_) => None,
+        Schema::List(_) | Schema::Map(_) => None,
     }
 }

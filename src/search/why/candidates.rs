@@ -26,7 +26,9 @@ use crate::{
         sampler::Distribution,
         settings::{
             Defaults, Described as _, Quantity, SettingsSchema as Schema,
-            values::{child_schema, is_content, sample, scenario_syntax, variant_sample},
+            values::{
+                ExampleValues, child_schema, is_content, sample, scenario_syntax, variant_sample,
+            },
         },
         text::source::{SyntaxKind, SyntaxNode, SyntaxTree},
     },
@@ -36,8 +38,11 @@ use crate::{
     search::scale::Scale,
 };
 
-/// The (duration, count) pairs used for parameters that have no current value.
-const SAMPLES: [(&str, &str); 2] = [("\"1s\"", "10"), ("\"10ms\"", "1")];
+/// The values used for parameters that have no current value.
+const SAMPLES: [ExampleValues<'_>; 2] = [
+    &[(Quantity::Duration, "\"1s\""), (Quantity::Count, "10"), (Quantity::Truth, "true")],
+    &[(Quantity::Duration, "\"10ms\""), (Quantity::Count, "1"), (Quantity::Truth, "true")],
+];
 
 /// Returns all candidate fixes, in the order in which they should be tried and reported.
 pub(super) fn candidates(failing: &FailingRun<'_>) -> Vec<Change> {

@@ -123,7 +123,8 @@ fn faults_are_added_and_removed_without_losing_comments() {
         }
         assert_eq!(server.run(&text)["hash"], server.run(&original)["hash"]);
         if faults.contains("old") {
-            text = server.edit(&text, json!({ "type": "remove_fault", "id": "old" }));
+            let as_in_why = json!({ "type": "set", "path": "faults.old", "value": "None" });
+            text = server.edit(&text, as_in_why);
         }
         assert_eq!(server.run(&text)["faults"], json!([]));
         assert_eq!(text.matches("mine").count(), faults.matches("mine").count(), "{text}");
@@ -178,10 +179,13 @@ fn a_setting_has_its_schema_and_changes_nothing_else() {
     assert_eq!(named(settings, "path", "workload.rate")["kind"], "rate");
     let presume = named(settings, "path", "protocol.presume");
     assert_eq!(named(&presume["choices"], "name", "Commit")["value"], "Commit");
+    assert!(named(settings, "path", "protocol.refuse")["choices"].to_string().contains("10%"));
 
     // `disk` is omitted, and the path leads into a variant of its default.
     let action = json!({ "type": "set", "path": "disk.force[0]", "value": "7ms" });
-    let after = &server.run(&server.edit(&text, action))["settings"];
+    let text = server.edit(&text, action);
+    assert!(text.contains("\n    disk: (force: Fixed(\"7ms\")),\n"), "{text}");
+    let after = &server.run(&text)["settings"];
     let changed =
         array(after).iter().zip(array(settings)).filter(|(a, b)| a["value"] != b["value"]);
     let changed: Vec<_> = changed.map(|(setting, _)| string(&setting["value"])).collect();
