@@ -98,7 +98,7 @@ let wasTooLate = false;
 
 function render() {
   const { trace, selection } = player, bar = byId("actions"), hadFocus = bar.contains(document.activeElement);
-  if (!trace || !session.run) return fill(bar, html("span", { class: "quiet" }, trace && "This is the last run that succeeded."));
+  if (!trace || !session.run) return fill(bar, html("span", { class: "quiet" }, trace && "This is the previous run."));
   wasTooLate = isTooLate(trace);
   if (selection?.kind === "node") fill(bar, ...nodeActions(trace, selection.node));
   else if (selection?.kind === "link") fill(bar, ...linkActions(trace, selection));

@@ -2,7 +2,7 @@
 //
 // `<html data-state>` is "busy" while a command is queued or running, and "ready" otherwise.
 
-import { assign, byId } from "./dom.js";
+import { assign, byId, fill, prose } from "./dom.js";
 
 /** @typedef {{signal: AbortSignal, progress: (label: string, done?: number, total?: number) => void}} Task */
 
@@ -28,7 +28,7 @@ export function announce(text) {
  */
 export function notify(text, kind = "info") {
   clearTimeout(noticeTimer);
-  byId("notice-text").textContent = text;
+  fill(byId("notice-text"), ...prose(text));
   assign(byId("notice"), { hidden: false, "data-kind": kind });
   announce(text);
   if (kind === "info") noticeTimer = setTimeout(dismiss, NOTICE_MS);

@@ -56,7 +56,7 @@ function scenarioItem({ name, title }) {
 function render() {
   const words = filter.value.toLowerCase().split(/\s+/).filter(Boolean), all = catalogue?.scenarios ?? [];
   const found = all.filter(({ name, title, protocol }) => words.every((word) => `${name} ${title} ${protocol}`.toLowerCase().includes(word)));
-  const groups = [...new Set(found.map(({ group }) => group))].map((group) => ({
+  const groups = [...new Set(found.map(({ group }) => group))].sort().map((group) => ({
     title: group.replaceAll("_", " "), scenarios: found.filter((scenario) => scenario.group === group), open: words.length > 0,
   }));
   if (words.length === 0) groups.unshift({ title: "Start here", scenarios: STARTERS.flatMap((starter) => all.filter(({ name }) => name === starter)), open: true });

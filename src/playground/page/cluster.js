@@ -5,6 +5,7 @@
 import { assign, byId, plural, svg } from "./dom.js";
 import { along, boxSize, ring } from "./geometry.js";
 import { player } from "./player.js";
+import { session } from "./session.js";
 
 /** @import { Point, Size } from "./geometry.js" */
 /** @import { Selection } from "./player.js" */
@@ -15,7 +16,7 @@ const LABELS_MAX = 14, MESSAGES_MAX = 150;
 /** Keeps a message clear of the boxes at both ends of its link. */
 const LINK_MARGIN = 0.16;
 const LANE_OFFSET = 12;
-const LETTER_WIDTH = 7.4;
+const LETTER_WIDTH = 8.2;
 
 const root = byId("cluster", SVGSVGElement);
 const messageLayer = svg("g");
@@ -27,6 +28,8 @@ let centres = [];
 let nodes = [];
 /** @type {{from: number, to: number, element: SVGGElement}[]} */
 let links = [];
+/** The links that runs of this scenario have used. A link stays when a fault stops its traffic. */
+let used = { names: "", keys: /** @type {Set<string>} */ (new Set()) };
 /** @type {Map<Message, SVGGElement>} */
 const messages = new Map();
 
@@ -89,8 +92,10 @@ function buildBox(trace, endpoint) {
 
 /** @param {Trace} trace */
 function buildLinks(trace) {
-  const keys = new Set(trace.messages.map(({ from, to }) => linkKey(trace, from, to)));
-  return [...keys].map((key) => {
+  const names = [session.draft.name, ...trace.endpoints.map(({ name }) => name)].join();
+  if (used.names !== names) used = { names, keys: new Set() };
+  for (const { from, to } of trace.messages) used.keys.add(linkKey(trace, from, to));
+  return [...used.keys].map((key) => {
     const [from, to] = key.split(" ").map(Number), [a, b] = [centres[from], centres[to]];
     const line = { x1: a.x, y1: a.y, x2: b.x, y2: b.y };
     // With the keyboard, a link is cut from the actions of its node.

@@ -3,8 +3,8 @@
 import { byId } from "./dom.js";
 import { player } from "./player.js";
 
-/** With more clients, their columns would push the nodes out of view. */
-const CLIENTS_SHOWN_MAX = 2;
+/** Clients are shown at first only if each has this many pixels, or they would push the nodes out of view. */
+const WIDTH_PER_CLIENT = 400;
 /** The diagram scrolls when the current time is this close to an edge, in pixels. */
 const EDGE = 60;
 
@@ -21,7 +21,7 @@ export function layOutDiagram() {
     viewer.diagram.scale = null;
     return viewer.paintMinimap();
   }
-  if (clients !== all.length) showClients.checked = all.length <= CLIENTS_SHOWN_MAX;
+  if (clients !== all.length) showClients.checked = all.length * WIDTH_PER_CLIENT <= scroller.clientWidth;
   clients = all.length;
   viewer.view.hide = showClients.checked ? [] : all;
   viewer.readColours();

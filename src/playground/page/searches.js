@@ -7,10 +7,19 @@ import { backend, session, subjectOf } from "./session.js";
 import { showTab } from "./tabs.js";
 
 /** @import { Task } from "./activity.js" */
+/** @import { Action } from "./types.js" */
 
-/** @typedef {{change: string, outcome: string, sets: [string, string][]}} Cause */
+/** @typedef {{change: string, outcome: string, sets: [string, string][], fix: {status: string, seeds: number | null} | null}} Cause */
 
 const SEEDS_MAX = 10_000;
+
+/** @type {Record<string, string>} */
+const FIX_STATUSES = {
+  fixes: "A fix",
+  unconfirmed: "Not confirmed with other seeds",
+  only_this_seed: "Not a fix: other seeds still fail",
+  rejected: "Not a fix: see the full report",
+};
 
 const causes = byId("causes", HTMLDialogElement);
 
@@ -59,13 +68,29 @@ async function shrink(task) {
   notify(`Shrunk in ${plural(runs, "run")}: ${summary}`);
 }
 
+/**
+ * Returns the edit for an argument of `--set`, where `faults.ID=None` removes a fault.
+ * @param {[string, string]} override
+ * @returns {Action}
+ */
+function actionOf([path, value]) {
+  const id = value === "None" && /^faults\.([^.]+)$/.exec(path)?.[1];
+  return id ? { type: "remove_fault", id } : { type: "set", path, value };
+}
+
 /** @param {Cause} cause */
-function causeItem({ change, sets }) {
+function causeItem({ change, sets, fix }) {
   const apply = () => {
     causes.close();
-    perform("Simulating", (task) => session.edit(sets.map(([path, value]) => ({ type: "set", path, value })), task));
+    perform("Simulating", (task) => session.edit(sets.map(actionOf), task));
   };
-  return html("li", { class: "entry heading" }, html("span", {}, change), sets.length > 0 && button({ "aria-label": `Apply: ${change}`, click: apply }, "Apply"));
+  const evidence = fix?.status === "fixes" && fix.seeds ? `A fix in ${plural(fix.seeds, "seed")}` : FIX_STATUSES[fix?.status ?? ""];
+  return html(
+    "li",
+    { class: "entry heading" },
+    html("div", {}, change, evidence && html("p", { class: "quiet" }, evidence)),
+    sets.length > 0 && button({ "aria-label": `Apply: ${change}`, click: apply }, "Apply"),
+  );
 }
 
 /** @param {Task} task */

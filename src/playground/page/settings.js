@@ -9,23 +9,26 @@ import { definePanel } from "./tabs.js";
 
 /** Values of these kinds are strings in RON, and are shown without their quotes. */
 const QUOTED_KINDS = ["duration", "time", "probability", "rate", "text"];
-const QUANTITY = /^(\d+(?:\.\d+)?)([a-zµ%/]*)$/;
+const QUANTITY = /^"?(\d+(?:\.\d+)?)([a-zµ%/]*)"?$/;
 
 const openSections = new Set(["protocol", "workload"]);
 
 /**
  * Applies a value. A refused value stays in its control, with the error below it.
  * @param {Setting} setting
- * @param {string} value
+ * @param {string | ((current: string) => string)} value A function gets the value after all queued edits.
  */
 function set({ path }, value) {
   perform("Simulating", async (task) => {
+    const current = session.run?.settings.find((setting) => setting.path === path)?.value ?? "";
     try {
-      await session.edit([{ type: "set", path, value }], task);
+      await session.edit([{ type: "set", path, value: typeof value === "string" ? value : value(current) }], task);
     } catch (error) {
       if (task.signal.aborted) throw error;
       document.getElementById(`set-${path}`)?.setAttribute("aria-invalid", "true");
-      document.getElementById(`error-${path}`)?.replaceChildren(...prose(messageOf(error)));
+      const message = document.getElementById(`error-${path}`);
+      message?.replaceChildren(...prose(messageOf(error)));
+      message?.scrollIntoView({ block: "nearest" });
     }
   });
 }
@@ -33,14 +36,16 @@ function set({ path }, value) {
 /**
  * Returns buttons that halve and double a quantity.
  * @param {Setting} setting
- * @param {string} value
  */
-function scaleButtons(setting, value) {
-  const [, digits, unit] = QUANTITY.exec(value) ?? [];
-  if (!Number(digits) || setting.kind === "text" || setting.kind === "ron") return [];
+function scaleButtons(setting) {
+  const { kind, path, value } = setting;
+  if (kind === "text" || kind === "ron" || !Number(QUANTITY.exec(value)?.[1])) return [];
   return [{ factor: 0.5, label: "÷2", verb: "Halve" }, { factor: 2, label: "×2", verb: "Double" }].map(({ factor, label, verb }) => {
-    const scaled = Number(digits) * factor, rounded = setting.kind === "integer" ? Math.floor(scaled) : Number(scaled.toPrecision(6));
-    return button({ id: `${verb.toLowerCase()}-${setting.path}`, "aria-label": `${verb} ${setting.path}`, click: () => set(setting, `${rounded}${unit}`) }, label);
+    const scale = (/** @type {string} */ current) => current.replace(QUANTITY, (_, digits, unit) => {
+      const scaled = Number(digits) * factor;
+      return `${kind === "integer" ? Math.floor(scaled) : Number(scaled.toPrecision(6))}${unit}`;
+    });
+    return button({ id: `${verb.toLowerCase()}-${path}`, "aria-label": `${verb} ${path}`, click: () => set(setting, scale) }, label);
   });
 }
 
@@ -51,8 +56,8 @@ function scaleButtons(setting, value) {
 function controlsOf(setting) {
   const { kind, value, choices = [] } = setting;
   const submit = (/** @type {{target: HTMLInputElement}} */ { target }) => {
-    const text = target.value.trim();
-    set(setting, kind === "text" && text !== "None" ? JSON.stringify(text) : text || "None");
+    const text = target.value.trim() || "None";
+    set(setting, QUOTED_KINDS.includes(kind) && text !== "None" ? JSON.stringify(text) : text);
   };
   if (kind === "bool" && !setting.optional) {
     return [html("input", { type: "checkbox", checked: value === "true", change: ({ target }) => set(setting, String(target.checked)) })];
@@ -65,26 +70,34 @@ function controlsOf(setting) {
       !current && html("option", { value }, value),
       ...choices.map((choice) => html("option", { value: choice.value, title: choice.description, selected: choice === current }, choice.name)),
     );
-    if (!/^\w+\(\s*["\d[]/.test(value)) return [select];
-    const text = html("input", { type: "text", id: `ron-${setting.path}`, class: "wide", value, "aria-label": `${setting.path} as text`, change: submit });
-    return [select, text];
+    return [select];
   }
   const shown = QUOTED_KINDS.includes(kind) ? value.replace(/^"(.*)"$/, "$1") : value;
   const input = html("input", { type: "text", class: kind === "ron" && "wide", value: shown.replace(/\s*\n\s*/g, " "), spellcheck: "false", title: setting.accepts, change: submit });
   if (kind === "integer" && !setting.optional) assign(input, { type: "number", min: setting.min ?? false, max: setting.max ?? false });
-  if (kind !== "ron" || !value.includes("\n")) return [input, ...scaleButtons(setting, shown)];
+  if (kind !== "ron" || !value.includes("\n")) return [input, ...scaleButtons(setting)];
   return [html("textarea", { class: "wide", rows: Math.min(8, value.split("\n").length), spellcheck: "false", change: submit }, value)];
+}
+
+/**
+ * Returns the start of a setting's path. Each component of a `System` has a section of its own.
+ * @param {Setting} setting
+ */
+function sectionOf({ path }) {
+  const component = session.run?.protocol === "System" && /^protocol\.\w+\.[^.]+(?=\.)/.exec(path)?.[0];
+  return component || path.split(".")[0];
 }
 
 /** @param {Setting} setting */
 function settingItem(setting) {
   const { path, description, written, value, choices } = setting, [control, ...accessories] = controlsOf(setting);
   const meaning = choices?.find(({ name }) => name === /\w+/.exec(value)?.[0]);
+  const label = path.slice(sectionOf(setting).length + 1).split(/(?=\.)/).flatMap((part) => [part, html("wbr")]);
   assign(control, { id: `set-${path}`, "aria-describedby": `about-${path} error-${path}` });
   return html(
     "li",
     { class: "entry setting" },
-    html("label", { for: control.id, class: written && "written" }, path.slice(path.indexOf(".") + 1)),
+    html("label", { for: control.id, class: written && "written" }, ...label),
     control,
     ...accessories,
     html("p", { id: `about-${path}`, class: "quiet" }, ...prose(description), ...prose(meaning?.description ? ` \`${meaning.name}\`: ${meaning.description}` : "")),
@@ -101,14 +114,11 @@ function section(name, settings) {
   const details = html(
     "details",
     { open: openSections.has(name), toggle },
-    html("summary", { id: `section-${name}` }, name),
+    html("summary", { id: `section-${name}` }, name.replace(/^protocol\.(\w+)\./, "$1: ")),
     html("ul", { class: "plain" }, ...settings.map(settingItem)),
   );
   return details;
 }
-
-/** @param {Setting} setting */
-const sectionOf = ({ path }) => /^\w*/.exec(path)?.[0] ?? "";
 
 definePanel("settings", () => {
   const settings = session.run?.settings;

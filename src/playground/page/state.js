@@ -49,7 +49,7 @@ async function render() {
   } catch (error) {
     fill(body, html("p", { class: "error" }, messageOf(error)));
   }
-  when.textContent = `after event ${trace.number(event)}, at ${seconds(trace.events.at[event] ?? 0, 4)}`;
+  when.textContent = `after event ${trace.number(event)}${event < 0 ? "" : `, at ${seconds(trace.events.at[event], 4)}`}`;
   shown = { trace, node, event, fields };
   if (player.playing) await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS));
   isLoading = false;

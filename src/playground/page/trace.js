@@ -43,7 +43,8 @@ export class Trace {
       .flatMap(([sent, ends]) => ends.map((arrival) => ({
         sent, arrival, from: who[sent], to: peer[sent], since: at[sent], until: at[arrival], lost: this.viewer.isLoss(arrival),
       })))
-      .filter(({ from, to }) => from !== to)
+      // A client's timeout ends its request at the sender, and is no delivery.
+      .filter(({ from, to, arrival, lost }) => from !== to && (lost || who[arrival] === to))
       .sort((a, b) => a.sent - b.sent);
     const latencies = this.messages.map(({ since, until }) => until - since).filter(Boolean).sort((a, b) => a - b);
     /** The median latency. */
