@@ -20,6 +20,10 @@
 mod driver;
 #[path = "browser/hostile.rs"]
 mod hostile;
+#[path = "browser/playground.rs"]
+mod playground;
+#[path = "browser/playground_page.rs"]
+mod playground_page;
 
 use driver::Browser;
 use serde_json::{Value, json};

@@ -188,6 +188,12 @@ impl Browser {
         );
     }
 
+    /// Saves downloads in this folder.
+    pub(crate) fn download_to(&self, folder: &Path) {
+        let behavior = json!({"behavior": "allow", "downloadPath": folder});
+        self.devtools("Browser.setDownloadBehavior", &behavior);
+    }
+
     /// Prefers light or dark.
     pub(crate) fn prefer(&self, scheme: &str) {
         let feature = json!({"name": "prefers-color-scheme", "value": scheme});

@@ -1,0 +1,77 @@
+//! Measures the playground's time from a click on Crash to the next frame that shows the new run.
+//!
+//! ```text
+//!   every tenth shipped scenario ──▶ Crash, Undo, three times ──▶ median ──▶ quantiles over scenarios
+//! ```
+//!
+//! Needs chromedriver. With `SPLITBRAIN_SITE`, it also measures the static build in that folder.
+
+#![expect(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "it starts a browser and a file server"
+)]
+#![expect(dead_code, reason = "the browser tests use the rest of their helpers")]
+
+#[path = "../browser/driver.rs"]
+mod driver;
+#[path = "../browser/playground_page.rs"]
+mod playground_page;
+
+use playground_page::{ESCAPE, Page, on_each_back_end};
+
+/// Resolves to the milliseconds from the click until the frame after the new run is drawn.
+const MEASURE: &str = "new Promise((resolve) => {
+    const root = document.documentElement, start = performance.now();
+    const observer = new MutationObserver(() => {
+        if (root.dataset.state !== 'ready') return;
+        observer.disconnect();
+        requestAnimationFrame(() => setTimeout(() => resolve(performance.now() - start)));
+    });
+    observer.observe(root, {attributeFilter: ['data-state']});
+    $('#crash').click();
+})";
+
+/// Returns the median time of a crash, or `None` if no node of the scenario can be crashed.
+fn measure(page: &Page<'_>, scenario: &str) -> Option<f64> {
+    page.open(&format!("#scenario={scenario}"));
+    let hash = page.hash();
+    if hash.is_empty() {
+        return None;
+    }
+    page.eval("$('.node').dispatchEvent(new Event('pointerdown'))");
+    page.wait_for("!$('[aria-busy=true]')");
+    let mut times = Vec::new();
+    for _ in 0..3 {
+        if page.count("#crash") == 0 {
+            return None;
+        }
+        times.push(page.eval(MEASURE).as_f64().expect("milliseconds"));
+        if page.hash() == hash {
+            return None;
+        }
+        page.click("#undo");
+    }
+    times.sort_by(f64::total_cmp);
+    Some(times[1])
+}
+
+fn main() {
+    on_each_back_end(|page| {
+        page.open("");
+        page.click("#choose");
+        let names = page
+            .eval("[...new Set($$('[data-scenario]').map((one) => one.dataset.scenario))].sort()");
+        page.press(ESCAPE);
+        let names = names.as_array().expect("a list").iter().filter_map(|name| name.as_str());
+        let mut times: Vec<(f64, &str)> =
+            names.step_by(10).filter_map(|name| Some((measure(page, name)?, name))).collect();
+        times.sort_by(|a, b| a.0.total_cmp(&b.0));
+        let quantile = |percent: usize| times[(times.len() - 1) * percent / 100];
+        let ((median, _), (high, _), (max, slowest)) = (quantile(50), quantile(90), quantile(100));
+        println!(
+            "{} scenarios: median {median:.0} ms, 90th percentile {high:.0} ms, maximum {max:.0} ms ({slowest})",
+            times.len()
+        );
+    });
+}

@@ -1,0 +1,369 @@
+//! The playground in a real browser, against the server and the static build.
+//!
+//! ```text
+//!   clicks and keys ──▶ page ──▶ node status · verdicts · hash ◀── the same on the command line
+//! ```
+
+use super::{
+    alone,
+    hostile::{EVIL, QUOTED},
+    playground_page::{ENTER, ESCAPE, PROGRAM, Page, RIGHT, TAB, on_each_back_end},
+};
+use serde_json::json;
+use std::{path::Path, process::Command};
+
+const TWO_PHASE_COMMIT: &str = "#scenario=two_phase_commit/happy_path";
+const CHECKOUT: &str = "#scenario=system/checkout";
+const PANELS: [&str; 6] = ["overview", "state", "faults", "steps", "settings", "text"];
+const VIEWS: [&str; 3] = ["diagram", "charts", "cluster"];
+
+fn test(story: impl Fn(&Page<'_>)) {
+    let _alone = alone();
+    on_each_back_end(story);
+}
+
+fn outcome(page: &Page<'_>) -> String {
+    page.string("$('#outcome').dataset.outcome")
+}
+
+fn crash(page: &Page<'_>, node: &str) {
+    page.click(&format!("[data-node={node}]"));
+    page.click("#crash");
+}
+
+/// Opens a tab and waits for the requests of its panel.
+fn show(page: &Page<'_>, tab: &str) {
+    page.click(&format!("#tab-{tab}"));
+    page.wait_for("!$('[aria-busy=true]')");
+}
+
+#[test]
+fn crashing_the_coordinator_blocks_the_participants() {
+    test(|page| {
+        page.open(TWO_PHASE_COMMIT);
+        let calm = page.hash();
+        assert_eq!(outcome(page), "holds");
+        assert!(page.count("[data-message=Prepare]") >= 2, "the page opens during a vote");
+
+        crash(page, "c");
+        assert_eq!(page.status("c"), "down");
+        assert!(page.text("#summary").contains("no_blocking is violated"));
+        page.enter("#clock", "1.5");
+        assert!(page.count("[data-status=in-doubt]") >= 2);
+        assert_eq!(
+            page.count(".message:not(.lost)"),
+            0,
+            "a request that times out is not in flight"
+        );
+        page.click("[data-status=in-doubt]");
+        page.wait_for(
+            "$('#state[aria-busy=false] [data-field=in_doubt]')?.textContent.includes('Prepared')",
+        );
+        page.enter("#clock", "3.5");
+        assert_eq!(page.count("[data-status=up]"), 4, "the restart resolves the transaction");
+
+        show(page, "overview");
+        page.click("[data-property=no_blocking] [data-cites] button");
+        let cited = page.string("$('[data-property=no_blocking] [data-cites]').dataset.cites");
+        assert_eq!(page.string("$('#event').dataset.event"), cited);
+        page.click("[data-property=no_blocking] .term");
+        page.wait_for("$('#definition:popover-open')?.textContent.includes('in doubt')");
+        page.press(ESCAPE);
+
+        page.click("#why");
+        assert!(page.text("#causes li").contains("without the crash"));
+        page.click("#causes li button");
+        assert_eq!(outcome(page), "holds");
+        page.click("#undo");
+        assert_eq!(outcome(page), "violated");
+        page.click("#undo");
+        assert_eq!(page.hash(), calm);
+    });
+}
+
+#[test]
+fn messages_are_dropped_links_are_cut_and_nodes_are_paused_by_clicking() {
+    test(|page| {
+        page.open(TWO_PHASE_COMMIT);
+        let calm = page.hash();
+        page.click("[data-message=Prepare]");
+        page.click("#drop");
+        assert_eq!(page.count(".message.lost"), 1);
+        page.click("#rewind");
+        page.click("[data-link='c p3']");
+        page.click("#cut");
+        assert_eq!(page.eval("$$('.link.cut').map((link) => link.dataset.link)"), json!(["c p3"]));
+        page.click("[data-node=p1]");
+        page.click("#pause");
+        assert_eq!(page.status("p1"), "paused");
+
+        show(page, "faults");
+        for left in [3, 2, 1] {
+            assert_eq!(page.count("[data-fault]"), left);
+            page.click("[data-fault] .heading > button");
+        }
+        assert_eq!(page.hash(), calm);
+    });
+}
+
+#[test]
+fn an_omitted_step_has_a_failing_seed_that_shrinks() {
+    test(|page| {
+        page.open("");
+        page.click("#choose");
+        page.press("2pc swarm");
+        page.click("[data-scenario='two_phase_commit/swarm']");
+        show(page, "steps");
+        page.click("#step-ForceDecision");
+        assert!(page.scenario().contains("ablate: [\"ForceDecision\"]"));
+        assert_eq!(outcome(page), "holds", "the first seed misses the bug");
+
+        page.click("#find");
+        assert_eq!(outcome(page), "violated");
+        assert_ne!(page.string("$('#seed').value"), "1");
+        let events = || {
+            page.enter("#clock", "1000");
+            page.string("$('#event').dataset.event").parse::<u32>().expect("an event")
+        };
+        let (before, summary) = (events(), page.text("#summary h2 .term"));
+        page.click("#shrink");
+        assert_eq!(page.count(&format!(".verdict.violated[data-property='{summary}']")), 1);
+        assert!(events() < before / 4, "{} of {before} events are left", events());
+    });
+}
+
+#[test]
+fn under_more_load_the_retry_storm_outlasts_the_outage() {
+    test(|page| {
+        page.open("#scenario=retry_storm/the_outage_ends_and_the_storm_stays");
+        show(page, "settings");
+        page.enter("[id='set-workload.rate']", "2/s");
+        assert_eq!(outcome(page), "holds");
+        page.click("[id='double-workload.rate']");
+        assert_eq!(outcome(page), "holds");
+        page.click("[id='double-workload.rate']");
+        assert!(page.scenario().contains("rate: \"8/s\""));
+        assert!(page.text("#summary").contains("goodput.recovers is violated"));
+        page.enter("#clock", "8");
+        assert_eq!(page.status("server"), "up");
+
+        let text = page.scenario();
+        page.enter("[id='set-workload.rate']", "fast");
+        assert!(page.text("[id='error-workload.rate']").contains("fast"));
+        assert_eq!(page.scenario(), text, "a refused value changes nothing");
+    });
+}
+
+#[test]
+fn the_checkout_database_fails_over() {
+    test(|page| {
+        page.open(CHECKOUT);
+        let standbys = || [page.status("orders_db2"), page.status("orders_db3")];
+        page.enter("#clock", "1.5");
+        assert_eq!(standbys(), ["up", "up"]);
+        page.enter("#clock", "0.5");
+        crash(page, "orders_db1");
+        page.enter("#clock", "1.5");
+        assert_eq!(page.status("orders_db1"), "down");
+        assert!(standbys().contains(&"leader".to_owned()), "{:?}", standbys());
+        assert_eq!(outcome(page), "holds");
+    });
+}
+
+#[test]
+fn the_link_and_the_downloaded_file_reproduce_the_run() {
+    test(|page| {
+        page.open(TWO_PHASE_COMMIT);
+        page.enter("#seed", "18446744073709551615");
+        let unedited = page.hash();
+        crash(page, "c");
+        let (hash, link) = (page.hash(), page.shared_link());
+        assert_ne!(hash, unedited);
+        let (address, fragment) = link.split_at(link.find('#').expect("a fragment"));
+        let public = if page.is_static { page.address.as_str() } else { "" };
+        assert_eq!(address, public, "the server's address contains its token");
+        page.wait_for("location.hash.includes('text=')");
+        for fragment in [&page.string("location.hash"), fragment] {
+            page.open(fragment);
+            assert_eq!(page.hash(), hash);
+        }
+        assert_eq!(page.status("c"), "down", "the link has the time");
+
+        let name = format!("downloads-{}-{}", std::process::id(), page.is_static);
+        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+        std::fs::create_dir_all(&folder).expect("a folder");
+        page.browser.download_to(&folder);
+        page.click("#download");
+        page.wait_for_file(&folder.join("happy_path.ron"));
+        let command = page.text("#notice-text");
+        let (_, arguments) = command.split_once("splitbrain ").expect("a command");
+        let output = Command::new(PROGRAM).args(arguments.split(' ')).current_dir(&folder).output();
+        let screen = String::from_utf8(output.expect("it runs").stdout).expect("text");
+        assert!(screen.contains(&format!("trace {hash}")), "{screen}");
+        std::fs::remove_dir_all(&folder).expect("it can be removed");
+
+        page.open(&fragment[..fragment.len() - 20]);
+        assert!(page.text("#notice-text").contains("damaged"));
+        let too_large = page.string(
+            "import('./fragment.js').then(({encodeFragment}) => \
+             encodeFragment({name: 'large', seed: '1', text: ' '.repeat(2 ** 20 + 1)}))",
+        );
+        for (link, error) in [(too_large, "1 MiB"), (fragment.replace("v=1", "v=2"), "newer")] {
+            page.click("#share");
+            page.eval(&format!("$('#pasted').value = {}", json!(link)));
+            page.click("#open-link");
+            assert!(page.text("#notice-text").contains(error), "{error}");
+        }
+        page.click("#share");
+        page.enter("#pasted", fragment);
+        assert_eq!(page.hash(), hash);
+    });
+}
+
+#[test]
+fn an_error_in_the_text_is_marked_in_place() {
+    test(|page| {
+        page.open(TWO_PHASE_COMMIT);
+        let (text, hash) = (page.scenario(), page.hash());
+        page.paste(&format!("// 🙂\n{}", text.replace("presume: Abort", "presume: Abrot")));
+        assert_eq!(outcome(page), "error");
+        assert_eq!(page.text("#marks mark"), "Abrot");
+        assert!(page.text("#diagnostics").contains("Abort"), "it suggests the fix");
+        page.click("#diagnostics .link");
+        page.browser.keys("Commit");
+        page.wait_for("$('#outcome').dataset.outcome === 'holds'");
+        assert_ne!(page.hash(), hash);
+        page.click("#undo");
+        assert_eq!((page.scenario(), page.hash()), (text, hash));
+    });
+}
+
+#[test]
+fn shared_markup_stays_text_and_nothing_is_loaded_from_elsewhere() {
+    test(|page| {
+        page.open(TWO_PHASE_COMMIT);
+        page.paste(&format!(
+            "// {EVIL}\nScenario(title: {evil}, protocol: TwoPhaseCommit(),\n\
+             workload: Transfers(clients: 1, rate: \"50/s\", accounts: 9, until: \"200ms\"),\n\
+             faults: [(id: {quoted}, when: At(\"20ms\"), do: Cut(groups: [Nodes([\"c\"]), Rest], for: \"50ms\"))],\n\
+             checks: [Durability], run: (for: \"1s\"))",
+            evil = json!(EVIL),
+            quoted = json!(QUOTED),
+        ));
+        let link = page.shared_link();
+        let (_, text) = link.split_once("&text=").expect("an edited scenario");
+        page.open(&format!("#scenario=%3Cimg%20src=x%20onerror=window.pwned=4%3E&text={text}"));
+        VIEWS.iter().chain(&PANELS).for_each(|tab| show(page, tab));
+        assert_eq!(page.text("h1"), EVIL);
+        assert_eq!(page.text(".story-text"), EVIL);
+        assert_eq!(page.text("[data-fault] strong"), QUOTED);
+        assert!(page.count("#charts-view img[src^='data:']") > 0);
+        page.paste(&page.scenario().replace("\"50/s\"", &json!(EVIL).to_string()));
+        assert_eq!(outcome(page), "error");
+
+        assert_eq!(page.count("body script, [onerror], [onload], img:not([data-chart])"), 0);
+        assert_eq!(page.eval("typeof window.pwned"), "undefined");
+        let requests = page.eval("performance.getEntriesByType('resource').map(({name}) => name)");
+        let requests = requests.as_array().expect("a list");
+        assert!(requests.len() > 10, "{requests:?}");
+        for request in requests {
+            assert!(
+                request.as_str().is_some_and(|url| url.starts_with(&page.address)),
+                "{request}"
+            );
+        }
+        assert_eq!(page.browser.console(), Vec::<String>::new());
+
+        // The Content Security Policy is a second line of defence.
+        page.eval("document.body.append(Object.assign(document.createElement('script'), {text: 'window.pwned = 5'}))");
+        assert_eq!(page.eval("typeof window.pwned"), "undefined");
+        assert!(page.browser.console().iter().any(|line| line.contains("Content Security Policy")));
+    });
+}
+
+#[test]
+fn the_keyboard_plays_steps_crashes_and_undoes() {
+    test(|page| {
+        let tab_to = |selector: &str| {
+            let is_focused = format!("document.activeElement.matches({})", json!(selector));
+            let is_reached = (0..80).any(|_| {
+                page.browser.keys(TAB);
+                page.eval(&is_focused) == true
+            });
+            assert!(is_reached, "Tab reaches {selector}");
+        };
+        let event = || page.string("$('#event').dataset.event").parse::<u32>().expect("an event");
+        page.open(TWO_PHASE_COMMIT);
+        let (first, calm) = (event(), page.hash());
+        page.press(&RIGHT.repeat(3));
+        assert_eq!(event(), first + 3);
+
+        tab_to("[data-node=c]");
+        page.press(ENTER);
+        page.press(ENTER);
+        assert_eq!((page.status("c"), outcome(page)), ("down".into(), "violated".into()));
+        tab_to("#play");
+        page.press(" ");
+        page.wait_for("$('[data-status=in-doubt]') && $('.message.lost')");
+        page.press(" ");
+        assert_eq!(page.text("#play"), "Play");
+
+        tab_to("#tab-state");
+        page.press(&RIGHT.repeat(2));
+        tab_to("#step-HoldLocks");
+        page.press(" ");
+        assert!(page.scenario().contains("HoldLocks"));
+        assert_eq!(page.eval("document.activeElement.id"), "step-HoldLocks", "the focus stays");
+        tab_to("#undo");
+        page.press(ENTER);
+        page.press(ENTER);
+        assert_eq!(page.hash(), calm);
+    });
+}
+
+#[test]
+fn a_search_shows_progress_and_can_be_cancelled() {
+    test(|page| {
+        // No seed of this scenario fails, and searching them all takes many minutes.
+        page.open(CHECKOUT);
+        let hash = page.hash();
+        page.start("#find");
+        page.wait_for("$('#progress').value > 0");
+        page.click("#cancel");
+        assert_eq!(page.text("#notice-text"), "Cancelled.");
+        assert_eq!(page.hash(), hash);
+        page.enter("#seed", "2");
+        assert_eq!(outcome(page), "holds");
+        assert_ne!(page.hash(), hash);
+    });
+}
+
+#[test]
+fn it_fits_a_phone_and_follows_the_colour_scheme() {
+    test(|page| {
+        page.browser.size(400, 800);
+        page.open(CHECKOUT);
+        page.click("[data-node=orders_db1]");
+        for tab in PANELS.iter().chain(&VIEWS) {
+            show(page, tab);
+            let overflowing =
+                "$$('html, .card, .panel').filter((box) => box.scrollWidth > box.clientWidth)";
+            assert_eq!(
+                page.eval(&format!("{overflowing}.map((box) => box.id)")),
+                json!([]),
+                "{tab}"
+            );
+        }
+        let overlapping = "$$('.node rect').map((node) => node.getBoundingClientRect()).filter((a, i, all) => \
+             all.some((b, j) => i < j && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom))";
+        assert_eq!(page.eval(overlapping), json!([]));
+
+        show(page, "diagram");
+        for (scheme, ground) in [("dark", "20,23,26"), ("light", "255,255,255")] {
+            page.browser.prefer(scheme);
+            let pixel =
+                "$('#canvas').getContext('2d').getImageData(1, 1, 1, 1).data.slice(0, 3).join()";
+            page.wait_for(&format!("{pixel} === '{ground}'"));
+        }
+    });
+}

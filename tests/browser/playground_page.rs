@@ -1,0 +1,226 @@
+//! Opens the playground on each of its back ends, and operates it as a user does.
+//!
+//! ```text
+//!   splitbrain play ──────────────────────┐
+//!   $SPLITBRAIN_SITE ──▶ a file server ───┴─▶ Page: open · click · enter · wait_for
+//! ```
+//!
+//! Every action returns when `<html data-state>` is `ready`, so nothing depends on the speed of the
+//! machine. The static build is used only if `SPLITBRAIN_SITE` names its folder.
+
+use super::driver::Browser;
+use serde_json::{Value, json};
+use std::{
+    io::{BufRead, BufReader, Write},
+    net::{TcpListener, TcpStream},
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+    time::{Duration, Instant},
+};
+
+pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_splitbrain");
+
+// WebDriver's codes for keys.
+pub(crate) const TAB: &str = "\u{E004}";
+pub(crate) const ENTER: &str = "\u{E007}";
+pub(crate) const ESCAPE: &str = "\u{E00C}";
+pub(crate) const RIGHT: &str = "\u{E014}";
+
+/// Ends a test that would otherwise hang.
+const WAIT_MAX: Duration = Duration::from_secs(300);
+const IS_READY: &str = "document.documentElement.dataset.state === 'ready'";
+
+/// A running `splitbrain play`, which is stopped on drop.
+struct Server(Child);
+
+impl Server {
+    /// Returns the server and its address.
+    fn start() -> (Self, String) {
+        let started = Command::new(PROGRAM).arg("play").stdout(Stdio::piped()).spawn();
+        let mut server = Self(started.expect("the program starts"));
+        let mut address = String::new();
+        let output = server.0.stdout.as_mut().expect("it is piped");
+        BufReader::new(output).read_line(&mut address).expect("it prints its address");
+        (server, address.trim().to_owned())
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        _ = self.0.kill();
+        _ = self.0.wait();
+    }
+}
+
+/// Serves a folder until the process ends, and returns its address.
+fn serve_folder(folder: PathBuf) -> String {
+    assert!(folder.join("index.html").is_file(), "{} has no index.html", folder.display());
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = format!("http://{}/", listener.local_addr().expect("it is bound"));
+    std::thread::spawn(move || {
+        for socket in listener.incoming().flatten() {
+            let folder = folder.clone();
+            std::thread::spawn(move || send_file(&socket, &folder));
+        }
+    });
+    address
+}
+
+fn send_file(mut socket: &TcpStream, folder: &Path) -> std::io::Result<()> {
+    let lines = BufReader::new(socket).lines().map_while(Result::ok);
+    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+    let path = head.first().and_then(|line| line.split(' ').nth(1)).unwrap_or("/");
+    let name = if path == "/" { "index.html" } else { path.trim_start_matches('/') };
+    let kind = match name.rsplit('.').next() {
+        Some("html") => "text/html",
+        Some("css") => "text/css",
+        Some("wasm") => "application/wasm",
+        _ => "text/javascript",
+    };
+    let (status, body) = match std::fs::read(folder.join(name)) {
+        Ok(body) if !name.contains("..") => ("200 OK", body),
+        _ => ("404 Not Found", Vec::new()),
+    };
+    let length = body.len();
+    write!(socket, "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {length}\r\n")?;
+    socket.write_all(b"Connection: close\r\n\r\n")?;
+    socket.write_all(&body)
+}
+
+/// The playground in a browser.
+pub(crate) struct Page<'a> {
+    pub(crate) browser: &'a Browser,
+    /// The page's address, without a fragment.
+    pub(crate) address: String,
+    pub(crate) is_static: bool,
+}
+
+/// Calls `visit` for each back end, and asserts that the page logs no error.
+pub(crate) fn on_each_back_end(visit: impl Fn(&Page<'_>)) {
+    let Some(browser) = Browser::open() else { return };
+    let (_server, address) = Server::start();
+    let site = std::env::var_os("SPLITBRAIN_SITE").map(|folder| serve_folder(folder.into()));
+    for (address, is_static) in [(address, false)].into_iter().chain(site.map(|site| (site, true)))
+    {
+        eprintln!("back end: {}", if is_static { "static build" } else { "server" });
+        browser.size(1280, 800);
+        visit(&Page { browser: &browser, address, is_static });
+        assert_eq!(browser.console(), Vec::<String>::new());
+    }
+}
+
+impl Page<'_> {
+    /// Loads the page afresh with a fragment.
+    pub(crate) fn open(&self, fragment: &str) {
+        self.browser.go("about:blank");
+        self.browser.go(&format!("{}{fragment}", self.address));
+        self.wait_until_ready();
+    }
+
+    /// Evaluates an expression, in which `$` and `$$` select one element and all elements.
+    pub(crate) fn eval(&self, expression: &str) -> Value {
+        self.browser.script(&format!(
+            "const $ = (selector) => document.querySelector(selector), \
+             $$ = (selector) => [...document.querySelectorAll(selector)]; return ({expression})"
+        ))
+    }
+
+    pub(crate) fn string(&self, expression: &str) -> String {
+        let value = self.eval(expression);
+        value.as_str().unwrap_or_else(|| panic!("{expression} is {value}")).to_owned()
+    }
+
+    pub(crate) fn text(&self, selector: &str) -> String {
+        self.string(&format!("$({})?.textContent", json!(selector)))
+    }
+
+    pub(crate) fn count(&self, selector: &str) -> u64 {
+        self.eval(&format!("$$({}).length", json!(selector))).as_u64().expect("a number")
+    }
+
+    /// Returns the trace hash of the current run, or an empty string if there is none.
+    pub(crate) fn hash(&self) -> String {
+        self.string("document.documentElement.dataset.hash")
+    }
+
+    /// Returns the text of the current scenario.
+    pub(crate) fn scenario(&self) -> String {
+        self.string("$('#text').value")
+    }
+
+    /// Returns `up`, `down`, `paused`, `in-doubt` or `leader`.
+    pub(crate) fn status(&self, node: &str) -> String {
+        self.string(&format!("$('[data-node={node}]').dataset.status"))
+    }
+
+    /// Waits until a JavaScript condition holds. It is tested once per frame.
+    pub(crate) fn wait_for(&self, condition: &str) {
+        let started = Instant::now();
+        let script = format!("new Promise(requestAnimationFrame).then(() => Boolean({condition}))");
+        while self.eval(&script) != true {
+            assert!(started.elapsed() < WAIT_MAX, "{condition}: {:?}", self.browser.console());
+        }
+    }
+
+    /// Waits for a download. Chromium gives the file its name when it is complete.
+    pub(crate) fn wait_for_file(&self, path: &Path) {
+        let started = Instant::now();
+        while !path.metadata().is_ok_and(|file| file.len() > 0) {
+            assert!(started.elapsed() < WAIT_MAX, "{} is not downloaded", path.display());
+            self.wait_until_ready();
+        }
+    }
+
+    pub(crate) fn wait_until_ready(&self) {
+        self.wait_for(IS_READY);
+    }
+
+    /// Clicks the centre of an element with the mouse, once it is visible and not covered.
+    pub(crate) fn start(&self, selector: &str) {
+        let element = format!("$({})", json!(selector));
+        assert_eq!(self.eval(&format!("{element} !== null")), true, "{selector} exists");
+        let centre = format!(
+            "({element}.scrollIntoView({{block: 'center'}}), \
+             ((box) => [box.x + box.width / 2, box.y + box.height / 2])({element}.getBoundingClientRect()))"
+        );
+        self.wait_for(&format!("{element}.contains(document.elementFromPoint(...{centre}))"));
+        let centre = self.eval(&centre);
+        self.browser.click(centre[0].as_f64().expect("x"), centre[1].as_f64().expect("y"));
+    }
+
+    /// Clicks an element and waits for the result.
+    pub(crate) fn click(&self, selector: &str) {
+        self.start(selector);
+        self.wait_until_ready();
+    }
+
+    /// Presses keys and waits for the result.
+    pub(crate) fn press(&self, keys: &str) {
+        self.browser.keys(keys);
+        self.wait_until_ready();
+    }
+
+    /// Types over the value of a field and presses Enter.
+    pub(crate) fn enter(&self, selector: &str, value: &str) {
+        self.click(selector);
+        self.eval("document.activeElement.select()");
+        self.press(&format!("{value}{ENTER}"));
+    }
+
+    /// Replaces the scenario's text, as pasting into the editor and leaving it does.
+    pub(crate) fn paste(&self, text: &str) {
+        self.click("#tab-text");
+        self.click("#source");
+        self.eval("document.activeElement.select()");
+        self.eval(&format!("document.execCommand('insertText', false, {})", json!(text)));
+        self.press(TAB);
+    }
+
+    /// Returns the link in the Share dialog.
+    pub(crate) fn shared_link(&self) -> String {
+        self.click("#share");
+        let link = self.string("$('#link').value");
+        self.press(ESCAPE);
+        link
+    }
+}
