@@ -7,7 +7,6 @@ import { backend, session, subjectOf } from "./session.js";
 import { showTab } from "./tabs.js";
 
 /** @import { Task } from "./activity.js" */
-/** @import { Action } from "./types.js" */
 
 /** @typedef {{change: string, outcome: string, sets: [string, string][], fix: {status: string, seeds: number | null} | null}} Cause */
 
@@ -68,21 +67,11 @@ async function shrink(task) {
   notify(`Shrunk in ${plural(runs, "run")}: ${summary}`);
 }
 
-/**
- * Returns the edit for an argument of `--set`, where `faults.ID=None` removes a fault.
- * @param {[string, string]} override
- * @returns {Action}
- */
-function actionOf([path, value]) {
-  const id = value === "None" && /^faults\.([^.]+)$/.exec(path)?.[1];
-  return id ? { type: "remove_fault", id } : { type: "set", path, value };
-}
-
 /** @param {Cause} cause */
 function causeItem({ change, sets, fix }) {
   const apply = () => {
     causes.close();
-    perform("Simulating", (task) => session.edit(sets.map(actionOf), task));
+    perform("Simulating", (task) => session.edit(sets.map(([path, value]) => ({ type: "set", path, value })), task));
   };
   const evidence = fix?.status === "fixes" && fix.seeds ? `A fix in ${plural(fix.seeds, "seed")}` : FIX_STATUSES[fix?.status ?? ""];
   return html(
