@@ -96,6 +96,12 @@ pub trait Checker: Send {
         &[]
     }
 
+    /// Returns the time by which this check's settings assume that faults have ended. Chaos starts
+    /// no fault after it.
+    fn faults_end(&self) -> Option<Time> {
+        None
+    }
+
     /// Returns the liveness properties. Ending a run too early can violate them, so the shrinker
     /// must leave such a run enough time. Defaults to none.
     #[doc(alias = "liveness")]

@@ -12,6 +12,7 @@
 //! By default a random rule draws a *count* rather than using a rate, which would leave most runs
 //! without a fault.
 
+pub(crate) mod chaos;
 mod decision_log;
 pub(super) mod injection;
 pub(super) mod pending;

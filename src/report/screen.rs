@@ -20,7 +20,7 @@ use super::{
 use crate::{
     base::time::Time,
     checkers::{CheckResult, Verdict, Witness},
-    engine::{observe::trace::ENGINE_EPOCH, sim::runner::StopReason},
+    engine::{faults::chaos::Chaos, observe::trace::ENGINE_EPOCH, sim::runner::StopReason},
     scenario::run::{RuleReport, Run},
 };
 use anstyle::{AnsiColor, Style};
@@ -242,6 +242,10 @@ impl SummaryWriter {
     }
 
     fn faults(&mut self, rules: &[RuleReport]) {
+        let is_unused = |rule: &RuleReport| {
+            rule.random && rule.counts.fired == 0 && Chaos::is_rule_id(&rule.id)
+        };
+        let rules: Vec<_> = rules.iter().filter(|rule| !is_unused(rule)).collect();
         let width =
             rules.iter().map(|rule| display_width(&sanitize(&rule.id))).max().unwrap_or(0).min(30);
         let lines: Vec<String> = rules.iter().map(|rule| format_fault(rule, width)).collect();

@@ -98,6 +98,16 @@ pub(super) fn has_raw_files(protocol: &str) -> bool {
     WITH_RAW_FILES.contains(&protocol)
 }
 
+/// Returns whether a built-in protocol writes to disk.
+pub(super) fn has_disk(protocol: &str) -> bool {
+    !WITHOUT_DISK.contains(&protocol)
+}
+
+/// Returns whether a built-in protocol reads the wall clock.
+pub(super) fn reads_wall_clock(protocol: &str) -> bool {
+    !WITHOUT_WALL_CLOCK.contains(&protocol)
+}
+
 /// Explains why a fault cannot affect a built-in protocol, and names a fault that does. Returns
 /// `None` if it can.
 pub(super) fn immunity(protocol: &str, fault: &FaultSpec) -> Option<(&'static str, &'static str)> {

@@ -13,8 +13,11 @@ use super::plan::Plan;
 use crate::{
     base::quantity::Probability,
     checkers::{CheckResult, Verdict},
-    engine::api::guarantees::{CLIENT_LOSS, CLIENT_RETRIES},
+    engine::api::guarantees::{CLIENT_LOSS, CLIENT_RETRIES, CRASH_LOOP},
 };
+
+/// The number of crash rules that count as a crash loop: the broker's default of delivery attempts.
+const CRASH_LOOP_RULES_MIN: usize = 5;
 
 impl Plan {
     /// Returns a note for each unexpected violation of a property that the protocol declares it
@@ -43,6 +46,10 @@ impl Plan {
     fn has_fault(&self, fault: &str) -> bool {
         match fault {
             CLIENT_RETRIES => !self.setup.manners.pauses.is_empty(),
+            CRASH_LOOP => {
+                let crashes = self.setup.rules.iter().filter(|rule| rule.what.class() == "crash");
+                self.setup.script.chaos.is_some() || crashes.count() >= CRASH_LOOP_RULES_MIN
+            }
             CLIENT_LOSS => self.setup.client_link.loss != Probability::NEVER,
             _ => {
                 let code = self.text.lines().filter_map(|line| line.split("//").next());

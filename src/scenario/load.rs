@@ -12,7 +12,7 @@
 //! This file is long because every field of a scenario passes through it once.
 
 use super::{
-    missing_program,
+    chaos, missing_program,
     model::{Budget, Clients, Clocks, Disk, Order, Scenario},
     plan::{ConfiguredCheck, Plan, count_fault_free_messages},
     presets,
@@ -80,6 +80,10 @@ pub fn edit(text: &str, sets: &[(String, String)]) -> Result<EditedText, PathErr
             rules_file::add(&mut edited, path, value)?;
             continue;
         }
+        if path == chaos::FLAG {
+            chaos::add_section(&mut edited)?;
+            continue;
+        }
         if !(is_removal(path, value) && edited.remove_item(path)) {
             edited.set(path, value, &format!("--set {path}={value}"))?;
         }
@@ -105,17 +109,28 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
     };
     let tree = SyntaxTree::parse(text).map_err(|error| fail(vec![error]))?;
     let mut loader = Loader { registry, text, root: &tree.root, draft: None, errors: Vec::new() };
-    let whole_text = crate::base::text::source::Span { start: 0, end: text.len() };
-    let scenario = loader.collect_errors(decode_parsed(text, &tree.root, whole_text));
+    let scenario = loader.collect_errors(decode_scenario(text, &tree.root));
+    let chaos = tree.root.field(text, chaos::SECTION);
+    let chaos = chaos.and_then(|node| loader.collect_errors(chaos::parse(text, node)));
     let plan = loader.plan(name, scenario);
     missing_program::drop_consequences(&mut loader.errors);
     match plan {
         Some(mut plan) if loader.errors.is_empty() => {
+            if let Some(settings) = chaos {
+                let is_built_in = registry.is_built_in(&plan.protocol);
+                chaos::install(&mut plan, &settings, is_built_in);
+            }
             edited.name_flags(&mut plan.warnings);
             Ok(plan)
         }
         _ => Err(fail(loader.errors)),
     }
+}
+
+/// Deserializes all sections that the public schema has.
+pub(super) fn decode_scenario(text: &str, root: &SyntaxNode) -> Result<Scenario, Vec<Diagnostic>> {
+    let whole_text = crate::base::text::source::Span { start: 0, end: text.len() };
+    decode_parsed(text, chaos::without_section(text, root).as_ref().unwrap_or(root), whole_text)
 }
 
 /// Loads generated text, taking the requests and the script from `draft`.
@@ -256,9 +271,10 @@ impl Loader<'_> {
     }
 
     /// Returns the model from which message latencies are drawn. Its default depends on whether
-    /// swarm testing is on.
+    /// swarm testing or chaos is on.
     fn latency_model(&mut self, scenario: &Scenario) -> LatencyModel {
         let default = match scenario.swarm {
+            _ if self.root.field(self.text, chaos::SECTION).is_some() => LatencyModel::Mixed,
             Swarm::Off => LatencyModel::Measured,
             Swarm::PerSeed => LatencyModel::Mixed,
         };

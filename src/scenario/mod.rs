@@ -24,6 +24,7 @@ pub mod script;
 pub mod load;
 
 mod applicability;
+pub(crate) mod chaos;
 mod resolve;
 pub(crate) mod rules_file;
 pub(crate) mod run_warnings;

@@ -20,7 +20,7 @@ use crate::{
         quantity::{PartsPerMillion, Probability},
         sampler::Distribution,
         settings::{ArgumentSchema, Bounds, Described, Quantity, SettingsSchema},
-        text::{decode::decode, source::Span},
+        text::source::SyntaxTree,
         time::{Duration, Time, serialize_as_text},
     },
     blocks::rpc::Retry,
@@ -105,7 +105,7 @@ pub struct Scenario {
 impl Scenario {
     /// Decodes a file without resolving its names. Returns `None` if it has an error.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        decode(text, Span { start: 0, end: text.len() }).ok()
+        super::load::decode_scenario(text, &SyntaxTree::parse(text).ok()?.root).ok()
     }
 }
 
@@ -124,6 +124,7 @@ pub const SECTIONS: &[ArgumentSchema] = &[
     ArgumentSchema::of::<Sweep>("sweep"),
     ArgumentSchema::of::<Budget>("budget"),
     ArgumentSchema::of::<Swarm>("swarm"),
+    ArgumentSchema::of::<super::chaos::ChaosSettings>("chaos"),
     ArgumentSchema::of::<LatencyModel>("weather"),
     ArgumentSchema::of::<TieBreak>("ties"),
     ArgumentSchema::of::<Expect>("expect"),

@@ -18,6 +18,7 @@
 
 use crate::{
     base::{
+        draws::Draws,
         ids::{EventId, NodeId, Topic},
         sampler::Sampler,
         table::{Set, Table},
@@ -57,7 +58,11 @@ pub use super::compat::freeze::*;
 pub fn freeze(plan: &Plan, run: &Run) -> Draft {
     let setup = &plan.setup;
     let defaults = DefaultLatencies::of(setup);
-    let freezer = ScriptedScenarioBuilder { plan, run, defaults, catalog: &run.catalog };
+    let mut rules = setup.rules.clone();
+    if let Some(chaos) = &setup.script.chaos {
+        chaos.draw_rules(&mut rules, &Draws::new(run.seed));
+    }
+    let freezer = ScriptedScenarioBuilder { rules, run, defaults, catalog: &run.catalog };
     Draft {
         story: Vec::new(),
         title: plan.title.clone(),
@@ -184,7 +189,8 @@ impl<'a> FaultIds<'a> {
 }
 
 struct ScriptedScenarioBuilder<'a> {
-    plan: &'a Plan,
+    /// The fault rules of the run's seed.
+    rules: Vec<FaultRule>,
     run: &'a Run,
     defaults: DefaultLatencies,
     catalog: &'a Catalog,
@@ -266,11 +272,11 @@ impl ScriptedScenarioBuilder<'_> {
             RandomDecision::Strike(injection) => Some(injection),
             _ => None,
         });
-        let mut ids = FaultIds::of(&self.plan.setup.rules);
+        let mut ids = FaultIds::of(&self.rules);
         injections
             .filter_map(|injection| {
                 let when = self.injection_trigger(injection)?;
-                let rule = &self.plan.setup.rules[usize::from(injection.rule)];
+                let rule = &self.rules[usize::from(injection.rule)];
                 let id = ids.next(&rule.id);
                 let surviving = surviving.get(&(injection.rule, injection.strike)).copied();
                 let mut action = FaultSpec::from_injected(&injection.what, surviving, self.catalog);
@@ -286,7 +292,7 @@ impl ScriptedScenarioBuilder<'_> {
         match injection.place {
             InjectionPoint::Message => None, // Covered by the message's script line.
             InjectionPoint::Clock => Some(TriggerSpec::At(injection.at)),
-            InjectionPoint::Trigger => Some(self.rule_trigger(injection.rule)),
+            InjectionPoint::Trigger => Some(self.rule_trigger(injection)),
             InjectionPoint::Force { asked: request } => {
                 Some(self.force_trigger(self.entry(request)?, injection.at))
             }
@@ -297,12 +303,12 @@ impl ScriptedScenarioBuilder<'_> {
         }
     }
 
-    /// Returns the trigger for the forced write or sync requested at an event. A queued sync that
-    /// started when its predecessor finished has no such event. It is triggered 1 ns after its
+    /// Returns the trigger for the forced write or sync requested at an event. One that was queued,
+    /// and started when its predecessor finished, has no such event. It is triggered 1 ns after its
     /// start, since other syncs may complete at that instant.
     fn force_trigger(&self, request: &TraceEntry, at: Time) -> TriggerSpec {
         let (event, entry) = match request.kind {
-            TraceKind::Force => {
+            TraceKind::Force if request.at == at => {
                 let label = &self.catalog.records.names()[usize::from(request.label)];
                 (Event::Force(label.clone()), request)
             }
@@ -326,24 +332,26 @@ impl ScriptedScenarioBuilder<'_> {
     }
 
     /// Converts a fault rule's trigger back to scenario syntax.
-    fn rule_trigger(&self, rule: u16) -> TriggerSpec {
+    fn rule_trigger(&self, injection: &Injection) -> TriggerSpec {
+        // A chaos rule fires at every nth event, and `strike` counts its earlier attempts.
+        let at = |nth: &u32| nth * (injection.strike as u32 + 1);
         let names = |nodes: &[NodeId]| nodes.first().map(|&node| self.node_name(node));
         let parts = |pattern: &EventFilter| {
             let topic = pattern.topic.and_then(|topic| u32::try_from(topic).ok());
             (self.trigger_event(pattern), names(&pattern.nodes), names(&pattern.peers), topic)
         };
-        match &self.plan.setup.rules[usize::from(rule)].when {
+        match &self.rules[usize::from(injection.rule)].when {
             Trigger::Before(pattern, nth) => {
                 let (event, node, peer, topic) = parts(pattern);
-                TriggerSpec::Before { event, nth: *nth, node, peer, topic }
+                TriggerSpec::Before { event, nth: at(nth), node, peer, topic }
             }
             Trigger::After(pattern, nth) => {
                 let (event, node, peer, topic) = parts(pattern);
-                TriggerSpec::After { event, nth: *nth, node, peer, topic }
+                TriggerSpec::After { event, nth: at(nth), node, peer, topic }
             }
             Trigger::Inside(pattern, nth, effects) => {
                 let (event, node, peer, topic) = parts(pattern);
-                TriggerSpec::Inside { event, effects: *effects, nth: *nth, node, peer, topic }
+                TriggerSpec::Inside { event, effects: *effects, nth: at(nth), node, peer, topic }
             }
             _ => unreachable!("the rule has an event trigger"),
         }

@@ -76,10 +76,11 @@ pub fn run_command(scenario: &str, seed: u64, sets: &[(String, String)]) -> Stri
     command + &program_flags()
 }
 
-/// Formats an override as ` FLAG PATH=VALUE`, or as ` --rules FILE` if it adds a rules file.
+/// Formats an override as ` FLAG PATH=VALUE`, ` --rules FILE` or ` --chaos`.
 pub(crate) fn override_flag(flag: &str, (path, value): &(String, String)) -> String {
     match crate::scenario::rules_file::file_of(path) {
         Some(file) => format!(" --rules {}", shell_quote_path(file)),
+        None if path == crate::scenario::chaos::FLAG => format!(" {path}"),
         None => format!(" {flag} {}", shell_quote(&format!("{path}={value}"))),
     }
 }

@@ -9,6 +9,7 @@
 
 mod advice;
 mod authors;
+mod chaos;
 mod cli;
 mod course;
 mod empty_folder;

@@ -12,6 +12,7 @@ mod asking_again;
 mod backup_restore;
 mod calm;
 mod cdc;
+mod chaos;
 mod cqrs;
 mod data_sync;
 mod event_sourcing;

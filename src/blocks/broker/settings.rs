@@ -177,6 +177,11 @@ impl Settings {
         (self.producers, self.sessions) == (Producers::Idempotent, ProducerIdLifetime::EndWithCrash)
     }
 
+    /// Returns whether repeated consumer crashes can dead-letter an event.
+    pub(crate) fn has_dead_letters(&self) -> bool {
+        matches!(self.dead_letters, DeadLetters::After(_))
+    }
+
     /// Returns whether a single consumer crash could exhaust an event's delivery attempts and
     /// dead-letter it. The broker counts each delayed join request as another consumer crash.
     pub(crate) fn dead_letters_early(&self) -> bool {

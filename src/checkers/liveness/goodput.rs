@@ -137,6 +137,11 @@ impl Checker for Goodput {
         }
     }
 
+    fn faults_end(&self) -> Option<Time> {
+        let outage_until = self.settings.outage_until;
+        (!outage_until.is_zero()).then(|| Time::ZERO + outage_until)
+    }
+
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
         let arrived = self.arrivals.values().map(|attempts_seen| u64::from(*attempts_seen)).sum();
         let max = self.arrivals.values().max().copied().unwrap_or(0);

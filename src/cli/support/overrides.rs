@@ -1,19 +1,22 @@
-//! The flags that change a scenario before it is loaded: `--set` and `--rules`.
+//! The flags that change a scenario before it is loaded: `--chaos`, `--set` and `--rules`.
 //!
 //! ```text
 //!   --set a=1 --rules ci.ron ──▶ [("a", "1"), ("--rules ci.ron", its text)] ──▶ scenario::load::edit
 //! ```
 //!
-//! Both end up in one list, so every command that prints or stores overrides also keeps the rules.
+//! All end up in one list, so every command that prints or stores overrides keeps each of them.
 
 use super::embedded;
-use crate::{cli::commands::run::parse_override, scenario::rules_file};
+use crate::{
+    cli::commands::run::parse_override,
+    scenario::{chaos, rules_file},
+};
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use std::{ops::Deref, path::Path};
 
 type Override = (String, String);
 
-/// The overrides of a command, with rules files last.
+/// The overrides of a command, with `--chaos` first and rules files last.
 #[derive(Debug)]
 pub(crate) struct Overrides(pub(crate) Vec<Override>);
 
@@ -27,6 +30,10 @@ struct Flags {
     /// Add the rules in this file to the scenario's checks.
     #[arg(long, value_name = "FILE", value_parser = read_rules)]
     rules: Vec<Override>,
+
+    /// Add faults that each seed draws from the topology and the protocol's guarantees.
+    #[arg(long)]
+    chaos: bool,
 }
 
 fn read_rules(file: &str) -> Result<Override, String> {
@@ -43,8 +50,9 @@ impl Deref for Overrides {
 
 impl FromArgMatches for Overrides {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let Flags { sets, rules } = Flags::from_arg_matches(matches)?;
-        Ok(Self([sets, rules].concat()))
+        let Flags { sets, rules, chaos } = Flags::from_arg_matches(matches)?;
+        let chaos = Vec::from_iter(chaos.then(|| (chaos::FLAG.to_owned(), String::new())));
+        Ok(Self([chaos, sets, rules].concat()))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {

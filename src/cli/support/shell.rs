@@ -14,7 +14,7 @@ use super::ci::escape_stderr;
 use crate::{
     base::quantity::parse_count,
     cli::exit::Code,
-    scenario::rules_file,
+    scenario::{chaos, rules_file},
     search::summary::{override_flag, shell_quote, shell_quote_path},
 };
 use clap::{
@@ -60,6 +60,7 @@ pub(crate) fn shell_path(path: &Path) -> String {
 pub(crate) fn set_flags(sets: &[(String, String)]) -> String {
     let flag = |set @ (path, value): &(String, String)| match rules_file::file_of(path) {
         Some(_) => override_flag("--set", set),
+        None if path == chaos::FLAG => override_flag("--set", set),
         None => format!(" --set '{}'", format!("{path}={value}").replace('\'', "'\\''")),
     };
     sets.iter().map(flag).collect()

@@ -27,6 +27,12 @@ pub(crate) const CLIENT_LOSS: &str = "client: (loss: …)";
 /// loses all log records after the gap, although they were acknowledged as durable.
 pub(crate) const FAILED_SYNC_READ_AS_NEW: &str = "FailForce with failed_sync: ReadAsNew";
 
+/// A node that crashes many times in a row, as it can with chaos.
+pub(crate) const CRASH_LOOP: &str = "a crash loop";
+
+/// Bit rot on a disk that is also full at some time.
+pub(crate) const ROT_WITH_FULL_DISK: &str = "Rots with Full";
+
 /// The guarantees of a protocol whose settings have type `Config`.
 pub struct Guarantees<Config: 'static> {
     /// The guaranteed properties, as their checkers name them.

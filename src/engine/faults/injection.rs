@@ -96,7 +96,9 @@ impl Core {
     ) -> HandlerFlow {
         let setup = Arc::clone(&self.setup);
         let mut flow = HandlerFlow::Continue;
-        for (rule, definition) in (0..).zip(&setup.rules) {
+        for index in 0..self.faults.triggered_rules().len() {
+            let rule = self.faults.triggered_rules()[index];
+            let definition = &setup.rules[usize::from(rule)];
             if let FaultCondition::Inside(filter, nth, effects) = &definition.when {
                 let is_match = phase == TriggerPhase::Before && matches(filter, site);
                 if is_match && self.faults.count_match(rule, *nth) {
@@ -178,8 +180,9 @@ impl Core {
     }
 
     /// Counts an observable effect of a fault rule, and notifies the checkers of the first one.
+    /// They hear of every effect of a chaos rule, since the scenario does not say when those end.
     pub(crate) fn count_fault_effect(&mut self, rule: u16) {
-        if self.faults.count_effect(rule) {
+        if self.faults.count_effect(rule) || self.faults.is_chaos(rule) {
             let event = self.observer.trace().latest();
             self.signal(event, SignalKind::Disturbed);
         }
@@ -213,16 +216,19 @@ impl Core {
     ) -> HandlerFlow {
         let setup = Arc::clone(&self.setup);
         let definition = &setup.rules[usize::from(rule)];
-        if !self.faults.is_enabled(rule) {
+        if !self.faults.is_enabled(rule) || self.faults.has_expired(rule, self.now()) {
             return HandlerFlow::Continue;
         }
+        let at_actor = actor.and_then(|actor| self.chaos_partition_at(rule, actor));
+        let definition = at_actor.as_ref().unwrap_or(definition);
         if !matches!(
             definition.when,
             FaultCondition::EachMessage { .. } | FaultCondition::EachForce { .. }
         ) {
             self.faults.key_injection_by_ordinal(rule);
         }
-        if definition.when.is_random() && self.exceeds_budget(rule, &definition.what, actor) {
+        let is_random = definition.when.is_random() || self.faults.is_chaos(rule);
+        if is_random && self.exceeds_budget(rule, &definition.what, actor) {
             self.faults.count_refused(rule);
             let no_endpoints = (Endpoint::default(), Endpoint::default());
             self.trace_event(TraceKind::Refuse, no_endpoints, rule, 0, || definition.id.clone());

@@ -102,6 +102,9 @@ impl Core {
 
     fn plan_handler_crash(&mut self, rule: u16, node: NodeId, effects_left: u32) {
         let action = &self.setup.rules[usize::from(rule)].what;
+        if self.faults.has_expired(rule, self.now()) {
+            return;
+        }
         let FaultAction::Crash { down: downtime, disk, keeps: surviving, .. } = action else {
             return;
         };

@@ -34,6 +34,8 @@ pub struct Script {
     clocks: Vec<(Endpoint, (Offset, PartsPerMillion))>,
     healed_nodes: Option<NodeSet>,
     pub(crate) mode: ScriptMode,
+    /// The rules that each seed draws. They are kept here because `RunSetup` cannot gain a field.
+    pub(crate) chaos: Option<std::sync::Arc<super::chaos::Chaos>>,
 }
 
 /// Options that change how a replay script is interpreted while a failing run is minimized. A

@@ -9,8 +9,12 @@
 //! once per opportunity, and no rule is enabled after healing.
 
 use super::{CrashMode, FaultCondition, FaultRule, RuleCounts, TriggerEvent};
-use crate::base::{draws::name_hash, ids::EventId};
+use crate::base::{draws::name_hash, ids::EventId, time::Time};
 use std::fmt::Debug;
+
+/// The most injections of a triggered chaos rule. Recovery can repeat the triggering event, and
+/// hundreds of crashes would leave a backlog that outlasts the quiet tail.
+const CHAOS_ROUNDS_MAX: u32 = 48;
 
 /// The per-run state of a fault rule.
 #[derive(Clone, Debug, Default)]
@@ -37,6 +41,10 @@ pub(crate) struct FaultState {
     /// The `EachEffect` and `EachForce` fault rules that are enabled.
     each_effect_rules: Vec<u16>,
     each_force_rules: Vec<u16>,
+    /// The fault rules that an event can trigger.
+    triggered_rules: Vec<u16>,
+    /// The index of the first chaos rule, and the time after which chaos rules do not fire.
+    chaos: Option<(usize, Time)>,
     disk_wipes: u16,
     /// Whether the final fault-free period has begun.
     healed: bool,
@@ -51,11 +59,17 @@ impl FaultState {
     pub(crate) fn new(rules: &[FaultRule]) -> Self {
         let state =
             |rule: &FaultRule| RuleState { id_hash: name_hash(&rule.id), ..RuleState::default() };
+        let is_triggered = |(_, rule): &(u16, &FaultRule)| {
+            use FaultCondition::{After, Before, EachMessage, Inside};
+            matches!(rule.when, Before(..) | After(..) | Inside(..) | EachMessage { .. })
+        };
         Self {
             trigger_mask: TriggerMask::from_rules(rules),
             rules: rules.iter().map(state).collect(),
             each_effect_rules: Vec::new(),
             each_force_rules: Vec::new(),
+            triggered_rules: (0..).zip(rules).filter(is_triggered).map(|(rule, _)| rule).collect(),
+            chaos: None,
             disk_wipes: 0,
             healed: false,
             has_permanent_crash: false,
@@ -73,14 +87,33 @@ impl FaultState {
         (self.healed, self.has_permanent_crash, self.ended) = (false, false, false);
     }
 
+    pub(super) fn set_chaos(&mut self, first_rule: usize, until: Time) {
+        self.chaos = Some((first_rule, until));
+    }
+
+    pub(super) fn is_chaos(&self, rule: u16) -> bool {
+        self.chaos.is_some_and(|(first, _)| first <= usize::from(rule))
+    }
+
+    /// Returns whether this is a chaos rule whose time is over.
+    pub(super) fn has_expired(&self, rule: u16, now: Time) -> bool {
+        self.is_chaos(rule) && self.chaos.is_some_and(|(_, until)| until < now)
+    }
+
+    #[inline]
+    pub(super) fn triggered_rules(&self) -> &[u16] {
+        &self.triggered_rules
+    }
+
     /// Selects the fault rules that may fire in this run. Called once after a reset.
     pub(super) fn select_rules(
         &mut self,
         rules: &[FaultRule],
         is_enabled: impl Fn(&FaultRule) -> bool,
     ) {
+        let written = self.chaos.map_or(rules.len(), |(first, _)| first);
         for (index, (rule, state)) in rules.iter().zip(&mut self.rules).enumerate() {
-            state.disabled = !is_enabled(rule);
+            state.disabled = index < written && !is_enabled(rule);
             match rule.when {
                 _ if state.disabled => {}
                 FaultCondition::EachEffect { .. } => self.each_effect_rules.push(index as u16),
@@ -157,12 +190,14 @@ impl FaultState {
         !state.disabled
     }
 
-    /// Counts an event that matches the fault rule's trigger. Returns whether the rule fires at it.
+    /// Counts an event that matches the fault rule's trigger. Returns whether the rule fires at it:
+    /// at the `nth` match, and a chaos rule at every `nth`.
     pub(super) fn count_match(&mut self, rule: u16, nth: u32) -> bool {
         let is_enabled = self.count_opportunity(rule);
+        let rounds_max = if self.is_chaos(rule) { CHAOS_ROUNDS_MAX } else { 1 };
         let state = self.rule_mut(rule);
         state.match_count += 1;
-        is_enabled && state.match_count == nth
+        is_enabled && state.match_count.is_multiple_of(nth) && state.match_count / nth <= rounds_max
     }
 
     pub(super) fn count_fired(&mut self, rule: u16) {

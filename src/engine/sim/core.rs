@@ -145,6 +145,7 @@ impl Core {
         self.random.reset(seed);
         self.network.reset(&self.setup, &self.random);
         self.faults.reset();
+        self.draw_chaos_rules();
         self.clients.reset();
         self.observer.reset(seed, recording);
         self.interruption.reset();

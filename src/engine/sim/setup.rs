@@ -88,6 +88,12 @@ impl RunSetup {
         self.ablated.checked_shr(step.into()).is_some_and(|rest| rest & 1 == 1)
     }
 
+    /// Returns the fault rules that the scenario lists, without those of chaos.
+    pub(crate) fn written_rules(&self) -> &[FaultRule] {
+        let first_drawn = self.script.chaos.as_ref().map_or(usize::MAX, |chaos| chaos.first_rule);
+        &self.rules[..first_drawn.min(self.rules.len())]
+    }
+
     /// Creates a fault-free setup: messages and forces take 1 ms, clients time out after 1 s, and
     /// the run lasts 10 s.
     pub fn fault_free(workload: Arc<dyn Workload>) -> Self {

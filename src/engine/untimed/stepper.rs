@@ -438,7 +438,7 @@ impl NodeStepper {
 /// Strips the time-dependent parts from a setup.
 fn without_time(setup: &RunSetup) -> Arc<RunSetup> {
     let sets_clocks = |rule: &&FaultRule| matches!(rule.what, FaultAction::JumpClock { .. });
-    let jumps = setup.rules.iter().filter(sets_clocks).cloned();
+    let jumps = setup.written_rules().iter().filter(sets_clocks).cloned();
     let jumps = jumps.map(|rule| FaultRule { when: FaultCondition::At(Time::MAX), ..rule });
     let setup = RunSetup {
         rules: std::iter::once(explored_crash_rule()).chain(jumps).collect(),

@@ -14,7 +14,7 @@ use crate::{
         database,
     },
     engine::api::guarantees::{
-        DOWN_FOREVER, Exception, FAILED_SYNC_READ_AS_NEW, Guarantees, ViolationEvidence,
+        CRASH_LOOP, DOWN_FOREVER, Exception, FAILED_SYNC_READ_AS_NEW, Guarantees, ViolationEvidence,
     },
 };
 
@@ -118,6 +118,16 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 "A change needs the source, the connector, the broker and the replica.",
                 &["cdc/a_node_never_returns@1"],
             ),
+        ),
+        (
+            |config| config.broker.has_dead_letters(),
+            Exception {
+                breaks: &["copy.complete", "copy.converges"],
+                settings: "broker: (dead_letters: After(…))",
+                faults: &[CRASH_LOOP],
+                why: "The broker dead-letters an event if its consumer crashes at every delivery.",
+                shown: ViolationEvidence::By(&["cdc/a_crash_loop_makes_a_dead_letter@1"]),
+            },
         ),
     ],
 };

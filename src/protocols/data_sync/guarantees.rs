@@ -12,7 +12,7 @@ use crate::{
     base::time::Duration,
     blocks::broker::{Retention, UnreadPolicy},
     engine::api::guarantees::{
-        DOWN_FOREVER, Exception, FAILED_SYNC_READ_AS_NEW, Guarantees, ViolationEvidence,
+        CRASH_LOOP, DOWN_FOREVER, Exception, FAILED_SYNC_READ_AS_NEW, Guarantees, ViolationEvidence,
     },
 };
 
@@ -101,6 +101,16 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 "A change needs every node between the owner and the copy.",
                 &["data_sync/a_node_never_returns@1"],
             ),
+        ),
+        (
+            |config| config.way.has_broker() && config.broker.has_dead_letters(),
+            Exception {
+                breaks: &["copy.complete", "copy.converges"],
+                settings: "broker: (dead_letters: After(…))",
+                faults: &[CRASH_LOOP],
+                why: "The broker dead-letters an event if its consumer crashes at every delivery.",
+                shown: ViolationEvidence::By(&["data_sync/a_crash_loop_makes_a_dead_letter@1"]),
+            },
         ),
     ],
 };

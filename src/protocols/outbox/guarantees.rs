@@ -17,7 +17,7 @@ use crate::{
         dedup_cache::DedupWindow,
     },
     engine::api::guarantees::{
-        CLIENT_RETRIES, DOWN_FOREVER, Exception, FAILED_SYNC_READ_AS_NEW, Guarantees,
+        CLIENT_RETRIES, CRASH_LOOP, DOWN_FOREVER, Exception, FAILED_SYNC_READ_AS_NEW, Guarantees,
         ViolationEvidence,
     },
 };
@@ -221,6 +221,16 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 ],
                 why: "A clock that is behind its origin reads zero, so a dead relay's silence does not grow.",
                 shown: ViolationEvidence::By(&["outbox/a_clock_set_back_stops_the_takeover@1"]),
+            },
+        ),
+        (
+            |config| config.broker.has_dead_letters(),
+            Exception {
+                breaks: &["publication.no_loss"],
+                settings: "broker: (dead_letters: After(…))",
+                faults: &[CRASH_LOOP],
+                why: "The broker dead-letters an event if its consumer crashes at every delivery.",
+                shown: ViolationEvidence::By(&["outbox/a_crash_loop_makes_a_dead_letter@1"]),
             },
         ),
     ],

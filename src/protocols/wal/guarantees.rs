@@ -8,7 +8,8 @@
 
 use super::settings::{Acknowledge, Config, FailoverMode, SealPolicy, Standby, StandbyReads};
 use crate::engine::api::guarantees::{
-    CLIENT_RETRIES, DOWN_FOREVER, Exception, FAILED_SYNC_READ_AS_NEW, Guarantees, ViolationEvidence,
+    CLIENT_RETRIES, DOWN_FOREVER, Exception, FAILED_SYNC_READ_AS_NEW, Guarantees,
+    ROT_WITH_FULL_DISK, ViolationEvidence,
 };
 
 pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
@@ -81,6 +82,15 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
                 why: "Recovery leaves the tail unsealed, so the next recovery can truncate it.",
                 shown: ViolationEvidence::By(&["wal/rot_in_an_unsealed_tail_loses_a_write@1"]),
             },
+        ),
+        (
+            |_| true,
+            Exception::with(
+                &[ROT_WITH_FULL_DISK],
+                &["recovery.idempotent"],
+                "On a full disk recovery cannot seal the tail, so the next recovery can truncate it.",
+                &["wal/a_full_disk_leaves_the_tail_unsealed@1"],
+            ),
         ),
         (
             |_| true,

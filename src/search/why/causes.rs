@@ -29,6 +29,7 @@ use crate::{
         sim::clock::ClockSkew,
     },
     scenario::{
+        chaos,
         model::{DurationSpec, Fault, FaultSpec, Scenario},
         script::{DeliverySpec, MessageLine, ScriptSection},
         write::line,
@@ -68,13 +69,17 @@ pub(super) fn find_causes(experimenter: &mut Experimenter<'_>) -> Vec<Experiment
     let failing = experimenter.failing;
     let Some(scenario) = failing.scenario() else { return Vec::new() };
     let mut removals = fault_removals(&failing, &scenario);
+    removals.extend(chaos_removals(&failing));
+    let removes_rule = |change: &Change| matches!(change.sets[0].1.as_str(), "None" | "false");
     let rules: Vec<Change> =
-        removals.iter().map(|it| it.change.clone()).filter(|it| it.sets[0].1 == "None").collect();
+        removals.iter().map(|it| it.change.clone()).filter(removes_rule).collect();
     removals.extend(noise_removals(&failing, &scenario));
     removals.extend(script_removals(&scenario));
     let mut results = experimenter.try_all(removals.iter().map(|one| one.change.clone()).collect());
-    let is_needed =
-        |one: &Experiment| one.change.sets[0].0.starts_with("faults") && experimenter.helps(one);
+    let is_needed = |one: &Experiment| {
+        let path = &one.change.sets[0].0;
+        (path.starts_with("faults") || path.starts_with(chaos::SECTION)) && experimenter.helps(one)
+    };
     if rules.len() > 1 && !results.iter().any(is_needed) {
         results.splice(0..0, remove_together(experimenter, rules));
     }
@@ -145,6 +150,20 @@ fn fault_removals(failing: &FailingRun<'_>, scenario: &Scenario) -> Vec<Removal>
         }
     }
     removals
+}
+
+/// Returns experiments that each switch off one kind of fault that chaos injected in the run.
+fn chaos_removals(failing: &FailingRun<'_>) -> Vec<Removal> {
+    let Some(drawn) = &failing.plan.setup.script.chaos else { return Vec::new() };
+    let rules = failing.captured.run.rules.iter().enumerate();
+    let fired = rules.filter(|(_, rule)| rule.counts.fired > 0);
+    let fired: Vec<_> = fired.filter_map(|(index, _)| drawn.kind_of(index)).collect();
+    let kinds = chaos::KINDS.iter().filter(|(kind, ..)| fired.contains(kind));
+    let switch_off = |(_, setting, description): &(_, &str, &str)| {
+        let path = format!("{}.{setting}", chaos::SECTION);
+        removal(&format!("the {description} of chaos"), &path, "false", None)
+    };
+    kinds.map(switch_off).collect()
 }
 
 fn fault_duration(fault: &Fault, path: &str, run_for: Duration) -> Option<Refinement> {

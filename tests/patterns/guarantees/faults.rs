@@ -136,6 +136,10 @@ pub(super) fn may_occur(text: &str, fault: &str) -> bool {
     if fault == CLIENT_RETRIES {
         return text.contains("    clients: (");
     }
+    if fault == "a crash loop" {
+        // No drawn combination has one; the scenarios that do say so in their titles.
+        return text.lines().any(|line| line.contains("title:") && line.contains(fault));
+    }
     let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
     let written: Vec<&str> = code.flat_map(words).collect();
     fault.split(" with ").all(|part| {

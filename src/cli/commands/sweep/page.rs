@@ -9,7 +9,7 @@ use crate::{
     cli::{commands::run::write_page, support::shell::shell_path},
     report::sweep_page::{ExpectationStatus, FailureGroup, PropertyCounts, SweepCase, sweep_page},
     scenario::plan::NO_CHECKS_TEXT,
-    scenario::rules_file,
+    scenario::{chaos, rules_file},
     search::{
         confidence::{percent, upper_bound, wilson},
         seeds::Seeds,
@@ -128,6 +128,7 @@ impl SweepSession<'_> {
 fn describe_override((path, value): &(String, String)) -> String {
     match rules_file::file_of(path) {
         Some(_) => format!(" {path}"),
+        None if path == chaos::FLAG => format!(" {path}"),
         None => format!(" {path}={value}"),
     }
 }

@@ -1,0 +1,244 @@
+//! The `chaos` section of a scenario: which faults its seeds draw.
+//!
+//! ```text
+//!   settings + the protocol's guarantees ──▶ fault kinds ─┐
+//!   a fault-free run ──────────────────────▶ profile ─────┴─▶ engine::faults::chaos
+//! ```
+//!
+//! `--chaos` adds an empty section, and travels among the `--set` overrides like a rules file.
+//!
+//! Crashes, pauses, partitions, loss, delay and disk stalls are always drawn, even where a design
+//! does not claim to survive them: leaving out the crash that breaks a dual write would be a false
+//! pass. For the other kinds, the guarantees of the checked properties decide.
+
+mod profile;
+
+use super::{
+    applicability::{has_disk, has_raw_files, reads_wall_clock},
+    plan::Plan,
+};
+use crate::{
+    base::{
+        settings::{Bounds, Described as _},
+        text::{
+            decode::decode_parsed,
+            diagnostic::{Code, Diagnostic},
+            source::{EditedText, PathError, SyntaxKind, SyntaxNode, SyntaxTree},
+        },
+        time::{Duration, Time},
+    },
+    engine::{
+        api::{
+            guarantees::{FAILED_SYNC_READ_AS_NEW, ROT_WITH_FULL_DISK},
+            protocol::BadSetting,
+        },
+        faults::{
+            FaultBudget,
+            chaos::{Chaos, FaultKind},
+        },
+        network::LinkOrder,
+        sim::setup::RunSetup,
+        storage::device::FailedSync,
+    },
+};
+use serde::Deserialize;
+use std::sync::Arc;
+
+/// The name of the section.
+pub(crate) const SECTION: &str = "chaos";
+/// The path of the override that `--chaos` stands for.
+pub(crate) const FLAG: &str = "--chaos";
+
+crate::settings! {
+    /// Faults that each seed draws for itself, in addition to `faults`. `--chaos` adds `chaos: ()`.
+    /// Each kind of fault can be switched on or off; by default the protocol's guarantees decide.
+    #[derive(Clone, Copy, Debug, Default, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub(crate) struct ChaosSettings {
+        /// Power failures, also between two effects of a handler. On by default.
+        crash: Option<bool>,
+        /// Crashes that keep the page cache. On by default.
+        process_crash: Option<bool>,
+        /// Pauses of a node. On by default.
+        pause: Option<bool>,
+        /// Partitions between nodes, in one or both directions. On by default.
+        partition: Option<bool>,
+        /// Lost messages between nodes. On by default.
+        loss: Option<bool>,
+        /// Late messages between nodes. On by default.
+        delay: Option<bool>,
+        /// Duplicated messages. Off by default on FIFO links.
+        duplication: Option<bool>,
+        /// Disks that stall. On by default.
+        disk_stall: Option<bool>,
+        /// Syncs that fail.
+        failed_sync: Option<bool>,
+        /// Full disks, for protocols with raw files.
+        full_disk: Option<bool>,
+        /// Bit rot, for protocols with raw files.
+        rot: Option<bool>,
+        /// Misdirected writes, for protocols with raw files.
+        misdirection: Option<bool>,
+        /// Crashes that erase a disk. Off by default unless `budget` allows them.
+        wipe: Option<bool>,
+        /// Jumps of a wall clock. Off by default unless every checked property is guaranteed.
+        clock_jump: Option<bool>,
+        /// The longest outage or message delay; by default half of the time before the quiet tail.
+        outage_max: Option<Duration> => Bounds::LONGER_THAN_NOTHING,
+        /// The time after which no fault starts; by default the start of the quiet tail.
+        until: Option<Duration> => Bounds::LONGER_THAN_NOTHING,
+    }
+}
+
+/// Each fault kind with the name of its setting and its description.
+pub(crate) const KINDS: [(FaultKind, &str, &str); 14] = [
+    (FaultKind::Crash, "crash", "crashes"),
+    (FaultKind::ProcessCrash, "process_crash", "process crashes"),
+    (FaultKind::Pause, "pause", "pauses"),
+    (FaultKind::Partition, "partition", "partitions"),
+    (FaultKind::Loss, "loss", "lost messages"),
+    (FaultKind::Delay, "delay", "delayed messages"),
+    (FaultKind::Duplication, "duplication", "duplicated messages"),
+    (FaultKind::DiskStall, "disk_stall", "disk stalls"),
+    (FaultKind::FailedSync, "failed_sync", "failed syncs"),
+    (FaultKind::Rot, "rot", "bit rot"),
+    (FaultKind::FullDisk, "full_disk", "full disks"),
+    (FaultKind::Misdirection, "misdirection", "misdirected writes"),
+    (FaultKind::Wipe, "wipe", "wiped disks"),
+    (FaultKind::ClockJump, "clock_jump", "clock jumps"),
+];
+
+impl ChaosSettings {
+    fn written(&self, kind: FaultKind) -> Option<bool> {
+        match kind {
+            FaultKind::Crash => self.crash,
+            FaultKind::ProcessCrash => self.process_crash,
+            FaultKind::Pause => self.pause,
+            FaultKind::Partition => self.partition,
+            FaultKind::Loss => self.loss,
+            FaultKind::Delay => self.delay,
+            FaultKind::Duplication => self.duplication,
+            FaultKind::DiskStall => self.disk_stall,
+            FaultKind::FailedSync => self.failed_sync,
+            FaultKind::FullDisk => self.full_disk,
+            FaultKind::Rot => self.rot,
+            FaultKind::Misdirection => self.misdirection,
+            FaultKind::Wipe => self.wipe,
+            FaultKind::ClockJump => self.clock_jump,
+        }
+    }
+}
+
+/// Applies `--chaos`: adds an empty section, unless the scenario has one.
+pub(super) fn add_section(edited: &mut EditedText) -> Result<(), PathError> {
+    let tree =
+        SyntaxTree::parse(&edited.text).map_err(|error| PathError::Source(Box::new(error)))?;
+    match tree.root.field(&edited.text, SECTION) {
+        Some(_) => Ok(()),
+        None => edited.set(SECTION, "()", FLAG),
+    }
+}
+
+/// Returns a scenario's syntax tree without the section, which the public `Scenario` cannot hold.
+pub(super) fn without_section(text: &str, root: &SyntaxNode) -> Option<SyntaxNode> {
+    root.field(text, SECTION)?;
+    let mut root = root.clone();
+    if let SyntaxKind::Fields(fields) = &mut root.kind {
+        let first = fields.iter().position(|field| field.name(text) == SECTION)?;
+        fields.remove(first);
+    }
+    Some(root)
+}
+
+/// Parses and validates the section.
+pub(super) fn parse(text: &str, node: &SyntaxNode) -> Result<ChaosSettings, Vec<Diagnostic>> {
+    let settings: ChaosSettings = decode_parsed(text, node, node.span)?;
+    let error = |BadSetting { field, reason }| {
+        let span = node.field(text, field).unwrap_or(node).span;
+        Diagnostic::error(Code::BadSetting, span, reason).label("here")
+    };
+    let errors: Vec<_> = settings.refused().into_iter().map(error).collect();
+    if errors.is_empty() { Ok(settings) } else { Err(errors) }
+}
+
+/// Adds the chaos rules to a plan, and the quiet tail that they need.
+pub(super) fn install(plan: &mut Plan, settings: &ChaosSettings, is_built_in: bool) {
+    let mut kinds = Vec::new();
+    for (kind, ..) in KINDS {
+        let by_default = || is_drawn_by_default(plan, kind, &kinds, is_built_in);
+        if settings.written(kind).unwrap_or_else(by_default) {
+            kinds.push(kind);
+        }
+    }
+    let mut setup = (*plan.setup).clone();
+    extend_quiet_tail(&mut setup);
+    if let (Some(true), FaultBudget::Enforce(tolerance)) = (settings.wipe, &mut setup.budget) {
+        tolerance.amnesia_max = tolerance.amnesia_max.max(1);
+    }
+    let (profile, messages) = profile::measure(plan, &setup, settings);
+    setup.messages_expected = messages;
+    setup.script.chaos = Some(Arc::new(Chaos::install(&mut setup.rules, &kinds, profile)));
+    plan.setup = Arc::new(setup);
+}
+
+/// The shortest quiet tail that chaos adds to a scenario without one.
+const TAIL_MIN: Duration = Duration::from_secs(5);
+
+/// Makes room to recover: faults can hold up all work until the quiet tail begins.
+fn extend_quiet_tail(setup: &mut RunSetup) {
+    let heal_at = setup.heal_at.unwrap_or(setup.end);
+    let faulty = heal_at.saturating_since(Time::ZERO);
+    if setup.heal_at.replace(heal_at).is_none() {
+        setup.end = heal_at + faulty.max(TAIL_MIN);
+    } else if setup.end.saturating_since(heal_at) < faulty / 2 {
+        setup.end = heal_at + faulty;
+    }
+}
+
+/// Returns whether a kind is drawn unless the scenario says otherwise. `earlier` has the kinds
+/// before it that are drawn.
+fn is_drawn_by_default(
+    plan: &Plan,
+    kind: FaultKind,
+    earlier: &[FaultKind],
+    is_built_in: bool,
+) -> bool {
+    let (setup, protocol) = (&plan.setup, plan.protocol.as_str());
+    let checked = || plan.checks.iter().flat_map(|check| check.properties).map(|it| it.name);
+    let guaranteed = |faults: &[&str]| {
+        let properties = plan.configured.promised(&|fault| faults.contains(&fault));
+        checked().filter(|name| properties.contains(name)).count()
+    };
+    let has_no_exception = |fault: &str| guaranteed(&[fault]) == guaranteed(&[]);
+    let is_tolerated = |fault: &str| guaranteed(&[fault]) == checked().count().max(1);
+    let uses_disk = !is_built_in || has_disk(protocol);
+    let has_files = is_built_in && has_raw_files(protocol);
+    match kind {
+        FaultKind::Crash | FaultKind::Pause => true,
+        FaultKind::Partition | FaultKind::Loss | FaultKind::Delay => plan.catalog.nodes.len() > 1,
+        FaultKind::ProcessCrash | FaultKind::DiskStall => uses_disk,
+        FaultKind::Duplication => {
+            plan.catalog.nodes.len() > 1
+                && setup.link.order != LinkOrder::Fifo
+                && has_no_exception("Duplicate")
+        }
+        FaultKind::FailedSync => {
+            let reads_as_new = setup.geometry.failed_sync == FailedSync::ReadAsNew;
+            uses_disk && (!reads_as_new || is_tolerated(FAILED_SYNC_READ_AS_NEW))
+        }
+        FaultKind::FullDisk => {
+            has_files
+                && is_tolerated("Full")
+                && (!earlier.contains(&FaultKind::Rot) || is_tolerated(ROT_WITH_FULL_DISK))
+        }
+        FaultKind::Rot => has_files && is_tolerated("Rots"),
+        FaultKind::Misdirection => has_files && is_tolerated("Misdirects"),
+        FaultKind::Wipe => {
+            matches!(setup.budget, FaultBudget::Enforce(tolerance) if tolerance.amnesia_max > 0)
+                && has_no_exception("Wipe")
+        }
+        FaultKind::ClockJump => {
+            (!is_built_in || reads_wall_clock(protocol)) && is_tolerated("JumpClock")
+        }
+    }
+}

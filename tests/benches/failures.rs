@@ -1,0 +1,217 @@
+//! The CPU time until an omitted step is caught, with and without chaos:
+//! `cargo bench --bench failures [PROTOCOL...]`.
+//!
+//! ```text
+//!   each step ──pilot seeds──▶ the swarm that catches it soonest
+//!             ──other seeds──▶ CPU time per failure: as written · with chaos · chaos alone
+//! ```
+//!
+//! A failure is a violation of the property that the step guards. A swarm takes part only if that
+//! property holds under chaos with the step. The three variants take turns on the clock of this
+//! thread. Half a failure is added to each count, so that a variant that finds none has a ratio.
+
+use cpu_time::ThreadTime;
+use scenario_cost::{plan, shipped};
+use splitbrain::{
+    base::ids::Seed,
+    checkers::Verdict,
+    engine::api::protocol::StepInfo,
+    scenario::{plan::Plan, registry::Registry},
+};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+mod scenario_cost;
+
+/// The protocols on which chaos was tuned. The others show whether the result carries over.
+const TUNED_ON: [&str; 10] = [
+    "BackupRestore",
+    "Cqrs",
+    "EventSourcing",
+    "Locking",
+    "MultiMaster",
+    "PrimaryReplica",
+    "Raft",
+    "SagaChoreography",
+    "Services",
+    "TwoPhaseCommit",
+];
+const VARIANTS: [&[(&str, &str)]; 3] =
+    [&[], &[("chaos", "()")], &[("chaos", "()"), ("faults", "[]")]];
+/// A step is rare if its best swarm needs more runs than this per failure.
+const RUNS_RARE: u64 = 50;
+const PILOT_RUNS_MAX: u64 = 400;
+const PILOT_FAILURES: u64 = 4;
+const CONTROL_RUNS: u64 = 100;
+const FAILURES: u64 = 16;
+const SECONDS_MAX: f64 = 2.0;
+
+/// Runs consecutive seeds of a plan, and counts those that violate a property.
+struct Search {
+    plan: Plan,
+    property: &'static str,
+    first_seed: u64,
+    runs: u64,
+    failures: u64,
+    seconds: f64,
+}
+
+impl Search {
+    fn new(swarm: &str, step: &StepInfo, sets: &[(&str, &str)], first_seed: u64) -> Self {
+        let omitted = format!("[{:?}]", step.name);
+        let plan = plan(&shipped(swarm), &[&[("ablate", omitted.as_str())], sets].concat());
+        Self { plan, property: step.guards, first_seed, runs: 0, failures: 0, seconds: 0.0 }
+    }
+
+    fn advance(&mut self, runs: u64) {
+        let (mut runner, start) = (self.plan.runner(), ThreadTime::now());
+        for seed in self.first_seed + self.runs..self.first_seed + self.runs + runs {
+            let Ok((_, results)) = catch_unwind(AssertUnwindSafe(|| runner.judge(Seed(seed))))
+            else {
+                runner = self.plan.runner();
+                continue;
+            };
+            let result = results.iter().find(|result| result.property == self.property);
+            self.failures +=
+                u64::from(result.is_some_and(|it| matches!(it.verdict, Verdict::Violated(_))));
+        }
+        self.runs += runs;
+        self.seconds += start.elapsed().as_secs_f64();
+    }
+
+    /// Returns a batch size that grows with the search, so that short searches stop early.
+    fn batch(&self) -> u64 {
+        (self.runs / 4).clamp(5, 50)
+    }
+
+    fn millis_per_failure(&self) -> f64 {
+        self.seconds * 1e3 / (self.failures as f64 + 0.5)
+    }
+}
+
+/// A shipped swarm, and its results with every step in place.
+struct Swarm {
+    name: String,
+    protocol: String,
+    /// The indexes of the steps that its runs reach.
+    reached: Vec<usize>,
+    /// The checked properties that hold under chaos.
+    sound: Vec<&'static str>,
+}
+
+impl Swarm {
+    fn load(name: String) -> Self {
+        let (mut reached, mut checked, mut violated) = (Vec::new(), Vec::new(), Vec::new());
+        let plans = VARIANTS.map(|sets| plan(&shipped(&name), sets));
+        for plan in &plans[..2] {
+            let mut runner = plan.runner();
+            for seed in 1..=CONTROL_RUNS {
+                for result in runner.judge(Seed(seed)).1 {
+                    let is_violated = matches!(result.verdict, Verdict::Violated(_));
+                    if is_violated { &mut violated } else { &mut checked }.push(result.property);
+                }
+                let steps = runner.simulation().counters().steps.iter().enumerate();
+                reached.extend(steps.filter(|(_, count)| **count > 0).map(|(step, _)| step));
+            }
+        }
+        checked.retain(|property| !violated.contains(property));
+        Self { name, protocol: plans[0].protocol.clone(), reached, sound: checked }
+    }
+}
+
+fn swarm_names() -> Vec<String> {
+    let entries = |folder: String| {
+        let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+        entries.map(|entry| entry.file_name().to_string_lossy().into_owned())
+    };
+    let root = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
+    let files = entries(root.to_owned()).flat_map(|folder| {
+        let swarms = entries(format!("{root}/{folder}")).filter(|file| file.starts_with("swarm"));
+        swarms.map(move |file| format!("{folder}/{}", file.trim_end_matches(".ron")))
+    });
+    let mut names: Vec<String> = files.collect();
+    names.sort();
+    names
+}
+
+/// Returns the swarm that catches the step in the least CPU time, and whether the step is rare.
+fn pilot<'a>(swarms: &[&'a Swarm], step: &StepInfo) -> Option<(&'a str, bool)> {
+    let mut searches: Vec<_> =
+        swarms.iter().map(|swarm| (&swarm.name, Search::new(&swarm.name, step, &[], 1))).collect();
+    let is_open =
+        |search: &Search| search.failures < PILOT_FAILURES && search.runs < PILOT_RUNS_MAX;
+    while !searches.is_empty() && searches.iter().all(|(_, search)| is_open(search)) {
+        searches.iter_mut().for_each(|(_, search)| search.advance(search.batch()));
+    }
+    let cost = |search: &Search| search.millis_per_failure();
+    let (name, best) =
+        searches.iter().min_by(|one, other| cost(&one.1).total_cmp(&cost(&other.1)))?;
+    Some((name, best.runs > RUNS_RARE * best.failures))
+}
+
+/// The speed-ups of the two variants with chaos for one step.
+struct Row {
+    is_tuned: bool,
+    is_rare: bool,
+    speedups: [f64; 2],
+}
+
+/// Measures and prints one step. Returns its speed-ups, unless no variant catches it.
+fn measure(swarm: &str, step: &StepInfo) -> Option<[f64; 2]> {
+    let mut searches = VARIANTS.map(|sets| Search::new(swarm, step, sets, PILOT_RUNS_MAX + 100));
+    let is_open = |search: &Search| search.failures < FAILURES && search.seconds < SECONDS_MAX;
+    while searches.iter().any(is_open) {
+        searches.iter_mut().filter(|it| is_open(it)).for_each(|it| it.advance(it.batch()));
+    }
+    let cells = searches.each_ref().map(|search| {
+        let Search { failures, runs, .. } = search;
+        format!("{:7.1} ms {:>10}", search.millis_per_failure(), format!("{failures}/{runs}"))
+    });
+    println!("{swarm:38} {:26} {}", step.name, cells.join("  "));
+    let [written, added, alone] = searches.each_ref().map(Search::millis_per_failure);
+    searches.iter().any(|search| search.failures > 0).then_some([written / added, written / alone])
+}
+
+fn summarize(title: &str, rows: &[Row], keep: impl Fn(&Row) -> bool) {
+    let rows: Vec<_> = rows.iter().filter(|row| keep(row)).collect();
+    let mean = |variant: usize| {
+        (rows.iter().map(|row| row.speedups[variant].ln()).sum::<f64>() / rows.len() as f64).exp()
+    };
+    println!(
+        "{title:34} {:3} steps  × {:.2} with chaos  × {:.2} alone",
+        rows.len(),
+        mean(0),
+        mean(1)
+    );
+}
+
+#[expect(clippy::disallowed_methods, reason = "the developer selects protocols")]
+fn main() {
+    // An omitted step can make a handler panic.
+    std::panic::set_hook(Box::new(|_| {}));
+    let wanted: Vec<String> = std::env::args().skip(1).filter(|it| !it.starts_with('-')).collect();
+    let swarms: Vec<Swarm> = swarm_names().into_iter().map(Swarm::load).collect();
+    println!("{:65} {:>21}  {:>21}  {:>21}", "per failure", "as written", "with chaos", "alone");
+    let mut rows = Vec::new();
+    let registry = Registry::built_in();
+    for protocol in registry.protocols() {
+        let name = protocol.name();
+        let is_wanted = wanted.is_empty() || wanted.iter().any(|it| it == name);
+        for (index, step) in protocol.steps().iter().enumerate().filter(|_| is_wanted) {
+            let suitable = swarms.iter().filter(|swarm| {
+                swarm.protocol == name
+                    && swarm.reached.contains(&index)
+                    && swarm.sound.contains(&step.guards)
+            });
+            let Some((swarm, is_rare)) = pilot(&suitable.collect::<Vec<_>>(), step) else {
+                continue;
+            };
+            let is_tuned = TUNED_ON.contains(&name);
+            rows.extend(measure(swarm, step).map(|speedups| Row { is_tuned, is_rare, speedups }));
+        }
+    }
+    println!("\nspeed-up, geometric mean");
+    summarize("rare steps", &rows, |row| row.is_rare);
+    summarize("  protocols used for tuning", &rows, |row| row.is_rare && row.is_tuned);
+    summarize("  other protocols", &rows, |row| row.is_rare && !row.is_tuned);
+    summarize("all other steps", &rows, |row| !row.is_rare);
+}

@@ -1,0 +1,87 @@
+//! `--chaos` on the command line: every printed command reproduces what it describes.
+//!
+//! ```text
+//!   sweep --chaos ──▶ run ──▶ why ──▶ shrink ──▶ an ordinary scenario
+//! ```
+
+use crate::programs::{Folder, assert_says};
+use serde_json::Value;
+
+const SCENARIO: &str = r#"Scenario(
+    title: "no faults are written",
+    protocol: TwoPhaseCommit(participants: 2),
+    workload: Transfers(clients: 2, rate: "20/s", accounts: 4, until: "300ms"),
+    ablate: ["ForceDecision"],
+    checks: [AtomicCommit],
+    run: (for: "500ms"),
+)"#;
+
+fn folder(name: &str) -> Folder {
+    let folder = Folder::new(name);
+    folder.write("s.ron", SCENARIO);
+    folder
+}
+
+/// Returns the arguments of the first printed command that contains `part`.
+fn printed<'a>(output: &'a str, part: &str) -> Vec<&'a str> {
+    let mut commands = output.lines().filter_map(|line| line.split_once("splitbrain "));
+    let (_, command) = commands.find(|(_, command)| command.contains(part)).expect(output);
+    command.split(' ').collect()
+}
+
+#[test]
+fn a_failure_of_chaos_is_reproduced_explained_and_shrunk() {
+    let folder = folder("chaos_workflow");
+    let sweep = folder.expect(1, &["sweep", "s.ron", "--chaos", "-n", "300"]);
+    let run = printed(&sweep, "run s.ron");
+    let [_, _, "--seed", seed, "--chaos"] = run[..] else { panic!("{run:?}") };
+    assert!(!folder.expect(1, &run).contains("fired 0"), "unused rules are not listed");
+    folder.expect(0, &run[..4]);
+
+    let address = format!("s.ron@{seed}");
+    let why = folder.expect(0, &["why", &address, "--chaos", "--budget", "300"]);
+    assert_says(&why, &["without the crashes of chaos: holds", "with the step ForceDecision"]);
+    folder.expect(0, &printed(&why, "chaos.crash=false"));
+
+    folder.expect(0, &["shrink", &address, "--chaos", "-o", "small.ron"]);
+    let small = folder.read("small.ron");
+    assert!(!small.contains("    chaos:") && small.contains("do: Crash("), "{small}");
+    assert_says(&folder.expect(0, &["run", "small.ron"]), &["VIOLATED"]);
+}
+
+#[test]
+fn the_flag_and_the_section_are_the_same_run() {
+    let folder = folder("chaos_section");
+    let section =
+        |settings: &str| SCENARIO.replace("checks:", &format!("chaos: {settings}, checks:"));
+    folder.write("all.ron", &section("()"));
+    folder.write("some.ron", &section("(crash: false, loss: false, partition: false)"));
+    let hash = |arguments: &[&str]| {
+        let output = folder.command(&[&["run", "-f", "json"], arguments].concat()).output();
+        let text = String::from_utf8(output.unwrap().stdout).unwrap();
+        let document: Value = serde_json::from_str(&text).unwrap();
+        document.pointer("/0/trace_hash").expect(&text).clone()
+    };
+    assert_eq!(hash(&["s.ron", "--chaos"]), hash(&["all.ron"]));
+    assert_ne!(hash(&["s.ron"]), hash(&["all.ron"]));
+    assert_eq!(hash(&["some.ron", "--chaos"]), hash(&["some.ron"]));
+    assert_ne!(hash(&["some.ron"]), hash(&["all.ron"]));
+}
+
+#[test]
+fn a_sweep_with_chaos_does_not_depend_on_the_threads() {
+    let folder = folder("chaos_threads");
+    let sweep =
+        |threads| folder.expect(1, &["sweep", "s.ron", "--chaos", "-n", "300", "-j", threads]);
+    let results =
+        |text: String| text.lines().filter(|line| !line.contains("thread")).collect::<String>();
+    assert_eq!(results(sweep("1")), results(sweep("3")));
+}
+
+#[test]
+fn a_mistake_in_the_section_has_a_position_and_a_fix() {
+    let folder = folder("chaos_mistakes");
+    let check = |set| folder.expect(2, &["check", "s.ron", "--set", set]);
+    assert_says(&check("chaos.crashes=false"), &["s.ron:7:", "`crash`"]);
+    assert_says(&check("chaos.outage_max=0s"), &["s.ron:7:", "outage_max"]);
+}

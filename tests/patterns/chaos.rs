@@ -1,0 +1,230 @@
+//! Chaos finds omitted steps without written faults, and nothing in a correct protocol.
+//!
+//! ```text
+//!   a swarm without its faults, with chaos ──▶ holds · fails without a step · freezes to the same run
+//! ```
+
+use crate::pattern::{falls, is_violated, scenario};
+use splitbrain::{
+    base::{ids::Seed, text::source::EditedText},
+    engine::{
+        faults::script::RandomDecision,
+        observe::trace::{Recording, TraceKind},
+    },
+    scenario::{load::load, plan::Plan, registry::Registry, run::Run},
+    search::freeze::freeze,
+};
+use std::collections::BTreeSet;
+
+/// The folders whose `swarm.ron` represents a built-in protocol.
+const PROTOCOLS: [&str; 21] = [
+    "backup_restore",
+    "cdc",
+    "cqrs",
+    "data_sync",
+    "event_sourcing",
+    "idempotency_key",
+    "locking",
+    "migration",
+    "multi_master",
+    "outbox",
+    "primary_replica",
+    "quorum",
+    "raft",
+    "relay",
+    "retry_storm",
+    "saga_choreography",
+    "saga_orchestration",
+    "services",
+    "soft_delete",
+    "two_phase_commit",
+    "wal",
+];
+
+fn with_chaos(path: &str, sets: &[(&str, &str)]) -> Plan {
+    scenario(path, &[&[("faults", "[]"), ("chaos", "()")], sets].concat())
+}
+
+/// Returns the classes of the faults that have an effect in the first seeds.
+fn classes(plan: &Plan, seeds: u64) -> BTreeSet<&'static str> {
+    let mut runner = plan.runner();
+    let rules = (1..=seeds).flat_map(|seed| {
+        runner.judge(Seed(seed));
+        runner.rules()
+    });
+    rules.filter(|rule| rule.counts.effects > 0).map(|rule| rule.class).collect()
+}
+
+#[test]
+fn chaos_finds_nothing_in_a_correct_protocol() {
+    let seeds = if cfg!(debug_assertions) { 100 } else { 10_000 };
+    for folder in PROTOCOLS {
+        // A crash loop dead-letters an event, which these two protocols declare as an exception.
+        let has_dead_letters = ["cdc", "data_sync"].contains(&folder);
+        let sets =
+            Vec::from_iter(has_dead_letters.then_some(("protocol.broker.dead_letters", "Never")));
+        let plan = with_chaos(&format!("{folder}/swarm"), &sets);
+        let mut runner = plan.runner();
+        for seed in 1..=seeds {
+            let violated = runner.judge(Seed(seed)).1.into_iter().find(is_violated);
+            assert_eq!(violated, None, "{folder}/swarm@{seed} --chaos --set 'faults=[]' {sets:?}");
+        }
+    }
+}
+
+#[test]
+fn chaos_catches_rare_omissions_without_written_faults() {
+    for (path, step, property) in [
+        ("two_phase_commit/swarm", "RestoreLocks", "conservation"),
+        ("locking/swarm_leases", "ForceToken", "isolation"),
+        ("raft/swarm_short", "PersistVote", "raft.election_safety"),
+    ] {
+        let plan = with_chaos(path, &[("ablate", &format!("[{step:?}]"))]);
+        let mut runner = plan.runner();
+        assert!((1..=2_000).any(|seed| falls(property, &runner.judge(Seed(seed)).1)), "{step}");
+    }
+}
+
+#[test]
+fn the_guarantees_select_the_kinds_of_faults() {
+    let installed = |path: &str, sets: &[(&str, &str)]| -> BTreeSet<&str> {
+        with_chaos(path, sets).setup.rules.iter().map(|rule| rule.what.class()).collect()
+    };
+    let commit = classes(&with_chaos("two_phase_commit/swarm", &[]), 60);
+    let expected = [
+        "crash",
+        "cut",
+        "delay",
+        "duplicate",
+        "fail_force",
+        "lose",
+        "pause",
+        "process_crash",
+        "stall_disk",
+    ];
+    assert_eq!(commit, BTreeSet::from(expected));
+    let read_as_new = [("disk.failed_sync", "ReadAsNew")];
+    assert!(!installed("two_phase_commit/swarm", &read_as_new).contains("fail_force"));
+    assert!(
+        !installed("two_phase_commit/swarm", &[("network.order", "Fifo")]).contains("duplicate")
+    );
+    // Rot voids `progress`, which only the second swarm checks.
+    assert!(installed("wal/swarm", &[]).contains("rot"));
+    assert!(!installed("wal/swarm_standby", &[]).contains("rot"));
+    assert!(installed("quorum/swarm", &[]).contains("jump_clock"));
+    let by_clock = [("protocol", "Quorum(mode: Dynamo, order: CoordinatorClock)")];
+    assert!(!installed("quorum/swarm", &by_clock).contains("jump_clock"));
+}
+
+#[test]
+fn a_setting_overrides_the_guarantees() {
+    let plan = with_chaos("two_phase_commit/swarm", &[("chaos", "(wipe: true, pause: false)")]);
+    let classes = classes(&plan, 60);
+    assert!(classes.contains("wipe") && !classes.contains("pause"), "{classes:?}");
+}
+
+#[test]
+fn crashes_are_drawn_even_if_the_design_does_not_survive_them() {
+    let dual_write = [("protocol", "Outbox(publish: DualWrite(order: DatabaseFirst))")];
+    let plan = with_chaos("outbox/swarm", &dual_write);
+    assert!((1..=50).any(|seed| falls("publication.no_loss", &plan.runner().judge(Seed(seed)).1)));
+}
+
+/// Returns the rule, time and action of each injection.
+fn injections(plan: &Plan, seed: u64) -> Vec<(String, u64, String)> {
+    let decisions = plan.runner().run(Seed(seed), Recording::Full).decisions.into_iter();
+    let injections = decisions.filter_map(|decision| match decision {
+        RandomDecision::Strike(it) => {
+            let id = plan.setup.rules[usize::from(it.rule)].id.clone();
+            Some((id, it.at.as_nanos(), format!("{:?}", it.what)))
+        }
+        _ => None,
+    });
+    injections.collect()
+}
+
+#[test]
+fn omitting_a_step_or_a_kind_leaves_the_other_timed_faults_of_a_seed_unchanged() {
+    let crashes = |sets: &[(&str, &str)]| -> Vec<_> {
+        let plan = with_chaos("two_phase_commit/swarm", sets);
+        (1..=10)
+            .flat_map(|seed| injections(&plan, seed))
+            .filter(|it| it.0 == "chaos_crash")
+            .collect()
+    };
+    let original = crashes(&[]);
+    assert!(original.len() > 20);
+    assert_eq!(crashes(&[("chaos.partition", "false")]), original);
+    assert_eq!(crashes(&[("ablate", r#"["ResendDecision"]"#)]), original);
+}
+
+#[test]
+fn no_fault_starts_after_until() {
+    let plan = with_chaos("two_phase_commit/swarm", &[("chaos.until", "300ms")]);
+    let latest = (1..=20).flat_map(|seed| injections(&plan, seed)).map(|it| it.1).max();
+    // A crash inside a handler can follow a forced write that was stalled.
+    assert!(latest.is_some_and(|nanos| (250_000_000..500_000_000).contains(&nanos)), "{latest:?}");
+}
+
+#[test]
+fn chaos_stays_within_the_budget() {
+    let plan = with_chaos("two_phase_commit/swarm", &[("budget", "AtMost(unavailable: 1)")]);
+    let mut crashes = 0;
+    for seed in 1..=30 {
+        let mut down = BTreeSet::new();
+        for entry in plan.runner().run(Seed(seed), Recording::Full).entries {
+            if entry.kind == TraceKind::Crash {
+                crashes += u32::from(down.insert(entry.who));
+            } else if entry.kind == TraceKind::Boot {
+                down.remove(&entry.who);
+            }
+            assert!(down.len() <= 1, "seed {seed} at {}", entry.at);
+        }
+    }
+    assert!(crashes > 100, "{crashes}");
+}
+
+#[test]
+fn a_seed_is_the_same_run_whatever_ran_before() {
+    let plan = with_chaos("raft/swarm_short", &[]);
+    let mut reused = plan.runner();
+    for seed in (1..=30).map(Seed) {
+        assert_eq!(reused.judge(seed).0, plan.runner().run(seed, Recording::Full).hash);
+    }
+}
+
+#[test]
+fn a_scenario_without_a_quiet_tail_gets_one() {
+    let run = [("run", r#"(for: "2s")"#)];
+    let plan = with_chaos("two_phase_commit/swarm", &run);
+    assert_eq!(plan.setup.heal_at, Some(scenario("two_phase_commit/swarm", &run).setup.end));
+    for seed in 1..=20 {
+        let results = plan.runner().judge(Seed(seed)).1;
+        assert!(!results.iter().any(is_violated), "seed {seed}");
+        assert!(results.iter().any(|it| it.property == "progress" && it.exercised > 0));
+    }
+}
+
+/// The brokers of these protocols share one sync among queued forces, which can fail too.
+#[test]
+fn a_frozen_chaos_run_repeats_every_delivery_and_crash() {
+    let events = |run: &Run| -> Vec<_> {
+        let kept = [TraceKind::Deliver, TraceKind::Crash, TraceKind::Pause];
+        let entries = run.entries.iter().filter(|entry| kept.contains(&entry.kind));
+        entries.map(|entry| (entry.at, entry.kind, entry.who, entry.label)).collect()
+    };
+    for (path, seeds) in
+        [("saga_choreography/swarm", 15), ("outbox/swarm", 25), ("raft/swarm_short", 25)]
+    {
+        let plan = with_chaos(path, &[]);
+        for seed in 1..=seeds {
+            let run = plan.runner().run(Seed(seed), Recording::Full);
+            let text = EditedText::new(freeze(&plan, &run).text());
+            let frozen = load(&Registry::built_in(), "frozen", &text).expect("a frozen run loads");
+            assert!(
+                events(&frozen.runner().run(Seed(1), Recording::Full)) == events(&run),
+                "{path}@{seed}"
+            );
+        }
+    }
+}
