@@ -16,7 +16,8 @@
 //! A block ends early if a stop is requested. It counts only completed seeds.
 //!
 //! For expected violations, only the first seed of each fingerprint in a block is rerun. Otherwise
-//! a sweep in which every seed fails would take twice as long for no benefit.
+//! a sweep in which every seed fails would take twice as long for no benefit. Workers that share a
+//! block each rerun the first seed that they see, so those reruns are counted while merging.
 
 use super::{
     fingerprint::Fingerprint,
@@ -25,7 +26,7 @@ use super::{
     verdict::is_checker_panic,
 };
 use crate::{
-    base::ids::Seed,
+    base::{ids::Seed, table::Set},
     blocks::program::with_fresh_child,
     checkers::Verdict,
     engine::{
@@ -56,6 +57,39 @@ pub struct Worker<'p> {
     rerun: Runner<'p>,
     /// Whether every seed is rerun, in a new process of the user's program.
     pub(super) uses_fresh_children: bool,
+    seen: SeenFailures,
+}
+
+/// The fingerprints seen so far in one batch of seeds.
+#[derive(Default)]
+pub(super) struct SeenFailures {
+    batch: u64,
+    fingerprints: Set<Fingerprint>,
+}
+
+impl SeenFailures {
+    /// Forgets the fingerprints unless they belong to `batch`.
+    fn enter(&mut self, batch: u64) {
+        if self.batch != batch {
+            *self = Self { batch, ..Self::default() };
+        }
+    }
+
+    /// Returns whether the fingerprint is new.
+    fn insert(&mut self, fingerprint: &Fingerprint) -> bool {
+        !self.fingerprints.contains(fingerprint) && self.fingerprints.insert(fingerprint.clone())
+    }
+
+    /// Counts the seeds of `part` that were rerun only as the first of a fingerprint in their
+    /// batch. Parts must arrive in seed order.
+    pub(super) fn count_first_reruns(&mut self, batch: u64, part: &mut SeedBatchResult) {
+        self.enter(batch);
+        let new = part.tally.failures.iter().filter(|(fingerprint, _)| self.insert(fingerprint));
+        let is_uncounted =
+            |seed: &u64| !seed.is_multiple_of(RERUN_INTERVAL) && !part.failed.contains(seed);
+        let seeds: Set<u64> = new.map(|(_, first)| first.smallest).filter(is_uncounted).collect();
+        part.tally.twice += seeds.len() as u64;
+    }
 }
 
 /// The result of running one batch (block) of a sweep's seeds.
@@ -76,11 +110,26 @@ impl<'p> Worker<'p> {
             primary: plan.runner(),
             rerun: plan.runner(),
             uses_fresh_children: false,
+            seen: SeenFailures::default(),
         }
     }
 
     /// Runs one batch of seeds and returns its statistics.
     pub fn block(&mut self, seeds: impl Iterator<Item = Seed>) -> SeedBatchResult {
+        self.seen = SeenFailures::default();
+        let mut block = self.run_part(0, seeds);
+        SeenFailures::default().count_first_reruns(0, &mut block);
+        block
+    }
+
+    /// Runs some seeds of a batch, after any earlier ones that this worker has run. The result
+    /// lacks the reruns that [`SeenFailures::count_first_reruns`] adds.
+    pub(super) fn run_part(
+        &mut self,
+        batch: u64,
+        seeds: impl Iterator<Item = Seed>,
+    ) -> SeedBatchResult {
+        self.seen.enter(batch);
         let mut block = SeedBatchResult { tally: SweepStats::of(self.plan), failed: Vec::new() };
         for seed in seeds {
             self.run_seed(seed, &mut block);
@@ -108,19 +157,19 @@ impl<'p> Worker<'p> {
             }
             Err(panic) => vec![(Fingerprint::of_panic(panic, &self.plan.catalog), one_line(panic))],
         };
-        let is_new = found.iter().any(|(fingerprint, _)| !stats.failures.contains_key(fingerprint));
+        let is_new = found.iter().fold(false, |is_new, (one, _)| self.seen.insert(one) | is_new);
         let mut fails =
             found.iter().any(|(fingerprint, _)| !fingerprint.is_expected(&self.plan.expect));
         let hash = result.as_ref().map_or(0, |checked| checked.hash);
         for (fingerprint, message) in found {
             stats.record_failure(fingerprint, seed, hash, &message);
         }
-        if fails || is_new || self.uses_fresh_children || seed.0.is_multiple_of(RERUN_INTERVAL) {
+        let is_sampled = seed.0.is_multiple_of(RERUN_INTERVAL);
+        if fails || is_new || self.uses_fresh_children || is_sampled {
             let mut rerun =
                 || run_catching_panics(self.catch, || self.rerun.judged_and_rechecked(seed));
             let rerun_result =
                 if self.uses_fresh_children { with_fresh_child(rerun) } else { rerun() };
-            stats.twice += u64::from(!is_stopped(&rerun_result));
             if let (Ok(_), Err(panic)) = (&result, &rerun_result)
                 && is_checker_panic(panic)
             {
@@ -136,6 +185,8 @@ impl<'p> Worker<'p> {
                 stats.record_failure(fingerprint, seed, hash, &difference);
                 fails = true;
             }
+            let is_counted_here = fails || is_sampled || !is_new;
+            stats.twice += u64::from(is_counted_here && !is_stopped(&rerun_result));
             if rerun_result.is_err() {
                 self.rerun = self.plan.runner();
             }

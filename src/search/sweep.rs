@@ -11,14 +11,15 @@
 //! so the result does not depend on thread timing. Jobs do not spawn further jobs, so a
 //! work-stealing pool would only add a dependency.
 //!
-//! A user's program is about a thousand times slower than a built-in protocol, so its blocks are
-//! split into several jobs, and even a short sweep uses all threads.
+//! If there are too few blocks to keep all threads busy, each is split into several jobs. Their
+//! merged result equals that of the whole block. A user's program is about a thousand times slower
+//! than a built-in protocol, so its jobs are always small, and each is a batch of its own.
 //!
 //! Limits: a sweep stopped by a time limit or by the user ends at a machine-dependent seed. Its
 //! results up to that seed are exact.
 
 use super::{
-    block::{PanicCatcher, SeedBatchResult, Worker},
+    block::{PanicCatcher, SeedBatchResult, SeenFailures, Worker},
     fingerprint::Fingerprint,
     floors::CoverageFloor,
     quarantine::KnownFailure,
@@ -147,6 +148,11 @@ pub trait JobExecutor<B = SeedBatchResult> {
         make_worker: &(dyn Fn() -> JobFn<'w, B> + Sync),
         fold: &mut dyn FnMut(u64, B) -> ControlFlow<()>,
     ) -> WorkerStopReason;
+
+    /// Returns the number of jobs that can run at the same time.
+    fn parallelism(&self) -> usize {
+        1
+    }
 }
 
 /// A per-thread function that runs the job with a given index.
@@ -231,6 +237,22 @@ pub const FAILED_MAX: usize = 1_000;
 /// The number of seeds per job, for a scenario that runs a user's program.
 const PROGRAM_SEEDS_PER_JOB: u64 = 4;
 
+/// The number of jobs per thread below which blocks are split. Threads are then idle for about
+/// 1/32 of the sweep, while the last job ends.
+const JOBS_PER_THREAD_MIN: u64 = 16;
+
+/// Returns the number of seeds per job, which divides the size of a block.
+fn seeds_per_job(params: &SweepParams<'_>, threads: usize) -> u64 {
+    if params.plan.catalog.runs_program {
+        return PROGRAM_SEEDS_PER_JOB;
+    }
+    if threads <= 1 {
+        return SEEDS_PER_BLOCK;
+    }
+    let seeds = params.seeds.count() / params.slice.of;
+    1 << (seeds / (threads as u64 * JOBS_PER_THREAD_MIN)).clamp(1, SEEDS_PER_BLOCK).ilog2()
+}
+
 /// Runs a sweep, calling `on_block` with the index and statistics of each seed batch, in order.
 pub fn sweep(
     params: &SweepParams<'_>,
@@ -243,14 +265,16 @@ pub fn sweep(
         failed: Vec::new(),
         ending: SweepStopReason::Complete,
     };
-    let size = if plan.catalog.runs_program { PROGRAM_SEEDS_PER_JOB } else { SEEDS_PER_BLOCK };
+    let size = seeds_per_job(params, workers.parallelism());
     let jobs_per_block = SEEDS_PER_BLOCK / size;
+    let jobs_per_batch = if plan.catalog.runs_program { 1 } else { jobs_per_block };
     let make_worker = || -> JobFn<'_> {
         let mut worker = Worker::new(plan, catch);
         Box::new(move |job| {
             let (block, part) = (slice.block(job / jobs_per_block), job % jobs_per_block);
             worker.uses_fresh_children = plan.catalog.runs_program && (block, part) == (0, 0);
-            worker.block(seeds.block(block).skip((part * size) as usize).take(size as usize))
+            let seeds = seeds.block(block).skip((part * size) as usize).take(size as usize);
+            worker.run_part(job / jobs_per_batch, seeds)
         })
     };
     let jobs = slice.blocks(seeds.blocks()).checked_sub(1).map_or(0, |last| {
@@ -258,7 +282,9 @@ pub fn sweep(
     });
     // The index and the statistics of the block whose jobs are being folded.
     let mut open_block: Option<(u64, SweepStats)> = None;
-    let mut fold = |job: u64, block: SeedBatchResult| {
+    let mut seen = SeenFailures::default();
+    let mut fold = |job: u64, mut block: SeedBatchResult| {
+        seen.count_first_reruns(job / jobs_per_batch, &mut block);
         let index = slice.block(job / jobs_per_block);
         open_block.get_or_insert((index, SweepStats::default())).1.add(block.tally.clone());
         if let Some((_, tally)) = open_block.take_if(|_| (job + 1).is_multiple_of(jobs_per_block)) {
@@ -272,7 +298,8 @@ pub fn sweep(
                 && !known.iter().any(|known| known.covers(fingerprint))
         };
         let distinct = result.tally.failures.keys().filter(is_unexpected).count() as u64;
-        if failures_max.is_some_and(|max| max <= distinct) && job + 1 < jobs {
+        let is_between_batches = (job + 1).is_multiple_of(jobs_per_batch) && job + 1 < jobs;
+        if failures_max.is_some_and(|max| max <= distinct) && is_between_batches {
             result.ending = SweepStopReason::FailuresMax;
             return ControlFlow::Break(());
         }

@@ -19,4 +19,5 @@ mod property_tests;
 mod shrink;
 mod shrink_design;
 mod study;
+mod sweep_jobs;
 mod why;

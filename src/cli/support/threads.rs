@@ -182,6 +182,10 @@ impl<B: Send> JobExecutor<B> for ThreadPool<'_> {
             Dispatcher { pool: self, jobs, workers, results, next_job: 0, running: 0 }.run(fold)
         })
     }
+
+    fn parallelism(&self) -> usize {
+        self.count
+    }
 }
 
 fn worker_loop<'w, B>(

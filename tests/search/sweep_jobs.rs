@@ -1,0 +1,124 @@
+//! A short sweep is split into enough jobs for its threads, and its result does not depend on that.
+//!
+//! ```text
+//!   job 0 ─▶ worker 0    job 1 ─▶ worker 1    job 2 ─▶ worker 0    …    ──▶ the sequential result
+//! ```
+//!
+//! The workers take turns on one thread, so the tests depend on no timing.
+
+use splitbrain::{
+    scenario::{
+        load::{edit, load},
+        plan::Plan,
+        registry::Registry,
+    },
+    search::{
+        block::SeedBatchResult,
+        seeds::{Seeds, Slice},
+        sweep::{
+            JobExecutor, JobFn, SequentialExecutor, SweepParams, SweepResult, SweepStopReason,
+            WorkerStopReason, sweep,
+        },
+        sweep_stats::SweepStats,
+    },
+};
+use std::{cell::RefCell, ops::ControlFlow};
+
+/// Assigns jobs to workers in turn, and counts the seeds that each has run.
+struct RoundRobin(RefCell<Vec<u64>>);
+
+impl RoundRobin {
+    fn new(workers: usize) -> Self {
+        Self(RefCell::new(vec![0; workers]))
+    }
+}
+
+impl JobExecutor for RoundRobin {
+    fn run<'w>(
+        &self,
+        jobs: u64,
+        make_worker: &(dyn Fn() -> JobFn<'w> + Sync),
+        fold: &mut dyn FnMut(u64, SeedBatchResult) -> ControlFlow<()>,
+    ) -> WorkerStopReason {
+        let mut workers: Vec<_> = (0..self.parallelism()).map(|_| make_worker()).collect();
+        for job in 0..jobs {
+            let worker = job as usize % workers.len();
+            let result = workers[worker](job);
+            self.0.borrow_mut()[worker] += result.tally.seeds;
+            if fold(job, result).is_break() {
+                break;
+            }
+        }
+        WorkerStopReason::Done
+    }
+
+    fn parallelism(&self) -> usize {
+        self.0.borrow().len()
+    }
+}
+
+/// A short swarm of two-phase commit in which some seeds block.
+fn blocking(expect: &str) -> Plan {
+    let text = include_str!("../../scenarios/two_phase_commit/swarm.ron");
+    let sets = [
+        ("workload.until", "300ms"),
+        ("checks", "[NoBlocking(limit: \"150ms\")]"),
+        ("expect", expect),
+    ];
+    let sets = sets.map(|(path, value)| (path.to_owned(), value.to_owned()));
+    let edited = edit(text, &sets).expect("the paths exist");
+    load(&Registry::built_in(), "swarm", &edited).expect("the scenario is valid")
+}
+
+/// Returns the result of a sweep, and the statistics of each of its blocks.
+fn swept(
+    plan: &Plan,
+    seeds: u64,
+    slice: Slice,
+    executor: &dyn JobExecutor,
+) -> (SweepResult, Vec<(u64, SweepStats)>) {
+    let seeds = Seeds::range(1, seeds).expect("there are seeds");
+    let catch = |run: &mut dyn FnMut()| {
+        run();
+        Ok(())
+    };
+    let params = SweepParams {
+        plan,
+        seeds: &seeds,
+        slice,
+        failures_max: Some(1),
+        known: &[],
+        catch: &catch,
+    };
+    let mut blocks = Vec::new();
+    let result = sweep(&params, executor, &mut |index, stats| blocks.push((index, stats.clone())));
+    (result, blocks)
+}
+
+#[test]
+fn two_threads_share_a_hundred_seeds_evenly() {
+    let executor = RoundRobin::new(2);
+    swept(&blocking("Violates(\"no_blocking\")"), 100, Slice::WHOLE, &executor);
+    assert_eq!(*executor.0.borrow(), [50, 50]);
+}
+
+#[test]
+fn split_blocks_count_the_same_reruns_of_expected_failures() {
+    let plan = blocking("Violates(\"no_blocking\")");
+    for slice in [Slice::WHOLE, Slice { index: 2, of: 2 }] {
+        let whole = swept(&plan, 300, slice, &SequentialExecutor);
+        let stats = &whole.0.tally;
+        assert!(stats.twice > stats.seeds / 64 && stats.failing == 0, "{stats:?}");
+        for workers in [2, 7] {
+            assert_eq!(swept(&plan, 300, slice, &RoundRobin::new(workers)), whole);
+        }
+    }
+}
+
+#[test]
+fn the_failure_limit_stops_a_split_sweep_at_the_end_of_a_block() {
+    let plan = blocking("Holds");
+    let whole = swept(&plan, 300, Slice::WHOLE, &SequentialExecutor);
+    assert_eq!((whole.0.ending, whole.0.tally.seeds), (SweepStopReason::FailuresMax, 256));
+    assert_eq!(swept(&plan, 300, Slice::WHOLE, &RoundRobin::new(3)), whole);
+}
