@@ -17,6 +17,9 @@
 //! values are not cryptographically secure. Names whose 64-bit keys collide share their draws,
 //! which becomes likely only with billions of names.
 
+mod large_counts;
+
+use self::large_counts::LargeCounts;
 use super::{digest::hash_text, ids::Seed};
 use rand_chacha::{
     ChaCha8Rng,
@@ -125,21 +128,26 @@ impl DrawKey {
 ///
 /// Counts must be exact: if a heartbeat shared a counter with another message, it would shift that
 /// message's draws. The table therefore grows with the number of keys and keeps its capacity. Most
-/// lookups insert a new key, touching four bytes of the index and the end of `counts`. With
-/// thousands of nodes, even that misses the cache.
+/// lookups insert a new key, touching four bytes of the index and the end of `counts`. A
+/// repeated key costs two dependent reads, so a table that outgrows the cache moves to `large`,
+/// where it costs one.
 #[derive(Clone, Debug)]
 pub struct AttemptCounts {
     /// Open-addressing index. A cell is 0 if empty. Otherwise its high bits come from the key and
     /// its low bits are a 1-based index into `counts`.
     index: Vec<u32>,
     counts: Vec<(DrawKey, u32)>,
+    /// Replaces `index` and `counts` if present.
+    large: Option<LargeCounts>,
 }
 
 const CELLS_MIN: usize = 64;
+/// The number of keys at which `index` and `counts` fill a typical second-level cache.
+const LARGE_KEYS_MIN: usize = 1 << 15;
 
 impl Default for AttemptCounts {
     fn default() -> Self {
-        Self { index: vec![0; CELLS_MIN], counts: Vec::new() }
+        Self { index: vec![0; CELLS_MIN], counts: Vec::new(), large: None }
     }
 }
 
@@ -148,11 +156,20 @@ impl AttemptCounts {
     pub fn clear(&mut self) {
         self.index.fill(0);
         self.counts.clear();
+        if let Some(large) = &mut self.large {
+            match large.len() < LARGE_KEYS_MIN {
+                true => self.large = None,
+                false => large.clear(),
+            }
+        }
     }
 
     /// Counts an attempt for `key` and returns its zero-based number.
     #[inline(always)]
     pub fn next(&mut self, key: DrawKey) -> u32 {
+        if let Some(large) = &mut self.large {
+            return large.next(key);
+        }
         let mask = self.index.len() - 1;
         let (mut cell, tag) = (key.0 as usize & mask, tag_bits(key, mask));
         while self.index[cell] != 0 {
@@ -176,6 +193,10 @@ impl AttemptCounts {
 
     #[cold]
     fn grow(&mut self) {
+        if self.counts.len() >= LARGE_KEYS_MIN {
+            self.large = Some(LargeCounts::of(&self.counts));
+            return;
+        }
         let mask = self.index.len() * if self.index.len() < 1 << 14 { 4 } else { 2 } - 1;
         self.index = vec![0; mask + 1];
         for (nth, &(key, _)) in (1..).zip(&self.counts) {
@@ -239,6 +260,20 @@ mod tests {
                     assert_eq!(attempts.next(key(&draws, "Prepare", topic)), attempt);
                 }
             }
+            attempts.clear();
+        }
+    }
+
+    #[test]
+    fn counts_survive_the_move_to_the_large_table_and_back() {
+        let draws = Draws::new(Seed(1));
+        let mut attempts = AttemptCounts::default();
+        for keys in [200_000, 40_000, 10, 10, 40_000] {
+            for topic in 0..keys {
+                assert_eq!(attempts.next(key(&draws, "Prepare", topic)), 0);
+                assert_eq!(attempts.next(key(&draws, "Prepare", topic)), 1);
+            }
+            assert!((0..keys).all(|topic| attempts.next(key(&draws, "Prepare", topic)) == 2));
             attempts.clear();
         }
     }

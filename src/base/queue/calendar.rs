@@ -43,7 +43,9 @@ pub(crate) struct CalendarQueue<T> {
     cancelled: usize,
 }
 
+/// Aligned to a cache line, so that prefetching an event also fetches its time and tag.
 #[derive(Clone, Debug)]
+#[repr(align(64))]
 struct Slot<T> {
     at: Time,
     /// `EventTag::NONE` if the slot is free.

@@ -18,6 +18,8 @@ use crate::base::{
 };
 use std::{cmp::Reverse, fmt::Debug};
 
+const _: () = assert!(size_of::<QueuedEvent>() <= 40, "a queue slot fits in one cache line");
+
 /// The current time and the pending events.
 #[derive(Clone, Debug)]
 pub(crate) struct Scheduler {
