@@ -6,4 +6,5 @@
 pub mod counters;
 pub mod inspect;
 pub(super) mod observer;
+pub(crate) mod outline;
 pub mod trace;

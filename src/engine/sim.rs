@@ -12,6 +12,7 @@ pub(super) mod deferred_effect;
 pub(super) mod effects;
 pub(super) mod event;
 mod interruption;
+pub(crate) mod limits;
 pub(super) mod node;
 pub(super) mod payloads;
 pub(super) mod random_source;

@@ -25,6 +25,7 @@ use crate::{
     },
     scenario::run::Run,
 };
+use std::cell::LazyCell;
 
 /// A notable event or period of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -114,7 +115,6 @@ fn omitted_highlight(run: &Run, omitted: usize) -> Highlight {
 }
 
 fn crashes(run: &Run, spans: &RunSpans) -> Vec<Highlight> {
-    let formatter = EventFormatter::of(run);
     // The components of a system share one step for all forced writes, which locates nothing.
     let is_informative = |step: &u16| {
         run.catalog.architecture.is_none()
@@ -123,10 +123,10 @@ fn crashes(run: &Run, spans: &RunSpans) -> Vec<Highlight> {
     let describe = |down: &TimeSpan<Downtime>| {
         let last_step = down.subject.last_step.filter(is_informative);
         let interrupted = match (down.subject.next_step, &down.subject.forcing, last_step) {
-            (Some(step), ..) => format!(" just before the step {}", formatter.step_name(step)),
+            (Some(step), ..) => format!(" just before the step {}", run.catalog.step(step)),
             (_, Some(record), _) => format!(" while it was forcing {}", sanitize(record)),
             (_, None, Some(step)) => {
-                format!(" (the last step it passed: {})", formatter.step_name(step))
+                format!(" (the last step it passed: {})", run.catalog.step(step))
             }
             (_, None, None) => String::new(),
         };
@@ -145,7 +145,7 @@ fn crashes(run: &Run, spans: &RunSpans) -> Vec<Highlight> {
 }
 
 fn other_faults(run: &Run) -> Vec<Highlight> {
-    let formatter = EventFormatter::of(run);
+    let formatter = LazyCell::new(|| EventFormatter::of(run));
     let disturbed = run.entries.iter().filter(|entry| entry.kind == TraceKind::Disturb);
     let describe = |entry: &TraceEntry| Highlight {
         at: entry.at,

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     base::{
-        ids::{NodeId, Seed},
+        ids::{EventId, NodeId, Seed},
         text::{
             decode::decode_named,
             diagnostic::Diagnostic,
@@ -104,7 +104,8 @@ impl Plan {
     /// step.
     pub fn runner_of(&self, setup: Arc<RunSetup>) -> Runner<'_> {
         let simulation = self.configured.simulation(setup.clone());
-        let checks = CheckerSet { checkers: self.checkers(), signals: None };
+        let checks =
+            CheckerSet { checkers: self.checkers(), signals: None, signals_max: usize::MAX };
         Runner { plan: self, setup, simulation, checks }
     }
 
@@ -242,13 +243,21 @@ struct CheckerSet {
     checkers: Vec<Box<dyn Checker>>,
     /// All checker events, if they are being recorded.
     signals: Option<Vec<Signal>>,
+    /// The number of checker events beyond which all are dropped; zero once that has happened.
+    signals_max: usize,
 }
+
+/// The maximum number of checker events that an outlined run keeps.
+pub(crate) const OUTLINE_SIGNALS_MAX: usize = 4_000_000;
 
 impl SignalSink for CheckerSet {
     fn on_signal(&mut self, signal: &Signal) {
         self.checkers.iter_mut().for_each(|checker| checker.on_signal(signal));
         if let Some(signals) = &mut self.signals {
             signals.push(*signal);
+            if signals.len() > self.signals_max {
+                (self.signals, self.signals_max) = (None, 0);
+            }
         }
     }
 }
@@ -270,7 +279,7 @@ impl Runner<'_> {
     /// If a witness fails its recheck, which is a bug in a checker.
     pub fn run(&mut self, seed: Seed, recording: Recording) -> Run {
         let output = self.execute(seed, recording);
-        self.recheck_and_build(seed, recording, output)
+        self.recheck_and_build(seed, output)
     }
 
     /// Runs a seed and records its checker events but no trace. Witnesses are still rechecked.
@@ -279,7 +288,23 @@ impl Runner<'_> {
         self.checks.signals = Some(Vec::new());
         let end = self.simulation.run(&mut self.checks);
         let output = self.finish(end);
-        self.recheck_and_build(seed, Recording::Full, output)
+        self.recheck_and_build(seed, output)
+    }
+
+    /// Runs a seed and records only what its summary needs, with all texts from `text_from` on. A
+    /// run with more than [`OUTLINE_SIGNALS_MAX`] checker events keeps none of them.
+    pub(crate) fn run_outlined(&mut self, seed: Seed, text_from: EventId) -> Run {
+        self.reset(seed, Recording::Full);
+        self.simulation.start_outline(text_from);
+        self.checks.signals_max = OUTLINE_SIGNALS_MAX;
+        let end = self.simulation.run(&mut self.checks);
+        let output = self.finish(end);
+        self.recheck_and_build(seed, output)
+    }
+
+    /// Returns whether the latest run had too many checker events to keep.
+    pub(crate) fn has_dropped_signals(&self) -> bool {
+        self.checks.signals_max == 0
     }
 
     /// Checks a run that was interrupted, as if it had reached the event limit.
@@ -288,25 +313,20 @@ impl Runner<'_> {
         let (outcome, end) = (StopReason::LimitReached, self.plan.setup.end);
         let end = RunSummary { outcome, quiet_at: at, progress_at: at, end, healed: false };
         let output = self.finish(end);
-        self.recheck_and_build(seed, Recording::Full, output)
+        self.recheck_and_build(seed, output)
     }
 
-    fn recheck_and_build(
-        &mut self,
-        seed: Seed,
-        recording: Recording,
-        (end, waiting, mut results): RunOutput,
-    ) -> Run {
-        let signals = self.checks.signals.take().unwrap_or_default();
-        if recording == Recording::Full {
-            self.recheck(&results, &signals);
+    fn recheck_and_build(&mut self, seed: Seed, (end, waiting, mut results): RunOutput) -> Run {
+        let signals = self.checks.signals.take();
+        if let Some(signals) = &signals {
+            self.recheck(&results, signals);
             for result in &mut results {
                 if let Verdict::Violated(witness) = &mut result.verdict {
-                    expand_citations(&self.plan.catalog, witness, &signals);
+                    expand_citations(&self.plan.catalog, witness, signals);
                 }
             }
         }
-        self.build_run(seed, (end, waiting, results), signals)
+        self.build_run(seed, (end, waiting, results), signals.unwrap_or_default())
     }
 
     /// Returns the partial run after a handler panicked: everything recorded so far, without
@@ -388,6 +408,7 @@ impl Runner<'_> {
         let checks = &mut self.checks;
         checks.checkers.iter_mut().for_each(|checker| checker.reset());
         checks.signals = (recording == Recording::Full).then(Vec::new);
+        checks.signals_max = usize::MAX;
         self.simulation.reset(seed, recording);
     }
 

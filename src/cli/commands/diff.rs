@@ -18,6 +18,7 @@ use crate::{
         support::{
             address::{ResolvedRun, RunArguments},
             divergence,
+            limits::truncation_note,
             overrides::Overrides,
             panics::{blame, catch_panic},
         },
@@ -104,6 +105,7 @@ fn run_side(environment: &Environment<'_>, arguments: &RunArguments) -> Result<C
         environment.eprint(&format!("error[SB0502]: {}: {panic}\n", arguments.run));
         blame(&panic, &resolved.file.plan.protocol).1
     })?;
+    environment.eprint(&truncation_note(&runner, &run));
     environment.verify_hash(arguments, &resolved, run.hash)?;
     let events = divergence::describe_for_display(&run);
     Ok(ComparedRun { resolved, run, events })

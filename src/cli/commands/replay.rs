@@ -23,6 +23,7 @@ use crate::{
         support::{
             address::{ResolvedRun, RunArguments},
             divergence,
+            limits::truncation_note,
             panics::{blame, catch_panic},
         },
     },
@@ -97,6 +98,7 @@ pub(crate) fn replay(environment: &Environment<'_>, arguments: &Arguments) -> Co
             return replay_to_panic(environment, arguments, resolved, run, &panic);
         }
     };
+    environment.eprint(&truncation_note(&runner, &run));
     let comparison = compare(&resolved, &run, &runner, &divergence::describe_events(&run));
     drop(runner);
     let code = if comparison.same { Code::AsExpected } else { Code::Diverged };

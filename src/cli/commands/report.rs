@@ -17,6 +17,7 @@ use crate::{
         support::{
             address::RunArguments,
             divergence::ensure_repeatable,
+            limits::truncation_note,
             panics::{blame, catch_panic},
             paths::{ReportFolder, RunIdentity, canonical_path},
         },
@@ -70,6 +71,7 @@ pub(crate) fn report(environment: &Environment<'_>, arguments: &Arguments) -> Co
             with_panic(runner.so_far(seed), &panic)
         }
     };
+    environment.eprint(&truncation_note(&runner, &run));
     if let Err(code) = environment.verify_hash(&arguments.run, &resolved, run.hash) {
         return code;
     }

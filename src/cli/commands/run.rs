@@ -4,16 +4,17 @@
 //!   load all ──▶ run(seed) ──▶ summary · timeline · json ──▶ reports ──▶ most severe exit code
 //! ```
 //!
-//! All files are loaded before any is run. Runs are fully recorded for display. Recording does not
-//! change the trace hash, which `--verify-determinism` checks. A panic in a handler is reported as
-//! a protocol failure with its seed, and does not abort the command.
+//! All files are loaded before any is run. Recording does not change the trace hash, which
+//! `--verify-determinism` checks. A panic in a handler is reported as a protocol failure with its
+//! seed, and does not abort the command.
 //!
 //! This file is long because it reports both complete and interrupted runs in every output format.
 
 mod export;
 mod hints;
+mod simulate;
 
-use self::{export::ExportFormat, hints::event_limit_message};
+use self::{export::ExportFormat, hints::event_limit_message, simulate::Aborted};
 use crate::{
     base::{
         ids::Seed,
@@ -40,8 +41,8 @@ use crate::{
     engine::{
         api::program::FAILURE_PREFIX,
         faults::FaultCondition,
-        observe::trace::{ENGINE_EPOCH, Recording},
-        sim::{cancel::CANCELLED_MESSAGE, runner::StopReason, setup::RunSetup},
+        observe::trace::ENGINE_EPOCH,
+        sim::{runner::StopReason, setup::RunSetup},
     },
     manual::preset::footer,
     report::{
@@ -279,13 +280,11 @@ impl ScenarioRunner<'_> {
         if plan.catalog.runs_program && is_interrupted() {
             return Code::Interrupted;
         }
-        let run = match catch_panic(|| runner.run(seed, Recording::Full)) {
+        let run = match self.simulate(&mut runner) {
             Ok(run) => run,
-            Err(panic) if panic == CANCELLED_MESSAGE => {
-                return self.report_interrupted(&mut runner, results);
-            }
-            Err(panic) => {
-                let run = with_panic(runner.so_far(seed), &panic);
+            Err(Aborted::Interrupted) => return self.report_interrupted(&mut runner, results),
+            Err(Aborted::Panicked(panic, run)) => {
+                let run = with_panic(*run, &panic);
                 let code = self.report_panic(&panic, &run, &mut results.objects);
                 let culprit = if is_checker_panic(&panic) { "a checker" } else { &plan.protocol };
                 results.reason = format!("{culprit} panicked");
@@ -294,7 +293,6 @@ impl ScenarioRunner<'_> {
                 return code;
             }
         };
-        let run = self.rerun_if_truncated(&mut runner, run);
         if self.arguments.verify_determinism
             && let Err(difference) = verify_determinism(plan, &mut runner, &run)
         {
@@ -303,7 +301,7 @@ impl ScenarioRunner<'_> {
         }
         let met = plan.expectation(&run.judgements);
         results.reason = expectation(plan, &met).text;
-        let mut code = self.exit_code(&run, &met);
+        let mut code = self.exit_code(&runner, &run, &met);
         if self.hash.is_some_and(|hash| !hash.matches(run.hash)) {
             self.environment.eprint(&format!(
                 "error: {}@{seed} is another run by now: its trace hash is {:032x}{}\n",
@@ -361,29 +359,10 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    /// If `run` hit the recording limit, reruns it without recording to obtain the verdicts.
-    fn rerun_if_truncated(&self, runner: &mut Runner<'_>, run: Run) -> Run {
-        if run.end.outcome != StopReason::LimitReached {
-            return run;
-        }
-        match catch_panic(|| runner.run(run.seed, Recording::HashOnly)) {
-            Ok(unrecorded) if unrecorded.end.outcome != StopReason::LimitReached => {
-                let events = unrecorded.counters.events;
-                self.environment.eprint(&format!(
-                    "note: {}@{} has {events} events, too many to record: verdicts only; --until \
-                     or a shorter `run.for` shows what happens\n",
-                    run.name, run.seed
-                ));
-                unrecorded
-            }
-            _ => run,
-        }
-    }
-
-    fn exit_code(&self, run: &Run, met: &ExpectationResult) -> Code {
+    fn exit_code(&self, runner: &Runner<'_>, run: &Run, met: &ExpectationResult) -> Code {
         match met {
             _ if run.end.outcome == StopReason::LimitReached => {
-                self.environment.eprint(&event_limit_message(&self.file.plan, run));
+                self.environment.eprint(&event_limit_message(&self.file.plan, runner, run));
                 Code::Inconclusive
             }
             ExpectationResult::Yes => Code::AsExpected,

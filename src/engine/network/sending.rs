@@ -256,6 +256,7 @@ impl Core {
         let at = self.arrival_time(envelope.from.into(), envelope.to.into(), latency);
         let copy = Envelope { message: self.payloads.copy_message(envelope.message), ..envelope };
         self.schedule_with_cause(at, EventClass::Delivery, Event::Deliver(copy), sent);
+        self.limit_messages_in_flight();
     }
 
     /// Counts, traces and frees a message that will not be delivered.

@@ -113,7 +113,9 @@ impl Observer {
 
     pub(crate) fn log_decision(&mut self, decision: RandomDecision) {
         debug_assert!(self.is_recording(), "only a recorded run logs decisions");
-        self.decisions.push(decision);
+        if self.trace.is_recording_all() {
+            self.decisions.push(decision);
+        }
     }
 
     pub(crate) fn progress_at(&self) -> Time {

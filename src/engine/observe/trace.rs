@@ -11,15 +11,20 @@
 //! a cause (the send of a delivery, the force of a completion). With per-node order this gives the
 //! happens-before relation, from which vector clocks can be derived.
 //!
-//! Limits: a recording holds every entry and a text for each message.
+//! Limits: a full recording holds every entry and a text for each message, up to the limits in
+//! `sim/limits.rs`. An outline (`outline.rs`) holds few of them.
 
+use super::outline::Outline;
 use crate::{
     base::{
         digest::StableHasher,
         ids::{EventId, Seed},
         time::Time,
     },
-    engine::network::{Endpoint, LossReason},
+    engine::{
+        network::{Endpoint, LossReason},
+        sim::limits::{MemoryLimit, RECORDED_TEXT_BYTES_MAX},
+    },
 };
 
 /// The version of everything that run hashes depend on. It is part of a run's identity: the same
@@ -198,6 +203,11 @@ pub struct Trace {
     prefixes: Vec<u64>,
     recording: Recording,
     entries: Vec<TraceEntry>,
+    /// `None` if a recording keeps every entry.
+    outline: Option<Outline>,
+    /// The total length of the texts in a full recording.
+    text_bytes: usize,
+    exceeded_limit: Option<MemoryLimit>,
 }
 
 /// The trace text for a protocol step that a crash prevented.
@@ -231,6 +241,33 @@ impl Trace {
         self.until_prefix = STRIDE_MIN;
         self.prefixes.clear();
         self.entries.clear();
+        (self.outline, self.text_bytes, self.exceeded_limit) = (None, 0, None);
+    }
+
+    /// Reduces the rest of this recording to an outline, with all texts from `text_from` on.
+    pub(crate) fn start_outline(&mut self, text_from: EventId) {
+        self.outline = Some(Outline::new(text_from));
+    }
+
+    /// Returns whether the run is recorded with every entry and random decision.
+    pub(crate) fn is_recording_all(&self) -> bool {
+        self.is_recording() && self.outline.is_none()
+    }
+
+    /// Returns whether the entry of the latest event, which has this kind, needs its text.
+    pub(crate) fn keeps_text(&self, kind: TraceKind) -> bool {
+        self.outline.is_none_or(|outline| outline.keeps_text(self.latest(), kind))
+    }
+
+    /// Returns the memory limit that ended the run, if any.
+    #[inline]
+    pub(crate) fn exceeded_limit(&self) -> Option<MemoryLimit> {
+        self.exceeded_limit
+    }
+
+    /// Ends the run after the current event.
+    pub(crate) fn stop_at(&mut self, limit: MemoryLimit) {
+        self.exceeded_limit.get_or_insert(limit);
     }
 
     #[inline]
@@ -303,6 +340,14 @@ impl Trace {
         fold.word(pack_event(entry.at, entry.kind, entry.who, entry.peer, entry.label));
         fold.word(content);
         entry.word = fold.short();
+        if let Some(outline) = &mut self.outline {
+            outline.prune(&mut self.entries);
+        } else {
+            self.text_bytes += entry.text.len();
+            if self.text_bytes > RECORDED_TEXT_BYTES_MAX {
+                self.stop_at(MemoryLimit::RecordedText);
+            }
+        }
         self.entries.push(entry);
     }
 

@@ -45,9 +45,15 @@ pub fn has_stopped() -> bool {
 /// Periodically checks for cancellation, and unwinds with [`RunCancelled`] if it is requested.
 #[inline]
 pub(crate) fn poll(events: u64) {
-    if events % POLL_INTERVAL == POLL_INTERVAL - 1 {
+    if is_poll_due(events) {
         unwind_if_cancelled();
     }
+}
+
+/// Returns whether a run should poll after this many events.
+#[inline]
+pub(super) fn is_poll_due(events: u64) -> bool {
+    events % POLL_INTERVAL == POLL_INTERVAL - 1
 }
 
 /// Unwinds with [`RunCancelled`] if cancellation is requested.

@@ -20,6 +20,7 @@ use super::{
     clock::{Clock, ClockSkew},
     event::{Event, QueuedEvent},
     interruption::Interruption,
+    limits::{MESSAGES_IN_FLIGHT_MAX, MemoryLimit},
     node::NodeRuntime,
     payloads::{Payload, PayloadStore, Payloads, SlotPolicy},
     random_source::RandomSource,
@@ -231,6 +232,15 @@ impl Core {
         self.scheduler.pop(end, prefetch)
     }
 
+    /// Ends the run after the current event if too many messages have been in flight at once.
+    #[cold]
+    pub(crate) fn limit_messages_in_flight(&mut self) {
+        let [messages, ..] = self.payloads.slot_counts();
+        if messages > MESSAGES_IN_FLIGHT_MAX {
+            self.observer.trace_mut().stop_at(MemoryLimit::MessagesInFlight);
+        }
+    }
+
     /// Returns the scripted delay, or else the random value `drawn`, and logs the decision in a
     /// recorded run.
     #[cold]
@@ -290,7 +300,8 @@ impl Core {
             content,
         );
         if self.observer.is_recording() {
-            self.record_entry(kind, endpoints, label, content, text());
+            let text = if self.observer.trace().keeps_text(kind) { text() } else { String::new() };
+            self.record_entry(kind, endpoints, label, content, text);
         }
         event
     }
@@ -330,7 +341,9 @@ impl Core {
         content: u64,
         payload: Payload,
     ) {
-        self.record_entry(kind, endpoints, label, content, self.format_payload(payload));
+        let keeps_text = self.observer.trace().keeps_text(kind);
+        let text = if keeps_text { self.format_payload(payload) } else { String::new() };
+        self.record_entry(kind, endpoints, label, content, text);
     }
 
     /// Records the entry of the latest event.

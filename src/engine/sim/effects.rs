@@ -126,8 +126,8 @@ impl Core {
         let digest = self.payloads.digest(Payload::Record(record));
         let label = self.catalog.records.index(&digest);
         let endpoint = Endpoint::from(node);
-        let text =
-            self.observer.is_recording().then(|| self.format_payload(Payload::Record(record)));
+        let keeps_text = self.observer.trace().is_recording_all();
+        let text = keeps_text.then(|| self.format_payload(Payload::Record(record)));
         let event = self.trace_event(
             TraceKind::Write,
             (endpoint, endpoint),

@@ -13,13 +13,14 @@
 //! This file is long because it holds the three traits together with their implementations.
 
 use super::{
+    limits::EVENTS_MAX,
     setup::RunSetup,
-    world::{EVENTS_MAX, SignalSink, World},
+    world::{SignalSink, World},
 };
 use crate::{
     base::{
         draws::name_hash,
-        ids::{ClientId, NodeId, Seed},
+        ids::{ClientId, EventId, NodeId, Seed},
         labels::Labels,
         settings::{Defaults, SettingsSchema},
         symbol::intern_list,
@@ -150,6 +151,10 @@ pub trait Simulation {
     fn run(&mut self, sink: &mut dyn SignalSink) -> RunSummary;
     /// Lowers the event limit of unrecorded runs.
     fn limit(&mut self, _events_max: u64) {}
+    /// Reduces the rest of a recording to what a summary needs: faults, the work that crashes
+    /// interrupt, and the latest entries. Other entries have texts only from `text_from` on.
+    #[doc(hidden)]
+    fn start_outline(&mut self, _text_from: EventId) {}
     /// Handles the next event without checking it. Returns false when the run is over.
     fn step(&mut self) -> bool;
     /// Clones the simulation in its current state.
@@ -558,6 +563,9 @@ impl<P: Protocol> Simulation for World<P> {
     }
     fn limit(&mut self, events_max: u64) {
         self.events_max = events_max.min(EVENTS_MAX);
+    }
+    fn start_outline(&mut self, text_from: EventId) {
+        self.core.observer.trace_mut().start_outline(text_from);
     }
     fn step(&mut self) -> bool {
         self.core.observer.counters().events < EVENTS_MAX && Self::step(self, &mut ())

@@ -13,12 +13,14 @@
 //! A world is plain data that can be cloned and hashed, so the explorer can run the same protocol
 //! code in every order. Only code that needs the protocol's types is generic.
 //!
-//! Limits: a run stops at its end time, when no event is pending, or at an event limit, which is
-//! reported.
+//! Limits: a run stops at its end time, when no event is pending, or at a limit in
+//! `limits.rs`, which is reported.
 
 use super::{
+    cancel,
     core::Core,
     event::{Envelope, Event, QueuedEvent},
+    limits::{EVENTS_MAX, EVENTS_PER_INSTANT_MAX, MemoryLimit, RECORDED_EVENTS_MAX},
     node::{FORCING, PAUSED, SERVING},
     payloads::{Payload, PayloadStore, Payloads as _, SlotPolicy, TimerSlot},
     runner::{Catalog, RunSummary, StopReason},
@@ -42,14 +44,6 @@ use crate::{
     },
 };
 use std::sync::Arc;
-
-/// The event limit of a run. Reaching it indicates a livelock.
-pub(crate) const EVENTS_MAX: u64 = 20_000_000;
-/// The event limit of a recorded run, which needs about 500 bytes per event.
-const RECORDED_EVENTS_MAX: u64 = 4_000_000;
-/// The event limit of a single instant. It exceeds any client count, so reaching it means that time
-/// has stopped advancing.
-const EVENTS_PER_INSTANT_MAX: u32 = 1 << 18;
 
 /// A consumer of a run's checker events, such as a set of checkers.
 pub trait SignalSink {
@@ -75,7 +69,7 @@ pub struct World<P: Protocol> {
     pub(crate) core: Core<PayloadStore<P>>,
     /// Whether any node runs handlers concurrently.
     has_concurrent_nodes: bool,
-    /// The event limit of an unrecorded run.
+    /// The event limit of a run that is not fully recorded.
     pub(crate) events_max: u64,
 }
 
@@ -128,17 +122,23 @@ impl<P: Protocol> World<P> {
     pub fn run_until(&mut self, until: Time, sink: &mut dyn SignalSink) -> RunSummary {
         let end = self.core.setup.end;
         let (mut instant, mut events_at_instant) = (self.core.now(), 0);
-        let events_max =
-            if self.core.observer.is_recording() { RECORDED_EVENTS_MAX } else { self.events_max };
+        let is_recording_all = self.trace().is_recording_all();
+        let events_max = if is_recording_all { RECORDED_EVENTS_MAX } else { self.events_max };
         let outcome = loop {
             if !self.core.observer.signals().is_empty() {
                 self.core.observer.flush_signals(sink);
             }
             let events = self.core.observer.counters().events;
-            if events >= events_max || events_at_instant == EVENTS_PER_INSTANT_MAX {
+            if events >= events_max
+                || events_at_instant == EVENTS_PER_INSTANT_MAX
+                || self.trace().exceeded_limit().is_some()
+            {
                 break StopReason::LimitReached;
             }
-            super::cancel::poll(events);
+            if cancel::is_poll_due(events) {
+                cancel::unwind_if_cancelled();
+                self.core.limit_messages_in_flight();
+            }
             let next = self.core.pop_event(end.min(until));
             let Some(queued) = next else { break StopReason::Finished };
             self.core.observer.counters_mut().events += 1;
@@ -146,6 +146,12 @@ impl<P: Protocol> World<P> {
             instant = self.core.now();
             self.dispatch(queued);
         };
+        if is_recording_all
+            && outcome == StopReason::LimitReached
+            && self.counters().events >= events_max
+        {
+            self.core.observer.trace_mut().stop_at(MemoryLimit::RecordedEvents);
+        }
         if until >= end {
             self.core.signal_active_outage();
             if P::HAS_FINAL_FACTS {

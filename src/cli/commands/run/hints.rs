@@ -13,15 +13,16 @@ use crate::{
     checkers::{CheckResult, Verdict},
     cli::support::{
         address::short_address,
+        limits::memory_limit_reason,
         shell::{set_flags, shell_path},
     },
-    engine::sim::runner::StopReason,
+    engine::{observe::outline::TAIL_ENTRIES, sim::runner::StopReason},
     report::{
         event_format::{EventFormatter, clipped},
         panic::last_handled,
     },
     scenario::{
-        plan::{ExpectationResult, Plan},
+        plan::{ExpectationResult, Plan, Runner},
         run::Run,
     },
     search::summary::program_flags,
@@ -32,7 +33,7 @@ use std::{io::IsTerminal as _, path::Path};
 const WIDTH: usize = 80;
 
 /// If this many events share one timestamp, simulated time is considered stalled.
-const STALL_EVENTS: usize = 10_000;
+const STALL_EVENTS: usize = TAIL_ENTRIES;
 
 impl ScenarioRunner<'_> {
     /// Returns the command to suggest after this run.
@@ -96,13 +97,13 @@ pub(super) fn last_handler(run: &Run) -> Option<String> {
 }
 
 /// Returns whether simulated time had stopped advancing at the end of the run.
-fn is_time_stalled(run: &Run) -> bool {
+pub(super) fn is_time_stalled(run: &Run) -> bool {
     let at_the_end = run.entries.iter().rev().take_while(|entry| entry.at == run.end.quiet_at);
     at_the_end.take(STALL_EVENTS).count() == STALL_EVENTS
 }
 
-/// Explains why a run hit the event limit, naming the likely setting.
-pub(super) fn event_limit_message(plan: &Plan, run: &Run) -> String {
+/// Explains why a run hit a limit, naming the likely setting.
+pub(super) fn event_limit_message(plan: &Plan, runner: &Runner<'_>, run: &Run) -> String {
     let (at, events) = (run.end.quiet_at, run.counters.events);
     // The `Debug` output of settings uses scenario syntax.
     let settings = plan.configured.settings();
@@ -119,5 +120,6 @@ pub(super) fn event_limit_message(plan: &Plan, run: &Run) -> String {
         [] => "a livelock, or far too long a run: shorten `run.for`".to_owned(),
         names => format!("time hardly moves, and {} is 0s: make it longer", names.join(" or ")),
     };
+    let why = memory_limit_reason(runner).unwrap_or(why);
     format!("{}@{}: stopped after {events} events at {at}: {why}\n", run.name, run.seed)
 }

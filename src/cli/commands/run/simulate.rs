@@ -1,0 +1,107 @@
+//! Runs a seed, recording no more than the requested output needs.
+//!
+//! ```text
+//!   --trace, --report, --export, … ──▶ full recording ── too large ──▶ rerun for the verdicts
+//!   the summary alone ───────────────▶ outline ── panic or stall ──▶ rerun with the last handler
+//! ```
+//!
+//! A user's program is always recorded in full: its runs are short, and a rerun would repeat its
+//! timeouts.
+
+use super::{ScenarioRunner, hints::is_time_stalled};
+use crate::{
+    base::ids::EventId,
+    cli::support::{limits::recording_limit, panics::catch_panic},
+    engine::{
+        observe::trace::Recording,
+        sim::{cancel::CANCELLED_MESSAGE, runner::StopReason},
+    },
+    report::panic::last_handled,
+    scenario::{
+        plan::{OUTLINE_SIGNALS_MAX, Runner},
+        run::Run,
+    },
+};
+
+/// The value of `text_from` for an outline without optional texts.
+const NO_TEXT: EventId = EventId(u32::MAX);
+
+impl ScenarioRunner<'_> {
+    /// Runs the seed. A panic is returned as its message, with the run up to it; `runner` holds an
+    /// interrupted run.
+    pub(super) fn simulate(&self, runner: &mut Runner<'_>) -> Result<Run, Aborted> {
+        let (seed, is_full) = (self.seed, self.needs_full_recording());
+        let result = catch_panic(|| match is_full {
+            true => runner.run(seed, Recording::Full),
+            false => runner.run_outlined(seed, NO_TEXT),
+        });
+        match result {
+            Err(panic) if panic == CANCELLED_MESSAGE => Err(Aborted::Interrupted),
+            Err(panic) => {
+                let run = runner.so_far(seed);
+                let run = if is_full { run } else { self.with_last_handler(run) };
+                Err(Aborted::Panicked(panic, Box::new(run)))
+            }
+            Ok(run) if is_full => Ok(self.rerun_if_truncated(runner, run)),
+            Ok(run) if run.end.outcome == StopReason::LimitReached && is_time_stalled(&run) => {
+                Ok(self.with_last_handler(run))
+            }
+            Ok(run) => {
+                if runner.has_dropped_signals() {
+                    self.environment.eprint(&format!(
+                        "note: {}@{seed} reports more than {OUTLINE_SIGNALS_MAX} events to its \
+                         checks; all are checked, but the highlights show only faults\n",
+                        run.name
+                    ));
+                }
+                Ok(run)
+            }
+        }
+    }
+
+    fn needs_full_recording(&self) -> bool {
+        let arguments = self.arguments;
+        arguments.trace
+            || arguments.verify_determinism
+            || arguments.report.is_some()
+            || arguments.record.is_some()
+            || !arguments.export.is_empty()
+            || self.file.plan.catalog.runs_program
+    }
+
+    /// Reruns an outlined run to add the message or timer of its last handler.
+    fn with_last_handler(&self, mut run: Run) -> Run {
+        let Some(text_from) = last_handled(&run).map(|entry| entry.event) else { return run };
+        let mut runner = self.file.plan.runner();
+        let rerun = catch_panic(|| runner.run_outlined(run.seed, text_from));
+        let rerun = rerun.unwrap_or_else(|_| runner.so_far(run.seed));
+        if rerun.hash == run.hash {
+            run.entries = rerun.entries;
+        }
+        run
+    }
+
+    /// If the recording of `run` grew too large, reruns it without one to obtain the verdicts.
+    fn rerun_if_truncated(&self, runner: &mut Runner<'_>, run: Run) -> Run {
+        let Some(limit) = recording_limit(runner) else { return run };
+        match catch_panic(|| runner.run(run.seed, Recording::HashOnly)) {
+            Ok(unrecorded) if unrecorded.end.outcome != StopReason::LimitReached => {
+                let events = unrecorded.counters.events;
+                self.environment.eprint(&format!(
+                    "note: {}@{} has {events} events, too many to record ({limit}): verdicts \
+                     only; --until or a shorter `run.for` shows what happens\n",
+                    run.name, run.seed
+                ));
+                unrecorded
+            }
+            _ => run,
+        }
+    }
+}
+
+/// The reason that a run has no result.
+pub(super) enum Aborted {
+    Interrupted,
+    /// The panic's message, and the run up to it.
+    Panicked(String, Box<Run>),
+}

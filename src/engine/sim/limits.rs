@@ -1,0 +1,29 @@
+//! The limits at which a run stops early.
+//!
+//! ```text
+//!   every run       events · events at one instant · messages in flight
+//!   full recording  events · bytes of text
+//! ```
+//!
+//! They are counts, not measurements of time or memory, so a run stops at the same event on every
+//! machine.
+
+/// The event limit of a run. Reaching it indicates a livelock.
+pub(crate) const EVENTS_MAX: u64 = 20_000_000;
+/// The event limit of a single instant. It exceeds any client count, so reaching it means that time
+/// has stopped advancing.
+pub(super) const EVENTS_PER_INSTANT_MAX: u32 = 1 << 18;
+/// The limit on messages that are sent and not yet handled. Each needs 100 to 200 bytes.
+pub(crate) const MESSAGES_IN_FLIGHT_MAX: usize = 2_000_000;
+/// The event limit of a full recording, which needs about 500 bytes per event.
+pub(crate) const RECORDED_EVENTS_MAX: u64 = 4_000_000;
+/// The limit on the formatted messages and records of a recording.
+pub(crate) const RECORDED_TEXT_BYTES_MAX: usize = 1_000_000_000;
+
+/// A limit on the memory of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MemoryLimit {
+    MessagesInFlight,
+    RecordedEvents,
+    RecordedText,
+}
