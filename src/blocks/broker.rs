@@ -45,6 +45,7 @@ mod durable_state;
 mod groups;
 mod producer;
 mod settings;
+mod shared_log;
 
 mod reorder_buffer;
 

@@ -12,7 +12,7 @@
 
 use crate::{
     base::{
-        table::Table,
+        table::PagedMap,
         time::{Duration, Time},
     },
     engine::api::{context::Ctx, protocol::Protocol},
@@ -48,7 +48,7 @@ impl DedupWindow {
 #[serde(rename = "Remembered")]
 pub struct DedupCache<K, V> {
     window: DedupWindow,
-    values: Table<K, (V, Option<Time>)>,
+    values: PagedMap<K, (V, Option<Time>)>,
     /// The keys in insertion order, oldest first.
     order: VecDeque<K>,
 }
@@ -56,7 +56,7 @@ pub struct DedupCache<K, V> {
 impl<K: Ord + Clone, V> DedupCache<K, V> {
     /// Creates an empty cache.
     pub fn new(window: DedupWindow) -> Self {
-        Self { window, values: Table::new(), order: VecDeque::new() }
+        Self { window, values: PagedMap::new(), order: VecDeque::new() }
     }
 
     /// Inserts a value and evicts entries outside the window. A live entry with the same key keeps

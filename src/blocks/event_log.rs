@@ -112,8 +112,20 @@ impl<E: Clone> EventLog<E> {
 
     /// The events of a stream, in the order of their versions.
     pub fn stream(&self, stream: u32) -> impl DoubleEndedIterator<Item = &StoredEvent<E>> {
-        let positions = self.streams.get(&stream).map_or(&[][..], |list| list);
-        positions.iter().filter_map(|position| self.events.get(position))
+        self.positions(stream).iter().filter_map(|position| self.events.get(position))
+    }
+
+    /// Like [`Self::stream`], but without the first `skipped` events, which cost nothing.
+    pub(crate) fn stream_from(
+        &self,
+        stream: u32,
+        skipped: usize,
+    ) -> impl Iterator<Item = &StoredEvent<E>> {
+        self.events.get_each(self.positions(stream).get(skipped..).unwrap_or_default())
+    }
+
+    fn positions(&self, stream: u32) -> &[u64] {
+        self.streams.get(&stream).map_or(&[], |list| list)
     }
 
     /// Returns the events after a position, in order.

@@ -442,10 +442,9 @@ impl SoftDelete {
         if !self.awaited_replicas.is_empty() {
             return; // Still recovering: a missing row does not mean that it was purged.
         }
-        let version = |key: u32| {
-            remote_versions.iter().find(|(row_key, _)| *row_key == key).map(|(_, version)| *version)
-        };
-        let newer = self.rows.iter().filter(|(key, row)| version(**key) != Some(row.version));
+        // `remote_versions` is sorted by key.
+        let is_current = |key, version| remote_versions.binary_search(&(key, version)).is_ok();
+        let newer = self.rows.iter().filter(|(key, row)| !is_current(**key, row.version));
         let newer: List<_> = newer.map(|(key, row)| (*key, row.clone())).collect();
         if !newer.is_empty() || from == SERVER {
             ctx.send(from, Message::Changed(newer));

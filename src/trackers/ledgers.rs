@@ -12,7 +12,7 @@ use crate::{
         digest::StableHasher,
         ids::{NodeId, NodeSet, OpId},
         list::List,
-        table::Table,
+        table::{PagedMap, Table},
     },
     engine::events::{
         custom::CustomType as _,
@@ -118,7 +118,7 @@ impl LedgerTracker {
 }
 
 fn tally<'a>(rows: impl Iterator<Item = &'a Signal>) -> TransferCounts {
-    let mut counts_by_op = Table::new();
+    let mut counts_by_op = PagedMap::new();
     for row in rows {
         for (side, fact_type) in [Debited::INFO, Credited::INFO].into_iter().enumerate() {
             if let Some(op) = fact_type.decode_single(row) {
@@ -126,5 +126,5 @@ fn tally<'a>(rows: impl Iterator<Item = &'a Signal>) -> TransferCounts {
             }
         }
     }
-    counts_by_op
+    counts_by_op.iter().map(|(op, counts)| (*op, *counts)).collect()
 }

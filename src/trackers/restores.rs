@@ -14,7 +14,7 @@ use super::transactions::FaultStatus;
 use crate::{
     base::{
         ids::{NodeId, OpId},
-        table::Table,
+        table::{PagedMap, Table},
         time::{Duration, Time},
     },
     engine::events::{
@@ -62,7 +62,7 @@ pub struct RestoreTracker {
     /// The trigger of the restore in progress.
     disaster: Option<Signal>,
     crashes: Table<NodeId, Signal>,
-    debits: Table<(NodeId, OpId), Debit>,
+    debits: PagedMap<(NodeId, OpId), Debit>,
     /// The crash of each node that is down.
     down: Table<NodeId, Signal>,
     /// The crash of each node that has lost its disk and has not been restored since.

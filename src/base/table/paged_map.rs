@@ -11,7 +11,7 @@
 //! Limits: underfull pages are never merged, only dropped when empty.
 
 use super::{Iter, Table};
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, ser::SerializeMap};
 use std::{fmt, ops::Bound};
 
 /// Maximum number of entries per page.
@@ -59,8 +59,25 @@ impl<K, V> PagedMap<K, V> {
     }
 
     /// Iterates over the values in key order.
-    pub fn values(&self) -> impl Iterator<Item = &V> {
+    pub fn values(&self) -> impl Iterator<Item = &V> + Clone {
         self.iter().map(|(_, value)| value)
+    }
+
+    /// Iterates over the keys in order.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &K> {
+        self.iter().map(|(key, _)| key)
+    }
+
+    /// Iterates over the entries in key order, with mutable values.
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&K, &mut V)> {
+        self.pages.iter_mut().flatten()
+    }
+
+    /// Keeps only the entries that satisfy the predicate.
+    pub(crate) fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
+        self.pages.iter_mut().for_each(|page| page.retain(&mut keep));
+        self.pages.retain(|page| !page.is_empty());
+        self.len = self.pages.iter().map(Table::len).sum();
     }
 }
 
@@ -99,10 +116,27 @@ impl<K: Ord, V> PagedMap<K, V> {
     where
         V: Default,
     {
+        self.or_insert_with(key, V::default)
+    }
+
+    /// Returns the value for `key`, inserting the result of `make` if it is absent.
+    pub(crate) fn or_insert_with(&mut self, key: K, make: impl FnOnce() -> V) -> &mut V {
         match self.find(&key) {
             (page_index, Ok(position)) => &mut self.pages[page_index].entries[position].1,
-            (page_index, Err(position)) => self.add(page_index, position, key, V::default()),
+            (page_index, Err(position)) => self.add(page_index, position, key, make()),
         }
+    }
+
+    /// Iterates over the values of `keys`, skipping absent ones. Ascending keys that are close
+    /// together are found without a search among the pages.
+    pub(crate) fn get_each<'m>(&'m self, keys: &'m [K]) -> impl Iterator<Item = &'m V> {
+        let mut page = None::<&Table<K, V>>;
+        keys.iter().filter_map(move |key| {
+            page.and_then(|page| page.get(key)).or_else(|| {
+                page = self.pages.get(self.page_of(key));
+                page?.get(key)
+            })
+        })
     }
 
     /// Returns the page for `key` and the binary search result within it.
@@ -223,6 +257,20 @@ impl<K, V> Default for PagedMap<K, V> {
     }
 }
 
+impl<K: PartialEq, V: PartialEq> PartialEq for PagedMap<K, V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.len == other.len && self.iter().eq(other)
+    }
+}
+
+impl<K: Eq, V: Eq> Eq for PagedMap<K, V> {}
+
+impl<'de, K: Ord + Deserialize<'de>, V: Deserialize<'de>> Deserialize<'de> for PagedMap<K, V> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Table::deserialize(deserializer)?.into_iter().collect())
+    }
+}
+
 impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for PagedMap<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         f.debug_map().entries(self).finish()
@@ -269,6 +317,11 @@ mod tests {
                 prop_assert!(pages.range_from(Bound::Excluded(&key)).eq(model.range(later)));
                 prop_assert!(pages.range_from(Bound::Included(&key)).eq(model.range(key..)));
             }
+            let keys: Vec<u16> = (0..400).step_by(3).chain([7, 399, 0]).collect();
+            prop_assert!(pages.get_each(&keys).eq(keys.iter().filter_map(|key| model.get(key))));
+            pages.retain(|key, _| !(50..300).contains(key));
+            model.retain(|key, _| !(50..300).contains(key));
+            prop_assert_eq!(pages.insert(100, 1), model.insert(100, 1));
             prop_assert!(pages.values().eq(model.values()));
             prop_assert_eq!(format!("{pages:?}"), format!("{model:?}"));
             prop_assert_eq!(digest(&pages).fold.end(), digest(&model).fold.end());

@@ -9,14 +9,15 @@
 //! The state changes only by applying records, so replay reproduces it. For the same reason,
 //! retention drops events only when a checkpoint is built.
 //!
-//! Limits: the sequence number of each producer and partition is kept forever.
+//! Limits: the sequence number of each producer and partition is kept forever. A checkpoint
+//! enters the trace hash with every retained event, so its cost grows unless retention is limited.
 
 use super::{
     GroupId, Offset, Partition, Position, ProducerId, Record, Retention, TopicId, UnreadPolicy,
+    shared_log::SharedLog,
 };
 use crate::base::{list::List, table::Table, time::Time};
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
 
 /// One event in its partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +45,7 @@ pub struct DeadLetterOrigin {
 #[serde(rename = "Log")]
 struct PartitionLog<E> {
     first: Offset,
-    entries: VecDeque<Entry<E>>,
+    entries: SharedLog<Entry<E>>,
 }
 
 /// The broker state that is rebuilt from the log.
@@ -88,7 +89,7 @@ impl<E> DurableState<E> {
     pub fn events(&self, partition: Partition) -> impl Iterator<Item = (Offset, &Entry<E>)> {
         let log = self.logs.get(&partition);
         let first = log.map_or(0, |log| log.first.0);
-        let entries = log.into_iter().flat_map(|log| &log.entries);
+        let entries = log.into_iter().flat_map(|log| log.entries.iter_from(0));
         entries.enumerate().map(move |(nth, entry)| (Offset(first + nth as u64), entry))
     }
 
@@ -159,7 +160,7 @@ impl<E> DurableState<E> {
                 UnreadPolicy::Keep => Some(done.min().unwrap_or_default()), // No subscriber: keep all.
                 UnreadPolicy::Drop => None,
             };
-            while let Some(entry) = log.entries.front() {
+            while let Some(entry) = log.entries.get(0) {
                 let exceeds_count =
                     retention.events_max().is_some_and(|max| max < log.entries.len() as u64);
                 let exceeds_age = entry.at.zip(oldest).is_some_and(|(at, oldest)| at < oldest);
@@ -167,7 +168,7 @@ impl<E> DurableState<E> {
                 {
                     break;
                 }
-                log.entries.pop_front();
+                log.entries.drop_first();
                 log.first.0 += 1;
             }
         }
@@ -180,7 +181,7 @@ impl<E: Clone> DurableState<E> {
         let Some(log) = self.logs.get(&from.partition) else { return Vec::new() };
         let skipped = from.offset.0.saturating_sub(log.first.0);
         let skipped = usize::try_from(skipped).unwrap_or(usize::MAX);
-        let entries = log.entries.iter().skip(skipped).take(usize::from(count_max));
+        let entries = log.entries.iter_from(skipped).take(usize::from(count_max));
         entries.map(|entry| entry.event.clone()).collect()
     }
 
@@ -206,8 +207,8 @@ impl<E: Clone> DurableState<E> {
     }
 
     fn append(&mut self, partition: Partition, entry: Entry<E>) {
-        let empty = || PartitionLog { first: Offset(0), entries: VecDeque::new() };
-        self.logs.or_insert_with(partition, empty).entries.push_back(entry);
+        let empty = || PartitionLog { first: Offset(0), entries: SharedLog::new() };
+        self.logs.or_insert_with(partition, empty).entries.push(entry);
     }
 
     fn commit(&mut self, group: GroupId, done: Position) {

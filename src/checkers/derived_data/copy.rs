@@ -30,7 +30,7 @@ use crate::{
     base::{
         digest::StableHasher,
         ids::{NodeId, NodeSet},
-        table::Table,
+        table::{PagedMap, Table},
         time::{Duration, Time},
     },
     checkers::{
@@ -150,11 +150,11 @@ struct NodeRows {
     /// The commit to which the next row value reported by this node belongs.
     scope: Option<CommitScope>,
     /// For a source: the commits currently in its log, by key and commit number.
-    commits: Table<(u32, u64), RowVersion>,
+    commits: PagedMap<(u32, u64), RowVersion>,
     /// For a replica: the current version of each key.
     current: Table<u32, RowVersion>,
     /// For a replica: every (key, commit number, value) that has ever been visible at it.
-    exposed: Table<(u32, u64, Option<i64>), Signal>,
+    exposed: PagedMap<(u32, u64, Option<i64>), Signal>,
     /// For a replica: the newest version of each key that has ever been visible at it.
     latest: Table<u32, RowVersion>,
 }

@@ -23,7 +23,11 @@
 //! lost in a crash and never replaced.
 
 use crate::{
-    base::{digest::StableHasher, list::List, table::Table},
+    base::{
+        digest::StableHasher,
+        list::List,
+        table::{PagedMap, Table},
+    },
     checkers::{
         CheckEntry, CheckResult, Checker, EndOfRun, PropertyInfo, Witness,
         support::{
@@ -128,7 +132,7 @@ struct EventStreams {
 #[derive(Clone, Default)]
 struct Streams {
     /// Every distinct event reported per stream and version; exactly one in a correct run.
-    events: Table<(u32, u64), List<(Happened, Signal)>>,
+    events: PagedMap<(u32, u64), List<(Happened, Signal)>>,
     /// The running total of each stream at each version, up to the first gap.
     totals: Table<u32, List<i64>>,
 }
@@ -326,7 +330,7 @@ impl EventStreams {
     /// Returns the number of transfers that must have completed by the end of the run, and a
     /// witness for the first one whose events do not sum to zero.
     fn transfers(&self) -> (u64, Option<Witness>) {
-        let mut sums: Table<u64, (i64, Signal, bool)> = Table::new();
+        let mut sums: PagedMap<u64, (i64, Signal, bool)> = PagedMap::new();
         for (happened, signal) in self.streams.events.values().filter_map(|reports| reports.first())
         {
             if happened.transfer > 0 {

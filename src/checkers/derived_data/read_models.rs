@@ -417,7 +417,9 @@ impl ReadModels {
         signal: Signal,
     ) {
         let seen = self.run.observed.entry_or_default(of);
-        let index = seen.partition_point(|seen| seen.as_of <= as_of);
+        let is_before = |seen: &ObservedPosition| seen.as_of <= as_of;
+        let is_latest = seen.last().is_none_or(is_before);
+        let index = if is_latest { seen.len() } else { seen.partition_point(is_before) };
         seen.insert(index, ObservedPosition { as_of, logical_time: self.run.logical_time, signal });
     }
 

@@ -15,7 +15,11 @@
 //! counts; `EventStreams` reports the second.
 
 use crate::{
-    base::{digest::StableHasher, table::Table},
+    base::{
+        digest::StableHasher,
+        list::List,
+        table::{PagedMap, Table},
+    },
     checkers::{
         CheckEntry, CheckResult, Checker, EndOfRun, NoSettings, PropertyInfo, Witness,
         support::{
@@ -49,7 +53,9 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
 struct TemporalQueryChecker {
     decoder: FactDecoder,
     /// The events, by stream and version.
-    events: Table<(u32, u64), Dated>,
+    events: PagedMap<(u32, u64), Dated>,
+    /// For each stream, its events' timestamps in ascending order, each with the running balance.
+    balances: Table<u32, List<(u64, i64)>>,
     /// For each event stream, the latest past time whose balance was queried, and the response.
     reported: Table<u32, (u64, Signal)>,
     responses: u64,
@@ -59,6 +65,7 @@ struct TemporalQueryChecker {
 impl Checker for TemporalQueryChecker {
     fn reset(&mut self) {
         self.events.clear();
+        self.balances.clear();
         self.reported.clear();
         (self.decoder, self.responses, self.violation) = (FactDecoder::default(), 0, None);
     }
@@ -134,11 +141,15 @@ impl Checker for TemporalQueryChecker {
 
 impl TemporalQueryChecker {
     fn on_event(&mut self, event: Dated, signal: Signal) {
-        let Dated { stream, version, millis, .. } = event;
+        let Dated { stream, version, millis, adds } = event;
         if self.events.contains_key(&(stream, version)) {
             return;
         }
         self.events.insert((stream, version), event);
+        let balances = self.balances.entry_or_default(stream);
+        let (index, before) = balance_as_of(balances, millis);
+        balances.insert(index, (millis, before));
+        balances[index..].iter_mut().for_each(|(_, balance)| *balance += adds);
         let Some(&(as_of, response)) = self.reported.get(&stream) else { return };
         if millis <= as_of && self.violation.is_none() {
             let message = format!(
@@ -154,8 +165,7 @@ impl TemporalQueryChecker {
         if self.reported.get(&stream).is_none_or(|(as_of, _)| *as_of < millis) {
             self.reported.insert(stream, (millis, signal));
         }
-        let events = self.events.range((stream, 0)..=(stream, u64::MAX)).map(|(_, event)| event);
-        let sum: i64 = events.filter(|event| event.millis <= millis).map(|event| event.adds).sum();
+        let sum = self.balances.get(&stream).map_or(0, |all| balance_as_of(all, millis).1);
         if sum != balance && self.violation.is_none() {
             let message = format!(
                 "the balance of stream {stream} as of {millis}ms was reported as {balance}; its events \
@@ -164,6 +174,12 @@ impl TemporalQueryChecker {
             self.violation = Some(("wrong balance", witness(message, &[signal])));
         }
     }
+}
+
+/// Returns the number of events up to a timestamp, and the balance after them.
+fn balance_as_of(balances: &[(u64, i64)], millis: u64) -> (usize, i64) {
+    let count = balances.partition_point(|(at, _)| *at <= millis);
+    (count, balances[..count].last().map_or(0, |(_, balance)| *balance))
 }
 
 // Witness recheck.

@@ -161,19 +161,17 @@ pub(in crate::checkers) fn with_unique_versions(
 ) -> Vec<RegisterOp> {
     let unique_value =
         |original: &RegisterOp, offset: i64| i64::MIN + 2 * i64::from(original.op.0) + offset;
+    let resets = resets_by_key(all, initial);
     let mut rewritten = Vec::new();
     for current in original {
-        let writes_initial = |other: &&RegisterOp| {
-            let ended_before = current.ended().is_some_and(|ended| ended <= other.invoked);
-            other.key() == current.key() && other.written() == Some(initial) && !ended_before
-        };
-        let ends: Vec<Option<Timestamp>> =
-            all.iter().filter(writes_initial).map(RegisterOp::ended).collect();
+        let of_key = resets.get(&current.key()).map_or(&[][..], Vec::as_slice);
+        let is_readable = |reset: &Reset| current.ended().is_none_or(|ended| reset.invoked < ended);
+        let last_reset = of_key[..of_key.partition_point(is_readable)].last();
         let observed = match current.operation {
             Operation::Cas { expected, .. } => Some(expected),
             _ => current.observed(initial),
         };
-        let is_ambiguous = observed == Some(initial) && !ends.is_empty();
+        let is_ambiguous = observed == Some(initial) && last_reset.is_some();
         let mut renamed = *current;
         match &mut renamed.operation {
             Operation::Write { value, .. } if *value == initial => {
@@ -191,8 +189,7 @@ pub(in crate::checkers) fn with_unique_versions(
         }
         rewritten.push(renamed);
         if let Some(key) = current.key().filter(|_| is_ambiguous) {
-            let last = ends.into_iter().collect::<Option<Vec<Timestamp>>>();
-            let response = last.and_then(|ends| ends.into_iter().max());
+            let response = last_reset.and_then(|reset| reset.all_ended);
             rewritten.push(RegisterOp {
                 client: SYNTHETIC_CLIENT,
                 operation: Operation::Write { key, value: unique_value(current, 1) },
@@ -203,6 +200,27 @@ pub(in crate::checkers) fn with_unique_versions(
         }
     }
     rewritten
+}
+
+/// A write of a register's initial value.
+struct Reset {
+    invoked: Timestamp,
+    /// The time by which it and all earlier resets had ended; `None` if one of them never did.
+    all_ended: Option<Timestamp>,
+}
+
+/// Returns the resets of each register, in the order of their invocations.
+fn resets_by_key(all: &[RegisterOp], initial: i64) -> Table<Option<u32>, Vec<Reset>> {
+    let mut writes: Vec<_> = all.iter().filter(|op| op.written() == Some(initial)).collect();
+    writes.sort_by_key(|write| (write.key(), write.invoked));
+    let mut resets: Table<_, Vec<Reset>> = Table::new();
+    for write in writes {
+        let earlier = resets.entry_or_default(write.key());
+        let before = earlier.last().map_or(write.ended(), |reset| reset.all_ended);
+        let all_ended = before.zip(write.ended()).map(|(before, own)| before.max(own));
+        earlier.push(Reset { invoked: write.invoked, all_ended });
+    }
+    resets
 }
 
 /// Counts each client's back-to-back operations at the current timestamp, to order them.

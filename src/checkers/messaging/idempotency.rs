@@ -32,7 +32,7 @@ use crate::{
         digest::StableHasher,
         ids::OpId,
         list::List,
-        table::{DenseMap, Table},
+        table::{DenseMap, PagedMap},
     },
     checkers::{
         CheckEntry, CheckResult, Checker, EndOfRun, NoSettings, PropertyInfo, Witness,
@@ -126,7 +126,7 @@ struct Idempotency {
     /// All payments that nodes executed, in order.
     charges: Vec<(RequestBody, Signal)>,
     /// The idempotency keys for which each node has a record of a payment.
-    charged_keys: ByNode<Table<u64, ()>>,
+    charged_keys: ByNode<PagedMap<u64, ()>>,
 }
 
 /// The body of a payment request: idempotency key and amount.
@@ -159,7 +159,7 @@ impl Checker for Idempotency {
     fn reset(&mut self) {
         self.requests.clear();
         self.charges.clear();
-        self.charged_keys.iter_mut().for_each(Table::clear);
+        self.charged_keys.iter_mut().for_each(PagedMap::clear);
     }
 
     fn on_signal(&mut self, signal: &Signal) {
@@ -306,7 +306,7 @@ impl Idempotency {
     }
 
     fn same_answer(&self) -> CheckResult {
-        let mut by_body: Table<RequestBody, List<Response>> = Table::new();
+        let mut by_body: PagedMap<RequestBody, List<Response>> = PagedMap::new();
         for one in self.responses() {
             by_body.entry_or_default(one.body).push(one);
         }
@@ -389,7 +389,7 @@ impl Idempotency {
 
     fn refused_uncharged(&self) -> CheckResult {
         let refused = || self.responses().filter(|one| !one.is_ok());
-        let mut first_charges: Table<RequestBody, Signal> = Table::new();
+        let mut first_charges: PagedMap<RequestBody, Signal> = PagedMap::new();
         for (body, signal) in &self.charges {
             first_charges.or_insert_with(*body, || *signal);
         }

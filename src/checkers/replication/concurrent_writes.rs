@@ -20,12 +20,16 @@
 //! `ReplicasKeep` covers writes that are lost to an older write.
 
 use crate::{
-    base::{ids::OpId, table::Table},
+    base::{
+        ids::{EventId, OpId},
+        table::{PagedMap, Table},
+        time::Time,
+    },
     checkers::{
         CheckEntry, CheckResult, Checker, EndOfRun, NoSettings, PropertyInfo, Witness,
         support::{
             evidence::{self, ensure, resolve_citations, witness},
-            verdicts::{FaultStatus, check_result, pluralize, signal_order},
+            verdicts::{FaultStatus, check_result, completion_order, pluralize, signal_order},
         },
     },
     engine::events::{
@@ -102,6 +106,15 @@ impl Checker for ConcurrentWrites {
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
         let (mut exercised, mut violation) = (0, None);
+        let (mut last_writes, mut last_deletes) = (PagedMap::new(), PagedMap::new());
+        for write in self.writes.values() {
+            let last = last_writes.entry_or_default(write.key);
+            *last = Some((write.invoked.at, write.invoked.event)).max(*last);
+        }
+        for (key, acked) in self.deletes.values() {
+            let last = last_deletes.entry_or_default(*key);
+            *last = Some(completion_order(acked.as_ref())).max(*last);
+        }
         for (&op, write) in &self.writes {
             // Protocols may store 0 as an empty register.
             let Some(acked) = write.acked.filter(|_| write.value != 0) else { continue };
@@ -110,17 +123,10 @@ impl Checker for ConcurrentWrites {
                     .iter()
                     .filter(|&(&other, other_write)| other != op && other_write.key == write.key)
             };
-            let was_before = |completion: &Option<Signal>| {
-                completion.is_some_and(|completion| {
-                    signal_order(&completion) < signal_order(&write.invoked)
-                })
-            };
-            let may_delete = |(key, completion): &(u32, Option<Signal>)| {
-                *key == write.key && !was_before(completion)
-            };
-            if self.deletes.values().any(may_delete)
-                || others().any(|(_, other)| signal_order(&acked) < signal_order(&other.invoked))
-            {
+            let last = |by_key: &PagedMap<u32, Option<(Time, EventId)>>| *by_key.get(&write.key)?;
+            let may_be_deleted =
+                last(&last_deletes) >= Some((write.invoked.at, write.invoked.event));
+            if may_be_deleted || last(&last_writes) > Some((acked.at, acked.event)) {
                 continue;
             }
             let overlaps = |other: &ClientWrite| {

@@ -18,14 +18,18 @@
 //! unless it is down for good.
 
 use crate::{
-    base::{ids::OpId, table::Table},
+    base::{
+        ids::{EventId, OpId},
+        table::{PagedMap, Table},
+        time::Time,
+    },
     checkers::{
         CheckEntry, CheckResult, Checker, EndOfRun, NoSettings, PropertyInfo, Witness,
         support::{
             deadline::{Deadline, with_deadlines},
             evidence::{self, ensure, resolve_citations, witness},
             grace_period::GracePeriod,
-            verdicts::{FaultStatus, check_result, liveness_result, pluralize, signal_order},
+            verdicts::{FaultStatus, check_result, completion_order, liveness_result, pluralize},
         },
     },
     engine::{
@@ -95,11 +99,24 @@ struct Update {
 }
 
 impl Update {
-    /// Returns whether the update completed with a known outcome before `other`.
-    fn completed_before(&self, other: &Signal) -> bool {
-        let completion = self.ended.filter(|(_, outcome)| *outcome != OpOutcome::Unknown);
-        completion.is_some_and(|(signal, _)| signal_order(&signal) < signal_order(other))
+    /// Returns the last point of the run at which the update may have taken effect.
+    fn effective_until(&self) -> (Time, EventId) {
+        let completion = self.ended.as_ref().filter(|(_, outcome)| *outcome != OpOutcome::Unknown);
+        completion_order(completion.map(|(signal, _)| signal))
     }
+}
+
+/// The two latest values of [`Update::effective_until`] among a key's writes and deletes, latest
+/// first.
+type LastReplacements = [Option<(Time, EventId)>; 2];
+
+fn last_replacements(updates: &Table<OpId, Update>) -> PagedMap<u32, LastReplacements> {
+    let mut by_key = PagedMap::<u32, LastReplacements>::new();
+    for update in updates.values().filter(|update| update.replaces) {
+        let (last, until) = (by_key.entry_or_default(update.key), Some(update.effective_until()));
+        *last = [last[0].max(until), last[1].max(last[0].min(until))];
+    }
+    by_key
 }
 
 /// Records the invocation or completion of an update.
@@ -152,16 +169,17 @@ impl Checker for NoLostAdditions {
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
         let (mut exercised, mut violation) = (0, None);
-        for (op, update) in &self.updates {
+        let replacements = last_replacements(&self.updates);
+        for update in self.updates.values() {
             let (Some(value), Some((done, OpOutcome::Ok(_)))) = (update.value, update.ended) else {
                 continue;
             };
-            let may_replace = |(other, candidate): (&OpId, &Update)| {
-                let is_another = other != op && candidate.key == update.key && candidate.replaces;
-                is_another && !candidate.completed_before(&update.invoked)
-            };
+            // A write is among the replacements that last beyond its invocation, so it takes two.
+            let other =
+                replacements.get(&update.key).and_then(|two| two[usize::from(update.replaces)]);
+            let may_be_replaced = other >= Some((update.invoked.at, update.invoked.event));
             // Protocols may store 0 as an empty register.
-            if value == 0 || self.updates.iter().any(may_replace) {
+            if value == 0 || may_be_replaced {
                 continue;
             }
             exercised += 1;
@@ -301,12 +319,12 @@ impl CounterChecker {
         key: u32,
         total: Option<i64>,
     ) -> Result<(), String> {
-        let outcome_of = |op: OpId| {
-            signals.iter().find_map(|signal| match signal.what {
-                SignalKind::Ended(of, outcome_of) if of == op => Some(outcome_of),
-                _ => None,
-            })
-        };
+        let mut outcomes = PagedMap::new();
+        for signal in signals {
+            if let SignalKind::Ended(op, outcome) = signal.what {
+                outcomes.or_insert_with(op, || outcome);
+            }
+        }
         let (mut acknowledged, mut uncertain, mut additions) = (0, Vec::new(), 0);
         for signal in signals {
             let SignalKind::Invoked(op, _, request) = signal.what else { continue };
@@ -315,7 +333,7 @@ impl CounterChecker {
             };
             ensure(self.grace.is_due(signal.at), "it has time")?;
             additions += 1;
-            match outcome_of(op) {
+            match outcomes.get(&op) {
                 Some(OpOutcome::Ok(_)) => acknowledged += value.unwrap_or(0),
                 Some(OpOutcome::NotDone) => {}
                 Some(OpOutcome::Unknown) | None => uncertain.push(value.unwrap_or(0)),

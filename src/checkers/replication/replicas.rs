@@ -30,7 +30,7 @@ use crate::{
     base::{
         ids::{NodeId, OpId},
         list::List,
-        table::{DenseMap, Table},
+        table::{DenseMap, PagedMap, Table},
         time::Time,
     },
     checkers::{
@@ -123,7 +123,7 @@ struct Replica {
     /// The values of each register; empty if they were deleted or lost.
     registers: Table<u32, List<(i64, Signal)>>,
     /// The checker event at which the node deleted each register that is now empty.
-    emptied: Table<u32, Signal>,
+    emptied: PagedMap<u32, Signal>,
 }
 
 /// A write as observed by its client.
@@ -270,13 +270,21 @@ impl ReplicaStateChecker {
                 *known = signal_order(&write.invoked);
             }
         }
+        // The time until which a delete of each key may have taken effect.
+        let mut deleted_until = PagedMap::new();
+        for &(key, acked) in self.deletes.values() {
+            let until: &mut Time = deleted_until.or_insert_with(key, || Time::ZERO);
+            *until = acked.unwrap_or(Time::MAX).max(*until);
+        }
         let mut writers = Table::new();
         let is_any_gone = self.nodes.iter().any(|(_, replica)| self.is_gone(replica));
         for (write, acked) in acked {
             let overwritten = latest[&write.key] > signal_order(&write.invoked);
             let booted = self.last_restart.is_some_and(|boot| boot.at >= acked.at);
             exercised += u64::from(overwritten || booted || is_any_gone);
-            if violation.is_none() {
+            let may_be_deleted =
+                deleted_until.get(&write.key).is_some_and(|until| *until >= write.invoked.at);
+            if violation.is_none() && !may_be_deleted {
                 violation = self.loss(write, acked, &mut writers);
             }
         }
@@ -304,13 +312,6 @@ impl ReplicaStateChecker {
         acked: Signal,
         writers: &mut Table<(u32, i64), Option<&'w ClientWrite>>,
     ) -> Option<Witness> {
-        let may_delete = |(key, completed_at): &(u32, Option<Time>)| {
-            *key == write.key
-                && completed_at.is_none_or(|completed_at| completed_at >= write.invoked.at)
-        };
-        if self.deletes.values().any(may_delete) {
-            return None;
-        }
         let mut older = Vec::new();
         for (_, replica) in self.nodes.iter().filter(|(_, replica)| !self.is_gone(replica)) {
             for (value, _) in replica.registers.get(&write.key).into_iter().flatten() {

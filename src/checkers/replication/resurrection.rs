@@ -19,14 +19,18 @@
 //! every replica is reachable.
 
 use crate::{
-    base::{ids::OpId, table::Table},
+    base::{
+        ids::{EventId, OpId},
+        table::{PagedMap, Table},
+        time::Time,
+    },
     checkers::{
         CheckEntry, CheckResult, Checker, EndOfRun, PropertyInfo, Witness,
         support::{
             deadline::{Deadline, node_fact, with_deadlines},
             evidence::{self, ensure, witness},
             grace_period::GracePeriod,
-            verdicts::{FaultStatus, liveness_result, pluralize, signal_order},
+            verdicts::{FaultStatus, completion_order, liveness_result, pluralize},
         },
     },
     engine::{
@@ -132,7 +136,14 @@ impl Checker for NoResurrection {
         let due_deletions =
             || self.deleted.iter().filter(|(.., deletion)| self.grace.is_due(deletion.at));
         let exercised = due_deletions().count() as u64;
-        let violation = due_deletions().find_map(|deleted| self.resurrection_witness(deleted));
+        let last_writes = self.last_writes();
+        let is_final = |(key, value, deletion): &&(u32, i64, Signal)| {
+            last_writes
+                .get(&(*key, *value))
+                .is_none_or(|last| *last < (deletion.at, deletion.event))
+        };
+        let violation =
+            due_deletions().filter(is_final).find_map(|deleted| self.resurrection_witness(deleted));
         let note = pluralize(exercised, "value", "values") + " deleted";
         vec![liveness_result(STAYS_DELETED, (&self.faults, finish), violation, (exercised, note))]
     }
@@ -182,20 +193,22 @@ impl Checker for NoResurrection {
 // Checking.
 
 impl NoResurrection {
-    /// Returns a witness if a live replica stores the deleted value at the end and it was not
-    /// written again.
+    /// Returns the latest completion among the writes of each key and value.
+    fn last_writes(&self) -> PagedMap<(u32, i64), (Time, EventId)> {
+        let mut last_writes = PagedMap::new();
+        for (key, value, completion) in self.writes.values() {
+            let order = completion_order(completion.as_ref());
+            let last = last_writes.or_insert_with((*key, *value), || order);
+            *last = order.max(*last);
+        }
+        last_writes
+    }
+
+    /// Returns a witness if a live replica stores the deleted value at the end.
     fn resurrection_witness(
         &self,
         &(key, value, deletion): &(u32, i64, Signal),
     ) -> Option<Witness> {
-        let may_be_new = |(of, other_value, completion): &(u32, i64, Option<Signal>)| {
-            (*of, *other_value) == (key, value)
-                && completion
-                    .is_none_or(|completion| signal_order(&completion) >= signal_order(&deletion))
-        };
-        if self.writes.values().any(may_be_new) {
-            return None;
-        }
         let mut stored = self.registers.live_registers().filter(|(_, of, _)| *of == key);
         let (holder, stored) = stored.find_map(|(node, _, stored)| {
             let (_, signal) = stored.iter().find(|(other_value, _)| *other_value == value)?;

@@ -13,7 +13,11 @@
 //! Limits: a row is checked from its first update on. Ages get 0.1 % of slack for drifting clocks.
 
 use crate::{
-    base::{ids::OpId, table::Table, time::Time},
+    base::{
+        ids::OpId,
+        table::{StableHashMap, Table},
+        time::Time,
+    },
     checkers::{
         CheckEntry, CheckResult, Checker, EndOfRun, NoSettings, PropertyInfo, Witness,
         support::{
@@ -87,6 +91,8 @@ struct ApiCompositionChecker {
     invoked_at: Table<OpId, Time>,
     /// The updates of each row, in order.
     updates: Table<u32, Vec<(Signal, Updated)>>,
+    /// The fields of every update in `updates`.
+    known: StableHashMap<(u32, u32, i64, i64), ()>,
     tally: PropertyTally,
 }
 
@@ -94,6 +100,7 @@ impl Checker for ApiCompositionChecker {
     fn reset(&mut self) {
         self.invoked_at.clear();
         self.updates.values_mut().for_each(Vec::clear);
+        self.known.clear();
         (self.decoder, self.tally) = Default::default();
     }
 
@@ -103,9 +110,10 @@ impl Checker for ApiCompositionChecker {
         }
         let Some(decoded) = self.decoder.feed(signal) else { return };
         if let Some(update) = decoded.said.decode::<Updated>() {
-            let known = self.updates.entry_or_default(update.row);
-            if !decoded.replayed || known.iter().all(|(_, known)| *known != update) {
-                known.push((decoded.signal, update));
+            let Updated { row, version, from, to } = update;
+            let is_new = self.known.insert((row, version, from, to), ()).is_none();
+            if is_new || !decoded.replayed {
+                self.updates.entry_or_default(row).push((decoded.signal, update));
             }
         } else if let (ValueRole::Answers(op), Some(page)) = (decoded.role, decoded.said.decode()) {
             self.on_page(op, &page, &decoded.signal);
@@ -163,7 +171,7 @@ impl ApiCompositionChecker {
         let stale = bounded.clone().find(|(one, max_age, updates)| {
             let since = invoked.as_nanos().saturating_sub(max_age.saturating_mul(SLOW_MILLISECOND));
             let old = updates.partition_point(|(signal, _)| signal.at.as_nanos() < since);
-            (old..=updates.len()).all(|count| value_after(updates, count) != one.value)
+            (old..=updates.len()).rev().all(|count| value_after(updates, count) != one.value)
         });
         if let Some((Displayed { row, value, .. }, max_age, _)) = stale.or_else(|| bounded.next()) {
             self.tally.check(FRESH, stale.is_none(), sent, &|| {
@@ -175,7 +183,11 @@ impl ApiCompositionChecker {
             });
         }
         if self.properties[0].name == SNAPSHOT && rows.clone().next().is_some() {
-            let commits = rows.clone().flat_map(|(_, updates)| updates.iter().rev());
+            // Newest first across all rows, because a page is usually recent.
+            let longest = rows.clone().map(|(_, updates)| updates.len()).max().unwrap_or(0);
+            let commits = (0..longest).flat_map(|age| {
+                rows.clone().filter_map(move |(_, updates)| updates.iter().nth_back(age))
+            });
             let mut instants = commits.map(|(signal, _)| Some(signal_order(signal))).chain([None]);
             let is_snapshot = instants.any(|instant| {
                 rows.clone().all(|(one, updates)| {

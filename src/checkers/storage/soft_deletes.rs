@@ -21,7 +21,7 @@ use crate::{
         digest::StableHasher,
         ids::{NodeId, OpId},
         list::List,
-        table::Table,
+        table::{PagedMap, Table},
     },
     checkers::{
         CheckEntry, CheckResult, Checker, EndOfRun, PropertyInfo, Witness,
@@ -114,9 +114,9 @@ struct RowTracker {
     decoder: FactDecoder,
     references: Table<u32, u32>,
     /// The rows that each node has deleted but not purged.
-    deleted: Table<(NodeId, u32), Signal>,
+    deleted: PagedMap<(NodeId, u32), Signal>,
     /// The rows that any node has ever deleted.
-    ever_deleted: Table<u32, ()>,
+    ever_deleted: PagedMap<u32, ()>,
 }
 
 #[derive(Clone)]

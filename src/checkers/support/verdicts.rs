@@ -9,7 +9,11 @@
 
 use super::evidence::witness;
 use crate::{
-    base::{ids::OpId, table::Table},
+    base::{
+        ids::{EventId, OpId},
+        table::Table,
+        time::Time,
+    },
     checkers::{CheckResult, Checker, EndOfRun, PropertyInfo, Verdict, Witness},
     engine::{
         events::{
@@ -27,6 +31,11 @@ pub use crate::trackers::transactions::{ByNode, FaultStatus, TxnTracker, TxnView
 /// Returns the sort key of a `Signal`: its time, then its event id.
 pub fn signal_order(signal: &Signal) -> impl Ord + use<> {
     (signal.at, signal.event)
+}
+
+/// Returns the sort key of an operation's completion. One that has not completed sorts last.
+pub(crate) fn completion_order(completion: Option<&Signal>) -> (Time, EventId) {
+    completion.map_or((Time::MAX, EventId(u32::MAX)), |signal| (signal.at, signal.event))
 }
 
 /// Builds a property's result from an optional witness and the number of times it was exercised.

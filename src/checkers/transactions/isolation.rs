@@ -25,7 +25,7 @@ use crate::{
     base::{
         ids::{NodeId, TxnId},
         list::List,
-        table::Table,
+        table::{StableHashMap, Table},
         time::Time,
     },
     checkers::{
@@ -264,17 +264,19 @@ impl TxnLog {
 
     /// Builds the history checker's input. A partially committed transaction is split in two.
     fn to_history(&self, keys: &[KeyHistory]) -> isolation::TransactionLog {
-        let mut indices: Table<(TxnId, bool), u32> = Table::from_pool();
+        let mut indices: StableHashMap<(TxnId, bool), Option<u32>> = StableHashMap::default();
         let mut all: List<ReportedTransaction> = List::new();
         let mut chains = List::new();
         for key in keys {
             let mut changes = List::new();
             for (index, write) in key.writes.iter().enumerate() {
                 let has_committed = index < key.applied;
-                let by = *indices.or_insert_with((write.txn, has_committed), || {
-                    all.push(self.txn_summary(write, has_committed));
-                    all.len() as u32 - 1
-                });
+                let by = *indices.entry_or_default((write.txn, has_committed)).get_or_insert_with(
+                    || {
+                        all.push(self.txn_summary(write, has_committed));
+                        all.len() as u32 - 1
+                    },
+                );
                 let begun = &mut all[by as usize].begun;
                 *begun = (*begun).min(write.signal.at);
                 changes.push(ValueChange {
@@ -286,7 +288,6 @@ impl TxnLog {
             let name = format!("key {}", key.key);
             chains.push(ChangeHistory { name, initial: key.initial, changes });
         }
-        indices.return_to_pool();
         isolation::build_log(&all, &chains)
     }
 

@@ -71,7 +71,7 @@ impl EventSourcing {
         let next = self.next_schema();
         let batches = self.log.streams().filter_map(|stream| {
             let copied = self.copies.for_stream(stream).len();
-            let missing = self.log.stream(stream).skip(copied).take(EVENTS_MAX);
+            let missing = self.log.stream_from(stream, copied).take(EVENTS_MAX);
             let missing: Vec<_> = missing.map(|it| it.event.upcast(next, Some(0))).collect();
             (!missing.is_empty()).then_some((stream, missing))
         });
@@ -100,10 +100,10 @@ impl EventSourcing {
     /// Returns a stream's events with versions in `(after, upto]`, using converted copies where
     /// they exist.
     pub(super) fn events(&self, stream: u32, after: u64, upto: u64) -> List<Event> {
-        let copied = self.converted.for_stream(stream).iter().cloned();
+        let (after, copied) = (after as usize, self.converted.for_stream(stream));
         let covered = self.converted.replaced_count.get(&stream).copied().unwrap_or(0);
-        let remaining = self.log.stream(stream).skip(covered).map(|it| it.event.clone());
-        let all = copied.chain(remaining);
-        all.take(upto as usize).skip(after as usize).collect()
+        let logged = self.log.stream_from(stream, covered + after.saturating_sub(copied.len()));
+        let events = copied.iter().skip(after).chain(logged.map(|stored| &stored.event));
+        events.take((upto as usize).saturating_sub(after)).cloned().collect()
     }
 }

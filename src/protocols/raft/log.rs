@@ -111,7 +111,8 @@ impl Log {
     /// Removes the entries from `first_index` on, and appends `entries`.
     pub(super) fn replace_from(&mut self, first_index: Index, entries: List<Entry>) {
         self.entries.truncate((first_index - self.last_included.index - 1) as usize);
-        self.configurations.retain(|&(index, _)| index < first_index);
+        let kept = self.configurations.partition_point(|&(index, _)| index < first_index);
+        self.configurations.truncate(kept);
         for (index, entry) in (first_index..).zip(entries) {
             if let Command::Configure(voters) = entry.command {
                 self.configurations.push((index, voters));

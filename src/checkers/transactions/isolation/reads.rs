@@ -18,7 +18,7 @@ use crate::{
     base::{
         ids::{NodeId, TxnId},
         list::List,
-        table::{DenseMap, Table},
+        table::{DenseMap, StableHashMap, Table},
     },
     checkers::{support::evidence::witness, support::verdicts::Violation},
     engine::events::signal::Signal,
@@ -84,10 +84,15 @@ impl TxnLog {
 
     fn edges(&self, keys: &[KeyHistory]) -> List<DependencyEdge> {
         let mut applied: Table<(NodeId, u32), &[StagedWrite]> = Table::new();
+        // The index of each transaction's last write in the applied writes of a key.
+        let mut last_writes = StableHashMap::default();
         let mut edges = List::new();
         for key in keys {
             let writes = &key.writes[..key.applied];
             applied.insert((key.writes[0].node, key.key), writes);
+            for (index, write) in writes.iter().enumerate() {
+                last_writes.insert((write.node, write.key, write.txn), index);
+            }
             edges.extend(writes.windows(2).map(|two| DependencyEdge {
                 from: two[0].txn,
                 to: two[1].txn,
@@ -99,7 +104,7 @@ impl TxnLog {
         for TxnRead { node, saw, signal } in &self.reads {
             let &Saw { key, txn, by } = saw;
             let Some(writes) = applied.get(&(*node, key)) else { continue };
-            let writer = by.and_then(|by| writes.iter().rposition(|write| write.txn == by));
+            let writer = by.and_then(|by| last_writes.get(&(*node, key, by)).copied());
             if !self.committed.contains_key(&txn) || by.is_some() != writer.is_some() {
                 continue; // The value-based check reports reads of unapplied writes.
             }

@@ -12,11 +12,12 @@
 //! also precedes those that overwrite what it read. The recheck scans the signals without building
 //! a graph, and shares no code with the checker.
 //!
-//! Limits: quadratic in the number of staged writes; it runs only when there is a witness.
+//! Limits: each cited write costs a scan of all staged writes.
 
 use crate::{
     base::{
         ids::{NodeId, TxnId},
+        table::PagedMap,
         time::Time,
     },
     checkers::history::isolation::Level,
@@ -90,25 +91,25 @@ pub(super) fn has_read_cycle(cited: &[usize], signals: &[Signal], level: Level) 
 }
 
 fn ordered_writes(signals: &[Signal]) -> Vec<OrderedWrite> {
+    let (mut decisions, mut committed) = (PagedMap::new(), PagedMap::new());
+    for (index, signal) in signals.iter().enumerate() {
+        if let SignalKind::Stated(node, Fact::Decided(txn, decision)) = signal.what {
+            decisions.or_insert_with((txn, node), || (index, decision));
+            if decision == Decision::Commit {
+                committed.insert(txn, ());
+            }
+        }
+    }
+    let mut first_writes = PagedMap::new();
     let mut all: Vec<OrderedWrite> = Vec::new();
     for (index, signal) in signals.iter().enumerate() {
         let SignalKind::Stated(node, Fact::Stages { txn, key, before, after }) = signal.what else {
             continue;
         };
-        let is_decision = |signal: &Signal, by: Option<NodeId>, expected: Option<Decision>| {
-            matches!(signal.what, SignalKind::Stated(decider, Fact::Decided(of, decision))
-                if of == txn && by.is_none_or(|by| by == decider) && expected.is_none_or(|d| d == decision))
-        };
-        let own = signals.iter().position(|signal| is_decision(signal, Some(node), None));
-        let commit = Some(Decision::Commit);
-        let begun = all.iter().find(|other| (other.txn, other.location.0) == (txn, node));
-        let begun = begun.map_or(index, |first| first.index);
-        let commit_order = match own {
-            Some(at) => is_decision(&signals[at], None, commit).then_some((at, begun)),
-            None => {
-                let anywhere = signals.iter().any(|signal| is_decision(signal, None, commit));
-                anywhere.then_some((signals.len(), begun))
-            }
+        let begun = *first_writes.or_insert_with((txn, node), || index);
+        let commit_order = match decisions.get(&(txn, node)) {
+            Some(&(at, decision)) => (decision == Decision::Commit).then_some((at, begun)),
+            None => committed.contains_key(&txn).then_some((signals.len(), begun)),
         };
         let location = (node, key);
         all.push(OrderedWrite { index, at: signal.at, txn, location, before, after, commit_order });
