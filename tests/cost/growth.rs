@@ -5,7 +5,7 @@
 //! ```
 //!
 //! What grows faster than the work hurts nobody in a small scenario and stops somebody in a large one.
-//! Instructions are counted by `tests/benches/instructions.sh`, which takes a profiler.
+//! Instructions are counted by `tests/benches/growth.py` and `instructions.sh`, which need valgrind.
 
 use crate::counting::{allocations, peak_of};
 use crate::pattern::scenario;
@@ -50,6 +50,35 @@ fn a_longer_run_and_more_clients_cost_what_they_do() {
     grows_with_the_work("length", length("3s", "3500ms"), length("30s", "30500ms"));
     let clients = |count: &str| run(&[("workload.clients", count), ("workload.rate", "10/s")]);
     grows_with_the_work("clients", clients("8"), clients("80"));
+}
+
+#[test]
+fn every_protocol_allocates_in_proportion_to_the_length() {
+    let folders = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios"))
+        .expect("they are shipped");
+    let mut paths: Vec<String> = folders
+        .flatten()
+        .filter(|folder| folder.path().join("happy_path.ron").exists())
+        .map(|folder| format!("{}/happy_path", folder.file_name().to_string_lossy()))
+        .collect();
+    assert!(paths.len() >= 19, "{paths:?}");
+    paths.extend(["raft/swarm", "relay/a_node_never_returns", "system/checkout"].map(String::from));
+    for path in paths {
+        let until = if path.starts_with("system") { "workload[0].until" } else { "workload.until" };
+        let cost = |seconds: u32| {
+            let (length, run) = (format!("{seconds}s"), format!("(for: \"{}s\")", seconds * 6 / 5));
+            let mut sets = vec![(until, length.as_str()), ("run", &run), ("faults", "[]")];
+            // Orders are new rows, and anti-entropy lists every row: quadratic by design.
+            sets.extend(path.starts_with("soft_delete").then_some(("workload.appends", "0%")));
+            let plan = scenario(&path, &sets);
+            // On a thread of its own, so that no run finds the spare lists of another.
+            let run = || cost_of(|| _ = plan.runner().judge(Seed(1)));
+            std::thread::scope(|scope| scope.spawn(run).join()).expect("the run ends")
+        };
+        // The capacity of a list doubles, so the peaks of two lengths are added up.
+        let both = |costs: [Cost; 2]| [0, 1].map(|part| costs[0][part] + costs[1][part]);
+        grows_with_the_work(&path, both([5, 7].map(cost)), both([50, 70].map(cost)));
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! ```text
 //!   allocations   none per event      memory   none per seed      speed   microseconds per run
 //!   growth        ten times the work, twelve times the memory
+//!   long_runs     `run` within a memory limit
 //! ```
 //!
 //! A program of its own, for the allocator that counts.
@@ -13,6 +14,7 @@ mod counting;
 #[path = "../common/echo.rs"]
 mod echo;
 mod growth;
+mod long_runs;
 mod memory;
 #[path = "../common/pattern.rs"]
 mod pattern;
