@@ -64,7 +64,8 @@ fn every_protocol_allocates_in_proportion_to_the_length() {
     assert!(paths.len() >= 19, "{paths:?}");
     paths.extend(["raft/swarm", "relay/a_node_never_returns", "system/checkout"].map(String::from));
     for path in paths {
-        let until = if path.starts_with("system") { "workload[0].until" } else { "workload.until" };
+        let until =
+            if path.starts_with("system") { "workload[0][0].until" } else { "workload.until" };
         let cost = |seconds: u32| {
             let (length, run) = (format!("{seconds}s"), format!("(for: \"{}s\")", seconds * 6 / 5));
             let mut sets = vec![(until, length.as_str()), ("run", &run), ("faults", "[]")];

@@ -25,7 +25,7 @@ use crate::{
     base::{
         ids::{NodeId, TxnId},
         list::List,
-        table::{StableHashMap, Table},
+        table::Table,
         time::Time,
     },
     checkers::{
@@ -264,7 +264,11 @@ impl TxnLog {
 
     /// Builds the history checker's input. A partially committed transaction is split in two.
     fn to_history(&self, keys: &[KeyHistory]) -> isolation::TransactionLog {
-        let mut indices: StableHashMap<(TxnId, bool), Option<u32>> = StableHashMap::default();
+        let mut indices: Table<(TxnId, bool), Option<u32>> = Table::from_pool();
+        // Staging order is nearly sorted, so adding the keys first shifts few entries.
+        for write in &self.writes {
+            indices.extend([false, true].map(|has_committed| ((write.txn, has_committed), None)));
+        }
         let mut all: List<ReportedTransaction> = List::new();
         let mut chains = List::new();
         for key in keys {
@@ -288,6 +292,7 @@ impl TxnLog {
             let name = format!("key {}", key.key);
             chains.push(ChangeHistory { name, initial: key.initial, changes });
         }
+        indices.return_to_pool();
         isolation::build_log(&all, &chains)
     }
 

@@ -18,7 +18,7 @@ use crate::{
     base::{
         ids::{NodeId, TxnId},
         list::List,
-        table::{DenseMap, StableHashMap, Table},
+        table::{DenseMap, Table},
     },
     checkers::{support::evidence::witness, support::verdicts::Violation},
     engine::events::signal::Signal,
@@ -84,14 +84,14 @@ impl TxnLog {
 
     fn edges(&self, keys: &[KeyHistory]) -> List<DependencyEdge> {
         let mut applied: Table<(NodeId, u32), &[StagedWrite]> = Table::new();
-        // The index of each transaction's last write in the applied writes of a key.
-        let mut last_writes = StableHashMap::default();
+        // Each applied write's node, key and transaction, and its index among those of the key.
+        let mut positions: List<((NodeId, u32, TxnId), usize)> = List::new();
         let mut edges = List::new();
         for key in keys {
             let writes = &key.writes[..key.applied];
             applied.insert((key.writes[0].node, key.key), writes);
             for (index, write) in writes.iter().enumerate() {
-                last_writes.insert((write.node, write.key, write.txn), index);
+                positions.push(((write.node, write.key, write.txn), index));
             }
             edges.extend(writes.windows(2).map(|two| DependencyEdge {
                 from: two[0].txn,
@@ -101,10 +101,15 @@ impl TxnLog {
                 evidence: [two[0].signal, two[1].signal],
             }));
         }
+        positions.sort_unstable();
+        let last_write = |of: (NodeId, u32, TxnId)| {
+            let end = positions.partition_point(|(write, _)| *write <= of);
+            positions[..end].last().filter(|(write, _)| *write == of).map(|(_, index)| *index)
+        };
         for TxnRead { node, saw, signal } in &self.reads {
             let &Saw { key, txn, by } = saw;
             let Some(writes) = applied.get(&(*node, key)) else { continue };
-            let writer = by.and_then(|by| last_writes.get(&(*node, key, by)).copied());
+            let writer = by.and_then(|by| last_write((*node, key, by)));
             if !self.committed.contains_key(&txn) || by.is_some() != writer.is_some() {
                 continue; // The value-based check reports reads of unapplied writes.
             }
