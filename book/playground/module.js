@@ -44,7 +44,7 @@ export async function instantiate(module, onProgress) {
 }
 
 /**
- * Returns a stub for every import. The chart library links `wasm-bindgen`, but never calls it here.
+ * Returns a stub for every import. `plotters` links `wasm-bindgen` to measure text, which our charts never do.
  * @param {WebAssembly.Module} module
  */
 function unusedImports(module) {

@@ -38,6 +38,7 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// The default and the largest number of events that a response has in detail.
 const EVENTS_DEFAULT: usize = 20_000;
@@ -205,13 +206,19 @@ fn faults(plan: &Plan, run: &Run) -> Option<Value> {
 /// Returns the directed pairs of endpoints that a partition separates.
 fn blocked_links(action: &FaultAction) -> Vec<(usize, usize)> {
     let FaultAction::Cut { groups, direction, .. } = action else { return Vec::new() };
-    let members = || groups.iter().enumerate().filter(|(_, group)| **group != u8::MAX);
-    let senders =
-        members().filter(|(_, group)| *direction == PartitionDirection::Both || **group == 0);
-    let links = senders.flat_map(|(from, own)| {
-        members().filter(move |(_, other)| *other != own).map(move |(to, _)| (from, to))
-    });
-    links.collect()
+    let mut sides = BTreeMap::<u8, Vec<usize>>::new();
+    for (endpoint, side) in groups.iter().enumerate().filter(|(_, side)| **side != u8::MAX) {
+        sides.entry(*side).or_default().push(endpoint);
+    }
+    let mut links = Vec::new();
+    for (own, senders) in &sides {
+        if *direction == PartitionDirection::Both || *own == 0 {
+            let receivers = sides.iter().filter(|(side, _)| *side != own).flat_map(|(_, all)| all);
+            links.extend(receivers.flat_map(|to| senders.iter().map(move |from| (*from, *to))));
+        }
+    }
+    links.sort_unstable();
+    links
 }
 
 #[derive(Deserialize)]

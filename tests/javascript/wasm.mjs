@@ -17,6 +17,8 @@ import { gzipSync } from "node:zlib";
 
 const GZIPPED_BYTES_MAX = 2_500_000;
 const SLOWDOWN_MAX = 3;
+/** Charts are slow, so they are compared for one scenario in this many. */
+const CHARTS_INTERVAL = 10;
 
 const [program, site] = process.argv.slice(2);
 assert(program && site, "usage: wasm.mjs PROGRAM SITE/play");
@@ -61,6 +63,9 @@ async function compare(url) {
     assert.match(run.response.run.hash, /^[0-9a-f]{32}$/, name);
     // Opening does next to nothing, so its time is the cost of HTTP.
     times.push({ wasm: run.wasm, native: run.native, overhead: opened.native });
+    if (times.length % CHARTS_INTERVAL === 0) {
+      await both({ type: "run", text: opened.response.text, charts: true }, `the charts of ${name}`);
+    }
   }
 
   const { text } = (await both({ type: "open", name: "two_phase_commit/swarm" }, "open")).response;
@@ -69,7 +74,6 @@ async function compare(url) {
   const { seed } = (await both({ type: "find", ...broken, from: "1", count: 200 }, "find")).response.found;
   await both({ type: "shrink", ...broken, seed }, "shrink");
   await both({ type: "why", ...broken, seed, budget: 200 }, "why");
-  await both({ type: "run", ...broken, seed, charts: true }, "charts");
   return times;
 }
 
