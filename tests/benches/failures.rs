@@ -174,7 +174,8 @@ fn measure(swarm: &str, step: &StepInfo) -> Option<[f64; 2]> {
 fn summarize(title: &str, rows: &[Row], keep: impl Fn(&Row) -> bool) {
     let rows: Vec<_> = rows.iter().filter(|row| keep(row)).collect();
     let mean = |variant: usize| {
-        (rows.iter().map(|row| row.speedups[variant].ln()).sum::<f64>() / rows.len() as f64).exp()
+        let logarithms = rows.iter().map(|row| libm::log(row.speedups[variant]));
+        libm::exp(logarithms.sum::<f64>() / rows.len() as f64)
     };
     println!(
         "{title:34} {:3} steps  × {:.2} with chaos  × {:.2} alone",
