@@ -50,10 +50,12 @@ pub(crate) const SECTION: &str = "chaos";
 pub(crate) const FLAG: &str = "--chaos";
 
 crate::settings! {
-    /// Faults that each seed draws for itself, in addition to `faults`. `--chaos` adds `chaos: ()`.
-    /// Each kind of fault can be switched on or off; by default the protocol's guarantees decide.
+    /// Faults that each seed draws for itself, in addition to `faults`. `--chaos` adds `chaos: ()`,
+    /// and `chaos: None` has no chaos. Each kind of fault can be switched on or off; by default
+    /// the protocol's guarantees decide.
     #[derive(Clone, Copy, Debug, Default, Deserialize)]
     #[serde(default, deny_unknown_fields)]
+    #[serde(rename = "Chaos")]
     pub(crate) struct ChaosSettings {
         /// Power failures, also between two effects of a handler. On by default.
         crash: Option<bool>,
@@ -71,7 +73,7 @@ crate::settings! {
         duplication: Option<bool>,
         /// Disks that stall. On by default.
         disk_stall: Option<bool>,
-        /// Syncs that fail.
+        /// Syncs that fail. On by default, except with `failed_sync: ReadAsNew`.
         failed_sync: Option<bool>,
         /// Full disks, for protocols with raw files.
         full_disk: Option<bool>,
@@ -84,6 +86,7 @@ crate::settings! {
         /// Jumps of a wall clock. Off by default unless every checked property is guaranteed.
         clock_jump: Option<bool>,
         /// The longest outage or message delay; by default half of the time before the quiet tail.
+        /// Setting it also makes `Measured` the default of `weather`.
         outage_max: Option<Duration> => Bounds::LONGER_THAN_NOTHING,
         /// The time after which no fault starts; by default the start of the quiet tail.
         until: Option<Duration> => Bounds::LONGER_THAN_NOTHING,
@@ -129,11 +132,16 @@ impl ChaosSettings {
     }
 }
 
+/// Returns the section, unless it is absent or `None`.
+pub(super) fn section<'n>(text: &str, root: &'n SyntaxNode) -> Option<&'n SyntaxNode> {
+    root.field(text, SECTION).filter(|node| node.text(text) != "None")
+}
+
 /// Applies `--chaos`: adds an empty section, unless the scenario has one.
 pub(super) fn add_section(edited: &mut EditedText) -> Result<(), PathError> {
     let tree =
         SyntaxTree::parse(&edited.text).map_err(|error| PathError::Source(Box::new(error)))?;
-    match tree.root.field(&edited.text, SECTION) {
+    match section(&edited.text, &tree.root) {
         Some(_) => Ok(()),
         None => edited.set(SECTION, "()", FLAG),
     }
@@ -150,14 +158,26 @@ pub(super) fn without_section(text: &str, root: &SyntaxNode) -> Option<SyntaxNod
     Some(root)
 }
 
-/// Parses and validates the section.
-pub(super) fn parse(text: &str, node: &SyntaxNode) -> Result<ChaosSettings, Vec<Diagnostic>> {
+/// Parses and validates the section at `node` of the scenario at `root`.
+pub(super) fn parse(
+    text: &str,
+    root: &SyntaxNode,
+    node: &SyntaxNode,
+) -> Result<ChaosSettings, Vec<Diagnostic>> {
     let settings: ChaosSettings = decode_parsed(text, node, node.span)?;
-    let error = |BadSetting { field, reason }| {
+    let out_of_bounds = |BadSetting { field, reason }| {
         let span = node.field(text, field).unwrap_or(node).span;
         Diagnostic::error(Code::BadSetting, span, reason).label("here")
     };
-    let errors: Vec<_> = settings.refused().into_iter().map(error).collect();
+    let reserved = |id: &SyntaxNode| {
+        let name = id.string(text).filter(|name| Chaos::is_rule_id(name))?;
+        let message = format!("chaos has a rule that is called `{name}`");
+        let error = Diagnostic::error(Code::DuplicateRule, id.span, message);
+        Some(error.label("the second one").help("give this rule another id"))
+    };
+    let rules = root.field(text, "faults").map_or(&[][..], SyntaxNode::items);
+    let clashes = rules.iter().filter_map(|rule| reserved(rule.field(text, "id")?));
+    let errors: Vec<_> = settings.refused().into_iter().map(out_of_bounds).chain(clashes).collect();
     if errors.is_empty() { Ok(settings) } else { Err(errors) }
 }
 

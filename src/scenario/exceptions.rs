@@ -13,11 +13,11 @@ use super::plan::Plan;
 use crate::{
     base::quantity::Probability,
     checkers::{CheckResult, Verdict},
-    engine::api::guarantees::{CLIENT_LOSS, CLIENT_RETRIES, CRASH_LOOP},
+    engine::{
+        api::guarantees::{CLIENT_LOSS, CLIENT_RETRIES, CRASH_LOOP},
+        faults::chaos::FaultKind,
+    },
 };
-
-/// The number of crash rules that count as a crash loop: the broker's default of delivery attempts.
-const CRASH_LOOP_RULES_MIN: usize = 5;
 
 impl Plan {
     /// Returns a note for each unexpected violation of a property that the protocol declares it
@@ -41,19 +41,33 @@ impl Plan {
         notes
     }
 
+    /// Returns the faults that chaos can draw, by their words in scenario syntax.
+    fn drawn_faults(&self) -> Vec<&'static str> {
+        const WORDS: [(FaultKind, &str); 9] = [
+            (FaultKind::Crash, "Crash"),
+            (FaultKind::ProcessCrash, "Crash"),
+            (FaultKind::Duplication, "Duplicate"),
+            (FaultKind::FailedSync, "FailForce"),
+            (FaultKind::FullDisk, "Full"),
+            (FaultKind::Rot, "Rots"),
+            (FaultKind::Misdirection, "Misdirects"),
+            (FaultKind::Wipe, "Wipe"),
+            (FaultKind::ClockJump, "JumpClock"),
+        ];
+        let is_drawn = |kind| self.setup.script.chaos.as_ref().is_some_and(|it| it.draws(kind));
+        WORDS.into_iter().filter(|(kind, _)| is_drawn(*kind)).map(|(_, word)| word).collect()
+    }
+
     /// Returns whether the scenario contains `fault`, a name from a protocol's list of exceptions
     /// to its guarantees.
     fn has_fault(&self, fault: &str) -> bool {
         match fault {
             CLIENT_RETRIES => !self.setup.manners.pauses.is_empty(),
-            CRASH_LOOP => {
-                let crashes = self.setup.rules.iter().filter(|rule| rule.what.class() == "crash");
-                self.setup.script.chaos.is_some() || crashes.count() >= CRASH_LOOP_RULES_MIN
-            }
+            CRASH_LOOP => self.setup.ablated == 0 && self.drawn_faults().contains(&"Crash"),
             CLIENT_LOSS => self.setup.client_link.loss != Probability::NEVER,
             _ => {
                 let code = self.text.lines().filter_map(|line| line.split("//").next());
-                let written: Vec<&str> = code.flat_map(words).collect();
+                let written: Vec<&str> = code.flat_map(words).chain(self.drawn_faults()).collect();
                 fault.split(" with ").all(|part| {
                     let wanted: Vec<&str> = words(part).collect();
                     !wanted.is_empty() && written.windows(wanted.len()).any(|run| run == wanted)

@@ -110,8 +110,8 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
     let tree = SyntaxTree::parse(text).map_err(|error| fail(vec![error]))?;
     let mut loader = Loader { registry, text, root: &tree.root, draft: None, errors: Vec::new() };
     let scenario = loader.collect_errors(decode_scenario(text, &tree.root));
-    let chaos = tree.root.field(text, chaos::SECTION);
-    let chaos = chaos.and_then(|node| loader.collect_errors(chaos::parse(text, node)));
+    let chaos = chaos::section(text, &tree.root);
+    let chaos = chaos.and_then(|node| loader.collect_errors(chaos::parse(text, &tree.root, node)));
     let plan = loader.plan(name, scenario);
     missing_program::drop_consequences(&mut loader.errors);
     match plan {
@@ -273,10 +273,13 @@ impl Loader<'_> {
     /// Returns the model from which message latencies are drawn. Its default depends on whether
     /// swarm testing or chaos is on.
     fn latency_model(&mut self, scenario: &Scenario) -> LatencyModel {
-        let default = match scenario.swarm {
-            _ if self.root.field(self.text, chaos::SECTION).is_some() => LatencyModel::Mixed,
-            Swarm::Off => LatencyModel::Measured,
-            Swarm::PerSeed => LatencyModel::Mixed,
+        let default = match (chaos::section(self.text, self.root), scenario.swarm) {
+            // Adversarial latencies would exceed the limit.
+            (Some(node), _) if node.field(self.text, "outage_max").is_some() => {
+                LatencyModel::Measured
+            }
+            (Some(_), _) | (None, Swarm::PerSeed) => LatencyModel::Mixed,
+            (None, Swarm::Off) => LatencyModel::Measured,
         };
         let latency_model = scenario.weather.unwrap_or(default);
         if let LatencyModel::Pct(0 | 1) = latency_model {

@@ -19,7 +19,9 @@ use super::{
     sweep_stats::{FailureSummary, PropertyStats, RuleStats},
     verdict::{SweepVerdict, verdict},
 };
-use crate::{base::text::sanitize::sanitize, scenario::plan::NO_CHECKS_TEXT};
+use crate::{
+    base::text::sanitize::sanitize, engine::faults::chaos::Chaos, scenario::plan::NO_CHECKS_TEXT,
+};
 use serde_json::{Value, json};
 use std::{cell::RefCell, fmt::Write as _};
 
@@ -259,6 +261,7 @@ impl SummaryWriter<'_> {
         let counts_of = |id: &String| rules.get(id).copied().unwrap_or_default();
         let idle = self.header.rules.iter().filter(|(id, _)| counts_of(id).effects == 0);
         let idle: Vec<String> = idle
+            .filter(|(id, _)| counts_of(id).fired > 0 || !Chaos::is_rule_id(id))
             .map(|(id, class)| {
                 let RuleStats { armed, refused, fired, .. } = counts_of(id);
                 format!("{id} ({class}: armed {armed}, refused {refused}, fired {fired})")

@@ -66,6 +66,7 @@ fn the_flag_and_the_section_are_the_same_run() {
     assert_ne!(hash(&["s.ron"]), hash(&["all.ron"]));
     assert_eq!(hash(&["some.ron", "--chaos"]), hash(&["some.ron"]));
     assert_ne!(hash(&["some.ron"]), hash(&["all.ron"]));
+    assert_eq!(hash(&["all.ron", "--set", "chaos=None"]), hash(&["s.ron"]));
 }
 
 #[test]
@@ -84,4 +85,15 @@ fn a_mistake_in_the_section_has_a_position_and_a_fix() {
     let check = |set| folder.expect(2, &["check", "s.ron", "--set", set]);
     assert_says(&check("chaos.crashes=false"), &["s.ron:7:", "`crash`"]);
     assert_says(&check("chaos.outage_max=0s"), &["s.ron:7:", "outage_max"]);
+    let rule = r#"faults=[(id: "chaos_pause", when: At("1ms"), do: Pause(node: Any, for: "1ms"))]"#;
+    let clash = folder.expect(2, &["check", "s.ron", "--chaos", "--set", rule]);
+    assert_says(&clash, &["`chaos_pause`", "give this rule another id"]);
+}
+
+#[test]
+fn run_names_the_exception_for_a_fault_that_chaos_draws() {
+    let dual_write = "protocol=Outbox(publish: DualWrite(order: DatabaseFirst))";
+    let run = ["run", "outbox/swarm@2", "--chaos", "--set", "faults=[]", "--set", dual_write];
+    let output = Folder::new("chaos_exception").expect(1, &run);
+    assert_says(&output, &["Outbox does not guarantee publication.no_loss"]);
 }

@@ -161,9 +161,34 @@ fn omitting_a_step_or_a_kind_leaves_the_other_timed_faults_of_a_seed_unchanged()
 #[test]
 fn no_fault_starts_after_until() {
     let plan = with_chaos("two_phase_commit/swarm", &[("chaos.until", "300ms")]);
-    let latest = (1..=20).flat_map(|seed| injections(&plan, seed)).map(|it| it.1).max();
-    // A crash inside a handler can follow a forced write that was stalled.
-    assert!(latest.is_some_and(|nanos| (250_000_000..500_000_000).contains(&nanos)), "{latest:?}");
+    // A crash inside a handler is logged when it happens, which can be after a forced write.
+    let starts = (1..=20).flat_map(|seed| injections(&plan, seed));
+    let is_planned = |id: &str| ["chaos_crash_in_handler", "chaos_process_crash"].contains(&id);
+    let latest = starts.filter(|it| !is_planned(&it.0)).map(|it| it.1).max();
+    assert!(latest.is_some_and(|nanos| (250_000_000..=300_000_000).contains(&nanos)), "{latest:?}");
+}
+
+#[test]
+fn recovery_does_not_trigger_crashes_without_end() {
+    let sets = [("chaos.outage_max", "1us"), ("workload.until", "20ms")];
+    let plan = with_chaos("two_phase_commit/swarm", &sets);
+    let mut runner = plan.runner();
+    let most = (1..=60).flat_map(|seed| {
+        runner.judge(Seed(seed));
+        runner.rules().into_iter().filter(|rule| rule.class == "crash")
+    });
+    // Each of the four nodes may have one more crash pending.
+    assert!(
+        most.map(|rule| rule.counts.fired).max().is_some_and(|fired| (64..68).contains(&fired))
+    );
+}
+
+#[test]
+fn every_outage_ends_when_the_quiet_tail_begins() {
+    let plan = with_chaos("quorum/swarm_siblings", &[]);
+    for seed in 1..=150 {
+        assert!(!falls("replicas_agree", &plan.runner().judge(Seed(seed)).1), "seed {seed}");
+    }
 }
 
 #[test]

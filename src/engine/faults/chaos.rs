@@ -32,6 +32,10 @@ use draw::RuleDraw;
 use slots::{SLOTS, Slot};
 use std::sync::Arc;
 
+/// The most injections of one rule, except into messages. Recovery repeats the events that trigger
+/// crashes, so without a limit a node could crash until the run ends.
+pub(super) const INJECTIONS_MAX: u64 = 64;
+
 /// The faults that a scenario's seeds may draw, and their scale.
 #[derive(Clone, Debug)]
 pub(crate) struct Chaos {
@@ -90,6 +94,11 @@ impl Chaos {
     /// Returns the fault kind of a rule, or `None` if the scenario wrote the rule itself.
     pub(crate) fn kind_of(&self, rule: usize) -> Option<FaultKind> {
         self.slots.get(rule.checked_sub(self.first_rule)?).map(|slot| slot.kind)
+    }
+
+    /// Returns whether seeds can draw this kind of fault.
+    pub(crate) fn draws(&self, kind: FaultKind) -> bool {
+        self.slots.iter().any(|slot| slot.kind == kind)
     }
 
     /// Replaces the chaos rules with those of a seed.

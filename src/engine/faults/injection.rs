@@ -216,7 +216,9 @@ impl Core {
     ) -> HandlerFlow {
         let setup = Arc::clone(&self.setup);
         let definition = &setup.rules[usize::from(rule)];
-        if !self.faults.is_enabled(rule) || self.faults.has_expired(rule, self.now()) {
+        if !self.faults.is_enabled(rule)
+            || self.faults.has_expired(rule, &definition.what, self.now())
+        {
             return HandlerFlow::Continue;
         }
         let at_actor = actor.and_then(|actor| self.chaos_partition_at(rule, actor));

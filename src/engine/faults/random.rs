@@ -102,7 +102,7 @@ impl Core {
 
     fn plan_handler_crash(&mut self, rule: u16, node: NodeId, effects_left: u32) {
         let action = &self.setup.rules[usize::from(rule)].what;
-        if self.faults.has_expired(rule, self.now()) {
+        if self.faults.has_expired(rule, action, self.now()) {
             return;
         }
         let FaultAction::Crash { down: downtime, disk, keeps: surviving, .. } = action else {
@@ -227,7 +227,8 @@ impl Core {
         if let Some(healed) = script.healed_nodes() {
             return healed;
         }
-        if script.otherwise == ScriptFallback::Calm {
+        // Chaos has no permanent faults, so none of its outages may outlast the repair.
+        if script.otherwise == ScriptFallback::Calm || script.chaos.is_some() {
             return (0..self.runtimes.len() as u16).map(NodeId).collect();
         }
         let mut available = Vec::new();

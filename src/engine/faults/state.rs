@@ -8,13 +8,12 @@
 //! Rules are identified by their index in the setup. Invariants: a rule fires or is refused at most
 //! once per opportunity, and no rule is enabled after healing.
 
-use super::{CrashMode, FaultCondition, FaultRule, RuleCounts, TriggerEvent};
+use super::{
+    CrashMode, FaultAction, FaultCondition, FaultRule, RuleCounts, TriggerEvent,
+    chaos::INJECTIONS_MAX,
+};
 use crate::base::{draws::name_hash, ids::EventId, time::Time};
 use std::fmt::Debug;
-
-/// The most injections of a triggered chaos rule. Recovery can repeat the triggering event, and
-/// hundreds of crashes would leave a backlog that outlasts the quiet tail.
-const CHAOS_ROUNDS_MAX: u32 = 48;
 
 /// The per-run state of a fault rule.
 #[derive(Clone, Debug, Default)]
@@ -95,9 +94,11 @@ impl FaultState {
         self.chaos.is_some_and(|(first, _)| first <= usize::from(rule))
     }
 
-    /// Returns whether this is a chaos rule whose time is over.
-    pub(super) fn has_expired(&self, rule: u16, now: Time) -> bool {
-        self.is_chaos(rule) && self.chaos.is_some_and(|(_, until)| until < now)
+    /// Returns whether this is a chaos rule that has used up its time or its injections.
+    pub(super) fn has_expired(&self, rule: u16, action: &FaultAction, now: Time) -> bool {
+        let is_spent =
+            || !action.is_about_a_message() && INJECTIONS_MAX <= self.rule(rule).counts.fired;
+        self.is_chaos(rule) && (self.chaos.is_some_and(|(_, until)| until < now) || is_spent())
     }
 
     #[inline]
@@ -194,10 +195,10 @@ impl FaultState {
     /// at the `nth` match, and a chaos rule at every `nth`.
     pub(super) fn count_match(&mut self, rule: u16, nth: u32) -> bool {
         let is_enabled = self.count_opportunity(rule);
-        let rounds_max = if self.is_chaos(rule) { CHAOS_ROUNDS_MAX } else { 1 };
+        let repeats = self.is_chaos(rule);
         let state = self.rule_mut(rule);
         state.match_count += 1;
-        is_enabled && state.match_count.is_multiple_of(nth) && state.match_count / nth <= rounds_max
+        is_enabled && (state.match_count == nth || repeats && state.match_count.is_multiple_of(nth))
     }
 
     pub(super) fn count_fired(&mut self, rule: u16) {

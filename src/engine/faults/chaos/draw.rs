@@ -9,7 +9,7 @@
 //! affects the node at which it fires, and therefore follows a leader through its failovers.
 
 use super::{
-    Profile, TriggerType,
+    INJECTIONS_MAX, Profile, TriggerType,
     slots::{FaultKind, Slot, Style, Timing},
 };
 use crate::{
@@ -31,8 +31,6 @@ use crate::{
 
 /// The share of seeds without faults, which exercise properties about fault-free runs.
 const FAULT_FREE_PERCENT: u64 = 3;
-/// The most injections that a rule aims at.
-const INJECTIONS_MAX: u64 = 64;
 
 const NEVER: FaultCondition =
     FaultCondition::Times { count: (0, 0), within: (Time::ZERO, Time::ZERO) };
