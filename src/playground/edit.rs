@@ -11,21 +11,23 @@
 //! because rules cannot match the traffic of clients.
 
 use super::{
-    Backend, Subject,
-    settings::{Setting, settings_and_sections},
+    Backend, Subject, ensure_not_cancelled,
+    settings::{CHAOS_SWITCH, Setting, settings_and_sections},
 };
 use crate::{
     base::{
         ids::EventId,
-        text::source::{SyntaxKind, SyntaxNode, SyntaxTree, splice},
+        text::source::{Span, SyntaxKind, SyntaxNode, SyntaxTree, splice},
         time::{Duration, Time},
     },
     engine::{
         faults::{CrashMode, CrashPoint, script::RandomDecision},
         network::PartitionMode,
         observe::trace::TraceKind,
+        sim::cancel::has_stopped,
     },
     scenario::{
+        chaos,
         load::is_removal,
         model::{DurationSpec, Fault, FaultSpec, Group, Scenario, TargetNode, TriggerSpec},
         plan::Plan,
@@ -99,11 +101,13 @@ pub(super) fn edit(backend: &Backend<'_>, request: &EditRequest) -> Result<Strin
     let EditRequest { subject, action } = request;
     let text = &subject.text;
     match action {
+        Action::Set { path, value } if path == CHAOS_SWITCH => switch_chaos(text, value == "true"),
         Action::Set { path, value } => {
             if let Some((list, index)) = list_item(text, path).filter(|_| is_removal(path, value)) {
                 return remove(text, list, index);
             }
             let expanded = expand_section(backend, subject, path);
+            ensure_not_cancelled()?;
             set(expanded.as_ref().unwrap_or(text), path, value)
         }
         Action::Step { name, omitted } => {
@@ -162,6 +166,19 @@ fn set(text: &str, path: &str, value: &str) -> Result<String, String> {
     edited.map(|edited| edited.text).map_err(|error| error.to_string())
 }
 
+/// Adds or removes the `chaos` section.
+fn switch_chaos(text: &str, is_on: bool) -> Result<String, String> {
+    let root = SyntaxTree::parse(text).map_err(|error| error.message)?.root;
+    let field = root.fields().iter().find(|field| field.name(text) == chaos::SECTION);
+    match (field.zip(root.field(text, chaos::SECTION)), is_on) {
+        (None, true) => set(text, chaos::SECTION, "()"),
+        (Some((field, value)), false) => {
+            Ok(remove_span(text, Span { start: field.name.start, end: value.span.end }))
+        }
+        _ => Ok(text.to_owned()),
+    }
+}
+
 /// Writes out as little as possible around an omitted setting, so that setting it changes nothing
 /// else. A section with only that field would lose its variant and the values of a preset.
 fn expand_section(backend: &Backend<'_>, subject: &Subject, path: &str) -> Option<String> {
@@ -176,6 +193,8 @@ fn expand_section(backend: &Backend<'_>, subject: &Subject, path: &str) -> Optio
         omitted.filter(|(it, _)| !contains_path(it)).map(|(it, _)| it.value.clone()).collect()
     };
     let omitted = before.iter().rev().filter(|setting| !setting.written && contains_path(setting));
+    // Loading can simulate, and a run that starts after the time limit cannot be stopped.
+    let omitted = omitted.take_while(|_| !has_stopped());
     omitted.filter_map(|setting| set(&plan.text, &setting.path, &setting.value).ok()).find(|text| {
         backend.load(&plan.name, text).is_ok_and(|expanded| {
             let after = settings_and_sections(backend.registry, &expanded);
@@ -303,14 +322,19 @@ fn append(text: &str, path: &str, item: &str) -> Result<String, String> {
 fn remove(text: &str, path: &str, index: usize) -> Result<String, String> {
     let item = list(text, path).and_then(|list| Some(list.items().get(index)?.span));
     let item = item.ok_or_else(|| format!("there is no `{path}[{index}]` in the scenario"))?;
+    Ok(remove_span(text, item))
+}
+
+/// Removes a list item or a field with its comma, and its line if nothing else is on it.
+fn remove_span(text: &str, item: Span) -> String {
     let mut rest = text[item.end..].to_owned();
     if let Some(comma) = comma_after(&rest, 0) {
         rest.remove(comma);
     }
     let (before, rest) = (&text[..item.start], rest.trim_start_matches(' '));
-    Ok(match (indentation(text, item.start), rest.strip_prefix('\n')) {
+    match (indentation(text, item.start), rest.strip_prefix('\n')) {
         (Some(indent), Some(rest)) => [&before[..before.len() - indent.len()], rest].concat(),
         _ if rest.starts_with(']') => [before.trim_end_matches([' ', ',']), rest].concat(),
         _ => [before, rest].concat(),
-    })
+    }
 }

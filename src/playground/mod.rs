@@ -12,6 +12,7 @@
 //! Limits: requests and responses belong to the page of the same version, and may change with it.
 
 mod edit;
+mod faults;
 pub(crate) mod files;
 mod run;
 mod scenarios;
@@ -20,7 +21,10 @@ mod settings;
 
 use crate::{
     base::{ids::Seed, text::source::EditedText},
-    engine::sim::cancel::{CANCELLED_MESSAGE, has_stopped},
+    engine::sim::{
+        cancel::{CANCELLED_MESSAGE, has_stopped},
+        limits::{MemoryLimit, RecordingLimit},
+    },
     manual,
     scenario::{
         load::{LoadError, load},
@@ -34,6 +38,12 @@ use serde_json::json;
 
 /// The maximum size of a request.
 pub(crate) const REQUEST_BYTES_MAX: usize = 1 << 20;
+
+/// The size of the largest run. It bounds the memory of a request.
+const RUN_LIMIT: RecordingLimit = RecordingLimit { entries: 500_000, text_bytes: 100_000_000 };
+
+/// The maximum length of a term to explain.
+const TERM_BYTES_MAX: usize = 200;
 
 const TIME_LIMIT_MESSAGE: &str =
     "the run exceeded the time limit: shorten `run.for` or lower the load";
@@ -129,8 +139,8 @@ enum Request {
 
 impl Backend<'_> {
     pub(crate) fn respond(&self, request: &str) -> String {
-        let response = self.guarded(|| self.dispatch(request)).and_then(|response| response);
-        response.unwrap_or_else(|message| error_response(&message))
+        let response = RUN_LIMIT.apply(|| self.guarded(|| self.dispatch(request)));
+        response.and_then(|response| response).unwrap_or_else(|message| error_response(&message))
     }
 
     fn dispatch(&self, request: &str) -> Result<String, String> {
@@ -147,6 +157,9 @@ impl Backend<'_> {
             Request::Find(request) => search::find(self, &request)?,
             Request::Shrink(request) => search::shrink(self, &request)?,
             Request::Why(request) => search::why(self, &request)?,
+            Request::Explain { term } if term.len() > TERM_BYTES_MAX => {
+                return Err(format!("a term has at most {TERM_BYTES_MAX} bytes"));
+            }
             Request::Explain { term } => {
                 let unknown = || manual::unknown_topic(self.registry, &term);
                 let text = manual::page(self.registry, &term).ok_or_else(unknown)?;
@@ -177,20 +190,38 @@ impl Backend<'_> {
         plan.map_err(|error| format!("the scenario has an error: {}", error.mistakes[0].message))
     }
 
-    /// Runs and records a seed.
+    /// Runs and records a seed. Fails if the run exceeds the time limit or [`RUN_LIMIT`].
     fn record(&self, plan: &Plan, seed: Seed) -> Result<CapturedRun, String> {
         // Cancellation fires only once, so a run that started after it could not be stopped.
         ensure_not_cancelled()?;
         let captured = CapturedRun::of(plan, seed, &self.catch);
-        match captured.panic.as_deref() {
-            Some(CANCELLED_MESSAGE) => Err(TIME_LIMIT_MESSAGE.to_owned()),
-            _ => Ok(captured),
+        if captured.panic.as_deref() == Some(CANCELLED_MESSAGE) {
+            return Err(TIME_LIMIT_MESSAGE.to_owned());
+        }
+        let entries = &captured.run.entries;
+        let text_bytes = entries.iter().map(|entry| entry.text.len()).sum();
+        match RUN_LIMIT.exceeded_by(entries.len(), text_bytes) {
+            Some(limit) => Err(too_long_message(limit)),
+            None => Ok(captured),
         }
     }
 }
 
 pub(crate) fn too_large_message() -> String {
     format!("the request exceeds {REQUEST_BYTES_MAX} bytes: run this scenario on the command line")
+}
+
+fn too_long_message(limit: MemoryLimit) -> String {
+    let limit = match limit {
+        MemoryLimit::RecordedText => {
+            format!("{} MB of messages and records", RUN_LIMIT.text_bytes / 1_000_000)
+        }
+        _ => format!("{} events", RUN_LIMIT.entries),
+    };
+    format!(
+        "the run exceeds the playground's limit of {limit}: shorten `run.for`, lower the load, or \
+         download the scenario and use `splitbrain run` on the command line"
+    )
 }
 
 fn ensure_not_cancelled() -> Result<(), String> {

@@ -8,19 +8,19 @@
 //! A report embeds every node's state after every step, which takes seconds in a long run. Here a
 //! state is computed only when the user looks at it.
 
-use super::{Backend, Subject, ensure_not_cancelled, settings};
+use super::{
+    Backend, RUN_LIMIT, Subject, ensure_not_cancelled, faults::faults, settings, too_long_message,
+};
 use crate::{
     base::{
-        text::{
-            diagnostic::{Diagnostic, Severity, position},
-            source::{SyntaxNode, SyntaxTree},
-        },
+        text::diagnostic::{Diagnostic, Severity, position},
         time::Time,
     },
     checkers::{CheckResult, Citation, Verdict},
     engine::{
-        events::custom::FactDecoder, faults::FaultAction, network::PartitionDirection,
-        observe::trace::Recording, sim::cancel::poll,
+        events::custom::FactDecoder,
+        observe::trace::Recording,
+        sim::{cancel::poll, limits::MemoryLimit},
     },
     report::{
         highlights::{Highlight, highlights},
@@ -28,27 +28,24 @@ use crate::{
         panic::with_panic,
     },
     scenario::{
-        model::Scenario,
         plan::{ExpectationResult, Plan},
         run::Run,
-        script::DeliverySpec,
     },
     search::shrink::CapturedRun,
     trackers::leadership::is_election,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 
-/// The default and the largest number of events that a response has in detail.
-const EVENTS_DEFAULT: usize = 20_000;
-const EVENTS_MAX: usize = 500_000;
+/// The default number of events that a response has in detail.
+const DETAILED_EVENTS_DEFAULT: usize = 20_000;
+const DIAGNOSTICS_MAX: usize = 100;
 
 #[derive(Deserialize)]
 pub(super) struct RunRequest {
     #[serde(flatten)]
     subject: Subject,
-    events_max: Option<usize>,
+    detailed_events: Option<usize>,
     /// The time in nanoseconds at which the detailed events start.
     from: Option<u64>,
     #[serde(default)]
@@ -58,6 +55,8 @@ pub(super) struct RunRequest {
 #[derive(Serialize)]
 struct RunResponse<'a> {
     diagnostics: Vec<Value>,
+    /// The number of diagnostics beyond [`DIAGNOSTICS_MAX`].
+    omitted: usize,
     run: Option<RunDetails<'a>>,
 }
 
@@ -72,8 +71,10 @@ struct RunDetails<'a> {
 pub(super) fn run(backend: &Backend<'_>, request: &RunRequest) -> Result<String, String> {
     let Subject { name, text, seed } = &request.subject;
     let respond = |diagnostics: &[Diagnostic], run: Option<RunDetails<'_>>| {
-        let diagnostics = diagnostics.iter().map(|one| diagnostic(text, one)).collect();
-        serde_json::to_string(&RunResponse { diagnostics, run }).map_err(|error| error.to_string())
+        let (shown, omitted) = diagnostics.split_at(diagnostics.len().min(DIAGNOSTICS_MAX));
+        let diagnostics = shown.iter().map(|one| diagnostic(text, one)).collect();
+        let response = RunResponse { diagnostics, omitted: omitted.len(), run };
+        serde_json::to_string(&response).map_err(|error| error.to_string())
     };
     let plan = match backend.load(name, text) {
         Ok(plan) => plan,
@@ -83,7 +84,7 @@ pub(super) fn run(backend: &Backend<'_>, request: &RunRequest) -> Result<String,
         CapturedRun { run, panic: Some(panic) } => with_panic(run, &panic),
         CapturedRun { run, panic: None } => run,
     };
-    let events_max = request.events_max.unwrap_or(EVENTS_DEFAULT).clamp(1, EVENTS_MAX);
+    let events_max = request.detailed_events.unwrap_or(DETAILED_EVENTS_DEFAULT).max(1);
     let options = PageOptions { events_max, ..PageOptions::default() };
     let mut page = ViewerData::brief(&run, &plan, &options, request.from.map(Time::from_nanos));
     if request.charts {
@@ -171,56 +172,6 @@ fn verdict(plan: &Plan, result: &CheckResult) -> Value {
     })
 }
 
-/// Lists the fault rules, followed by the messages that the script drops.
-fn faults(plan: &Plan, run: &Run) -> Option<Value> {
-    let (text, scenario) = (&plan.text, Scenario::parse(&plan.text)?);
-    let tree = SyntaxTree::parse(text).ok()?;
-    let items = |path| tree.find(text, path).map_or(&[][..], SyntaxNode::items);
-    let rules = scenario.faults.iter().zip(items("faults")).map(|(fault, node)| {
-        let of = fault.target_name().map_or_else(String::new, |node| format!(" of {node}"));
-        let report = run.rules.iter().find(|rule| rule.id == fault.id);
-        let rule = plan.setup.rules.iter().find(|rule| rule.id == fault.id);
-        json!({
-            "id": fault.id,
-            "text": node.text(text),
-            "description": fault.r#do.describe(&of),
-            "injected": report.map_or(0, |report| report.counts.fired),
-            "links": rule.map_or_else(Vec::new, |rule| blocked_links(&rule.what)),
-        })
-    });
-    let messages = scenario.script.messages.iter().zip(items("script.messages")).enumerate();
-    let lost = messages.filter(|(_, (message, _))| message.fate == DeliverySpec::Lost);
-    let lost = lost.map(|(index, (message, node))| {
-        let (label, from, to) = (&message.label, &message.from, &message.to);
-        json!({
-            "id": format!("script.messages[{index}]"),
-            "text": node.text(text),
-            "description": format!("the loss of {label} from {from} to {to}"),
-            "injected": null,
-            "links": [],
-        })
-    });
-    Some(rules.chain(lost).collect())
-}
-
-/// Returns the directed pairs of endpoints that a partition separates.
-fn blocked_links(action: &FaultAction) -> Vec<(usize, usize)> {
-    let FaultAction::Cut { groups, direction, .. } = action else { return Vec::new() };
-    let mut sides = BTreeMap::<u8, Vec<usize>>::new();
-    for (endpoint, side) in groups.iter().enumerate().filter(|(_, side)| **side != u8::MAX) {
-        sides.entry(*side).or_default().push(endpoint);
-    }
-    let mut links = Vec::new();
-    for (own, senders) in &sides {
-        if *direction == PartitionDirection::Both || *own == 0 {
-            let receivers = sides.iter().filter(|(side, _)| *side != own).flat_map(|(_, all)| all);
-            links.extend(receivers.flat_map(|to| senders.iter().map(move |from| (*from, *to))));
-        }
-    }
-    links.sort_unstable();
-    links
-}
-
 #[derive(Deserialize)]
 pub(super) struct InspectRequest {
     #[serde(flatten)]
@@ -238,6 +189,9 @@ pub(super) fn inspect(backend: &Backend<'_>, request: &InspectRequest) -> Result
     simulation.reset(request.subject.seed.0, Recording::HashOnly);
     while simulation.trace().latest().0 < request.event && simulation.step() {
         poll(simulation.counters().events);
+        if simulation.trace().latest().0 as usize > RUN_LIMIT.entries {
+            return Err(too_long_message(MemoryLimit::RecordedEvents));
+        }
     }
     ensure_not_cancelled()?;
     Ok(json!({ "fields": snapshot_fields(&simulation.glance(node)) }))

@@ -14,7 +14,7 @@ use crate::{
     diagnosis::{
         SelectionError, choose_fingerprint,
         regression::scenario_text,
-        shrunk::{format_sizes, shrink_and_describe},
+        shrunk::shrink_and_describe,
         why::{Commands, Report},
     },
     engine::sim::cancel::has_stopped,
@@ -132,7 +132,7 @@ pub(super) fn shrink(backend: &Backend<'_>, request: &FailureRequest) -> Result<
         "failure": fingerprint.to_string(),
         "runs": shrunk.runs,
         "minimal": !shrunk.cut_short,
-        "summary": format_sizes(shrunk.before, shrunk.draft.size()),
+        "timed_out": has_stopped(),
     }))
 }
 
@@ -152,7 +152,21 @@ pub(super) fn why(backend: &Backend<'_>, request: &FailureRequest) -> Result<Val
     // The commands refer to the downloaded file, because the text may differ from a shipped one.
     let path = format!("{}.ron", plan.name.rsplit('/').next().unwrap_or_default());
     let commands = Commands::Scenario { name: path.clone(), sets: &[] };
+    let command = format!("splitbrain why {path}@{}", request.subject.seed.0);
+    let timed_out = has_stopped();
     let report =
         Report { failing, address: request.address(), path, explanation, commands, budget };
-    Ok(json!({ "text": report.text(), "report": report.json() }))
+    let text = reword_limits(&report.text(), &command, timed_out);
+    Ok(json!({ "text": text, "report": report.json(), "timed_out": timed_out }))
+}
+
+/// Adapts the advice in the report of `why`: the page has a time limit, and no `--budget`.
+fn reword_limits(text: &str, command: &str, timed_out: bool) -> String {
+    let Some((before, advice)) = text.rsplit_once("`--budget ") else { return text.to_owned() };
+    if timed_out {
+        let before = before.replace("within the budget", "within the time limit");
+        format!("{before}After Download, `{command}` runs without a time limit.\n")
+    } else {
+        format!("{before}After Download, `{command} --budget {advice}")
+    }
 }

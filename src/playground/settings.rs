@@ -19,6 +19,7 @@ use crate::{
     },
     engine::sim::runner::ProtocolFactory,
     scenario::{
+        chaos::{self, ChaosSettings},
         model::{Clients, Clocks, Disk, Network, Phases, Scenario},
         plan::Plan,
         registry::Registry,
@@ -38,6 +39,9 @@ const EXAMPLE_VALUES: ExampleValues<'_> = &[
     (Quantity::Rate, "\"50/s\""),
     (Quantity::Exponent, "\"1.5\""),
 ];
+
+/// The path of the control that adds or removes the `chaos` section. No scenario has this field.
+pub(super) const CHAOS_SWITCH: &str = "chaos.enabled";
 
 #[derive(Serialize)]
 pub(super) struct Setting {
@@ -98,10 +102,18 @@ pub(super) fn settings_and_sections(registry: &Registry, plan: &Plan) -> Vec<Set
         ("clocks", Some(Clocks::form()), format!("{:?}", scenario.clocks)),
         ("clients", Some(Clients::form()), format!("{:?}", scenario.clients)),
         ("run", Some(Phases::form()), format!("{:?}", scenario.run)),
+        (chaos::SECTION, Some(ChaosSettings::form()), format!("{:?}", ChaosSettings::default())),
     ];
     let mut all = Vec::new();
     for (section, schema, debug) in sections {
         let Some(schema @ Schema::Fields(_)) = schema else { continue };
+        if section == chaos::SECTION {
+            let is_on = tree.root.field(text, section).is_some();
+            all.push(chaos_switch(is_on));
+            if !is_on {
+                continue;
+            }
+        }
         let printed = Defaults::printed(&debug);
         let effective = SyntaxTree::parse(&printed)
             .map_or_else(|_| String::new(), |it| scenario_syntax(&printed, &it.root, Some(schema)));
@@ -113,6 +125,14 @@ pub(super) fn settings_and_sections(registry: &Registry, plan: &Plan) -> Vec<Set
         add_children(&mut all, section, schema, value, Place::TopLevel);
     }
     all
+}
+
+fn chaos_switch(is_on: bool) -> Setting {
+    let doc = "Each seed draws its own faults, in addition to those in `faults`.";
+    let value = SettingValue { written: None, effective: None };
+    let schema = Schema::One(Quantity::Truth);
+    let switch = setting(CHAOS_SWITCH.to_owned(), doc, schema, Bounds::NONE, value);
+    Setting { value: is_on.to_string(), written: is_on, ..switch }
 }
 
 /// A syntax node with the text that it points into.

@@ -206,9 +206,7 @@ impl Loader<'_> {
             heal_at,
             end,
         };
-        if matches!(latency_model, LatencyModel::Pct(_) | LatencyModel::Mixed)
-            && self.errors.is_empty()
-        {
+        if self.needs_message_count(latency_model) {
             setup.messages_expected = count_fault_free_messages(protocol.as_ref(), &setup);
         }
         setup.weather = latency_model;
@@ -268,6 +266,14 @@ impl Loader<'_> {
             return Vec::new();
         }
         warnings::warnings(self.registry, (self.text, self.root), scenario, protocol, heal_at)
+    }
+
+    /// Returns whether the latency model needs the message count of a fault-free run. Chaos takes
+    /// it from a run of its own.
+    fn needs_message_count(&self, latency_model: LatencyModel) -> bool {
+        matches!(latency_model, LatencyModel::Pct(_) | LatencyModel::Mixed)
+            && self.root.field(self.text, chaos::SECTION).is_none()
+            && self.errors.is_empty()
     }
 
     /// Returns the model from which message latencies are drawn. Its default depends on whether

@@ -48,7 +48,11 @@ fn crashing_the_coordinator_blocks_the_participants() {
         crash(page, "c");
         assert_eq!(page.status("c"), "down");
         assert!(page.text("#summary").contains("no_blocking is violated"));
-        page.enter("#clock", "1.5");
+        page.enter("#clock", "1500ms");
+        page.enter("#clock", "0,5");
+        assert!(page.text("#notice-text").contains("not a time"));
+        assert_eq!(page.string("$('#clock').value"), "1.5000");
+        page.click("#dismiss");
         assert!(page.count("[data-status=in-doubt]") >= 2);
         assert_eq!(
             page.count(".message:not(.lost)"),
@@ -98,11 +102,19 @@ fn messages_are_dropped_links_are_cut_and_nodes_are_paused_by_clicking() {
         assert_eq!(page.status("p1"), "paused");
 
         show(page, "faults");
+        assert!(page.text("[data-fault^=script]").contains("Injected 1 time"));
         for left in [3, 2, 1] {
             assert_eq!(page.count("[data-fault]"), left);
             page.click("[data-fault] .heading > button");
         }
         assert_eq!(page.hash(), calm);
+
+        show(page, "settings");
+        page.click("#section-chaos");
+        page.click("[id='set-chaos.enabled']");
+        show(page, "faults");
+        page.click("[data-fault^=chaos_] .heading > button");
+        assert!(page.scenario().contains(": false"), "{}", page.scenario());
     });
 }
 
@@ -129,6 +141,13 @@ fn an_omitted_step_has_a_failing_seed_that_shrinks() {
         page.click("#shrink");
         assert_eq!(page.count(&format!(".verdict.violated[data-property='{summary}']")), 1);
         assert!(events() < before / 4, "{} of {before} events are left", events());
+        assert!(page.text("#notice-text").starts_with("Shrunk in"));
+        assert_eq!(page.text("#expectation"), "The scenario expects this violation.");
+        page.click("#why");
+        assert_eq!(page.count("#incomplete"), 0);
+        page.click("#causes li button");
+        assert_eq!(outcome(page), "unmet");
+        assert!(page.text("#expectation").contains(&format!("{summary} is not violated")));
     });
 }
 
@@ -138,9 +157,9 @@ fn under_more_load_the_retry_storm_outlasts_the_outage() {
         page.open("#scenario=retry_storm/the_outage_ends_and_the_storm_stays");
         show(page, "settings");
         page.enter("[id='set-workload.rate']", "2/s");
-        assert_eq!(outcome(page), "holds");
+        assert_eq!(outcome(page), "unmet");
         page.click("[id='double-workload.rate']");
-        assert_eq!(outcome(page), "holds");
+        assert_eq!(outcome(page), "unmet");
         page.click("[id='double-workload.rate']");
         assert!(page.scenario().contains("rate: \"8/s\""));
         assert!(page.text("#summary").contains("goodput.recovers is violated"));
@@ -175,6 +194,8 @@ fn the_link_and_the_downloaded_file_reproduce_the_run() {
     test(|page| {
         page.open(TWO_PHASE_COMMIT);
         page.enter("#seed", "18446744073709551615");
+        page.enter("#seed", "abc");
+        assert_eq!(page.string("$('#seed').value"), "18446744073709551615");
         let unedited = page.hash();
         crash(page, "c");
         let (hash, link) = (page.hash(), page.shared_link());
@@ -193,8 +214,9 @@ fn the_link_and_the_downloaded_file_reproduce_the_run() {
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
         std::fs::create_dir_all(&folder).expect("a folder");
         page.browser.download_to(&folder);
+        page.open(&fragment.replace("happy_path", "my-lesson"));
         page.click("#download");
-        page.wait_for_file(&folder.join("happy_path.ron"));
+        page.wait_for_file(&folder.join("my-lesson.ron"));
         let command = page.text("#notice-text");
         let (_, arguments) = command.split_once("splitbrain ").expect("a command");
         let output = Command::new(PROGRAM).args(arguments.split(' ')).current_dir(&folder).output();
@@ -234,7 +256,16 @@ fn an_error_in_the_text_is_marked_in_place() {
         page.wait_for("$('#outcome').dataset.outcome === 'holds'");
         assert_ne!(page.hash(), hash);
         page.click("#undo");
-        assert_eq!((page.scenario(), page.hash()), (text, hash));
+        assert_eq!((page.scenario(), page.hash()), (text.clone(), hash));
+
+        let (before, _) = text.split_once("checks:").expect("the scenario has checks");
+        for checks in ["", "Durability"] {
+            page.paste(
+                &format!("{before}checks: [{checks}], run: (for: \"1us\"))")
+                    .replace("\"2s\"", "\"1us\""),
+            );
+            assert_eq!(outcome(page), "undecided", "{}", page.text("#summary"));
+        }
     });
 }
 
@@ -329,13 +360,53 @@ fn a_search_shows_progress_and_can_be_cancelled() {
         let hash = page.hash();
         page.start("#find");
         page.wait_for("$('#progress').value > 0");
+        assert_eq!(page.eval("$('#text').readOnly"), true);
         page.click("#cancel");
         assert_eq!(page.text("#notice-text"), "Cancelled.");
         assert_eq!(page.hash(), hash);
         page.enter("#seed", "2");
         assert_eq!(outcome(page), "holds");
         assert_ne!(page.hash(), hash);
+
+        // The first text waits for its run, and the second is queued behind it.
+        page.open(TWO_PHASE_COMMIT);
+        show(page, "text");
+        intercept(
+            page,
+            "(request, {signal}) => new Promise((_, reject) => signal.aborted ? reject() : (signal.onabort = reject))",
+        );
+        for word in ["/*first*/", "/*second*/"] {
+            page.start("#source");
+            page.eval("$('#text').setSelectionRange(0, 0)");
+            page.browser.keys(&format!("{word}{TAB}"));
+            let link = "import('./fragment.js').then((it) => it.decodeFragment(location.hash))";
+            page.wait_for(&format!("(await {link}).text?.startsWith('{word}')"));
+        }
+        page.click("#cancel");
+        assert!(page.scenario().starts_with("/*second*//*first*/"));
+
+        page.open(TWO_PHASE_COMMIT);
+        crash(page, "c");
+        intercept(
+            page,
+            "async (request, options) => ({...await send({...request, budget: 2}, options), timed_out: true})",
+        );
+        page.click("#why");
+        assert!(page.text("#incomplete").contains("the time limit with"));
+        page.press(ESCAPE);
+        page.click("#shrink");
+        assert!(
+            page.text("#notice-text").starts_with("Not minimal: shrinking reached the time limit")
+        );
     });
+}
+
+/// Replaces the back end's `request` by a function, which can call the original as `send`.
+fn intercept(page: &Page<'_>, function: &str) {
+    page.eval(&format!(
+        "import('./session.js').then(({{backend}}) => {{ \
+         const send = backend.request; backend.request = {function}; }})"
+    ));
 }
 
 #[test]

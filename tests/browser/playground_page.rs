@@ -156,7 +156,8 @@ impl Page<'_> {
     /// Waits until a JavaScript condition holds. It is tested once per frame.
     pub(crate) fn wait_for(&self, condition: &str) {
         let started = Instant::now();
-        let script = format!("new Promise(requestAnimationFrame).then(() => Boolean({condition}))");
+        let script =
+            format!("new Promise(requestAnimationFrame).then(async () => Boolean({condition}))");
         while self.eval(&script) != true {
             assert!(started.elapsed() < WAIT_MAX, "{condition}: {:?}", self.browser.console());
         }

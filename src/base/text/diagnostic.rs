@@ -202,9 +202,15 @@ pub fn position(text: &str, offset: usize) -> (usize, usize) {
 /// the full list is printed too.
 pub fn suggest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let word = normalize_name(word);
+    let word_length = word.chars().count();
     let near = candidates.into_iter().filter_map(|candidate| {
         let normalized = normalize_name(candidate);
-        let length = word.chars().count().max(normalized.chars().count());
+        let candidate_length = normalized.chars().count();
+        let length = word_length.max(candidate_length);
+        // The difference in length is a lower bound on the edits, which take quadratic time.
+        if 5 * word_length.abs_diff(candidate_length) > 2 * length {
+            return None;
+        }
         let edits = strsim::damerau_levenshtein(&word, &normalized);
         // Edits per letter, in thousandths, so that long names may have more of them.
         (5 * edits <= 2 * length).then(|| (1000 * edits / length.max(1), candidate))

@@ -23,7 +23,7 @@ use crate::{
     },
     engine::{
         network::{Endpoint, LossReason},
-        sim::limits::{MemoryLimit, RECORDED_TEXT_BYTES_MAX},
+        sim::limits::{MemoryLimit, RecordingLimit},
     },
 };
 
@@ -344,8 +344,9 @@ impl Trace {
             outline.prune(&mut self.entries);
         } else {
             self.text_bytes += entry.text.len();
-            if self.text_bytes > RECORDED_TEXT_BYTES_MAX {
-                self.stop_at(MemoryLimit::RecordedText);
+            let entries = self.entries.len() + 1;
+            if let Some(limit) = RecordingLimit::current().exceeded_by(entries, self.text_bytes) {
+                self.stop_at(limit);
             }
         }
         self.entries.push(entry);

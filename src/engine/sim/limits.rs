@@ -8,6 +8,8 @@
 //! They are counts, not measurements of time or memory, so a run stops at the same event on every
 //! machine.
 
+use std::cell::Cell;
+
 /// The event limit of a run. Reaching it indicates a livelock.
 pub(crate) const EVENTS_MAX: u64 = 20_000_000;
 /// The event limit of a single instant. It exceeds any client count, so reaching it means that time
@@ -26,4 +28,42 @@ pub(crate) enum MemoryLimit {
     MessagesInFlight,
     RecordedEvents,
     RecordedText,
+}
+
+/// The capacity of a full recording.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RecordingLimit {
+    /// The number of trace entries. One handler can add many.
+    pub(crate) entries: usize,
+    pub(crate) text_bytes: usize,
+}
+
+std::thread_local! {
+    static RECORDING_LIMIT: Cell<RecordingLimit> = const {
+        Cell::new(RecordingLimit { entries: usize::MAX, text_bytes: RECORDED_TEXT_BYTES_MAX })
+    };
+}
+
+impl RecordingLimit {
+    pub(crate) fn current() -> Self {
+        RECORDING_LIMIT.get()
+    }
+
+    /// Calls `work` with this limit on all recordings of the thread, including those of searches.
+    pub(crate) fn apply<T>(self, work: impl FnOnce() -> T) -> T {
+        struct Restore(RecordingLimit);
+        impl Drop for Restore {
+            fn drop(&mut self) {
+                RECORDING_LIMIT.set(self.0);
+            }
+        }
+        let _restore = Restore(RECORDING_LIMIT.replace(self));
+        work()
+    }
+
+    /// Returns the limit that a recording of this size exceeds, if any.
+    pub(crate) fn exceeded_by(self, entries: usize, text_bytes: usize) -> Option<MemoryLimit> {
+        let of_entries = (entries > self.entries).then_some(MemoryLimit::RecordedEvents);
+        of_entries.or((text_bytes > self.text_bytes).then_some(MemoryLimit::RecordedText))
+    }
 }

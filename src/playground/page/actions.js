@@ -90,7 +90,7 @@ function messageActions(trace, message) {
   /** @type {Child} */
   let control = button({ id: "drop", class: "fault", click: drop }, "Drop message");
   if (lost) control = "This message is lost.";
-  else if (message.since >= trace.run.faults_until) control = html("span", {}, "No message is dropped in the ", term("quiet_tail", "quiet tail"), ".");
+  else if (message.since >= trace.run.faults_until) control = html("span", {}, "A message cannot be dropped in the ", term("quiet_tail", "quiet tail"), ".");
   return [html("strong", {}, `${trace.name(from)} → ${trace.name(to)}`), control, html("code", { title: text }, text)];
 }
 

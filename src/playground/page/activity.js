@@ -34,7 +34,7 @@ export function notify(text, kind = "info") {
   if (kind === "info") noticeTimer = setTimeout(dismiss, NOTICE_MS);
 }
 
-function dismiss() {
+export function dismiss() {
   byId("notice").hidden = true;
 }
 
@@ -51,15 +51,16 @@ export const messageOf = (error) => (error instanceof Error ? error.message : St
  * Queues a command, so that it sees the result of every earlier one. The promise never rejects.
  * @param {string} label
  * @param {(task: Task) => Promise<void>} command
+ * @param {{startsIfCancelled?: boolean}} options A command that holds the user's input must start, to store it.
  */
-export function perform(label, command) {
+export function perform(label, command, { startsIfCancelled = false } = {}) {
   const { signal } = controller;
   pending++;
   document.documentElement.dataset.state = "busy";
   byId("activity").hidden = false;
   queue = queue.then(async () => {
     try {
-      signal.throwIfAborted();
+      if (!startsIfCancelled) signal.throwIfAborted();
       dismiss();
       progress(label);
       await command({ signal, progress });

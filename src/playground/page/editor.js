@@ -1,7 +1,7 @@
 // The scenario's text. Errors are underlined in a copy of the text that lies behind the text area.
 
 import { perform } from "./activity.js";
-import { assign, button, byId, fill, html, prose } from "./dom.js";
+import { assign, button, byId, fill, html, plural, prose } from "./dom.js";
 import { session } from "./session.js";
 import { term } from "./terms.js";
 
@@ -13,6 +13,17 @@ const area = byId("text", HTMLTextAreaElement);
 let timer = 0;
 /** The number of submissions of typed text that have not run yet. */
 let submitted = 0;
+let locks = 0;
+
+/**
+ * Makes the text read-only until `work` ends, because its result replaces the text or refers to it.
+ * @param {Promise<void>} work
+ */
+export async function lockTextDuring(work) {
+  area.readOnly = ++locks > 0;
+  await work;
+  area.readOnly = --locks > 0;
+}
 
 /** @param {Diagnostic[]} diagnostics */
 function mark(diagnostics) {
@@ -49,18 +60,19 @@ function submitText() {
   clearTimeout(timer);
   timer = 0;
   submitted++;
+  session.propose({ ...(session.proposed ?? session.draft), text: area.value, shipped: false });
   // A queued submission reads the latest text, so a slow scenario does not run once per pause.
-  perform("Simulating", (task) => session.type(area.value, task)).then(() => {
+  perform("Simulating", (task) => session.type(area.value, task), { startsIfCancelled: true }).then(() => {
     submitted--;
   });
 }
 
 session.changed.listen(() => {
-  const { draft, diagnostics, run } = session;
+  const { draft, diagnostics, omitted, run } = session;
   if (!timer && !submitted && area.value !== draft.text) area.value = draft.text;
   mark(area.value === draft.text ? diagnostics : []);
   assign(area, { "aria-invalid": String(!run && diagnostics.length > 0) });
-  fill(byId("diagnostics"), ...diagnostics.map(diagnosticItem));
+  fill(byId("diagnostics"), ...diagnostics.map(diagnosticItem), omitted > 0 && html("li", { class: "note" }, `${plural(omitted, "more problem")} not shown.`));
 });
 
 area.addEventListener("input", () => {

@@ -9,27 +9,28 @@ import { definePanel } from "./tabs.js";
 import { term } from "./terms.js";
 
 /** @import { Trace } from "./trace.js" */
-/** @import { Run } from "./types.js" */
+/** @import { Fault } from "./types.js" */
 
 const LINKS_MAX = 6;
 
 /**
  * @param {Trace} trace
- * @param {Run["faults"][number]} fault
+ * @param {Fault} fault
  */
-function faultItem({ run, events }, { id, text, injected }) {
-  const numbers = run.page.background.rules.find((rule) => rule.id === id)?.events ?? [];
+function faultItem({ run, events }, { id, text, injected, event: sent, chaos }) {
+  const numbers = sent ? [sent] : run.page.background.rules.find((rule) => rule.id === id)?.events ?? [];
   const indices = numbers.map((number) => number - events.first).filter((event) => event >= 0 && event < events.n);
   const kind = /\bdo:\s*(\w+)/.exec(text)?.[1];
+  const verb = chaos ? "Switch off" : "Remove";
   const remove = async () => {
-    await perform("Simulating", (task) => session.edit([{ type: "remove_fault", id }], task));
+    await perform("Simulating", (task) => session.edit([chaos ? { type: "set", path: chaos.path, value: "false" } : { type: "remove_fault", id }], task));
     byId("tab-faults").focus();
   };
   return html(
     "li",
     { class: "entry", "data-fault": id },
-    html("div", { class: "heading" }, html("span", {}, html("strong", {}, id), " ", kind && term(kind)), button({ "aria-label": `Remove ${id}`, click: remove }, "Remove")),
-    html("code", {}, text),
+    html("div", { class: "heading" }, html("span", {}, html("strong", {}, id), " ", kind && term(kind)), button({ "aria-label": `${verb} ${chaos?.kind ?? id}`, click: remove }, verb)),
+    chaos ? html("p", {}, "Drawn for this seed by ", term("chaos"), `, as part of its ${chaos.kind}.`) : html("code", {}, text),
     html(
       "p",
       { class: "bar quiet" },

@@ -60,7 +60,9 @@ async function start(task) {
 session.changed.listen(showHeader);
 seed.addEventListener("change", () => {
   const text = seed.value.trim();
-  perform("Simulating", (task) => session.open({ ...session.draft, seed: parseSeed(text) }, task));
+  perform("Simulating", (task) => session.open({ ...session.draft, seed: parseSeed(text) }, task)).then(() => {
+    seed.value = session.draft.seed;
+  });
 });
 byId("undo").addEventListener("click", () => perform("Simulating", (task) => session.undo(task)));
 byId("redo").addEventListener("click", () => perform("Simulating", (task) => session.redo(task)));

@@ -82,6 +82,26 @@ function renderPanel() {
   );
 }
 
+/**
+ * Classifies a run. Only a run that passes on the command line, and checks something, is "holds".
+ * @param {Run} run
+ */
+function outcomeOf(run) {
+  if (violationsOf(run).length > 0) return "violated";
+  if (run.expectation.met === "no") return "unmet";
+  return run.expectation.met === "yes" && run.verdicts.length > 0 ? "holds" : "undecided";
+}
+
+/**
+ * Compares a run with the violations that its scenario expects, if any.
+ * @param {Run} run
+ */
+function expectationNote({ expectation: { met, expected, reason } }) {
+  if (!expected.startsWith("violates")) return null;
+  const text = met === "no" ? `This run fails the scenario's \`expect\` (${expected}): ${reason}.` : "The scenario expects this violation.";
+  return html("p", { id: "expectation", class: "quiet" }, ...prose(text));
+}
+
 /** @param {Run} run */
 function summaryOf(run) {
   const [first, ...others] = violationsOf(run), citation = first?.citations.at(-1);
@@ -89,18 +109,23 @@ function summaryOf(run) {
     return [
       html("h2", {}, "✗ ", term(first.property), " is violated", others.length > 0 && ` (and ${others.length} more)`),
       html("p", {}, citation && timeLink(citation.at, () => showCitation(citation)), " ", first.witness.split("\n")[0]),
+      expectationNote(run),
     ];
   }
   const counts = [["holds", "hold"], ["not_exercised", "not exercised"], ["unknown", "unknown"]].flatMap(([word, label]) => {
     const count = run.verdicts.filter(({ verdict }) => verdict === word).length;
     return count ? [word === "holds" ? plural(count, "property holds", "properties hold") : `${count} ${label}`] : [];
   });
-  return [html("h2", {}, "✓ No violation in this run"), html("p", {}, counts.join(", ") || "The scenario has no checks.")];
+  const outcome = outcomeOf(run);
+  const heading = outcome === "holds" ? "✓ No violation in this run"
+    : outcome === "unmet" ? "The expected violation does not occur"
+    : `? Undecided: ${run.expectation.reason || "nothing is checked"}`;
+  return [html("h2", {}, heading), html("p", {}, counts.join(", ") || "The scenario has no checks."), expectationNote(run)];
 }
 
 function renderSummary() {
   const { run, diagnostics } = session, error = diagnostics.find(({ severity }) => severity === "error");
-  byId("outcome").dataset.outcome = !run ? "error" : violationsOf(run).length ? "violated" : "holds";
+  byId("outcome").dataset.outcome = run ? outcomeOf(run) : "error";
   if (run) return fill(byId("summary"), ...summaryOf(run));
   const remedy = error
     ? button({ class: "link", click: () => showTab("tab-text") }, `Line ${error.start.line}`)

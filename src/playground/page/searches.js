@@ -2,6 +2,7 @@
 
 import { notify, perform } from "./activity.js";
 import { button, byId, fill, html, plural } from "./dom.js";
+import { lockTextDuring } from "./editor.js";
 import { showCitation, violationsOf } from "./overview.js";
 import { backend, session, subjectOf } from "./session.js";
 import { showTab } from "./tabs.js";
@@ -30,6 +31,9 @@ const causes = byId("causes", HTMLDialogElement);
 function reporting({ signal, progress }, label) {
   return { signal, onProgress: (/** @type {{done: number}} */ { done }) => progress(`${label}: ${plural(done, "run")}`) };
 }
+
+/** @param {boolean} timedOut */
+const limitOf = (timedOut) => (timedOut ? "the time limit" : "its limit of runs");
 
 function showViolation() {
   const citation = violationsOf(session.run)[0]?.citations.at(-1);
@@ -60,11 +64,15 @@ async function find(task) {
 
 /** @param {Task} task */
 async function shrink(task) {
-  const { draft } = session;
-  const { text, seed, summary, runs } = await backend.request({ type: "shrink", ...subjectOf(draft) }, reporting(task, "Shrinking"));
+  const { draft, run: before } = session;
+  const { text, seed, runs, minimal, timed_out: timedOut } = await backend.request({ type: "shrink", ...subjectOf(draft) }, reporting(task, "Shrinking"));
   await session.open({ name: draft.name, text, seed, shipped: false }, task);
   showViolation();
-  notify(`Shrunk in ${plural(runs, "run")}: ${summary}`);
+  if (!before || !session.run) return;
+  const { page, faults } = session.run;
+  const sizes = `from ${plural(before.page.about.total, "event")} to ${plural(page.about.total, "event")} and ${plural(faults.length, "fault")}`;
+  if (minimal) notify(`Shrunk in ${plural(runs, "run")}, ${sizes}.`);
+  else notify(`Not minimal: shrinking reached ${limitOf(timedOut)} after ${plural(runs, "run")}, ${sizes}. Shrink again to continue.`, "error");
 }
 
 /** @param {Cause} cause */
@@ -84,11 +92,17 @@ function causeItem({ change, sets, fix }) {
 
 /** @param {Task} task */
 async function why(task) {
-  /** @type {{text: string, report: {causes: Cause[]}}} */
-  const { text, report } = await backend.request({ type: "why", ...subjectOf(session.draft) }, reporting(task, "Finding causes"));
+  /** @type {{text: string, timed_out: boolean, report: {causes: Cause[], untried: number}}} */
+  const { text, report, timed_out: timedOut } = await backend.request({ type: "why", ...subjectOf(session.draft) }, reporting(task, "Finding causes"));
   const fixes = report.causes.filter(({ outcome }) => outcome === "holds");
   fill(
     byId("causes-body"),
+    (timedOut || report.untried > 0) && html(
+      "p",
+      { id: "incomplete" },
+      html("strong", {}, "Incomplete: "),
+      `the search reached ${limitOf(timedOut)}`, report.untried > 0 && ` with ${plural(report.untried, "change")} untried`, ". Shrink the run first to make it faster.",
+    ),
     html("p", {}, `The run was repeated with ${plural(report.causes.length, "change")}, one at a time. `, fixes.length ? "With this seed, it passes:" : "None of them makes it pass."),
     html("ul", { class: "plain" }, ...fixes.map(causeItem)),
     html("details", { open: fixes.length === 0 }, html("summary", {}, "Full report"), html("pre", {}, text)),
@@ -96,9 +110,9 @@ async function why(task) {
   causes.showModal();
 }
 
-byId("find").addEventListener("click", () => perform("Searching", find));
-byId("shrink").addEventListener("click", () => perform("Shrinking", shrink));
-byId("why").addEventListener("click", () => perform("Finding causes", why));
+byId("find").addEventListener("click", () => lockTextDuring(perform("Searching", find)));
+byId("shrink").addEventListener("click", () => lockTextDuring(perform("Shrinking", shrink)));
+byId("why").addEventListener("click", () => lockTextDuring(perform("Finding causes", why)));
 session.changed.listen(() => {
   const isFailing = violationsOf(session.run).length > 0;
   byId("find", HTMLButtonElement).disabled = !session.run;

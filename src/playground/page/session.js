@@ -11,7 +11,7 @@ import { Signal } from "./signal.js";
 /** @import { Action, Diagnostic, Draft, Run, RunResponse } from "./types.js" */
 
 /** The number of events that a run has in detail, as in a report. */
-const EVENTS_MAX = 50_000;
+const DETAILED_EVENTS_MAX = 50_000;
 const HISTORY_MAX = 200;
 
 export const backend = connect();
@@ -20,7 +20,7 @@ export const backend = connect();
  * Returns a scenario's name without its folder, in characters that are safe in a file name and a command.
  * @param {Draft} draft
  */
-export const stemOf = (draft) => draft.name.replace(/^.*\//, "").replace(/[^\w]/g, "_").slice(0, 80) || "scenario";
+export const stemOf = (draft) => draft.name.replace(/^.*\//, "").replace(/^[-.]|[^\p{L}\p{N}_.-]/gu, "_").slice(0, 80) || "scenario";
 
 /**
  * Returns the fields that identify a run in a request.
@@ -33,6 +33,10 @@ class Session {
   draft = { name: "", text: "", seed: "1", shipped: false };
   /** @type {Diagnostic[]} */
   diagnostics = [];
+  /** The number of diagnostics that the back end left out. */
+  omitted = 0;
+  /** @type {Draft | null} A newer draft, whose run has not finished. */
+  proposed = null;
   /** @type {Run | null} The run of `draft`; null if it has errors or did not finish. */
   run = null;
   /** @type {Draft[]} */
@@ -40,7 +44,14 @@ class Session {
   /** @type {Draft[]} */
   future = [];
   changed = new Signal();
+  proposalChanged = new Signal();
   #wasTyped = false;
+
+  /** @param {Draft | null} draft */
+  propose(draft) {
+    this.proposed = draft;
+    this.proposalChanged.emit();
+  }
 
   /**
    * Makes `draft` current, even if it does not run, so that its text can be corrected.
@@ -58,7 +69,7 @@ class Session {
    * @param {Task} task
    */
   async type(text, task) {
-    if (text === this.draft.text) return;
+    if (text === this.draft.text) return this.propose(null);
     if (!this.#wasTyped) this.#remember();
     this.#wasTyped = true;
     await this.#show({ ...this.draft, text, shipped: false }, task);
@@ -75,11 +86,17 @@ class Session {
       const { text } = await backend.request({ type: "edit", ...subjectOf(draft), action }, { signal: task.signal });
       draft = { ...draft, text, shipped: false };
     }
-    const response = await simulate(draft, task);
-    const error = response.diagnostics.find(({ severity }) => severity === "error");
-    if (error) throw new Error([error.message, ...error.help].join("\n"));
-    this.#remember();
-    this.#accept(draft, response);
+    this.propose(draft);
+    try {
+      const response = await simulate(draft, task);
+      const error = response.diagnostics.find(({ severity }) => severity === "error");
+      if (error) throw new Error([error.message, ...error.help].join("\n"));
+      this.#remember();
+      this.#accept(draft, response);
+    } catch (error) {
+      this.propose(null);
+      throw error;
+    }
   }
 
   /**
@@ -127,7 +144,8 @@ class Session {
    */
   async #show(draft, task) {
     /** @type {RunResponse} */
-    let response = { diagnostics: [], run: null };
+    let response = { diagnostics: [], omitted: 0, run: null };
+    this.propose(draft);
     try {
       response = await simulate(draft, task);
     } finally {
@@ -139,8 +157,8 @@ class Session {
    * @param {Draft} draft
    * @param {RunResponse} response
    */
-  #accept(draft, { diagnostics, run }) {
-    Object.assign(this, { draft, diagnostics, run });
+  #accept(draft, { diagnostics, omitted, run }) {
+    Object.assign(this, { draft, diagnostics, omitted, run, proposed: null });
     this.changed.emit();
   }
 }
@@ -151,7 +169,7 @@ class Session {
  * @returns {Promise<RunResponse>}
  */
 function simulate(draft, { signal }) {
-  return backend.request({ type: "run", ...subjectOf(draft), events_max: EVENTS_MAX, from: draft.from }, { signal });
+  return backend.request({ type: "run", ...subjectOf(draft), detailed_events: DETAILED_EVENTS_MAX, from: draft.from }, { signal });
 }
 
 export const session = new Session();

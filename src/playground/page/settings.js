@@ -62,6 +62,10 @@ function controlsOf(setting) {
   if (kind === "bool" && !setting.optional) {
     return [html("input", { type: "checkbox", checked: value === "true", change: ({ target }) => set(setting, String(target.checked)) })];
   }
+  if (kind === "bool") {
+    const options = ["None", "true", "false"].map((choice) => html("option", { value: choice, selected: choice === value }, choice === "None" ? "default" : choice));
+    return [html("select", { change: submit }, ...options)];
+  }
   if (kind === "choice") {
     const current = choices.find(({ name }) => name === /\w+/.exec(value)?.[0]);
     const select = html(

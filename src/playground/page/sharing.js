@@ -31,9 +31,13 @@ export async function openLink(url, task) {
   return true;
 }
 
+let addressUpdates = 0;
+
+/** Writes an edit to the address before its run ends, so that a reload keeps it. */
 async function updateAddress() {
-  const { draft, run } = session, fragment = await encodeFragment(draft, run?.hash);
-  if (session.draft === draft) history.replaceState(null, "", fragment);
+  const { proposed, draft, run } = session, update = ++addressUpdates;
+  const fragment = await (proposed ? encodeFragment(proposed, undefined) : encodeFragment(draft, run?.hash));
+  if (update === addressUpdates) history.replaceState(null, "", fragment);
 }
 
 async function share() {
@@ -77,6 +81,7 @@ function openPasted() {
 }
 
 session.changed.listen(updateAddress);
+session.proposalChanged.listen(updateAddress);
 byId("share").addEventListener("click", () => perform("Encoding the link", share));
 byId("download").addEventListener("click", () => perform("Downloading", download));
 byId("copy").addEventListener("click", copy);

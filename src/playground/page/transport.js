@@ -1,11 +1,15 @@
 // The playback controls, the current event, and the timeline, which is the report's overview.
 
-import { announce, perform } from "./activity.js";
+import { announce, dismiss, notify, perform } from "./activity.js";
 import { assign, byId, plural, seconds } from "./dom.js";
 import { player } from "./player.js";
 import { session } from "./session.js";
 
 /** @import { Trace } from "./trace.js" */
+
+/** @type {Record<string, number>} */
+const NANOSECONDS_PER_UNIT = { ns: 1, us: 1e3, µs: 1e3, ms: 1e6, s: 1e9, m: 60e9, min: 60e9, h: 3600e9 };
+const TIME = /^\s*(\d+\.?\d*|\.\d+)\s*(ns|us|µs|ms|s|m|min|h)?\s*$/;
 
 const scrub = byId("scrub", HTMLInputElement);
 const clock = byId("clock", HTMLInputElement);
@@ -61,8 +65,10 @@ byId("step").addEventListener("click", () => player.step(1));
 byId("load-window").addEventListener("click", () => perform("Simulating", (task) => session.detailFrom(player.cursor.time, task)));
 clock.addEventListener("focus", () => player.pause());
 clock.addEventListener("change", () => {
-  const time = Math.round(Number.parseFloat(clock.value) * 1e9);
-  player.seek(Number.isNaN(time) ? player.cursor.time : time);
+  const [, number, unit = "s"] = TIME.exec(clock.value) ?? [];
+  if (number) dismiss();
+  else notify(`"${clock.value.slice(0, 40)}" is not a time. Write seconds, such as 0.5, or add a unit, such as 500ms.`, "error");
+  player.seek(number ? Math.round(Number(number) * NANOSECONDS_PER_UNIT[unit]) : player.cursor.time);
 });
 scrub.addEventListener("input", () => player.seek(Math.round(((player.trace?.end ?? 0) * scrub.valueAsNumber) / Number(scrub.max))));
 speed.addEventListener("change", () => {

@@ -53,23 +53,33 @@
  */
 
 /**
+ * @typedef {object} Fault
+ * @property {string} id
+ * @property {string} text Empty for a rule that chaos drew.
+ * @property {number} injected
+ * @property {[number, number][]} links The directed links that it blocks.
+ * @property {number | null} [event] The send event of a dropped message.
+ * @property {{path: string, kind: string}} [chaos] The setting and the name of a drawn rule's fault kind.
+ */
+
+/**
  * @typedef {object} Run
  * @property {string} hash
  * @property {string} title
  * @property {string} protocol
  * @property {string} story
- * @property {{met: "yes" | "no" | "undecided", expected: string}} expectation
+ * @property {{met: "yes" | "no" | "undecided", expected: string, reason: string}} expectation
  * @property {Verdict[]} verdicts
  * @property {{at: number, until: number | null, symbol: string, text: string}[]} highlights
  * @property {Page} page
- * @property {{id: string, text: string, description: string, injected: number, links: [number, number][]}[]} faults
+ * @property {Fault[]} faults
  * @property {{name: string, description: string, guards: string, omitted: boolean}[]} steps
  * @property {{node: number, at: number}[]} leaders
  * @property {number} faults_until The start of the quiet tail, or the end of the run.
  * @property {Setting[]} settings
  */
 
-/** @typedef {{diagnostics: Diagnostic[], run: Run | null}} RunResponse */
+/** @typedef {{diagnostics: Diagnostic[], omitted: number, run: Run | null}} RunResponse */
 
 /** @typedef {{type: string} & Record<string, string | number | boolean>} Action An edit of the text. */
 

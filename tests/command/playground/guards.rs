@@ -107,17 +107,56 @@ fn a_scenario_cannot_start_a_program() {
 
 #[test]
 fn a_runaway_run_stops_at_the_time_limit() {
-    let endless = ["--set", "run.for=100000s", "--set", "workload.until=99999s"];
-    let server = Server::start(
-        &[&["two_phase_commit/happy_path", "--time-limit", "100ms"][..], &endless].concat(),
-    );
-    let text = &server.call(json!({ "type": "list" }))["initial"]["text"];
+    // The time limit must come before the event limit on any machine.
+    let (server, text) = endless_run("1ms");
     for kind in ["run", "inspect", "shrink", "why"] {
         let request = json!({ "type": kind, "text": text, "event": u32::MAX, "node": "c" });
         assert!(server.error(request).contains("exceeded the time limit"), "{kind}");
     }
+    let (server, text) = endless_run("100ms");
     let find = server.call(json!({ "type": "find", "text": text, "from": "1", "count": 9 }));
     assert_eq!(find, json!({ "tried": 0, "found": null }));
+    // These two sections make the loader simulate the scenario.
+    for section in ["swarm: PerSeed", "chaos: ()"] {
+        let text = text.replace("checks:", &format!("{section}, checks:"));
+        let error = server.error(json!({ "type": "run", "text": text }));
+        assert!(error.contains("exceeded the time limit"), "{section}");
+    }
+}
+
+/// Returns a server with a time limit, and a scenario of more than 20 million events.
+fn endless_run(time_limit: &str) -> (Server, String) {
+    let server = Server::start(&["--time-limit", time_limit]);
+    let text = server.open("two_phase_commit/happy_path");
+    let lengthen = |text: String, field: &str, value: &str| {
+        let (before, rest) = text.split_once(&format!("{field}: \"")).unwrap();
+        format!("{before}{field}: \"{value}\"{}", rest.split_once('"').unwrap().1)
+    };
+    (server, lengthen(lengthen(text, "until", "99999s"), "for", "100000s"))
+}
+
+#[test]
+fn a_run_with_too_many_events_is_refused() {
+    let (server, text) = endless_run("1000s");
+    for kind in ["run", "inspect", "why"] {
+        let error =
+            server.error(json!({ "type": kind, "text": text, "event": u32::MAX, "node": "c" }));
+        let parts = ["limit of 500000 events", "`run.for`", "`splitbrain run`"];
+        assert!(parts.iter().all(|part| error.contains(part)), "{kind}: {error}");
+    }
+}
+
+#[test]
+fn a_long_term_is_refused_and_diagnostics_are_capped() {
+    let server = Server::start(&[]);
+    let error = server.error(json!({ "type": "explain", "term": "x".repeat(900_000) }));
+    assert_eq!(error, "a term has at most 200 bytes");
+    let steps: Vec<String> = (0..150).map(|number| number.to_string()).collect();
+    let ablate = format!("ablate: {steps:?}, checks:");
+    let text = server.open("two_phase_commit/happy_path").replace("checks:", &ablate);
+    let response = server.call(json!({ "type": "run", "text": text }));
+    assert_eq!(response["diagnostics"].as_array().unwrap().len(), 100);
+    assert_eq!(response["omitted"], 50);
 }
 
 #[test]

@@ -158,6 +158,10 @@ fn exactly_the_chosen_message_is_dropped() {
         let dropped = drop(event);
         let after = server.run(&dropped);
         assert_eq!(events(&after, "Lose"), [event + 1], "{code}");
+        let fault = &after["faults"][0];
+        assert_eq!([&fault["injected"], &fault["event"]], [1, event], "{code}");
+        let never_sent = dropped.replace("fate: Lost", "nth: 999, fate: Lost");
+        assert_eq!(server.run(&never_sent)["faults"][0]["injected"], 0, "{code}");
         let restore = json!({ "type": "remove_fault", "id": after["faults"][0]["id"] });
         assert_eq!(server.run(&server.edit(&dropped, restore))["hash"], run["hash"]);
     }
@@ -245,14 +249,54 @@ fn an_omitted_step_is_found_shrunk_and_explained() {
 
     let why = with_progress(json!({ "type": "why", "text": text, "budget": 100 }));
     assert!(string(&why["text"]).contains("with the step ForcePromise"), "{}", why["text"]);
+    let brief = server.call(json!({ "type": "why", "text": text, "budget": 2 }));
+    assert!(brief["report"]["untried"].as_u64().unwrap() > 0 && brief["timed_out"] == false);
+    assert!(string(&brief["text"]).contains("`splitbrain why scenario.ron@1 --budget 20`"));
+}
+
+#[test]
+fn chaos_is_switched_listed_edited_shrunk_and_explained() {
+    let server = Server::start(&[]);
+    let set = |text: &str, path: &Value, value: &str| {
+        server.edit(text, json!({ "type": "set", "path": path, "value": value }))
+    };
+    let (calm, switch) =
+        (server.open(HAPPY).replace("\"50/s\"", "\"5/s\""), json!("chaos.enabled"));
+    let text = set(&calm, &switch, "true");
+    assert!(text.contains("\n    chaos: (),\n"), "{text}");
+    assert_eq!(set(&text, &switch, "false"), calm);
+    let crash = json!({ "type": "crash", "node": "c", "at": SECOND });
+    let run = server.run(&server.edit(&text, crash));
+    assert_eq!(run["faults"][0]["id"], "crash_c");
+    assert_eq!(named(&run["settings"], "path", "chaos.crash")["value"], "None");
+
+    let path = &run["faults"][1]["chaos"]["path"];
+    let without = server.run(&set(&text, path, "false"));
+    assert_eq!(named(&without["settings"], "path", &string(path))["value"], "false");
+    assert!(array(&without["faults"]).iter().all(|fault| fault["chaos"]["path"] != *path));
+
+    let find = json!({ "type": "find", "text": text, "from": "1", "count": 100 });
+    let seed = server.call(find)["found"]["seed"].take();
+    let call = |kind, text: &str| {
+        server.call(json!({ "type": kind, "text": text, "seed": seed, "budget": 40 }))
+    };
+    let shrunk = server.run(&string(&call("shrink", &text)["text"]));
+    named(&shrunk["verdicts"], "verdict", "violated");
+    let why = call("why", &text);
+    let fixes = |cause: &&Value| {
+        cause["outcome"] == "holds" && cause["sets"].to_string().contains("chaos.")
+    };
+    let cause = array(&why["report"]["causes"]).iter().find(fixes).expect("a cause in chaos");
+    let apply = |text: String, pair: &Value| set(&text, &pair[0], &string(&pair[1]));
+    let fixed = array(&cause["sets"]).iter().fold(text, apply);
+    assert_eq!(call("run", &fixed)["run"]["expectation"]["met"], "yes");
 }
 
 #[test]
 fn a_window_charts_and_leaders_are_available() {
     let server = Server::start(&[]);
     let text = server.open(HAPPY);
-    let request =
-        json!({ "type": "run", "text": text, "from": SECOND, "events_max": 100, "charts": true });
+    let request = json!({ "type": "run", "text": text, "from": SECOND, "detailed_events": 100, "charts": true });
     let page = &server.call(request)["run"]["page"];
     let times = array(&page["events"]["at"]);
     assert!(times.len() == 100 && times[0].as_u64().unwrap() >= SECOND);
