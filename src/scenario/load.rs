@@ -272,7 +272,7 @@ impl Loader<'_> {
     /// it from a run of its own.
     fn needs_message_count(&self, latency_model: LatencyModel) -> bool {
         matches!(latency_model, LatencyModel::Pct(_) | LatencyModel::Mixed)
-            && self.root.field(self.text, chaos::SECTION).is_none()
+            && chaos::section(self.text, self.root).is_none()
             && self.errors.is_empty()
     }
 

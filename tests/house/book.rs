@@ -269,9 +269,10 @@ fn every_page_is_in_the_summary_and_every_link_leads_somewhere() {
             let (target, anchor) = link.split_once('#').unwrap_or((&link, ""));
             let here = Path::new(name).parent().unwrap();
             let path = if target.is_empty() { PathBuf::from(name) } else { here.join(target) };
-            let text = fs::read_to_string(source().join(&path));
-            let text = text.unwrap_or_else(|_| panic!("{name}: {link} leads nowhere"));
-            let is_there = anchor.is_empty() || anchors(&text).contains(anchor);
+            let bytes = fs::read(source().join(&path));
+            let bytes = bytes.unwrap_or_else(|_| panic!("{name}: {link} leads nowhere"));
+            let is_there =
+                anchor.is_empty() || anchors(&String::from_utf8_lossy(&bytes)).contains(anchor);
             assert!(is_there, "{name}: there is no {link}");
         }
     }

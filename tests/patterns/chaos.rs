@@ -210,6 +210,15 @@ fn chaos_stays_within_the_budget() {
 }
 
 #[test]
+fn chaos_none_leaves_a_swarm_unchanged() {
+    let hashes = |sets: &[(&str, &str)]| -> Vec<_> {
+        let plan = scenario("raft/swarm", sets);
+        (1..=20).map(|seed| plan.runner().judge(Seed(seed)).0).collect()
+    };
+    assert_eq!(hashes(&[("chaos", "None")]), hashes(&[]));
+}
+
+#[test]
 fn a_seed_is_the_same_run_whatever_ran_before() {
     let plan = with_chaos("raft/swarm_short", &[]);
     let mut reused = plan.runner();
