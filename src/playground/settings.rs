@@ -106,9 +106,13 @@ pub(super) fn settings_and_sections(registry: &Registry, plan: &Plan) -> Vec<Set
     ];
     let mut all = Vec::new();
     for (section, schema, debug) in sections {
-        let Some(schema @ Schema::Fields(_)) = schema else { continue };
+        let Some(schema @ Schema::Fields(_)) = schema else {
+            let written = tree.root.field(text, section).map(|node| (text.as_str(), node));
+            all.extend(undescribed(section, written, &Defaults::printed(&debug)));
+            continue;
+        };
         if section == chaos::SECTION {
-            let is_on = tree.root.field(text, section).is_some();
+            let is_on = chaos::section(text, &tree.root).is_some();
             all.push(chaos_switch(is_on));
             if !is_on {
                 continue;
@@ -125,6 +129,20 @@ pub(super) fn settings_and_sections(registry: &Registry, plan: &Plan) -> Vec<Set
         add_children(&mut all, section, schema, value, Place::TopLevel);
     }
     all
+}
+
+/// Returns a text control for each field of settings that have no schema, as those of a user's
+/// protocol may.
+fn undescribed(section: &str, written: Option<Syntax<'_>>, effective: &str) -> Vec<Setting> {
+    let Ok(tree) = SyntaxTree::parse(effective) else { return Vec::new() };
+    let all = SettingValue { written, effective: Some((effective, &tree.root)) };
+    let control = |name: &str| {
+        let value = all.child(|(text, node)| node.field(text, name));
+        let schema = Schema::One(Quantity::Text);
+        let text = setting(format!("{section}.{name}"), "", schema, Bounds::NONE, value);
+        Setting { kind: "ron", accepts: "a value in scenario syntax".to_owned(), ..text }
+    };
+    tree.root.fields().iter().map(|field| control(field.name(effective))).collect()
 }
 
 fn chaos_switch(is_on: bool) -> Setting {

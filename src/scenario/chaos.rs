@@ -133,7 +133,7 @@ impl ChaosSettings {
 }
 
 /// Returns the section, unless it is absent or `None`.
-pub(super) fn section<'n>(text: &str, root: &'n SyntaxNode) -> Option<&'n SyntaxNode> {
+pub(crate) fn section<'n>(text: &str, root: &'n SyntaxNode) -> Option<&'n SyntaxNode> {
     root.field(text, SECTION).filter(|node| node.text(text) != "None")
 }
 

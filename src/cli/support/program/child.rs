@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   splitbrain ══ socket ══ stdin, stdout ┐
-//!       │      ◀── pipe ─── stderr        ├ the child, in its own process group
+//!       │      ◀── pipe ─── stderr        ├ the child, in the guard's process group
 //!       └─── pipe ──▶ guard ── kills the group when the pipe closes
 //! ```
 //!
@@ -48,8 +48,9 @@ const EXIT_GRACE: Duration = Duration::from_millis(500);
 /// The interval between checks for a timeout or Ctrl-C.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Sends SIGTERM to the process group `$0` for each line of input, and SIGKILL at its end.
-const GUARD_SCRIPT: &str = r#"trap '' HUP INT TERM; while read -r _; do kill -s TERM -- "-$0"; done; kill -s KILL -- "-$0""#;
+/// Sends SIGTERM to its own process group for each line of input, and SIGKILL at its end.
+const GUARD_SCRIPT: &str =
+    "trap '' HUP INT TERM; while read -r _; do kill -s TERM 0; done; kill -s KILL 0";
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -123,30 +124,27 @@ impl Process {
         socket.set_read_timeout(Some(POLL_INTERVAL))?;
         socket.set_write_timeout(Some(POLL_INTERVAL))?;
         let (ours, stderr) = (socket.try_clone()?, Arc::<Mutex<Vec<u8>>>::default());
-        let mut child = Command::new(&words[0])
+        let mut command = Command::new(&words[0]);
+        command
             .args(&words[1..])
             .envs([("SPLITBRAIN_PROGRAM", "1"), ("PYTHONHASHSEED", "0")])
             .stdin(OwnedFd::from(theirs.try_clone()?))
             .stdout(OwnedFd::from(theirs))
-            .stderr(Stdio::piped())
+            .stderr(Stdio::piped());
+        // The guard starts first, so that the child is never without one.
+        let mut guard = Command::new("/bin/sh")
+            .args(["-c", GUARD_SCRIPT])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
             .process_group(0)
-            .spawn()?;
+            .spawn()
+            .map_err(|error| io::Error::other(format!("/bin/sh: {error}")))?;
+        let started = command.process_group(guard.id() as i32).spawn();
+        let mut child = started.inspect_err(|_| _ = guard.wait())?;
         let (pipe, tail) = (child.stderr.take().expect("it is piped"), Arc::clone(&stderr));
-        let helpers =
-            thread::Builder::new().spawn(move || keep_tail(pipe, &tail)).and_then(|reader| {
-                let guard = Command::new("/bin/sh")
-                    .args(["-c", GUARD_SCRIPT, &child.id().to_string()])
-                    .stdin(Stdio::piped())
-                    .stdout(Stdio::null())
-                    .stderr(Stdio::null())
-                    .process_group(0)
-                    .spawn();
-                Ok((reader, guard.map_err(|error| io::Error::other(format!("/bin/sh: {error}")))?))
-            });
-        let (stderr_reader, guard) = helpers.inspect_err(|_| {
-            _ = child.kill();
-            _ = child.wait();
-        })?;
+        let reader = thread::Builder::new().spawn(move || keep_tail(pipe, &tail));
+        let stderr_reader = reader.inspect_err(|_| _ = (guard.wait(), child.wait()))?;
         Ok((Self { child, guard, socket, stderr, stderr_reader, is_idle: false, leftover }, ours))
     }
 
