@@ -171,7 +171,7 @@ fn switch_chaos(text: &str, is_on: bool) -> Result<String, String> {
     let root = SyntaxTree::parse(text).map_err(|error| error.message)?.root;
     let field = root.fields().iter().find(|field| field.name(text) == chaos::SECTION);
     match (field.zip(root.field(text, chaos::SECTION)), is_on) {
-        (None, true) => set(text, chaos::SECTION, "()"),
+        (_, true) if chaos::section(text, &root).is_none() => set(text, chaos::SECTION, "()"),
         (Some((field, value)), false) => {
             Ok(remove_span(text, Span { start: field.name.start, end: value.span.end }))
         }
