@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The server reads no files after it has started. It runs only the program that `--program` names,
-//! and starts it anew for each request, so an edit of its code shows in the next run.
+//! and restarts it for each request, so an edit of its code shows in the next run.
 
 mod access;
 mod call;
