@@ -17,7 +17,10 @@ use super::{
 };
 use crate::{
     base::text::{plural::plural, sanitize::sanitize},
-    report::charts::cell as csv_cell,
+    report::{
+        charts::cell as csv_cell,
+        text::{display_width, pad},
+    },
 };
 use serde_json::{Value, json};
 
@@ -81,11 +84,12 @@ pub(crate) fn table(rows: &[SubmissionGrade<'_>]) -> String {
         let reason = sanitize(&row.reason());
         cells.push([sanitize(&row.name), format!("{score} of {score_max}"), reason]);
     }
-    let width = |column: usize| cells.iter().map(|row| row[column].chars().count()).max();
+    let width = |column: usize| cells.iter().map(|row| display_width(&row[column])).max();
     let (name_width, points_width) = (width(0).unwrap_or(0), width(1).unwrap_or(0));
     let mut text = String::new();
     for [name, points, reason] in &cells {
-        text += format!("{name:<name_width$}  {points:>points_width$}  {reason}").trim_end();
+        let name = pad(name, name_width);
+        text += format!("{name}  {points:>points_width$}  {reason}").trim_end();
         text.push('\n');
     }
     text

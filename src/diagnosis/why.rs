@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Causes, for this seed:
-//!     without the pause of w1 (pause): holds
+//!     without the pause of w1 (pause): no violation
 //!       splitbrain run late@1 --set faults.pause=None
 //! ```
 //!
@@ -89,7 +89,7 @@ pub(crate) struct Report<'a> {
 impl Report<'_> {
     pub(crate) fn text(&self) -> String {
         let Explanation { causes, candidates, untried, .. } = &self.explanation;
-        let mut text = format!("{} in {}\n\n", self.failing.target, self.address);
+        let mut text = format!("Failure {} in the run {}\n\n", self.failing.target, self.address);
         let captured = self.failing.captured;
         let panic = captured.panic.iter().map(|panic| panic.replace('\n', " "));
         for line in failure_summary(&captured.run).into_iter().chain(panic) {
@@ -190,7 +190,7 @@ impl Report<'_> {
         let baseline = match self.explanation.baseline {
             Some(Baseline { seeds, failing }) => {
                 format!(
-                    " (unchanged, it fails in {failing} of {seeds})",
+                    " (without a change, {failing} of {seeds} fail)",
                     seeds = plural(seeds, "seed")
                 )
             }
@@ -207,14 +207,14 @@ impl Report<'_> {
                 let found: Vec<&str> = found.iter().map(|one| one.property.as_str()).collect();
                 match found.contains(&self.failing.target.property.as_str()) {
                     true => "still violated, in another way".to_owned(),
-                    false => format!("violates only {}", found.join(", ")),
+                    false => format!("removes this violation, but violates {}", found.join(", ")),
                 }
             }
-            (CounterfactualOutcome::Holds, None) => "holds".to_owned(),
+            (CounterfactualOutcome::Holds, None) => "no violation".to_owned(),
             (CounterfactualOutcome::Holds, Some(Verdict::NotExercised)) => {
-                "not exercised".to_owned()
+                "no violation, but the property is not exercised".to_owned()
             }
-            (CounterfactualOutcome::Holds, Some(_)) => "unknown".to_owned(),
+            (CounterfactualOutcome::Holds, Some(_)) => "the verdict is unknown".to_owned(),
         }
     }
 
@@ -225,10 +225,10 @@ impl Report<'_> {
         }
         let conclusion = match (status, evidence) {
             (FixStatus::Fixes, Evidence::Sweep(seeds)) => {
-                format!("fixes it in {seeds}", seeds = plural(seeds, "seed"))
+                format!("fixed in all {}", plural(seeds, "seed"))
             }
-            (FixStatus::Fixes | FixStatus::Unconfirmed, _) => "avoids this seed".to_owned(),
-            (FixStatus::OnlyThisSeed, _) => "only avoids this seed".to_owned(),
+            (FixStatus::Fixes | FixStatus::Unconfirmed, _) => "this seed passes".to_owned(),
+            (FixStatus::OnlyThisSeed, _) => "not a fix".to_owned(),
             (FixStatus::Rejected, _) => "rejected".to_owned(),
         };
         let remarks = [conclusion, reason.clone()].into_iter().chain(self.how(candidate));

@@ -447,3 +447,23 @@ pub struct RuleCounts {
     /// Observable effects: nodes crashed, messages blocked, events delayed.
     pub effects: u64,
 }
+
+/// Names a class of fault in the field's terms. The class itself is a stable label.
+pub(crate) fn fault_name(class: &str) -> String {
+    match class {
+        "cut" => "partition",
+        "wipe" => "crash with disk loss",
+        "slow" => "slowdown",
+        "stall_disk" => "disk stall",
+        "fail_force" => "fsync failure",
+        "lie" => "fake fsync",
+        "rot" => "bit rot",
+        "misdirect" => "misdirected write",
+        "jump_clock" => "clock jump",
+        "lose" => "message loss",
+        "delay" => "message delay",
+        "duplicate" => "message duplication",
+        other => other,
+    }
+    .replace('_', " ")
+}

@@ -81,7 +81,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
         "The run had events that could have violated the property, so its verdict is meaningful. \
          The number beside it counts these events. `splitbrain explain PROPERTY` says which \
          events exercise a property.",
-        "conservation  holds  exercised in 199 seeds, 5348 times",
+        "conservation  holds  exercised in 199 seeds (5348 times in total)",
     ),
     term(
         &["step", "steps"],
@@ -94,7 +94,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
         &["omitted"],
         "The protocol steps that the scenario's `ablate` setting removes from this run. The trace \
          prints `step X (omitted)` wherever a node would have performed one.",
-        "omitted   the protocol ran without its step CheckToken, which protects isolation",
+        "omitted   step CheckToken was disabled; the property isolation depends on it",
     ),
     term(
         &["disturbed"],
@@ -138,7 +138,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
         &["expected", "met", "not met", "as expected"],
         "The scenario's `expect` setting, and whether the run met it. A run also fails if an \
          expected violation does not occur.",
-        "expected  met: violates no_blocking, as the scenario says",
+        "expected  met: a violation of no_blocking, as the scenario specifies",
     ),
     term(
         &["in doubt", "doubt", "doubts"],
@@ -156,7 +156,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
     term(
         &["waiting"],
         "The work that each node still has pending at the end of the run.",
-        "waiting   p3 waits for the decision on t15, about which it is in doubt",
+        "waiting   p3 is still waiting for the decision on t15, about which it is in doubt",
     ),
     term(
         &["costs", "cost"],
@@ -202,8 +202,8 @@ pub(super) const RUN_TERMS: &[Term] = &[
     term(
         &["faults", "fault", "fired", "armed", "effects", "effect", "no effect"],
         "The failures that a scenario injects. Each fault rule has an `id`, a trigger `when` and \
-         an action `do`. A run reports how often each rule fired, as in \"crash injected 3 times, \
-         affecting 2 events\". An affected event (an effect) is, for example, a lost message. \
+         an action `do`. A run reports how often each rule fired, and its effects, such as \
+         blocked messages or the events that a paused node handled late. \
          \"Skipped\" counts the times that the fault budget prevented the fault. In `diff` and in \
          JSON, that counter is `refused`, and `armed` counts the rule's chances to fire.",
         "faults: [(id: \"window\", when: At(\"1s\"), do: Crash(node: Any, down: \"5s\"))]",

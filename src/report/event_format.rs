@@ -23,6 +23,7 @@ use crate::{
             named::{NamedEvent, PRINT_EVENT},
             operations::{HistoryEntry, OpOutcome},
         },
+        faults::fault_name,
         network::{Endpoint, LossReason},
         observe::trace::{TraceEntry, TraceKind},
         sim::runner::Catalog,
@@ -310,26 +311,6 @@ impl<'a> OperationFormatter<'a> {
             (None, _) => describe_outcome(ending),
         }
     }
-}
-
-/// Names a class of fault in the field's terms. The class itself is a stable label.
-pub(crate) fn fault_name(class: &str) -> String {
-    match class {
-        "cut" => "partition",
-        "wipe" => "crash with disk loss",
-        "slow" => "slowdown",
-        "stall_disk" => "disk stall",
-        "fail_force" => "fsync failure",
-        "lie" => "fake fsync",
-        "rot" => "bit rot",
-        "misdirect" => "misdirected write",
-        "jump_clock" => "clock jump",
-        "lose" => "message loss",
-        "delay" => "message delay",
-        "duplicate" => "message duplication",
-        other => other,
-    }
-    .replace('_', " ")
 }
 
 /// Maps each cited event to the properties whose witnesses cite it.

@@ -51,8 +51,11 @@ pub fn failure_summary(run: &Run) -> Vec<String> {
     }
     let omitted = selected.len().saturating_sub(LINES_MAX);
     selected.truncate(LINES_MAX);
+    // A witness dates a logged fact by its fsync, which is later than its trace entry.
+    let time_of = |entry: &TraceEntry| citation_of(run, entry).map_or(entry.at, |cited| cited.at);
+    selected.sort_by_key(|(_, entry)| time_of(entry));
     // The times are rounded together, so that different ones stay different.
-    let times: Vec<String> = selected.iter().map(|(_, entry)| entry.at.to_string()).collect();
+    let times: Vec<String> = selected.iter().map(|(_, entry)| time_of(entry).to_string()).collect();
     let times = round_times(times.join(" "));
     let width = times.split(' ').map(|time| time.chars().count()).fold(9, usize::max);
     let mut lines = Vec::new();
@@ -68,16 +71,19 @@ pub fn failure_summary(run: &Run) -> Vec<String> {
     lines
 }
 
-/// Describes an event, preferring the witness's description to the timeline's.
-fn describe_event(run: &Run, formatter: &EventFormatter<'_>, entry: &TraceEntry) -> String {
-    let results = run.judgements.iter();
-    let citation = results.filter_map(|result| match &result.verdict {
+/// Returns the first citation of an event by any witness.
+fn citation_of<'r>(run: &'r Run, entry: &TraceEntry) -> Option<&'r Citation> {
+    run.judgements.iter().find_map(|result| match &result.verdict {
         Verdict::Violated(witness) => {
             witness.citations.iter().find(|citation| citation.event == entry.event)
         }
         _ => None,
-    });
-    let description = match citation.into_iter().next() {
+    })
+}
+
+/// Describes an event, preferring the witness's description to the timeline's.
+fn describe_event(run: &Run, formatter: &EventFormatter<'_>, entry: &TraceEntry) -> String {
+    let description = match citation_of(run, entry) {
         Some(Citation { node: Some(node), says, .. }) => {
             format!("{}  {says}", formatter.name((*node).into()))
         }

@@ -143,6 +143,9 @@ fn crashes(run: &Run, spans: &RunSpans) -> Vec<Highlight> {
     let describe = |down: &TimeSpan<Downtime>| {
         let last_step = down.subject.last_step.filter(is_informative);
         let interrupted = match (down.subject.next_step, &down.subject.forcing, last_step) {
+            (Some(step), ..) | (_, None, Some(step)) if run.catalog.is_omitted(step) => {
+                format!(" where the disabled step {} would have run", run.catalog.step(step))
+            }
             (Some(step), ..) => format!(" just before step {}", step_title(&run.catalog, step)),
             (_, Some(record), _) => format!(" during the fsync of {}", sanitize(record)),
             (_, None, Some(step)) => {

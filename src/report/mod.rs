@@ -61,7 +61,7 @@ mod probes;
 mod repeats;
 mod spans;
 mod svg;
-mod text;
+pub(crate) mod text;
 
 pub mod event_format;
 

@@ -13,7 +13,6 @@
 //! deterministic. Table borders are omitted to leave room for the messages.
 
 use super::{
-    event_format::fault_name,
     highlights::{Highlight, OMITTED_SYMBOL, highlights},
     spans::simulated_until,
     text::{clip, display_width, pad, plural, sanitize, wrap},
@@ -23,7 +22,7 @@ use crate::{
     checkers::{CheckResult, Citation, Verdict, Witness},
     engine::{
         api::protocol::StepInfo,
-        faults::chaos::Chaos,
+        faults::{chaos::Chaos, fault_name},
         observe::trace::ENGINE_EPOCH,
         sim::runner::{DOWN_REASON, StopReason},
     },
@@ -234,7 +233,7 @@ impl SummaryWriter {
             (0..).zip(run.catalog.steps).filter(|(index, _)| run.catalog.is_omitted(*index));
         let describe = |(_, step): (u16, &StepInfo)| {
             let (name, property) = (sanitize(step.name), sanitize(step.guards));
-            format!("the protocol ran without its step {name}, which protects {property}")
+            format!("step {name} was disabled; the property {property} depends on it")
         };
         self.list("omitted", &steps.map(describe).collect::<Vec<_>>());
     }
@@ -245,7 +244,7 @@ impl SummaryWriter {
             reason.as_str(),
         ) {
             (node, DOWN_REASON) => format!("{node} is down"),
-            (node, _) => format!("{node} waits for {}", sanitize(reason)),
+            (node, _) => format!("{node} is still waiting for {}", sanitize(reason)),
         };
         let lines: Vec<String> = run.waiting.iter().map(describe).collect();
         self.list("waiting", &lines);
@@ -285,9 +284,7 @@ impl SummaryWriter {
             rule.random && rule.counts.fired == 0 && Chaos::is_rule_id(&rule.id)
         };
         let rules: Vec<_> = rules.iter().filter(|rule| !is_unused(rule)).collect();
-        let width =
-            rules.iter().map(|rule| display_width(&sanitize(&rule.id))).max().unwrap_or(0).min(30);
-        let lines: Vec<String> = rules.iter().map(|rule| format_fault(rule, width)).collect();
+        let lines: Vec<String> = rules.iter().map(|rule| format_fault(rule)).collect();
         self.list("faults", &lines);
     }
 
@@ -348,22 +345,35 @@ fn explanation(result: &CheckResult) -> String {
     }
 }
 
-fn format_fault(rule: &RuleReport, width: usize) -> String {
+fn format_fault(rule: &RuleReport) -> String {
     let counts = rule.counts;
+    let times = |count| if count == 1 { "once".to_owned() } else { format!("{count} times") };
     let injected = match (counts.fired, counts.effects) {
         (0, _) => "never injected".to_owned(),
-        (fired, 0) => format!("injected {}, without effect", plural(fired, "time")),
-        (fired, effects) if fired == effects => format!("injected {}", plural(fired, "time")),
+        (fired, 0) => format!("injected {}, without effect", times(fired)),
+        (fired, effects) if fired == effects => format!("injected {}", times(fired)),
         (fired, effects) => {
-            let affected = plural(effects, "event");
-            format!("injected {}, affecting {affected}", plural(fired, "time"))
+            format!("injected {} and {}", times(fired), format_effects(rule.class, effects))
         }
     };
     let skipped = match counts.refused {
         0 => String::new(),
-        refused => format!("; skipped {} to limit simultaneous faults", plural(refused, "time")),
+        refused => format!("; skipped {} to limit simultaneous faults", times(refused)),
     };
-    format!("{}  {} {injected}{skipped}", pad(&sanitize(&rule.id), width), fault_name(rule.class))
+    format!("`{}` ({}) was {injected}{skipped}", sanitize(&rule.id), fault_name(rule.class))
+}
+
+/// Describes the effects that the engine counts for a fault class.
+fn format_effects(class: &str, count: u64) -> String {
+    let (verb, noun) = match class {
+        "cut" => ("blocked", "message"),
+        "slow_link" => ("delayed", "message"),
+        "pause" | "slow" => ("delayed", "event"),
+        "stall_disk" | "slow_disk" => ("delayed", "disk operation"),
+        "lie" | "fail_force" | "full_disk" => ("affected", "disk operation"),
+        _ => return format!("took effect {}", plural(count, "time")),
+    };
+    format!("{verb} {}", plural(count, noun))
 }
 
 fn format_period(highlight: &Highlight) -> String {

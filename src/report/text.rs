@@ -9,7 +9,7 @@ use crate::base::time::{Duration, Time};
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// Returns the display width of `text` in terminal columns.
-pub(super) fn display_width(text: &str) -> usize {
+pub(crate) fn display_width(text: &str) -> usize {
     text.width()
 }
 
@@ -35,7 +35,7 @@ pub(super) fn clip(text: &str, width: usize) -> String {
 }
 
 /// Pads or truncates `text` to exactly `width` columns.
-pub(super) fn pad(text: &str, width: usize) -> String {
+pub(crate) fn pad(text: &str, width: usize) -> String {
     let clipped = clip(text, width);
     let rest = width.saturating_sub(display_width(&clipped));
     clipped + &" ".repeat(rest)

@@ -210,14 +210,24 @@ impl Expect {
         }
     }
 
+    /// Describes a met expectation: `a violation of no_blocking, as the scenario specifies`.
+    pub(crate) fn describe_met(&self) -> String {
+        let others = if self.allows_others() { " (others are allowed)" } else { "" };
+        format!("{}{others}, as the scenario specifies", self.outcome())
+    }
+
     /// Describes an unmet expectation: `the scenario expects no violation, but REASON`.
     pub(crate) fn describe_unmet(&self, reason: &str) -> String {
-        let expected = match self.violations().as_slice() {
+        format!("the scenario expects {}, but {reason}", self.outcome())
+    }
+
+    /// Names the expected outcome: `no violation` or `a violation of no_blocking`.
+    pub(crate) fn outcome(&self) -> String {
+        match self.violations().as_slice() {
             [] => "no violation".to_owned(),
             [property] => format!("a violation of {property}"),
             properties => format!("violations of {}", join_with_and(properties)),
-        };
-        format!("the scenario expects {expected}, but {reason}")
+        }
     }
 
     /// Names every unexpected and every missing violation, or returns `None` if there are none.

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     base::text::{plural::plural, sanitize::sanitize},
-    engine::faults::chaos::Chaos,
+    engine::faults::{chaos::Chaos, fault_name},
     scenario::plan::NO_CHECKS_TEXT,
 };
 use serde_json::{Value, json};
@@ -214,16 +214,16 @@ impl SummaryWriter<'_> {
         let seeds = self.result.tally.seeds;
         let mut description = match violated {
             0 => String::new(),
-            _ => format!("in {violated} of {seeds}, ", seeds = plural(seeds, "seed")),
+            _ => format!("in {violated} of {seeds}; ", seeds = plural(seeds, "seed")),
         };
         if unknown > 0 {
-            _ = write!(description, "unknown in {unknown}, ");
+            _ = write!(description, "unknown in {}; ", plural(unknown, "seed"));
         }
         _ = match exercised {
             0 => write!(description, "no event could have violated it"),
             _ => write!(
                 description,
-                "exercised in {exercised}, {occasions}",
+                "exercised in {exercised} ({occasions} in total)",
                 exercised = plural(exercised, "seed"),
                 occasions = plural(occasions, "time")
             ),
@@ -237,15 +237,13 @@ impl SummaryWriter<'_> {
             if nth == 0 {
                 self.out.push('\n');
             }
-            let rate = self.format_rate(failure.seeds);
-            let (seeds, smallest) = (plural(failure.seeds, "seed"), failure.smallest);
+            let (rate, smallest) = (self.format_rate(failure.seeds), failure.smallest);
             let expected = match self.header.quarantined(fingerprint) {
-                _ if self.header.expects(fingerprint) => ", as expected".to_owned(),
-                Some(known) => format!(", in quarantine until {}", known.until),
+                _ if self.header.expects(fingerprint) => "; expected".to_owned(),
+                Some(known) => format!("; in quarantine until {}", known.until),
                 None => String::new(),
             };
-            let description =
-                format!("{fingerprint}  {seeds}, {rate}; smallest seed {smallest}{expected}");
+            let description = format!("{fingerprint}  {rate}; smallest seed {smallest}{expected}");
             self.paragraph(if nth == 0 { "failures" } else { "" }, "", &description);
             self.paragraph("", "  ", &failure.sentence);
         }
@@ -259,8 +257,8 @@ impl SummaryWriter<'_> {
     fn format_rate(&self, failed: u64) -> String {
         let seeds = self.result.tally.seeds;
         let Interval { low, high } = wilson(failed, seeds);
-        let rate = percent(failed as f64 / seeds as f64);
-        format!("{rate} ({} to {})", percent(low), percent(high))
+        let (seeds, low, high) = (plural(seeds, "seed"), percent(low), percent(high));
+        format!("in {failed} of {seeds} (95 % CI {low} to {high})")
     }
 
     fn faults(&mut self) {
@@ -271,7 +269,11 @@ impl SummaryWriter<'_> {
             .filter(|(id, _)| counts_of(id).fired > 0 || !Chaos::is_rule_id(id))
             .map(|(id, class)| {
                 let RuleStats { armed, refused, fired, .. } = counts_of(id);
-                format!("{id} ({class}: armed {armed}, refused {refused}, fired {fired})")
+                format!(
+                    "`{id}` ({}: {} to fire, {refused} skipped, {fired} injected)",
+                    fault_name(class),
+                    plural(armed, "chance")
+                )
             })
             .collect();
         if self.header.rules.is_empty() {
@@ -281,11 +283,11 @@ impl SummaryWriter<'_> {
         let seeds = self.result.tally.seeds.max(1);
         let rates: Vec<String> = rates
             .map(|(id, _)| {
-                format!("{id} {}", percent(counts_of(id).effective as f64 / seeds as f64))
+                format!("`{id}` {}", percent(counts_of(id).effective as f64 / seeds as f64))
             })
             .collect();
         if !rates.is_empty() {
-            self.list("faults", "share of seeds affected: ", &rates);
+            self.list("faults", "share of seeds that each fault affected: ", &rates);
         }
         if !idle.is_empty() {
             self.list("no effect", "", &idle);
@@ -297,21 +299,25 @@ impl SummaryWriter<'_> {
         let differ =
             stats.failures.iter().any(|(fingerprint, _)| fingerprint.property == "nondeterminism");
         let comparison = if differ { "differing" } else { "identical" };
-        let rerun = plural(stats.twice, "seed");
-        let text =
-            format!("{rerun} rerun with {comparison} results; sum of hashes {:032x}", stats.hashes);
+        let text = match stats.twice {
+            0 => "no seed was rerun to check determinism".to_owned(),
+            seeds => format!("{} rerun with {comparison} results", plural(seeds, "seed")),
+        };
         self.line("repeated", &text);
+        self.line("", &format!("checksum of all traces: {:032x}", stats.hashes));
     }
 
     fn expectation(&mut self) {
         let (header, stats) = (self.header, &self.result.tally);
-        let expected = header.expectation().describe();
+        let expected = header.expectation();
         let verdict = verdict(header, self.result);
         let text = match verdict.why() {
             None if header.properties.is_empty() => NO_CHECKS_TEXT.to_owned(),
-            None if header.slice.of > 1 => format!("{expected}, as far as this shard can tell"),
-            None => format!("{expected}, as the scenario says"),
-            Some(why) => header.expectation().describe_unmet(why),
+            None if header.slice.of > 1 => {
+                format!("{}, as far as this shard can tell", expected.outcome())
+            }
+            None => expected.describe_met(),
+            Some(why) => expected.describe_unmet(why),
         };
         self.paragraph("expected", "", &text);
         for known in &header.known {
@@ -327,13 +333,14 @@ impl SummaryWriter<'_> {
         if stats.seeds > 0 && stats.failing == 0 {
             let bound = percent(upper_bound(stats.seeds));
             let seeds = plural(stats.seeds, "seed");
-            let outcome = if header.expect.is_empty() { "no failure" } else { "no other failure" };
-            self.line(
-                "bound",
-                &format!(
-                    "{outcome} in {seeds}: with 95 % confidence at most {bound} of all seeds fail;"
-                ),
+            let (failure, fail) = match header.expect.is_empty() {
+                true => ("failure", "fail"),
+                false => ("unexpected failure", "fail unexpectedly"),
+            };
+            let text = format!(
+                "no {failure} in {seeds}: with 95 % confidence at most {bound} of all seeds {fail};"
             );
+            self.paragraph("bound", "", &text);
             self.line("", "this is not a proof");
         }
         if let Some(why) = describe_stop_reason(self.result.ending) {

@@ -154,10 +154,14 @@ impl StudyResults<'_> {
         };
         let formula = format!("{}: {} ({})", form.name, form.formula, form.source);
         let [tolerated, inside] = [count(|one| one.tolerance), count(|one| one.interval)];
-        let note = format!(
-            "within four standard deviations in {tolerated}; inside the interval in {inside}"
-        );
-        vec![vec!["closed form".to_owned(), formula], vec![String::new(), note]]
+        vec![
+            vec!["closed form".to_owned(), formula],
+            vec![
+                String::new(),
+                format!("its value is within four standard deviations in {tolerated}"),
+            ],
+            vec![String::new(), format!("its value is inside the 95 % interval in {inside}")],
+        ]
     }
 
     /// Returns the names of the measures that had no trials in any cell.

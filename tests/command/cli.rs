@@ -103,7 +103,7 @@ fn help_lists_the_options_of_a_command_and_all_exit_codes() {
 fn a_run_as_expected_exits_with_0_also_when_a_violation_is_what_is_expected() {
     assert!(well(&["run", HAPPY]).contains("seed 1"));
     let screen = well(&["run", WINDOW]);
-    assert!(screen.contains("as the scenario says"), "{screen}");
+    assert!(screen.contains("as the scenario specifies"), "{screen}");
 }
 
 #[test]

@@ -324,7 +324,7 @@ fn a_property_that_too_few_seeds_put_to_the_test_is_inconclusive() {
 fn a_green_sweep_states_its_bound_and_that_it_is_no_proof() {
     let told = call("bound", &["sweep", SWARM, "-n", "300"]);
     assert_eq!(told.code, Some(0), "{}", told.stdout);
-    for words in ["at most 0.99 %", "this is not a proof", "as the scenario says"] {
+    for words in ["at most 0.99 %", "this is not a proof", "as the scenario specifies"] {
         assert!(told.stdout.contains(words), "{words} is not in {}", told.stdout);
     }
 }

@@ -471,7 +471,11 @@ fn run_files(files: &mut Files, shown: &Shown) -> String {
     let folder = folder(scenario);
     let mut title = escaped(&plan.title);
     if *extent == Extent::PageAndCharts {
-        let expected = format!("{}, as the scenario says", plan.expect.describe());
+        let expected = match plan.expect.violations()[..] {
+            [] => "no violation".to_owned(),
+            [property] => format!("a violation of {property}"),
+            ref properties => format!("violations of {}", properties.join(" and ")),
+        } + ", as the scenario specifies";
         let options = PageOptions { command: command.clone(), expected, ..PageOptions::default() };
         files.insert(format!("{folder}/report.html"), page(&run, &plan, &options));
         title = format!("<a href=\"{folder}/report.html\">{title}</a>");

@@ -492,7 +492,7 @@ impl RowVersion {
     fn describe(&self) -> String {
         match self.value {
             Some(value) => format!("key {} = {value}", self.key),
-            None => format!("the deletion of key {}", self.key),
+            None => format!("a tombstone for key {}", self.key),
         }
     }
 }

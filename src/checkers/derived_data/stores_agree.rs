@@ -134,10 +134,10 @@ impl CutoverChecker {
                 Some((value, _)) => value.to_string(),
                 None => "no value".to_owned(),
             };
-            format!("{} held {what}", self.catalog.node(store))
+            format!("`{}` held {what}", self.catalog.node(store))
         });
         let message = format!(
-            "row {key} differed when reads were switched to {} at {}: {}",
+            "row {key} differed when reads were switched to the store `{}` at {}: {}",
             self.catalog.node(cutover.to),
             cutover.signal.at,
             descriptions.join(" and ")
@@ -182,7 +182,8 @@ mod tests {
         let message = illegal(AGREE, &trace(8));
         assert_eq!(
             message,
-            "row 4 differed when reads were switched to p2 at 2ms: p1 held 7 and p2 held 8"
+            "row 4 differed when reads were switched to the store `p2` at 2ms: `p1` held 7 and \
+             `p2` held 8"
         );
         untested(AGREE, &[trace(8)[..2].to_vec(), moves(0, 4)].concat());
     }
@@ -192,7 +193,7 @@ mod tests {
         let lacks = fact(P1, Fact::Lacks { key: 4 });
         let both = |last| [vec![holds(P1, 2, 1), holds(P2, 2, 1), holds(P1, 4, 7)], last].concat();
         let message = illegal(AGREE, &both(moves(0, 5)));
-        assert!(message.ends_with("p1 held 7 and p2 held no value"), "{message}");
+        assert!(message.ends_with("`p1` held 7 and `p2` held no value"), "{message}");
         legal(AGREE, &both([vec![lacks], moves(0, 5)].concat()));
     }
 

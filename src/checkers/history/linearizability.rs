@@ -91,7 +91,7 @@ fn check_with_proof(
     let count = objects.len();
     let note = pluralize(calls as u64, "call", "calls");
     let note = and_count(note, " on ", count as u64, ["object", "objects"]);
-    let note = and_count(note, ", ", exercised, ["response", "responses"]) + " checked";
+    let note = and_count(note, ", with ", exercised, ["response", "responses"]) + " to verify";
     objects.sort_by_key(|calls| calls.len());
     let (mut violations, mut gave_up) = (Vec::new(), None);
     for states_max in [FIRST_PASS_STATES_MAX.min(config.states_max), config.states_max] {

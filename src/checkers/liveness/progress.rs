@@ -207,7 +207,7 @@ impl Progress {
     fn violation(&self, waiting: &[(NodeId, String)]) -> Violation {
         let live = waiting.iter().filter(|(node, _)| self.waiting.contains(node));
         let waits: Vec<String> = live
-            .map(|(node, what)| format!("{} waits for {what}", self.catalog.node(*node)))
+            .map(|(node, what)| format!("{} is still waiting for {what}", self.catalog.node(*node)))
             .collect();
         let last = self.waiting.iter().filter_map(|&node| *self.last_signals.get(node)?);
         let cited: Vec<Signal> = self.faults.healed().into_iter().chain(last).collect();
@@ -241,7 +241,8 @@ mod tests {
         let message = witness_message(expect_verdict(&waiting, &trace, "violated"));
         assert_eq!(
             message,
-            "at the end of the run, p1 waits for the decision on t1; p2 waits for a lock"
+            "at the end of the run, p1 is still waiting for the decision on t1; p2 is still \
+             waiting for a lock"
         );
     }
 

@@ -212,8 +212,12 @@ impl Failover {
         let required = acked.into_iter().filter(|&name| self.must_survive(name, reached));
         let required: Vec<WriteId> = required.collect();
         if let Some(first) = self.log.earliest(&required, |write| write.acked) {
-            let lag = pluralize(lag, "entry", "entries");
-            let summary = format!("{description}, {lag} behind, and lost {writes}");
+            // The old log may itself have lost the writes, in an earlier crash.
+            let lag = match lag {
+                0 => String::new(),
+                _ => format!(", {} behind,", pluralize(lag, "entry", "entries")),
+            };
+            let summary = format!("{description}{lag} and lost {writes}");
             self.record_loss(first, &summary);
         }
     }

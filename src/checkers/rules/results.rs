@@ -168,8 +168,8 @@ impl Evaluation<'_> {
         };
         let note = match tested {
             0 if self.selectors().any(|(_, seen)| seen.named > 0) => "no matching event".to_owned(),
-            0 => "no such event".to_owned(),
-            _ => pluralize(tested, "event tested", "events tested"),
+            0 => "the forbidden event never occurred".to_owned(),
+            _ => pluralize(tested, "event", "events"),
         };
         (self.conflict(), exercised, note)
     }
@@ -273,7 +273,9 @@ impl Evaluation<'_> {
         let (earlier, event) = self.state.violation?;
         let (first, second) = (earlier.map(|earlier| self.describe(earlier)), self.describe(event));
         let sentence = match (self.rule.kind, first) {
-            (Kind::AtMostOnce, Some(first)) => format!("{first} was repeated by {second}"),
+            (Kind::AtMostOnce, Some(first)) => {
+                format!("{first} and {second} both occurred; at most one is allowed")
+            }
             (Kind::Exclusive, Some(first)) => format!("both {first} and {second} occurred"),
             (Kind::Exclusive, None) => {
                 format!("{second} matches two events that exclude each other")
@@ -356,7 +358,7 @@ impl Evaluation<'_> {
             None => {
                 let (expected, end) =
                     (self.rule.describe_group(1), events.format_time(self.ending.at));
-                format!("was not followed by {expected} until the end at {end}")
+                format!("was not followed by {expected} before the run ended at {end}")
             }
         };
         self.witness(

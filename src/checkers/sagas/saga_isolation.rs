@@ -224,9 +224,9 @@ impl SagaIsolation {
             witness(message, &[one, read, undo])
         });
         let note = format!(
-            "{} in {}",
-            pluralize(dirty, "dirty read", "dirty reads"),
-            pluralize(reads, "update of a shared balance", "updates of shared balances")
+            "{}, with {}",
+            pluralize(reads, "update of a shared balance", "updates of shared balances"),
+            pluralize(dirty, "dirty read", "dirty reads")
         );
         check_result(DIRTY_READ, violation, reads, note)
     }

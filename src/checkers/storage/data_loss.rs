@@ -79,8 +79,8 @@ impl Checker for DataLoss {
             pluralize(ended.iter().map(|restore| restore.lost).sum(), "transfer", "transfers");
         let point = worst.point();
         let note = round_times(format!(
-            "{lost} lost, recovery point {point} before the disaster (limit {limit}), recovery \
-             time {time}"
+            "{lost} lost; the recovery point is {point} before the disaster (RPO {limit}), and \
+             recovery took {time}"
         ));
         let oldest = worst.oldest.filter(|_| point > *limit);
         let violation =
@@ -113,8 +113,8 @@ impl DataLoss {
         let (point, limit) = (loss.point(), self.0.limit);
         let lost = pluralize(loss.lost, "transfer", "transfers");
         let note = round_times(format!(
-            "{lost} lost, recovery point {point} before the disaster (limit {limit}), never \
-             restored"
+            "{lost} lost; the recovery point is {point} before the disaster (RPO {limit}), and \
+             no restore completed"
         ));
         let oldest = loss.oldest.filter(|_| point > limit);
         let violation = oldest.map(|debit| witness(note.clone(), &[debit, loss.disaster]));
@@ -199,12 +199,14 @@ mod tests {
         let limit = r#"(limit: "1ms")"#;
         assert_eq!(
             expect_verdict(limit, &story(1), "holds").note,
-            "1 transfer lost, recovery point 1ms before the disaster (limit 1ms), recovery time 5ms"
+            "1 transfer lost; the recovery point is 1ms before the disaster (RPO 1ms), and \
+             recovery took 5ms"
         );
         let violation = expect_verdict(limit, &story(2), "violated");
         assert_eq!(
             witness_message(violation),
-            "1 transfer lost, recovery point 2ms before the disaster (limit 1ms), recovery time 5ms"
+            "1 transfer lost; the recovery point is 2ms before the disaster (RPO 1ms), and \
+             recovery took 5ms"
         );
         expect_verdict(limit, &story(2)[..7], "not_exercised");
     }
@@ -215,8 +217,8 @@ mod tests {
             let trace = [&story(1)[..until], &[HEALED]].concat();
             assert_eq!(
                 witness_message(expect_verdict(r#"(limit: "1ms")"#, &trace, "violated")),
-                "2 transfers lost, recovery point 2ms before the disaster (limit 1ms), never \
-                 restored"
+                "2 transfers lost; the recovery point is 2ms before the disaster (RPO 1ms), and \
+                 no restore completed"
             );
             expect_verdict(r#"(limit: "2ms")"#, &trace, "holds");
         }

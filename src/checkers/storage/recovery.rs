@@ -315,7 +315,9 @@ impl Recovery {
                 "{name} logged {value} for key {key} as LSN {lsn} at {at}, but that LSN already \
                  holds {old} for key {old_key}"
             ),
-            None => format!("{name} logged LSN {lsn} at {at}, but the log ended at LSN {length}"),
+            None => format!(
+                "{name} logged LSN {lsn} at {at}, leaving a gap: its log ended at LSN {length}"
+            ),
         };
         self.record_violation(PREFIX, || witness(message, &[*signal]));
     }

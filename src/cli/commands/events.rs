@@ -8,7 +8,10 @@
 
 use super::run::parse_override;
 use crate::{
-    base::{ids::Seed, text::sanitize::sanitize_lines},
+    base::{
+        ids::Seed,
+        text::{plural::plural, sanitize::sanitize_lines},
+    },
     checkers::rules::{EventType, Events as _, Recorder},
     cli::{
         Environment, Format,
@@ -133,7 +136,8 @@ impl Row<'_> {
         let example = self.example.iter().flat_map(|event| events.fields(*event));
         let example: Vec<_> = example.map(|(name, value)| format!("{name} {value}")).collect();
         let example = example.join(", ");
-        let mut text = format!("{}  ({} in seed {seed})\n", self.name, self.count);
+        let mut text =
+            format!("{}  ({} in seed {seed})\n", self.name, plural(self.count, "occurrence"));
         for (label, content) in [("", self.doc()), ("fields: ", &fields), ("example: ", &example)] {
             if !content.is_empty() {
                 text += &format!("{}\n", wrap(&format!("{label}{content}"), "  "));

@@ -396,7 +396,7 @@ impl MatrixReporter<'_> {
 
     fn conclusion(&self) -> String {
         match self.outcome() {
-            (Code::AsExpected, why) => format!("expected  {}: {why}", self.expect().describe()),
+            (Code::AsExpected, why) => format!("expected  {}: {why}", self.expect().outcome()),
             (_, why) => format!("expected  {}", self.expect().describe_unmet(&why)),
         }
     }

@@ -557,13 +557,12 @@ fn verdict(run: &Run) -> &'static str {
 
 /// Describes the scenario's expectation and whether it was met.
 pub(crate) fn expectation(plan: &Plan, met: &ExpectationResult) -> ExpectationSummary {
-    let expected = plan.expect.describe();
     match met {
         ExpectationResult::Yes if plan.checks.is_empty() => {
             ExpectationSummary { text: NO_CHECKS_TEXT.to_owned(), met: true }
         }
         ExpectationResult::Yes => {
-            ExpectationSummary { text: format!("{expected}, as the scenario says"), met: true }
+            ExpectationSummary { text: plan.expect.describe_met(), met: true }
         }
         ExpectationResult::No(why) | ExpectationResult::Undecided(why) => {
             ExpectationSummary { text: plan.expect.describe_unmet(why), met: false }

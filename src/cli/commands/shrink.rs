@@ -239,8 +239,8 @@ fn format_result(
     lines += match arguments.guard {
         true => "guard     the file fails until the bug is fixed, and again if the bug returns\n",
         false => {
-            "guard     none: the file passes while the bug exists; with --guard it fails until \
-             the fix\n"
+            "guard     no: the file expects this violation; --guard writes a test that fails until \
+             it is fixed\n"
         }
     };
     lines + &format!("next      splitbrain why {}@1{}\n", shell_path(path), program_flags())

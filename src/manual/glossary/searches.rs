@@ -17,11 +17,11 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
         "bound     no failure in 200 seeds: with 95 % confidence at most 1.5 % of all seeds fail",
     ),
     term(
-        &["repeated", "two worlds", "worlds"],
+        &["repeated", "two worlds", "worlds", "checksum"],
         "The seeds that the sweep ran twice to check determinism. A difference means a bug in \
-         splitbrain or a nondeterministic protocol, and the exit code is 5. The sum of the \
-         trace hashes lets you compare two sweeps.",
-        "repeated  1 seed rerun with identical results; sum of hashes fb59289f431d98163328b15501808f63",
+         splitbrain or a nondeterministic protocol, and the exit code is 5. The checksum of all \
+         traces is equal for two sweeps whose runs are identical.",
+        "repeated  1 seed rerun with identical results",
     ),
     term(
         &["ablate", "ablation", "guards", "caught", "omitted step"],
@@ -82,14 +82,14 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
         &["not judged"],
         "Properties that the command cannot check. `explore` models neither elapsed time nor the \
          end of a run.",
-        "not judged progress: these depend on time or on the end of a run",
+        "not judged: progress (`explore` models neither time nor a run's end)",
     ),
     term(
         &["failures", "failure", "fingerprint"],
         "The violations that a sweep found, grouped by kind. A fingerprint (a property and six \
          hex digits) identifies a kind of failure across seeds. Quarantines and `shrink --keep` \
          accept fingerprints.",
-        "no_blocking/a2c3a6  12 seeds, 6.0 % (3.5 % to 10.2 %); smallest seed 4",
+        "no_blocking/a2c3a6  in 12 of 200 seeds (95 % CI 3.5 % to 10.2 %); smallest seed 4",
     ),
     term(
         &["quarantine", "known"],
@@ -116,7 +116,7 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
         "Runs of one scenario that differ in their random decisions. `sweep -n 1000` runs seeds 1 \
          to 1000. Save a failing seed as a file with `shrink`, because the same seed may give a \
          different run after the protocol changes.",
-        "2PC: the swarm   seeds 1 to 200",
+        "2PC: random faults   seeds 1 to 200",
     ),
     term(
         &["profile", "profiles"],

@@ -14,13 +14,16 @@ use crate::{
     },
     checkers::{Citation, Verdict, Witness},
     engine::{
-        faults::script::{InjectionPoint, RandomDecision},
+        faults::{
+            fault_name,
+            script::{InjectionPoint, RandomDecision},
+        },
         observe::trace::{TraceEntry, TraceKind},
         sim::runner::DOWN_REASON,
     },
     report::{
         architecture::partitioned_nodes,
-        event_format::{EventFormatter, fault_name},
+        event_format::EventFormatter,
         text::{format_duration, sanitize, wrap},
     },
     scenario::run::Run,

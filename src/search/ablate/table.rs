@@ -113,8 +113,8 @@ pub fn verdict(header: &AblationHeader, result: &AblationResult) -> AblationVerd
                 let bound = percent(upper_bound(*seeds));
                 let (name, guards) = (step.name, step.guards);
                 Some(format!(
-                    "omitting {name} went undetected: {guards} held in {seeds} (violated in at \
-                     most {bound})",
+                    "omitting {name} went undetected: {seeds} did not violate {guards} (95 % upper \
+                     bound on the failure rate: {bound})",
                     seeds = plural(seeds, "seed")
                 ))
             }

@@ -2,10 +2,10 @@
 //!
 //! ```text
 //!   seeds 1 to N, unchanged ──▶ baseline
-//!   seeds 1 to N, changed   ─┬─ one violates the property ──────────────▶ only avoids this seed
+//!   seeds 1 to N, changed   ─┬─ one violates the property ──────────────▶ not a fix
 //!                            ├─ another property breaks, or work stops ─▶ rejected
 //!                            ├─ the baseline hardly fails either ───────▶ unconfirmed
-//!                            └─ otherwise ──────────────────────────────▶ fixes it in N seeds
+//!                            └─ otherwise ──────────────────────────────▶ fixed in all N seeds
 //! ```
 //!
 //! Almost any change moves a rare race out of one seed, so passing seeds are evidence only if the
@@ -229,7 +229,7 @@ fn confirm(
     let is_one_run = baseline.events_min == Some(baseline.events_max);
     if confirmation.status == FixStatus::Fixes && is_one_run && candidate.change.series.is_some() {
         confirmation.status = FixStatus::Unconfirmed;
-        "the seeds hardly differ, so it may only shift the timing"
+        "all seeds run almost alike, so the bug may remain with other timing"
             .clone_into(&mut confirmation.reason);
     }
     // A shrunk scenario draws nothing, so its seeds cannot tell a fix from a lucky change.
@@ -252,7 +252,7 @@ fn object_in_other_seed(
     let (status, reason) = if observed.is_cut_off {
         (FixStatus::Unconfirmed, format!("seed {seed} reaches the event limit"))
     } else if observed.violates(property) {
-        (FixStatus::OnlyThisSeed, format!("seed {seed} fails"))
+        (FixStatus::OnlyThisSeed, format!("seed {seed} still fails"))
     } else if let Some(broken) = broken {
         (FixStatus::Rejected, format!("seed {seed} violates {}", broken.property))
     } else if let Some(Verdict::Unknown(_)) = observed.undecided {

@@ -52,8 +52,8 @@ pub(crate) fn describe_value(catalog: &Catalog, value: &CustomValue) -> String {
 pub(crate) fn describe_decoded(catalog: &Catalog, value: &DecodedValue) -> String {
     let phrase = || describe_value(catalog, &value.said);
     let text = match value.role {
-        ValueRole::Asks(op) => format!("was sent {op}: {}", phrase()),
-        ValueRole::Answers(op) => format!("answered {op}: {}", phrase()),
+        ValueRole::Asks(op) => format!("received request {op}: {}", phrase()),
+        ValueRole::Answers(op) => format!("answered request {op}: {}", phrase()),
         ValueRole::States => {
             fact(catalog, &value.said).unwrap_or_else(|| format!("reported {}", phrase()))
         }
@@ -146,7 +146,7 @@ fn fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
 
 fn balance_change(cents: i64) -> String {
     match cents {
-        0 => "balance unchanged".to_owned(),
+        0 => "an event without an amount".to_owned(),
         1.. => format!("credited {}", format_cents(cents)),
         _ => format!("debited {}", format_cents(cents.saturating_neg())),
     }
@@ -219,7 +219,7 @@ fn system_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
             format!("ended with the entries {first} to {last} of term {term} in its log")
         },
         Subscribed { consumer, topic, .. } => format!("subscribed {consumer} to {topic}"),
-        ViewDefined { view, .. } => format!("reported the final contents of {view}"),
+        ViewDefined { view, .. } => format!("held the final rows of the view {view}"),
         ViewRow { view, query, result } => format!("ended with ({result}) for ({query}) in {view}"),
     }
 }

@@ -232,6 +232,16 @@ fn a_folder_of_submissions_gives_one_row_each_in_every_format() {
 }
 
 #[test]
+fn names_with_wide_characters_keep_the_columns_aligned() {
+    let root = folder("class_wide");
+    write(&root.join("class/李明/notes.txt"), "");
+    write(&root.join("class/anne/notes.txt"), "");
+    let stdout = call(&root, &["grade", "1", "--in", "class", "--each"]).1;
+    let rest = |name| stdout.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+    assert_eq!(rest("李明"), rest("anne"), "{stdout}");
+}
+
+#[test]
 fn a_folder_with_one_submission_is_a_class_only_on_request() {
     let root = class_with_broken_submissions("class_of_one");
     let single = grade_json(&root, &["1", "--in", "class/ada"]);

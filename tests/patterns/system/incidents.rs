@@ -75,7 +75,7 @@ const INCIDENTS: [Incident; 11] = [
     Incident {
         name: "connector_restart",
         property: "rules.credited_once",
-        witness: "was repeated by accounts.updated",
+        witness: " and accounts.updated",
         cause: r#"AtMostOnce(event: "orders.OrderPlaced", per: "order")"#,
         prevented_by: &[NO_FAULTS],
     },
@@ -96,14 +96,14 @@ const INCIDENTS: [Incident; 11] = [
     Incident {
         name: "expired_lease",
         property: "rules.numbers_are_unique",
-        witness: "was repeated by counters.updated",
+        witness: " and counters.updated",
         cause: r#"Increasing(event: "counters.updated", field: "token")"#,
         prevented_by: &[NO_FAULTS, ("protocol.leases.locks.ttl", "\"10s\"")],
     },
     Incident {
         name: "fallback_provider",
         property: "rules.charged_once",
-        witness: "was repeated by backup_psp.charge",
+        witness: " and backup_psp.charge",
         cause: r#"Exclusive(events: ["psp.charge", "backup_psp.charge"], per: "order")"#,
         prevented_by: &[NO_FAULTS],
     },

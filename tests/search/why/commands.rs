@@ -61,7 +61,7 @@ fn checked_why(arguments: &str) -> (String, Vec<Line>) {
     let seed_passes = String::from_utf8_lossy(&output.stderr).contains("violates nothing");
     assert!(output.status.success() || seed_passes, "{arguments}: {output:?}");
     let screen = String::from_utf8(output.stdout).unwrap();
-    let property = screen.split('/').next().unwrap();
+    let property = screen.trim_start_matches("Failure ").split('/').next().unwrap();
     let rows: Vec<&str> = screen.lines().collect();
     let mut lines = Vec::new();
     for pair in rows.windows(2).filter(|pair| pair[1].starts_with("    splitbrain ")) {
@@ -81,10 +81,10 @@ fn is_true(Line { claim, command, .. }: &Line, property: &str) -> bool {
     let (verdict, reason) = claim.split_once("; ").unwrap_or((claim, ""));
     if result["type"] == "sweep" {
         let (counts, seeds) = (&result["counts"], &result["counts"]["seeds"]);
-        let is_fix = verdict == format!("fixes it in {seeds} seeds")
+        let is_fix = verdict == format!("fixed in all {seeds} seeds")
             && counts["properties"][property]["exercised"] != 0;
         return counts["properties"][property]["violated"] == 0
-            && (is_fix || matches!(verdict, "avoids this seed" | "rejected"));
+            && (is_fix || matches!(verdict, "this seed passes" | "rejected"));
     }
     let checks = result["checks"].as_array().unwrap();
     let verdict_on = |name: &str| {
@@ -93,20 +93,22 @@ fn is_true(Line { claim, command, .. }: &Line, property: &str) -> bool {
     let violated = checks.iter().filter(|check| check["verdict"] == "violated");
     let violated: Vec<&str> = violated.map(|check| check["name"].as_str().unwrap()).collect();
     match verdict {
-        "holds" | "not exercised" | "unknown" => {
-            violated.is_empty() && verdict_on(property).replace('_', " ") == verdict
+        "no violation" => violated.is_empty() && verdict_on(property) == "holds",
+        "no violation, but the property is not exercised" => {
+            violated.is_empty() && verdict_on(property) == "not_exercised"
         }
+        "the verdict is unknown" => violated.is_empty() && verdict_on(property) == "unknown",
         "still violated" | "still violated, in another way" => violated.contains(&property),
-        "only avoids this seed" => {
+        "not a fix" => {
             violated.contains(&property)
-                && reason == format!("seed {} fails", result["seed"].as_str().unwrap())
+                && reason == format!("seed {} still fails", result["seed"].as_str().unwrap())
         }
-        "avoids this seed" => !violated.contains(&property),
+        "this seed passes" => !violated.contains(&property),
         "rejected" => match reason.split_once("violates ") {
             Some((_, other)) => violated.contains(&other) && !violated.contains(&property),
             None => result["counters"]["operations"]["ok"] == 0,
         },
-        _ => verdict == format!("violates only {}", violated.join(", ")),
+        _ => verdict == format!("removes this violation, but violates {}", violated.join(", ")),
     }
 }
 
@@ -178,11 +180,11 @@ proptest! {
 fn a_threshold_is_for_this_seed_and_a_restored_step_is_a_fix() {
     let (screen, lines) = checked_why(PAUSED);
     assert!(screen.contains("for this seed"), "{screen}");
-    assert_eq!(find(&lines, "faults.pause=None").claim, "holds");
+    assert_eq!(find(&lines, "faults.pause=None").claim, "no violation");
     let failing = lines.iter().find(|line| line.claim.starts_with("still violated")).unwrap();
     let millis = failing.command.rsplit('=').next().unwrap().trim_end_matches("ms");
     assert!(millis.parse::<f64>().unwrap() <= 170.0, "a pause of 170ms corrupts: {screen}");
-    assert_eq!(find(&lines, "ablate=[]").claim, "fixes it in 100 seeds");
+    assert_eq!(find(&lines, "ablate=[]").claim, "fixed in all 100 seeds");
 }
 
 #[test]
@@ -193,8 +195,16 @@ fn fixes_are_derived_from_the_settings() {
         ("a_page_mixes_versions@1", "protocol.composition.pages=Snapshot"),
     ] {
         let (screen, lines) = checked_why(run);
-        assert!(find(&lines, fix).claim.starts_with("fixes it in "), "{screen}");
+        assert!(find(&lines, fix).claim.starts_with("fixed in all "), "{screen}");
     }
+}
+
+#[test]
+fn a_cited_event_has_the_time_that_its_witness_states() {
+    // The commit is traced at 501ms, and its fsync ends at 502ms.
+    let screen = stdout("splitbrain why a_clock_set_back_stops_the_takeover@1 --budget 1");
+    assert!(screen.contains(" 502ms  orders  committed event 1 "), "{screen}");
+    assert!(screen.contains("(key 0, commit 1) at 502ms"), "{screen}");
 }
 
 #[test]
@@ -211,7 +221,7 @@ fn a_single_lost_message_is_named() {
 fn it_says_when_no_setting_helps() {
     let (screen, _) = checked_why("two_phase_commit/partition@1 --budget 2000");
     assert!(screen.contains("Found no fix"), "{screen}");
-    assert!(!screen.contains("fixes it"), "{screen}");
+    assert!(!screen.contains("fixed in all"), "{screen}");
 }
 
 #[test]
@@ -225,7 +235,7 @@ fn changes_that_avoid_one_seed_stop_the_work_or_break_a_property_are_no_fixes() 
         for fix in result["causes"].as_array().unwrap().iter().map(|cause| &cause["fix"]) {
             let verdict = match fix["status"].as_str() {
                 Some("rejected") => "rejected",
-                Some("only_this_seed") => "only avoids this seed",
+                Some("only_this_seed") => "not a fix",
                 _ => continue,
             };
             let claim = format!("{verdict}; {}", fix["reason"].as_str().unwrap());
@@ -235,7 +245,7 @@ fn changes_that_avoid_one_seed_stop_the_work_or_break_a_property_are_no_fixes() 
             reasons.push(line.claim);
         }
     }
-    for expected in ["only avoids this seed", "violates", "succeed"] {
+    for expected in ["not a fix", "violates", "succeed"] {
         assert!(reasons.iter().any(|reason| reason.contains(expected)), "{expected}: {reasons:?}");
     }
 }
@@ -293,7 +303,7 @@ fn loss_on_one_link_is_a_cause_and_its_shrunk_run_confirms_no_setting() {
 
     assert!(shell(&format!("splitbrain shrink '{lossy}@1' -o '{shrunk}'")).status.success());
     let (screen, _) = checked_why(&format!("'{shrunk}@1' --budget 400"));
-    assert!(screen.contains("the run is scripted") && !screen.contains("fixes it"), "{screen}");
+    assert!(screen.contains("the run is scripted") && !screen.contains("fixed in all"), "{screen}");
 }
 
 #[test]

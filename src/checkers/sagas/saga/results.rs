@@ -188,7 +188,7 @@ impl Saga {
         let Some((end, ended)) = state.end() else {
             let since = state.start_signal()?;
             let node = node_name(&self.catalog, &since);
-            let message = format!("saga {saga} never ended; {node} recorded it at {}", since.at);
+            let message = format!("saga {saga} started on {node} at {} and never ended", since.at);
             return Some((since, ("never ended", witness(message, &[since]))));
         };
         if let (SagaOutcome::Compensated, Some(ack)) = (end, state.acked) {

@@ -79,7 +79,7 @@ fn every_saga_ends_once_faults_are_over() {
     let done = [did(0), did(1), did(2), ended(Done)];
     legal(TERMINATION, &chain(&done));
     let message = illegal(TERMINATION, &chain(&done[..3]));
-    assert_eq!(message, "saga 7 never ended; c recorded it at 0s");
+    assert_eq!(message, "saga 7 started on c at 0s and never ended");
     untested(TERMINATION, &chain(&[DISTURBED, did(0)]));
     illegal(TERMINATION, &chain(&[DISTURBED, did(0), HEALED]));
 }

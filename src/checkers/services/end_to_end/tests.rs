@@ -209,8 +209,8 @@ fn a_view_has_exactly_the_rows_of_the_surviving_events() {
     assert_eq!(result(&[correct, row("account 2", "account 2")]).failure_kind(), Some("extra row"));
     assert_eq!(
         witness_message(result(&[row("account 1", "account 1 version 2")])),
-        "at the end of the run, view answers (account 1) with (account 1, version 2), but the \
-         surviving events give (account 1, version 1)"
+        "at the end of the run, the view view returns (account 1, version 2) for the query \
+         (account 1), but replaying the committed events gives (account 1, version 1)"
     );
 }
 

@@ -174,7 +174,8 @@ fn violation(
     };
     let show = |row: &Option<Fields>| row.as_ref().map_or("nothing".into(), |it| format!("({it})"));
     let message = format!(
-        "at the end of the run, {view} answers ({query}) with {}, but the surviving events give {}",
+        "at the end of the run, the view {view} returns {} for the query ({query}), but \
+         replaying the committed events gives {}",
         show(actual),
         show(expected),
     );

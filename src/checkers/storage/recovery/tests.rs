@@ -59,7 +59,7 @@ fn log_continues_at_the_recovered_lsn() {
     legal(PREFIX, &after_a_crash(&[recovered(P1, 1), holds(P1, 7), logged(P1, 2, 9)]));
     let message =
         illegal(PREFIX, &after_a_crash(&[recovered(P1, 1), holds(P1, 7), logged(P1, 3, 9)]));
-    assert_eq!(message, "p1 logged LSN 3 at 7ms, but the log ended at LSN 1");
+    assert_eq!(message, "p1 logged LSN 3 at 7ms, leaving a gap: its log ended at LSN 1");
     let message =
         illegal(PREFIX, &after_a_crash(&[recovered(P1, 2), holds(P1, 8), logged(P1, 2, 9)]));
     let expected = "p1 logged 9 for key 5 as LSN 2 at 7ms, but that LSN already holds 8 for key 5";

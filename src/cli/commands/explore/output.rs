@@ -84,7 +84,6 @@ impl ExplorationView<'_> {
     /// Compares the outcome with the scenario's expectation.
     pub(super) fn verdict(&self) -> Verdict {
         let expected = self.plan.expect.violations();
-        let expectation = self.plan.expect.describe();
         let unmet = |reason: &str| self.plan.expect.describe_unmet(reason);
         let is_checked =
             |property: &str| self.model.judged().iter().any(|one| one.name == property);
@@ -92,7 +91,7 @@ impl ExplorationView<'_> {
         if let Some(found) = report.violations.first() {
             let property: &str = &found.violation.property;
             return if expected.contains(&property) {
-                Verdict::Met(format!("{expectation}, as the scenario says"))
+                Verdict::Met(self.plan.expect.describe_met())
             } else if self.plan.expect.allows(property) {
                 Verdict::Inconclusive(unmet(&format!("{property} is violated first")))
             } else {
@@ -106,25 +105,25 @@ impl ExplorationView<'_> {
             Some(property) => {
                 Verdict::NotMet(unmet(&format!("no interleaving violates {property}")))
             }
-            None if expected.is_empty() => self.verdict_without_violations(&expectation),
-            None => Verdict::Inconclusive(format!(
-                "{expectation}, which `explore` cannot check because it does not model time"
-            )),
+            None if expected.is_empty() => self.verdict_without_violations(),
+            None => {
+                Verdict::Inconclusive(unmet("`explore` cannot check that: it does not model time"))
+            }
         }
     }
 
     /// Returns the verdict of a complete search without violations, based on which properties were
     /// exercised.
-    fn verdict_without_violations(&self, expectation: &str) -> Verdict {
+    fn verdict_without_violations(&self) -> Verdict {
         let tested = |property: &PropertyInfo| self.model.is_tested(property.name);
         let all = self.model.judged();
         if !all.iter().any(tested) {
             return Verdict::Inconclusive(self.plan.expect.describe_unmet("nothing was exercised"));
         }
         if !all.iter().all(tested) {
-            return Verdict::Met(format!("{expectation}, for the properties that were exercised"));
+            return Verdict::Met("no violation of the properties that were exercised".to_owned());
         }
-        Verdict::Met(format!("{expectation}, as the scenario says"))
+        Verdict::Met(self.plan.expect.describe_met())
     }
 
     /// Renders the exploration as text.
@@ -184,15 +183,15 @@ impl ExplorationView<'_> {
     fn network(&self) -> String {
         match self.options.network {
             Network::Set if self.requested_budgets != (0, 0) => {
-                "a set: a sent message may arrive any number of times, or never; --loss and \
+                "set model: a message may arrive any number of times, or never; --loss and \
                  --duplicate have no effect"
                     .to_owned()
             }
             Network::Set => {
-                "a set: a sent message may arrive any number of times, or never".to_owned()
+                "set model: a message may arrive any number of times, or never".to_owned()
             }
             Network::Multiset => {
-                "a multiset: each copy of a message arrives at most once".to_owned()
+                "multiset model: each copy of a message arrives at most once".to_owned()
             }
         }
     }
@@ -248,7 +247,7 @@ impl ExplorationView<'_> {
             listed.collect::<Vec<_>>().join(", ")
         };
         let label = if report.is_exhausted() { "holds" } else { "unbroken" };
-        for (label, names) in [(label, not_violated(true)), ("not exercised", not_violated(false))]
+        for (label, names) in [(label, not_violated(true)), ("not exercised:", not_violated(false))]
         {
             if !names.is_empty() {
                 _ = writeln!(text, "{label:<10} {names}");
@@ -256,10 +255,13 @@ impl ExplorationView<'_> {
         }
         let others: Vec<_> = self.model.not_judged().iter().map(|one| one.name).collect();
         if self.options.checks == Checks::Off {
-            _ = writeln!(text, "not judged all properties: --no-checks is set");
+            _ = writeln!(text, "not judged: all properties, because --no-checks is set");
         } else if !others.is_empty() {
             let others = others.join(", ");
-            _ = writeln!(text, "not judged {others}: these depend on time or on the end of a run");
+            _ = writeln!(
+                text,
+                "not judged: {others} (`explore` models neither time nor a run's end)"
+            );
         }
     }
 

@@ -50,14 +50,13 @@ pub(super) fn page_case(head: &SweepHeader, swept: &SweepResult) -> SweepCase {
             is_expected: fingerprint.is_expected(&expect),
         });
     let effective = |id: &String| tally.rules.get(id).map_or(0, |rule| rule.effective);
-    let expected = expect.describe();
     let verdict = verdict(head, swept);
     let mut notes = Vec::new();
     if tally.failing == 0 && tally.seeds > 0 {
         let bound = percent(upper_bound(tally.seeds));
         notes.push(format!(
             "no unexpected failure in {}: with 95 % confidence at most {bound} of all seeds \
-             fail; this is not a proof",
+             fail unexpectedly; this is not a proof",
             plural(tally.seeds, "seed")
         ));
     }
@@ -67,7 +66,7 @@ pub(super) fn page_case(head: &SweepHeader, swept: &SweepResult) -> SweepCase {
         name: head.scenario.clone() + &variation.collect::<String>(),
         expected: match verdict.why() {
             None if head.properties.is_empty() => NO_CHECKS_TEXT.to_owned(),
-            None => format!("{expected}, as the scenario says"),
+            None => expect.describe_met(),
             Some(why) => expect.describe_unmet(why),
         },
         standing: match verdict {
