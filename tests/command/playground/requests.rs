@@ -45,7 +45,8 @@ fn the_list_has_scenarios_and_the_run_of_the_command_line() {
     let list = server.call(json!({ "type": "list" }));
     let window =
         named(&list["scenarios"], "name", "two_phase_commit/coordinator_dies_in_the_window");
-    assert_eq!(window["title"], "2PC: the coordinator dies in the window");
+    let title = "2PC: the coordinator crashes after the votes, before logging its decision";
+    assert_eq!(window["title"], title);
     assert_eq!(window["expect"], "violates no_blocking");
     assert!(array(&list["scenarios"]).iter().all(|scenario| scenario["group"] != "studies"));
     let (text, seed) = (string(&list["initial"]["text"]), u64::MAX.to_string());

@@ -191,7 +191,7 @@ fn a_checkpoint_from_before_a_shipped_scenario_was_retitled_is_resumed() {
     let (released, checkpoint) = (format!("{folder}/retitled.ron"), format!("{folder}/retitled"));
     let shipped = "scenarios/locking/small_transfers.ron";
     let text = std::fs::read_to_string(shipped).expect("it is shipped");
-    let title = "Locking: two transfers, small enough to explore";
+    let title = "Locking: a small configuration for model checking (two transfers)";
     let explore = |file: &str, states| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
         command.args(["explore", file, "--checkpoint", &checkpoint, "--max-states", states]);
