@@ -126,7 +126,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
         &["sources", "source"],
         "For a preset: the command that shows where its values are documented. For a property: \
          the paper or book that defines it.",
-        "sources   splitbrain explain kafka_3",
+        "sources   run `splitbrain explain kafka_3` to see where its values are documented",
     ),
     term(
         &["witness"],

@@ -35,10 +35,8 @@ pub(super) fn page(topic: &str) -> Option<String> {
 pub(crate) fn footer(preset: &Preset) -> String {
     let Preset { name, system, left_out, .. } = preset;
     let left_out = wrap(left_out, "          ");
-    format!(
-        "preset    {system}\nleft out  {}\nsources   splitbrain explain {name}\n",
-        left_out.trim_start()
-    )
+    let sources = format!("run `splitbrain explain {name}` to see where its values are documented");
+    format!("preset    {system}\nleft out  {}\nsources   {sources}\n", left_out.trim_start())
 }
 
 /// Formats the list of presets at the end of a protocol's `explain` page.

@@ -170,10 +170,10 @@ fn describe_fact(catalog: &Catalog, fact: Fact) -> String {
     match (catalog.terms, fact) {
         (OUTBOX, Fact::Remembers(TxnId(row))) => format!("inserted outbox row {row}"),
         (OUTBOX, Fact::Forgot(TxnId(row))) => format!("deleted outbox row {row}"),
-        (CHANGES, Fact::Remembers(TxnId(number))) => format!("retained change {number}"),
+        (CHANGES, Fact::Remembers(TxnId(number))) => format!("kept change {number} in its log"),
         (CHANGES, Fact::Forgot(TxnId(number))) => format!("discarded change {number}"),
         (CHANGES, Fact::Commits { number, key, .. }) => {
-            format!("committed change {number}, to key {key}")
+            format!("committed change {number} to key {key}")
         }
         (PAYMENTS, Fact::Accepted(op)) => format!("accepted the payment request o{op}"),
         (OUTBOX | BANK, Fact::TookEffect(id)) => format!("applied event {id}"),

@@ -142,7 +142,9 @@ fn an_event_without_its_key_makes_the_verdict_unknown() {
         plan("two_phase_commit/happy_path", &[("checks", checks)]).runner().judge(Seed(1)).1;
     let Verdict::Unknown(reason) = &results[0].verdict else { panic!("{results:?}") };
     assert!(
-        reason.contains("has no field `result`: response (op 1, operation transfer"),
+        reason.contains(
+            "has no field `result`: a client recorded a response (op 1, operation transfer"
+        ),
         "{reason}"
     );
 }

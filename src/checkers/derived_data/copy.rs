@@ -411,7 +411,7 @@ impl TableReplicaChecker {
         let commits = self.last_commits(|recent| recent.value.is_none());
         let exercised = commits.values().filter(|(_, count)| *count > 1).count() as u64;
         let violation = self.first_witness(&commits, Self::missed_commit);
-        let note = pluralize(exercised, "key", "keys") + " changed more than once";
+        let note = pluralize(exercised, "key", "keys") + " that the source changed more than once";
         liveness_result(COMPLETE, (&self.faults, finish), violation, (exercised, note))
     }
 

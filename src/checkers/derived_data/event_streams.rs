@@ -191,11 +191,12 @@ impl Checker for EventStreams {
             check_result(property, self.violations.get(&property).cloned(), exercised, note)
         };
         let (transfers, lost) = self.transfers();
-        let note = pluralize(transfers, "transfer", "transfers");
+        let note = pluralize(transfers, "transfer", "transfers")
+            + " whose debits and credits must sum to zero";
         vec![
-            result_of(GAPLESS, successors, " after the first of a stream"),
+            result_of(GAPLESS, successors, " that had to follow the previous version of a stream"),
             result_of(UNCHANGED, events, " appended"),
-            result_of(RULES, self.withdrawals, " with a debit"),
+            result_of(RULES, self.withdrawals, " that debited an account"),
             check_result(
                 STATE,
                 self.violations.get(&STATE).cloned(),

@@ -254,16 +254,21 @@ impl Checker for ReadModels {
             check_result(property, self.run.violations.get(&property).cloned(), exercised, note)
         };
         let (views, late) = self.find_lagging_view();
-        let note = pluralize(views, "read model", "read models");
+        let note =
+            pluralize(views, "read model", "read models") + " that had to catch up with the log";
         vec![
-            result_of(PROJECTION, "query response", "query responses"),
+            result_of(
+                PROJECTION,
+                "query response compared with the log",
+                "query responses compared with the log",
+            ),
             result_of(
                 READ_YOUR_WRITES,
                 "query after the client's own write",
                 "queries after the client's own write",
             ),
             result_of(MONOTONIC_READS, "repeated query of a row", "repeated queries of a row"),
-            result_of(LAG, "lag report", "lag reports"),
+            result_of(LAG, "report of a read model's lag", "reports of a read model's lag"),
             liveness_result(COMPLETE, (&self.run.faults, finish), late, (views, note)),
         ]
     }

@@ -171,7 +171,7 @@ fn check_guarantees(history: &History, config: &ModelConfig) -> Vec<PropertyResu
             (None, None) if exercised == 0 => HistoryVerdict::NotExercised,
             (None, None) => HistoryVerdict::Holds,
         };
-        let note = pluralize(exercised, "pair", "pairs") + " of calls checked";
+        let note = pluralize(exercised, "pair", "pairs") + " of calls by one client on one key";
         PropertyResult { property, ruling, exercised, note }
     };
     SESSIONS.iter().zip(Guarantee::ALL).map(check_one).collect()

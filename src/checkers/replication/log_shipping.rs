@@ -156,8 +156,11 @@ impl LogShipping {
         };
         if !self.log.is_next(node, lsn) {
             let last = self.log.position(node);
-            let message =
-                format!("{name} applied LSN {lsn} out of order at {at}, directly after LSN {last}");
+            let message = if lsn == last {
+                format!("{name} applied LSN {lsn} a second time at {at}")
+            } else {
+                format!("{name} applied LSN {lsn} out of order at {at}, directly after LSN {last}")
+            };
             self.out_of_order_apply
                 .get_or_insert_with(|| ("out of order", witness(message, &[*signal])));
         }
@@ -321,7 +324,8 @@ mod tests {
         legal(ORDER, &trace(&[applied(P2, 1), applied(P2, 2), applied(C, 1), applied(P2, 3)]));
         let message = illegal(ORDER, &trace(&[applied(P2, 1), applied(P2, 3)]));
         assert_eq!(message, "p2 applied LSN 3 out of order at 5ms, directly after LSN 1");
-        illegal(ORDER, &trace(&[applied(P2, 1), applied(P2, 1)]));
+        let message = illegal(ORDER, &trace(&[applied(P2, 1), applied(P2, 1)]));
+        assert_eq!(message, "p2 applied LSN 1 a second time at 5ms");
         let message = illegal(ORDER, &trace(&[applied(P2, 2)]));
         assert!(message.ends_with("directly after LSN 0"), "{message}");
         let message = illegal(ORDER, &[logged(P1, 1, 7), synced(P1, 1), applied(P2, 2)]);

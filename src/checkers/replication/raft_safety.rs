@@ -94,7 +94,7 @@ const COUNTED: [(&str, &str); 5] = [
     ("election", "elections"),
     ("entry appended by a leader", "entries appended by leaders"),
     ("replicated entry compared", "replicated entries compared"),
-    ("later leader's log compared", "later leaders' logs compared"),
+    ("leader's log compared with earlier commits", "leaders' logs compared with earlier commits"),
     ("applied entry compared", "applied entries compared"),
 ];
 

@@ -295,7 +295,7 @@ impl ReplicaStateChecker {
             violation,
             exercised,
             pluralize(exercised, "acknowledged write", "acknowledged writes")
-                + " followed by a write or crash",
+                + " at risk from a later write to the key or from a crash",
         )
     }
 

@@ -145,7 +145,7 @@ impl Checker for NoResurrection {
         };
         let violation =
             due_deletions().filter(is_final).find_map(|deleted| self.resurrection_witness(deleted));
-        let note = pluralize(exercised, "value", "values") + " deleted";
+        let note = pluralize(exercised, "value", "values") + " that had to stay deleted";
         vec![liveness_result(STAYS_DELETED, (&self.faults, finish), violation, (exercised, note))]
     }
 

@@ -421,11 +421,11 @@ impl Events for Recorder {
 
     fn cite(&self, event: EventIndex) -> Citation {
         let record = &self.records[event as usize];
-        Citation {
-            event: record.event,
-            at: record.at,
-            node: self.node(event),
-            says: self.describe(event),
-        }
+        let says = match record.kind {
+            RecordKind::Client(_, _, None) => format!("a client sent a {}", self.describe(event)),
+            RecordKind::Client(..) => format!("a client recorded a {}", self.describe(event)),
+            _ => self.describe(event),
+        };
+        Citation { event: record.event, at: record.at, node: self.node(event), says }
     }
 }

@@ -90,9 +90,11 @@ impl Evaluation<'_> {
             Kind::Exclusive if self.has_unseen_group() => {
                 (self.conflict(), 0, self.counted("event", "events"))
             }
-            Kind::Increasing { .. } => {
-                (self.conflict(), state.occasions, self.counted("comparison", "comparisons"))
-            }
+            Kind::Increasing { .. } => (
+                self.conflict(),
+                state.occasions,
+                self.counted("value", "values") + " compared with an earlier one",
+            ),
             _ => (self.conflict(), state.occasions, self.counted("event", "events")),
         };
         let needs_the_end =
@@ -331,7 +333,7 @@ impl Evaluation<'_> {
             }
         }
         let due = self.state.obligations.len() as u64 - open;
-        let mut note = pluralize(due, "obligation", "obligations");
+        let mut note = pluralize(due, "event", "events") + " that required a follow-up event";
         if open > 0 {
             note += &format!(", and {open} not yet due at the end");
         }

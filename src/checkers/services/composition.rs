@@ -129,7 +129,11 @@ impl Checker for ApiCompositionChecker {
     }
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
-        self.tally.results(self.properties, "page", "pages")
+        self.tally.results(
+            self.properties,
+            "page composed from several services",
+            "pages composed from several services",
+        )
     }
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {

@@ -220,14 +220,20 @@ impl Checker for EndToEnd {
                 ),
                 NO_ORPHANS => (
                     commits::no_orphans(observed, survivors),
-                    "event or effect",
-                    "events and effects",
+                    "event or external effect caused by a commit",
+                    "events and external effects caused by a commit",
                 ),
-                EVENTS_DELIVERED => {
-                    (liveness::deliveries(observed, survivors, timing), "delivery", "deliveries")
-                }
+                EVENTS_DELIVERED => (
+                    liveness::deliveries(observed, survivors, timing),
+                    "event delivery to a subscriber",
+                    "event deliveries to subscribers",
+                ),
                 SAGAS_END => (liveness::sagas(observed, survivors, timing), "saga", "sagas"),
-                _ => (views::views_match(observed, survivors, timing), "view row", "view rows"),
+                _ => (
+                    views::views_match(observed, survivors, timing),
+                    "view row recomputed from events",
+                    "view rows recomputed from events",
+                ),
             };
             let Finding { violation, checked, in_progress } = finding;
             let mut note = pluralize(checked, one, many);

@@ -185,11 +185,20 @@ impl Checker for Recovery {
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
         self.check_current();
         let nouns = [
-            ("recovery", "recoveries"),
-            ("recovery with acknowledged writes", "recoveries with acknowledged writes"),
-            ("recovery after a read", "recoveries after a read"),
-            ("repeated recovery", "repeated recoveries"),
-            ("corrupt or unsynced log tail", "corrupt or unsynced log tails"),
+            ("recovery of a non-empty log", "recoveries of a non-empty log"),
+            (
+                "recovery that had to keep acknowledged writes",
+                "recoveries that had to keep acknowledged writes",
+            ),
+            (
+                "recovery that had to keep writes already read by clients",
+                "recoveries that had to keep writes already read by clients",
+            ),
+            ("recovery repeated without new records", "recoveries repeated without new records"),
+            (
+                "restart with a corrupt log or unsynced records",
+                "restarts with a corrupt log or unsynced records",
+            ),
         ];
         let results = PROPERTIES.iter().zip(nouns).zip(&self.violations).zip(self.exercised);
         let results = results.map(|(((&name, (one, many)), violation), exercised)| {

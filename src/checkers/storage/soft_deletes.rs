@@ -191,8 +191,8 @@ impl Checker for SoftDeletes {
 
     fn finish(&mut self, finish: &EndOfRun<'_>) -> Vec<CheckResult> {
         self.grace.finish(&self.faults, finish);
-        let unseen =
-            pluralize(self.checked_reads, "read", "reads") + " of rows deleted at some time";
+        let unseen = pluralize(self.checked_reads, "read", "reads")
+            + " of rows that were soft-deleted during the run";
         let final_result = |property, (violation, exercised): (Option<Witness>, u64), what| {
             let note = pluralize(exercised, "row", "rows") + what;
             liveness_result(property, (&self.faults, finish), violation, (exercised, note))

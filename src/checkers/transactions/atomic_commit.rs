@@ -361,7 +361,7 @@ impl AtomicCommit {
             witness(message, &[abort])
         });
         let note =
-            pluralize(exercised, "transaction", "transactions") + " that nothing forced to abort";
+            pluralize(exercised, "transaction", "transactions") + " that had no reason to abort";
         check_result(NONTRIVIALITY, violation, exercised, note)
     }
 
@@ -382,7 +382,8 @@ impl AtomicCommit {
             );
             witness(message, &[vote])
         });
-        let note = pluralize(exercised, "yes vote", "yes votes") + " in the final logs";
+        let note = pluralize(exercised, "yes vote", "yes votes")
+            + " whose voter had to learn the decision";
         if self.txn_views.is_any_down() {
             return check_result(
                 TERMINATION,

@@ -115,8 +115,8 @@ impl Checker for GarbageCollection {
             witness(message, &[signal])
         });
         let retained_count = self.retained_count.saturating_sub(recent.len() as u64);
-        let note = pluralize(retained_count, "transaction record", "transaction records")
-            + " due for deletion";
+        let note =
+            pluralize(retained_count, "record", "records") + " that a node had to garbage-collect";
         let end_state = (&self.faults, finish);
         vec![liveness_result(FORGETTING, end_state, violation, (retained_count, note))]
     }

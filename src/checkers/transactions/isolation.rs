@@ -180,7 +180,8 @@ impl Checker for Isolation {
         };
         let violation = violation.or_else(|| self.txn_log.read_cycle(&keys, level));
         let changes = pluralize(exercised, "write", "writes");
-        let note = changes + " over another transaction's write (level " + level.name() + ")";
+        let note =
+            changes + " that overwrote another transaction's write (level " + level.name() + ")";
         vec![classified(violation, |witness| check_result(ISOLATION, witness, exercised, note))]
     }
 

@@ -146,7 +146,7 @@ fn fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
 
 fn balance_change(cents: i64) -> String {
     match cents {
-        0 => "an event without an amount".to_owned(),
+        0 => "balance unchanged".to_owned(),
         1.. => format!("credited {}", format_cents(cents)),
         _ => format!("debited {}", format_cents(cents.saturating_neg())),
     }
@@ -161,10 +161,16 @@ fn data_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
             format!("appended version {version} to account {stream}: {}", balance_change(adds))
         },
         Dated { stream, version, millis, adds } => {
-            format!("dated version {version} of account {stream} at {millis}ms: {}", balance_change(adds))
+            let change = balance_change(adds);
+            format!("gave version {version} of account {stream} the effective time \
+                {millis}ms: {change}")
         },
-        Projects { position, op, .. } => format!("logged the event of {op} at position {position}"),
-        Lags { view, upto, end } => format!("measured {} at position {upto} of {end}", catalog.name(view)),
+        Projects { position, op, .. } => {
+            format!("logged the event of request {op} at position {position}")
+        },
+        Lags { view, upto, end } => {
+            format!("reported that {} was at log position {upto} of {end}", catalog.name(view))
+        },
         Moves { phase: 0, .. } => "finished the migration",
         Moves { table, phase, from, to, .. } => {
             let phase = MIGRATION_PHASES.get(phase as usize).unwrap_or(&"?").replace('_', " ");
@@ -187,10 +193,10 @@ fn data_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
 fn replication_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
     first_match! { catalog, value;
         Leads { term } => format!("became the primary of term {term}"),
-        ComesOf { .. } => "reported the updates from which it computed this value",
+        ComesOf { .. } => "listed the updates that it had merged into its value",
         Debited { op } => format!("recorded the debit of transfer {op}"),
         Credited { op } => format!("recorded the credit of transfer {op}"),
-        LostDisk { .. } => "restarted without its database",
+        LostDisk { .. } => "restarted after losing its database",
         RestoreBegins { timeline } => format!("began restore {timeline}"),
         RollsBack { timeline } => format!("replaced its ledger with a backup in restore {timeline}"),
         Resumes { .. } => "resumed with its restored ledger",
@@ -219,7 +225,7 @@ fn system_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
             format!("ended with the entries {first} to {last} of term {term} in its log")
         },
         Subscribed { consumer, topic, .. } => format!("subscribed {consumer} to {topic}"),
-        ViewDefined { view, .. } => format!("held the final rows of the view {view}"),
+        ViewDefined { view, .. } => format!("held the view {view} when the run ended"),
         ViewRow { view, query, result } => format!("ended with ({result}) for ({query}) in {view}"),
     }
 }

@@ -50,13 +50,23 @@ impl Saga {
             self.violations[slot].map(|one| (one.kind.name(), self.violation_witness(&one)));
         let exercised = self.exercised[slot];
         let (one, many) = match property {
-            REVERSE_ORDER => {
-                ("compensation with a dependent step", "compensations with a dependent step")
-            }
-            AT_MOST_ONCE => ("step or compensation", "steps and compensations"),
-            NO_ORPHAN => ("compensation or tombstone", "compensations and tombstones"),
+            REVERSE_ORDER => (
+                "compensation of a step that a later step depends on",
+                "compensations of steps that later steps depend on",
+            ),
+            AT_MOST_ONCE => (
+                "step or compensation that took effect",
+                "steps and compensations that took effect",
+            ),
+            NO_ORPHAN => (
+                "compensation, whether it arrived before or after its step",
+                "compensations, whether they arrived before or after their steps",
+            ),
             NO_SKIPPED => ("saga with steps to compensate", "sagas with steps to compensate"),
-            _ => ("compensation or late step", "compensations and late steps"),
+            _ => (
+                "compensation, or step executed after one",
+                "compensations, or steps executed after one",
+            ),
         };
         let note = pluralize(exercised, one, many);
         classified(violation, |witness| check_result(property, witness, exercised, note))
