@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Causes, for this seed:
-//!     without the pause of w1 (pause): no violation
+//!     without the pause of w1 (fault `pause`): no violation
 //!       splitbrain run late@1 --set faults.pause=None
 //! ```
 //!

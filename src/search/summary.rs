@@ -239,7 +239,7 @@ impl SummaryWriter<'_> {
             }
             let (rate, smallest) = (self.format_rate(failure.seeds), failure.smallest);
             let expected = match self.header.quarantined(fingerprint) {
-                _ if self.header.expects(fingerprint) => "; expected".to_owned(),
+                _ if self.header.expects(fingerprint) => "; the scenario expects it".to_owned(),
                 Some(known) => format!("; in quarantine until {}", known.until),
                 None => String::new(),
             };
@@ -337,11 +337,8 @@ impl SummaryWriter<'_> {
                 true => ("failure", "fail"),
                 false => ("unexpected failure", "fail unexpectedly"),
             };
-            let text = format!(
-                "no {failure} in {seeds}: with 95 % confidence at most {bound} of all seeds {fail};"
-            );
-            self.paragraph("bound", "", &text);
-            self.line("", "this is not a proof");
+            self.line("bound", &format!("no {failure} in {seeds}; this is not a proof"));
+            self.line("", &format!("with 95 % confidence, at most {bound} of all seeds {fail}"));
         }
         if let Some(why) = describe_stop_reason(self.result.ending) {
             let (done, all) = (stats.seeds, header.seeds.count());

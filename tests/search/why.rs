@@ -94,7 +94,7 @@ fn without_the_crash_it_holds() {
         )],"#,
     );
     let (_, changed) = asked(&plan, Seed(1), &[]);
-    assert_only_cause(&changed, "without the crash of c (window)");
+    assert_only_cause(&changed, "without the crash of c (fault `window`)");
     // A shorter downtime helps only if participants ask for the decision sooner.
     assert_eq!(outcomes(&changed, CounterfactualKind::Shorter), []);
     let text = plan.text.replace(r#"inquiry_interval: "1s""#, r#"inquiry_interval: "20ms""#);
@@ -239,7 +239,7 @@ fn without_the_lie_the_log_has_what_it_acknowledged() {
     let text = include_str!("../../scenarios/wal/a_lying_sync_loses.ron");
     let (_, changed) = asked(&plan(text), Seed(1), &[]);
     let told = outcomes(&changed, CounterfactualKind::Without);
-    let without = told.iter().find(|(told, _)| told.ends_with("(lies)"));
+    let without = told.iter().find(|(told, _)| told.ends_with("(fault `lies`)"));
     assert!(matches!(without, Some((_, CounterfactualOutcome::Holds))), "{told:?}");
 }
 
@@ -262,5 +262,5 @@ fn no_setting_cures_a_participant_that_is_cut_off() {
         told.iter().all(|(_, outcome)| **outcome == CounterfactualOutcome::StillViolated),
         "{told:?}"
     );
-    assert_only_cause(&changed, "without the partition p1 | c p2 p3 (island)");
+    assert_only_cause(&changed, "without the partition p1 | c p2 p3 (fault `island`)");
 }

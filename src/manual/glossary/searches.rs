@@ -14,7 +14,7 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
         "A 95 % upper bound on the share of all seeds that fail, given that none of the tested \
          seeds did. More seeds lower the bound, but it never reaches zero: a sweep is not a \
          proof.",
-        "bound     no failure in 200 seeds: with 95 % confidence at most 1.5 % of all seeds fail",
+        "bound     no failure in 200 seeds; this is not a proof",
     ),
     term(
         &["repeated", "two worlds", "worlds", "checksum"],

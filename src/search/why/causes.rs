@@ -144,7 +144,7 @@ fn fault_removals(failing: &FailingRun<'_>, scenario: &Scenario) -> Vec<Removal>
         removals.push(removal(&describe_fault(fault), &path, "None", detail));
         if let FaultSpec::Crash { disk: CrashMode::Wipe, .. } = fault.r#do {
             let owner = fault.target_name().map_or("the".to_owned(), |node| format!("{node}'s"));
-            let description = format!("with {owner} disk kept ({})", fault.id);
+            let description = format!("with {owner} disk kept (fault `{}`)", fault.id);
             let change = Change::new(Without, description, &format!("{path}.do.disk"), "Keep");
             removals.push(Removal { change, detail: None });
         }

@@ -229,7 +229,7 @@ fn confirm(
     let is_one_run = baseline.events_min == Some(baseline.events_max);
     if confirmation.status == FixStatus::Fixes && is_one_run && candidate.change.series.is_some() {
         confirmation.status = FixStatus::Unconfirmed;
-        "all seeds run almost alike, so the bug may remain with other timing"
+        "the scenario scripts one race, so the bug may remain with other timing"
             .clone_into(&mut confirmation.reason);
     }
     // A shrunk scenario draws nothing, so its seeds cannot tell a fix from a lucky change.

@@ -207,7 +207,7 @@ impl CounterfactualRunner<'_> {
             fault.target_name().map_or_else(|| "its".to_owned(), |node| format!("{node}'s"));
         self.evaluate(
             CounterfactualKind::Without,
-            format!("with {owner} disk kept ({})", fault.id),
+            format!("with {owner} disk kept (fault `{}`)", fault.id),
             draft,
         )
     }
@@ -326,7 +326,7 @@ impl CounterfactualRunner<'_> {
 
 pub(super) fn describe_fault(fault: &Fault) -> String {
     let of = fault.target_name().map_or_else(String::new, |node| format!(" of {node}"));
-    format!("{} ({})", fault.r#do.describe(&of), fault.id)
+    format!("{} (fault `{}`)", fault.r#do.describe(&of), fault.id)
 }
 
 /// Names the transaction that a topic stands for. Only two-phase commit keys its messages by
