@@ -302,7 +302,7 @@ mod tests {
         let case = CheckCase::of("SagaIsolation");
         let dirty = [&[moves(1, -5)][..], &[moves(2, -1)], &[undid(1), moves(1, 5)]];
         let result = case.expect_verdict(DIRTY_READ, &story(&dirty), "violated");
-        assert_eq!(result.note, "1 dirty read in 1 update of a shared balance");
+        assert_eq!(result.note, "1 update of a shared balance, with 1 dirty read");
         let clean = [&[moves(1, -5)][..], &[undid(1), moves(1, 5)], &[moves(2, -1)]];
         case.expect_verdict(DIRTY_READ, &story(&clean), "holds");
         case.expect_verdict(DIRTY_READ, &story(&dirty[..2]), "holds");
