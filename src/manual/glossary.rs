@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   checks    no_blocking  VIOLATED  p3 was in doubt about t15 …     explain violated · explain in doubt
-//!   run       window@1 · epoch 2 · trace 3ce8e2…                 explain epoch · explain trace
+//!   run       window@1 · engine epoch 2 · trace 3ce8e2…                 explain epoch · explain trace
 //! ```
 //!
 //! Steps, properties, faults and settings are documented through the registry instead. A test
@@ -130,9 +130,9 @@ pub(super) const RUN_TERMS: &[Term] = &[
     ),
     term(
         &["witness"],
-        "The events that prove a violation. Each has a time, a node and an event number, which \
-         locates it in `replay -i` and in the HTML report.",
-        "0.193s  p3 voted yes on t15 (event #1071)",
+        "The events that prove a violation. Each has a time, a node and the number of its trace \
+         entry, which locates it in `replay -i` and in the HTML report.",
+        "0.193s  p3 voted yes on t15 (trace entry #1071)",
     ),
     term(
         &["expected", "met", "not met", "as expected"],
@@ -219,7 +219,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
         &["identifiers", "log position", "LSN"],
         "o91 is a client's operation (request), and t15 a transaction. @130 is a position in a \
          log, also called a log sequence number (LSN). #1071 is an event of the trace.",
-        "0.193s  p3 voted yes on t15 (event #1071)",
+        "0.193s  p3 voted yes on t15 (trace entry #1071)",
     ),
     term(
         &["topic numbers"],
@@ -253,13 +253,13 @@ pub(super) const RUN_TERMS: &[Term] = &[
          events in it read \"crashes\", \"restarts\", \"resumes\", \"network partitioned\" and \
          \"partition healed\". Facts that nodes report to the checks, such as a vote, print as \
          sentences. Two runs with the same trace hash are identical.",
-        "run       happy_path@1 · epoch 2 · trace 21c204daac5a16610d3377706c03b196",
+        "run       happy_path@1 · engine epoch 2 · trace 21c204daac5a16610d3377706c03b196",
     ),
     term(
         &["epoch"],
         "The version of the engine's random number scheme. In a different epoch the same seed \
          gives a different run, so save a failure as a scenario (`shrink`), not only as a seed.",
-        "run       happy_path@1 · epoch 2 · trace 21c204daac5a16610d3377706c03b196",
+        "run       happy_path@1 · engine epoch 2 · trace 21c204daac5a16610d3377706c03b196",
     ),
     term(
         &["next", "again"],

@@ -36,7 +36,7 @@ use crate::{
 pub(super) fn describe_heal(entry: &TraceEntry) -> String {
     match clip(&sanitize(&entry.text), 60).as_str() {
         "" => "fault injection ends; all faults are repaired".to_owned(),
-        left => format!("fault injection ends; all faults are repaired, except any on {left}"),
+        left => format!("fault injection ends; all faults are repaired, except those on {left}"),
     }
 }
 

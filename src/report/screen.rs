@@ -209,7 +209,7 @@ impl SummaryWriter {
         for Citation { event, at, node, says } in witness.citations.iter().take(CITATIONS_MAX) {
             let node = node.map_or_else(String::new, |node| sanitize(run.catalog.node(node)) + " ");
             let prefix = format!("  {}  ", at.as_seconds_text(3));
-            self.block("", &prefix, &format!("{node}{} (event {event})", sanitize(says)));
+            self.block("", &prefix, &format!("{node}{} (trace entry {event})", sanitize(says)));
         }
         if let left_out @ 1.. = witness.citations.len().saturating_sub(CITATIONS_MAX) {
             self.block("", "  ", &format!("and {left_out} more"));
@@ -290,7 +290,7 @@ impl SummaryWriter {
 
     fn address(&mut self, address: &str, run: &Run, surroundings: &SummaryContext) {
         let address = sanitize(address);
-        let details = format!("epoch {ENGINE_EPOCH} · trace {:032x}", run.hash);
+        let details = format!("engine epoch {ENGINE_EPOCH} · trace {:032x}", run.hash);
         // Do not wrap the address, so that it can be copied.
         let margin = self.paint(FAINT, &pad("run", MARGIN));
         if MARGIN + display_width(&address) + 3 + display_width(&details) <= WIDTH {

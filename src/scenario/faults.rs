@@ -256,7 +256,7 @@ impl FaultSpec {
             Self::Pause { .. } => format!("the pause{of}"),
             Self::Slow { .. } => format!("the slowdown{of}"),
             Self::StallDisk { .. } => format!("the stalled disk{of}"),
-            Self::BadDisk { how: DiskFault::Lies, .. } => format!("the ignored disk syncs{of}"),
+            Self::BadDisk { how: DiskFault::Lies, .. } => format!("the fake fsync period{of}"),
             Self::BadDisk { how: DiskFault::Full, .. } => format!("the full disk{of}"),
             Self::BadDisk { how: DiskFault::Slow(_), .. } => format!("the slow disk{of}"),
             Self::BadDisk { how: DiskFault::Rots { .. }, .. } => {

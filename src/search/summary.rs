@@ -239,13 +239,13 @@ impl SummaryWriter<'_> {
             }
             let (rate, smallest) = (self.format_rate(failure.seeds), failure.smallest);
             let expected = match self.header.quarantined(fingerprint) {
-                _ if self.header.expects(fingerprint) => "; the scenario expects it".to_owned(),
-                Some(known) => format!("; in quarantine until {}", known.until),
+                _ if self.header.expects(fingerprint) => ", as expected".to_owned(),
+                Some(known) => format!(", in quarantine until {}", known.until),
                 None => String::new(),
             };
-            let description = format!("{fingerprint}  {rate}; smallest seed {smallest}{expected}");
+            let description = format!("{fingerprint}  {rate}{expected}");
             self.paragraph(if nth == 0 { "failures" } else { "" }, "", &description);
-            self.paragraph("", "  ", &failure.sentence);
+            self.paragraph("", "  ", &format!("smallest seed {smallest}: {}", failure.sentence));
         }
         if GROUPS_MAX < groups.len() {
             let more = plural((groups.len() - GROUPS_MAX) as u64, "kind");

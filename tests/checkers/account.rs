@@ -254,7 +254,7 @@ fn a_crash_after_all_is_decided_puts_no_doubt_to_the_test() {
     assert_eq!(run.counters.nodes.crashes, 2);
     let judgement = &run.judgements[0];
     assert_eq!((judgement.property, &judgement.verdict), ("no_blocking", &Verdict::NotExercised));
-    assert_eq!(judgement.note, "in doubt for at most 4ms (6 yes votes)");
+    assert_eq!(judgement.note, "in doubt for at most 4ms (6 yes votes), never during a fault");
 }
 
 #[test]

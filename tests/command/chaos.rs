@@ -42,7 +42,7 @@ fn a_failure_of_chaos_is_reproduced_explained_and_shrunk() {
     let why = folder.expect(0, &["why", &address, "--chaos", "--budget", "300"]);
     assert_says(
         &why,
-        &["without the crashes injected by chaos: holds", "with the step ForceDecision"],
+        &["without the crashes injected by chaos: no violation", "with the step ForceDecision"],
     );
     folder.expect(0, &printed(&why, "chaos.crash=false"));
 

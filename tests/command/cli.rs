@@ -147,7 +147,8 @@ fn a_scenario_may_name_the_least_that_is_violated() {
         assert_eq!(expecting(command, "Violates(\"linearizable\")").code, Some(1), "{command}");
         let told = expecting(command, "ViolatesAll([\"linearizable\", \"..\"])");
         assert_eq!(told.code, Some(0), "{command}: {}", told.stdout);
-        assert!(told.stdout.contains("violates linearizable, perhaps others"), "{}", told.stdout);
+        let expected = "a violation of linearizable (others are allowed)";
+        assert!(told.stdout.contains(expected), "{}", told.stdout);
     }
     let alone = expecting("run", "ViolatesAll([\"..\"])");
     assert!(

@@ -170,7 +170,7 @@ fn the_first_exercise_is_solved_by_a_seed_a_word_and_a_number() {
         .output()
         .unwrap();
     let told = String::from_utf8(sweep.stdout).unwrap();
-    let seed = told.split("smallest seed ").nth(1).unwrap().split([';', '\n']).next().unwrap();
+    let seed = told.split("smallest seed ").nth(1).unwrap().split(':').next().unwrap();
     let answers = desk.join("00_hello_drop/answers.ron");
     replace(&answers, "silent: \"?\"", &format!("silent: {seed}"));
     replace(&answers, "knows: \"?\"", "knows: No");

@@ -218,7 +218,7 @@ fn an_exit_fails_only_its_seed_and_the_suggested_command_repeats_it() {
     let action = format!("if [ -e ok ]; then {ANSWER}; else : > ok; echo bye >&2; exit 3; fi");
     let folder = Folder::with_script("exit", "", &action);
     let swept = folder.expect_with_script(5, &["sweep", "s.ron", "-n", "9", "-j", "1"]);
-    assert_says(&swept, &["1 seed,", "exit status: 3", "exercised in 8 seeds"]);
+    assert_says(&swept, &["in 1 of 9 seeds", "exit status: 3", "exercised in 8 seeds"]);
 
     let folder = Folder::with_script("exits", "", "echo bye >&2; exit 3");
     let swept = folder.expect_with_script(1, &["sweep", "s.ron", "-n", "3"]);

@@ -103,7 +103,7 @@ fn the_starters_bug_is_found_shrunk_explained_and_fixed() {
 fn an_exception_has_a_seed_a_traceback_and_a_page_and_shrinks() {
     let Some(project) = Project::faulty("exception") else { return };
     let summary = "the program failed: KeyError: 'exception' (in misbehave)";
-    assert_says(&project.expect(1, "sweep s.ron -n 2"), &["2 seeds, 100 %", summary]);
+    assert_says(&project.expect(1, "sweep s.ron -n 2"), &["in 2 of 2 seeds (95 %", summary]);
     let run = project.expect(1, "run s.ron");
     assert_says(&run, &[summary, "File \"node.py\", line 27, in misbehave"]);
     assert!(!run.contains("runtime.py"), "{run}");

@@ -150,7 +150,7 @@ fn printed_commands_keep_the_rules_file_from_sweep_to_shrunk_scenario() {
     let run = folder.expect(1, next_command(&swept));
     assert!(next_command(&run).ends_with("--rules ci.ron"), "{run}");
     folder.expect(0, &format!("{} -o small.ron", next_command(&run)));
-    assert!(folder.expect(0, "run small.ron").contains("violates rules.one_each"));
+    assert!(folder.expect(0, "run small.ron").contains("a violation of rules.one_each"));
     assert!(folder.expect(0, "why small.ron@1").contains("rules.one_each"));
     assert!(folder.expect(0, "explain rules.one_each").contains("Rules"));
 }

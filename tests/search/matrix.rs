@@ -359,7 +359,7 @@ fn what_the_scenario_expects_to_fall_may_fall() {
     let expect = ["--set", "expect=Violates(\"forgetting\")"];
     let (code, screen, _) = splitbrain(&[&["matrix", HAPPY][..], &ablate, &expect].concat());
     assert_eq!(code, Some(0), "{screen}");
-    assert!(screen.contains("violates forgetting"), "{screen}");
+    assert!(screen.contains("a violation of forgetting"), "{screen}");
 }
 
 #[test]

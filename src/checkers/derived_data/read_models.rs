@@ -454,13 +454,13 @@ impl ReadModels {
         if !was_there || end != ends {
             let (monitor, view) = (self.catalog.node(monitor), self.catalog.node(of));
             let truth = if was_there {
-                format!("the log ended at position {ends}")
+                format!("the log was at position {ends}")
             } else {
                 format!("{view} had not been at that position since the previous report")
             };
             let message = format!(
-                "{monitor} reported at {} that {view} was at log position {as_of} of {end}, but \
-                 {truth}",
+                "{monitor} reported at {} that {view} was at position {as_of} and the log at \
+                 {end}, but {truth}",
                 signal.at
             );
             self.record_violation(LAG, message, &[signal]);
@@ -704,8 +704,8 @@ mod tests {
         let message = illegal(LAG, &[before.clone(), report(1, 1)].concat());
         assert_eq!(
             message,
-            "c reported at 10ms that p1 was at log position 1 of 1, but the log ended at position \
-             2"
+            "c reported at 10ms that p1 was at position 1 and the log at 1, but the log was at \
+             position 2"
         );
         illegal(LAG, &[before.clone(), report(2, 2), report(1, 2)].concat());
         untested(LAG, &before);

@@ -291,7 +291,7 @@ impl Evaluation<'_> {
                     if strictly { "not above" } else { "below" }
                 )
             }
-            _ => format!("{second} must never occur"),
+            _ => format!("{second} occurred, but the rule forbids it"),
         };
         Some(self.witness(&sentence, [earlier, Some(event)]))
     }

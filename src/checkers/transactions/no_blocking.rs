@@ -101,10 +101,11 @@ impl Checker for NoBlocking {
         let Self { in_doubt, stats, .. } = self;
         in_doubt.finish(|interval| stats.add(interval, end));
         let longest = stats.longest.map_or(Duration::ZERO, |(_, duration)| duration);
+        let during = if stats.overlapping_faults == 0 { ", never during a fault" } else { "" };
         let note = match stats.count {
             0 => "no participant was in doubt".to_owned(),
             count => round_times(format!(
-                "in doubt for at most {longest} ({})",
+                "in doubt for at most {longest} ({}){during}",
                 pluralize(count, "yes vote", "yes votes")
             )),
         };
@@ -282,7 +283,7 @@ mod tests {
         let old = [(0, yes(P1, 3)), (5, commit(P1, 3)), (20, crash(P1)), (30, boot(P1))];
         let read = [(30, as_replay(yes(P1, 3))), (30, DISTURBED), (30, as_replay(commit(P1, 3)))];
         let result = expect_verdict(&[&old[..], &read].concat(), "not_exercised");
-        assert_eq!(result.note, "in doubt for at most 5ms (1 yes vote)");
+        assert_eq!(result.note, "in doubt for at most 5ms (1 yes vote), never during a fault");
     }
 
     #[test]

@@ -302,7 +302,11 @@ impl MatrixReporter<'_> {
             events = plural(events, "event")
         );
         if random + other > 0 {
-            _ = writeln!(text, "left out  the scenario's {}", plural(random + other, "fault rule"));
+            _ = writeln!(
+                text,
+                "left out  the scenario's {}; `matrix` injects its own",
+                plural(random + other, "fault")
+            );
         }
         let Matrix { slow, late, .. } = matrix;
         _ = writeln!(

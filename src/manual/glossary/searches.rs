@@ -89,7 +89,7 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
         "The violations that a sweep found, grouped by kind. A fingerprint (a property and six \
          hex digits) identifies a kind of failure across seeds. Quarantines and `shrink --keep` \
          accept fingerprints.",
-        "no_blocking/a2c3a6  in 12 of 200 seeds (95 % CI 3.5 % to 10.2 %); smallest seed 4",
+        "no_blocking/a2c3a6  in 12 of 200 seeds (95 % CI 3.5 % to 10.2 %)",
     ),
     term(
         &["quarantine", "known"],

@@ -5,6 +5,7 @@
 //!
 //!   losses     acknowledged writes, against those that a recovery or restore keeps
 //!   load       request rates and queue lengths
+//!   log_entry  Raft's elections, and the term of the cited log entry at each node
 //!   flows      a lane per item, event or saga, from its start to its effect
 //!   subjects   the cited keys: client operations, and the value at each node; with `leases`
 //! ```
@@ -20,6 +21,7 @@ mod events;
 mod flows;
 mod leases;
 mod load;
+mod log_entry;
 mod losses;
 mod scene;
 mod subjects;
@@ -51,6 +53,7 @@ pub(super) fn violation(run: &Run, plan: &Plan) -> Option<Chart> {
     let recorder = events::record(run);
     let evidence = Evidence::of(run, violation, &recorder);
     let mut scene = losses::scene(&evidence)
+        .or_else(|| log_entry::scene(&evidence, violation.witness))
         .or_else(|| flows::scene(&evidence))
         .or_else(|| load::scene(&evidence, plan))
         .unwrap_or_else(|| subjects::scene(&evidence));
@@ -77,7 +80,7 @@ pub(super) fn violation(run: &Run, plan: &Plan) -> Option<Chart> {
         if plan.setup.is_ablated(index) {
             let doc = step.doc.split_whitespace().collect::<Vec<_>>().join(" ");
             let sentence = doc.split_inclusive(". ").next().unwrap_or(step.name);
-            caption.add(&format!("Omitted in this run, so it does not happen: {sentence}"), DANGER);
+            caption.add(&format!("Safeguard disabled in this run: {sentence}"), DANGER);
         }
     }
     let title = format!("{} violated: {}", violation.property, scene.topic);

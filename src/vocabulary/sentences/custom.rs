@@ -105,7 +105,7 @@ fn response(catalog: &Catalog, value: &CustomValue) -> Option<String> {
             format!("balance {} for account {stream} as of {millis}ms", format_cents(balance))
         },
         Shows { shape, row, to, upto } => {
-            format!("{} for {} as of position {upto}", view_value(shape, to), view_row(shape, row))
+            format!("{} at position {upto} = {}", view_row(shape, row), view_value(shape, to))
         },
         Composed { wanted, missing, rows } => {
             let cell = |it: &Displayed| format!("{} as {}", service_row(catalog.terms, it.row), it.value);

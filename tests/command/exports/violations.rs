@@ -217,7 +217,7 @@ fn the_header_has_the_scenarios_title_and_only_the_styles_in_use() {
     let chart = shown("event_sourcing/two_withdrawals_at_once");
     assert!(chart.shows(&chart.run.title) && chart.shows("overdrawn"));
     assert!(!chart.shows("fault") && !chart.shows("failed request"));
-    assert!(chart.svg.contains("so it does not happen: After a version conflict"));
+    assert!(chart.svg.contains("disabled in this run: After a version conflict"));
 }
 
 #[test]
@@ -272,4 +272,16 @@ fn a_dirty_read_shows_the_stock_fall_twice_and_rise_once() {
         (55 * MS..68 * MS).contains(&it[1].since).then_some(after - before)
     };
     assert_eq!(points.windows(2).filter_map(change).collect::<Vec<_>>(), [-1, -1, 1]);
+}
+
+#[test]
+fn raft_shows_the_terms_of_the_cited_entry_and_the_commit_that_the_witness_names() {
+    let shown = shown("raft/figure_8");
+    assert_eq!(shown.values("entry 2 at n0"), ["term 1"]);
+    assert_eq!(shown.values("entry 2 at n4"), ["term 2"]);
+    let commit = shown.find("n0", "committed entry 2 (term 1)").since;
+    assert!(shown.find("n0", "elected in term 3").since < commit);
+    assert!(
+        shown.find("n4", "elected in term 2").since <= shown.find("entry 2 at n4", "term 2").since
+    );
 }

@@ -33,7 +33,7 @@ fn the_exit_code_tells_exhausted_from_violated_from_cut() {
     let (code, screen, _) = run(&["--crashes", "1"]);
     assert_eq!(code, 0, "{screen}");
     assert!(screen.contains("exhausted: every interleaving within these budgets"), "{screen}");
-    assert!(screen.contains("not judged atomic_commit.termination, no_blocking"), "{screen}");
+    assert!(screen.contains("not judged: atomic_commit.termination, no_blocking"), "{screen}");
 
     let (code, screen, _) = run(&["--set", "ablate=[\"AwaitEveryVote\"]"]);
     assert_eq!(code, 1, "{screen}");
@@ -79,7 +79,7 @@ fn what_cannot_be_explored_is_refused_with_the_reason() {
 fn what_no_order_put_to_the_test_did_not_hold() {
     let (code, screen, _) = run(&["--set", "checks=[Durability]"]);
     assert_eq!(code, 3, "without a crash nothing can be forgotten: {screen}");
-    assert!(screen.contains("not exercised durability\n"), "{screen}");
+    assert!(screen.contains("not exercised: durability\n"), "{screen}");
     assert!(!screen.contains("\nholds"), "{screen}");
     assert!(screen.contains("expects no violation, but nothing was exercised"), "{screen}");
 

@@ -259,7 +259,7 @@ fn faults_that_each_suffice_are_removed_together() {
     let faults = format!("faults=[{}, {late}, {}]", pause("one"), pause("other"));
     let (screen, lines) = checked_why(&format!("{PAUSED} --set '{faults}'"));
     let both = find(&lines, "--set faults.other=None --set faults.one=None");
-    assert!(both.claim == "holds" && !both.change.contains("late"), "{screen}");
+    assert!(both.claim == "no violation" && !both.change.contains("late"), "{screen}");
 }
 
 #[test]

@@ -64,8 +64,8 @@ impl Saga {
             ),
             NO_SKIPPED => ("saga with steps to compensate", "sagas with steps to compensate"),
             _ => (
-                "compensation, or step executed after one",
-                "compensations, or steps executed after one",
+                "compensation, or step executed after a compensation",
+                "compensations, or steps executed after a compensation",
             ),
         };
         let note = pluralize(exercised, one, many);
