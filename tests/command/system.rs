@@ -104,7 +104,7 @@ fn why_confirms_that_replication_fixes_the_checkout() {
     let seed = swept.split_once("smallest seed ").unwrap().1.split(':').next().unwrap();
     let why = call(&home, 0, &format!("why system/checkout@{seed} {set}"));
     let fix = why.lines().find(|line| line.contains("orders_db.replication = SemiSynchronous"));
-    assert!(fix.is_some_and(|line| line.contains("fixes it")), "{why}");
+    assert!(fix.is_some_and(|line| line.contains("fixed in all")), "{why}");
 }
 
 #[test]
