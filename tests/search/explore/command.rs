@@ -90,8 +90,8 @@ fn what_no_order_put_to_the_test_did_not_hold() {
 
     let (code, screen, _) = run(&["--set", "checks=[Durability, Conservation]"]);
     assert_eq!(code, 0, "{screen}");
-    assert!(screen.contains("\nholds      conservation\nnot exercised durability\n"), "{screen}");
-    assert!(screen.contains("holds, for the properties that were exercised"), "{screen}");
+    assert!(screen.contains("\nholds      conservation\nnot exercised: durability\n"), "{screen}");
+    assert!(screen.contains("no violation of the properties that were exercised"), "{screen}");
 
     let (code, screen, _) = run(&["--no-checks"]);
     assert_eq!(code, 3, "{screen}");
