@@ -34,8 +34,9 @@ viewer_module() {
     echo '}'
 }
 
-cargo build --release --locked --target $TARGET --target-dir "$TARGET_DIR" \
-    --manifest-path book/playground/Cargo.toml
+# By default the linker pads every call target and address to five bytes.
+cargo rustc --release --locked --target $TARGET --target-dir "$TARGET_DIR" \
+    --manifest-path book/playground/Cargo.toml -- -C link-arg=--compress-relocations
 MDBOOK_OUTPUT__HTML__ADDITIONAL_JS='["playground/links.js"]' mdbook build book --dest-dir "$site"
 
 play=$site/play
