@@ -192,10 +192,12 @@ impl Share {
         self.hits as f64 / self.of as f64
     }
 
-    /// From a note such as `3 dirty reads of 70`.
-    fn add(&mut self, note: &str) {
+    /// Adds a note's two counts, of which the hits are followed by `anomaly`.
+    fn add(&mut self, note: &str, anomaly: &str) {
         let numbers: Vec<u64> = note.split(' ').filter_map(|word| word.parse().ok()).collect();
-        let [hits, of] = numbers[..] else { panic!("{note}") };
+        let [first, second] = numbers[..] else { panic!("{note}") };
+        let has_hits_first = note.starts_with(&format!("{first} {anomaly}"));
+        let (hits, of) = if has_hits_first { (first, second) } else { (second, first) };
         (self.hits, self.of) = (self.hits + hits, self.of + of);
     }
 }
@@ -211,8 +213,8 @@ fn anomalies(sets: &[(&str, &str)]) -> Anomalies {
         let run = runner.run(Seed(seed), Recording::HashOnly);
         for judgement in &run.judgements {
             match judgement.property {
-                "saga.dirty_read" => dirty_reads.add(&judgement.note),
-                "saga.lost_update" => lost_updates.add(&judgement.note),
+                "saga.dirty_read" => dirty_reads.add(&judgement.note, "dirty read"),
+                "saga.lost_update" => lost_updates.add(&judgement.note, "lost update"),
                 "saga.balance" => {}
                 _ => assert!(!is_violated(judgement), "{sets:?} seed {seed}: {judgement:?}"),
             }

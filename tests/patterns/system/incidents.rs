@@ -82,7 +82,7 @@ const INCIDENTS: [Incident; 11] = [
     Incident {
         name: "restored_database",
         property: "end_to_end.views_match",
-        witness: "price_list answers",
+        witness: "the view price_list returns",
         cause: r#"Never(event: "price_list.ignored")"#,
         prevented_by: &[("protocol.databases.catalog_db.restore", "None")],
     },
