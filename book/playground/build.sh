@@ -3,7 +3,8 @@
 #
 #   book/playground/build.sh [FOLDER]     the book in FOLDER (book/book), the playground in FOLDER/play
 #
-# Needs mdbook and Rust's target wasm32-unknown-unknown. mdbook empties FOLDER first.
+# Needs mdbook and Rust's target wasm32-unknown-unknown. mdbook empties FOLDER first. Binaryen's
+# wasm-opt is optional, and makes the compressed module 2 % smaller.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -34,9 +35,8 @@ viewer_module() {
     echo '}'
 }
 
-# By default the linker pads every call target and address to five bytes.
-cargo rustc --release --locked --target $TARGET --target-dir "$TARGET_DIR" \
-    --manifest-path book/playground/Cargo.toml -- -C link-arg=--compress-relocations
+cargo build --release --locked --target $TARGET --target-dir "$TARGET_DIR" \
+    --manifest-path book/playground/Cargo.toml
 MDBOOK_OUTPUT__HTML__ADDITIONAL_JS='["playground/links.js"]' mdbook build book --dest-dir "$site"
 
 play=$site/play
@@ -45,6 +45,11 @@ cp -R src/playground/page/. "$play"
 cp book/playground/{backend,module,worker}.js "$play"
 rustc --edition 2024 book/playground/trim.rs -o "$TARGET_DIR/trim"
 "$TARGET_DIR/trim" <"$TARGET_DIR/$TARGET/release/splitbrain_playground.wasm" >"$play/splitbrain.wasm"
+if command -v wasm-opt >/dev/null; then
+    # These are the features that Rust enables for the target.
+    wasm-opt -O1 --enable-{bulk-memory,multivalue,mutable-globals,nontrapping-float-to-int} \
+        --enable-{reference-types,sign-ext} "$play/splitbrain.wasm" -o "$play/splitbrain.wasm"
+fi
 cp src/report/page/{page,parts}.css "$play/report"
 viewer_module >"$play/report/viewer.js"
 grep -l '^Scenario(' scenarios/*/*.ron | sed 's|^scenarios/||; s|\.ron$||' >"$play/scenarios.txt"
