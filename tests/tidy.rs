@@ -37,6 +37,19 @@ const FLOAT_NAMES: [&str; 2] = ["src/base/labels.rs", "src/base/text/decode/acce
 const ACROSS_PATTERNS: [&str; 6] =
     ["course", "regressions", "incidents", "studies", "presets", "rules"];
 
+/// `cargo install --git URL` fails if it finds a second one.
+#[test]
+fn only_the_root_package_has_a_binary() {
+    let files = written();
+    let has_binary = |folder: &&str| {
+        let targets = [format!("{folder}/src/main.rs"), format!("{folder}/src/bin/")];
+        files.iter().any(|file| targets.iter().any(|target| file.starts_with(target)))
+            || read(&format!("{folder}/Cargo.toml")).contains("[[bin]]")
+    };
+    let packages = files.iter().filter_map(|file| file.strip_suffix("/Cargo.toml"));
+    assert_eq!(packages.filter(has_binary).collect::<Vec<_>>(), [""; 0]);
+}
+
 #[test]
 fn every_file_begins_with_a_header() {
     demand("begin with at least three lines of //!", &all_rust(), |source, broken| {
