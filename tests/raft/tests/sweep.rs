@@ -46,7 +46,7 @@ fn find_and_shrink(step: &str, property: &str) -> Failure {
 
 #[test]
 fn the_glue_has_at_most_200_lines_of_code() {
-    let source = concat!(include_str!("../src/lib.rs"), include_str!("../src/main.rs"));
+    let source = concat!(include_str!("../src/lib.rs"), include_str!("../examples/simulate.rs"));
     let code = source.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with("//"));
     assert!(code.count() <= 200);
 }
