@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   checks    no_blocking  VIOLATED  p3 was in doubt about t15 …     explain violated · explain in doubt
-//!   run       window@1 · engine epoch 2 · trace 3ce8e2…                 explain epoch · explain trace
+//!   run       window@1 · engine epoch 2 · trace 3ce8e2…              explain epoch · explain trace
 //! ```
 //!
 //! Steps, properties, faults and settings are documented through the registry instead. A test

@@ -1,7 +1,7 @@
 //! Summarizes the events that led to a failure in a few lines.
 //!
 //! ```text
-//!     0ms  client1 asks c: o2 transfer 8 from 5 to 8
+//!     0ms  client1 → c  o2 transfer 8 from account 5 to account 8
 //!     7ms  c crashes                                     a fault
 //!    31ms  p1 decided abort on t2                        an event cited by the witness
 //! ```

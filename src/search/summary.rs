@@ -3,8 +3,8 @@
 //! ```text
 //!   title               seeds
 //!   checks     property   held, violated, exercised
-//!   failures   fingerprint   count, rate with interval, smallest seed, witness message
-//!   faults · twice · hashes · expected · bound
+//!   failures   fingerprint   count with interval; below it, the smallest seed and its witness
+//!   faults · repeated · expected · bound
 //!   next       the command that reproduces the first failure named under `expected`
 //! ```
 //!

@@ -212,7 +212,7 @@ impl Failover {
         let required = acked.into_iter().filter(|&name| self.must_survive(name, reached));
         let required: Vec<WriteId> = required.collect();
         if let Some(first) = self.log.earliest(&required, |write| write.acked) {
-            // The old log may itself have lost the writes, in an earlier crash.
+            // "0 entries behind" would seem to contradict the loss.
             let lag = match lag {
                 0 => String::new(),
                 _ => format!(", {} behind,", pluralize(lag, "entry", "entries")),
