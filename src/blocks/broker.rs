@@ -43,6 +43,7 @@
 mod consumer;
 mod durable_state;
 mod groups;
+mod notation;
 mod producer;
 mod settings;
 mod shared_log;
@@ -51,6 +52,7 @@ mod reorder_buffer;
 
 pub use consumer::{Consumer, Delivery};
 pub use durable_state::{DeadLetterOrigin, DurableState, Entry};
+pub(crate) use notation::Notation;
 pub use producer::{Producer, ProducerConfig, PublishAck};
 pub use settings::{
     Checkpoints, DeadLetters, ProducerIdLifetime, Producers, Retention, Settings, UnreadPolicy,
@@ -70,6 +72,7 @@ use crate::{
     },
 };
 use groups::Group;
+use notation::{sequence_text, topic_text};
 use reorder_buffer::ReorderBuffer;
 use serde::{Deserialize, Serialize};
 
@@ -84,7 +87,7 @@ pub struct TopicId(pub u16);
 
 debug_text!(TopicId {
     Self(u16::MAX) => "topic dead-letters";
-    Self(number) => "topic {number:?}";
+    Self(number) => "topic {}", topic_text(*number);
 });
 
 impl TopicId {
@@ -192,7 +195,8 @@ pub struct ProducerSequence {
 }
 
 debug_text!(ProducerSequence {
-    Self { producer, after, sequence } => "{producer:?} sequence {sequence:?} after {after:?}";
+    Self { producer, after, sequence } =>
+        "{producer:?} sequence {} after {}", sequence_text(*sequence), sequence_text(*after);
 });
 
 /// Whether a consumer has joined its group since it booted.
@@ -265,7 +269,8 @@ pub enum Message<E> {
 
 debug_text!(Message<E> {
     Self::Publish { partition, stamp, event } => "Publish({event:?}, {partition:?}, {stamp:?})";
-    Self::Published { partition, sequence } => "Published({partition:?}, sequence {sequence:?})";
+    Self::Published { partition, sequence } =>
+        "Published({partition:?}, sequence {})", sequence_text(*sequence);
     Self::Poll { group, topics, standing, done } =>
         "Poll({group:?}, {standing:?}, {topics:?}, processed {done:?})";
     Self::Assigned { group, partitions } => "Assigned({group:?}, {partitions:?})";

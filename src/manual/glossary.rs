@@ -92,7 +92,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
     ),
     term(
         &["omitted"],
-        "The protocol steps that the scenario's `ablate` setting removes from this run. The trace \
+        "The protocol steps that the scenario's `ablate` setting disables in this run. The trace \
          prints `step X (omitted)` wherever a node would have performed one.",
         "omitted   step CheckToken was disabled; the property isolation depends on it",
     ),
@@ -218,22 +218,24 @@ pub(super) const RUN_TERMS: &[Term] = &[
     term(
         &["identifiers", "log position", "LSN"],
         "o91 is a client's operation (request), and t15 a transaction. @130 is a position in a \
-         log, also called a log sequence number (LSN). #1071 is an event of the trace.",
+         log, also called a log sequence number (LSN). Trace entry #1071 is what `replay` calls \
+         event 1071.",
         "0.193s  p3 voted yes on t15 (trace entry #1071)",
     ),
     term(
         &["topic numbers"],
         "A trace prints a broker's topics by number. A choreographed saga has one topic for each \
-         step and kind of event. Its number is the step's index, counted from 0, plus 0 for Did, \
-         32 for Failed, 64 for Undid or 96 for Cancel: topic 33 carries the failures of step 1.",
-        "broker  fsyncs Subscribed(group 2, [topic 0, topic 32, topic 64, topic 35, topic 67])",
+         step and kind of event. Such a topic prints as its event, with steps counted from 0.",
+        "broker  fsyncs Subscribed(group 2, [topic Did(step 0), topic Failed(step 0)])",
     ),
     term(
         &["producer sequence"],
         "The number by which a broker recognizes an event that a producer sent twice. It \
          increases per producer and partition. A CDC connector uses the source's log position \
-         times 65536, plus the chunk number during a snapshot: 131073 is chunk 1 at position 2.",
-        "broker → connector  Published(topic 0 partition 0, sequence 131073)",
+         and the number of the snapshot chunk: 2.1 is chunk 1 at position 2, and 3.0 is the \
+         change logged at position 3. A polling connector uses its cursor: a version, or a time \
+         in nanoseconds.",
+        "broker → connector  Published(topic 0 partition 0, sequence 2.1)",
     ),
     term(
         &["seed"],

@@ -73,6 +73,7 @@ use crate::{
     },
     vocabulary::events,
 };
+use connector::NOTATION;
 use replica::Replica;
 use serde::{Deserialize, Serialize};
 use settings::{BROKER, CONNECTOR, Capture, OnTruncatedLog, PartitionBy, SOURCE};
@@ -247,7 +248,7 @@ debug_text!(Message {
         "Found({rows:?}, cursor from {} to {}, schema {schema:?})",
         time_or_count(*since),
         time_or_count(*upto);
-    Self::Broker(inner) => "{inner:?}";
+    Self::Broker(inner) => "{}", NOTATION.format(inner);
 });
 
 /// Log records of all roles.
@@ -278,7 +279,7 @@ debug_text!(Record {
     Self::Database(inner) => "{inner:?}";
     Self::LetGo { after, upto } => "LetGo(log after {after:?} up to {upto:?})";
     Self::Stored(progress) => "Stored({progress:?})";
-    Self::Broker(inner) => "{inner:?}";
+    Self::Broker(inner) => "{}", NOTATION.format(inner);
     Self::Took(position, rows) => "Took({rows:?}, at {position:?})";
     Self::Moved(position) => "Moved({position:?})";
 });
@@ -416,7 +417,7 @@ crate::steps! {
 type Ctx<'a> = context::Ctx<'a, Cdc>;
 
 /// The state of a node, by role.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Serialize)]
 pub enum Cdc {
     /// The database that owns the table.
     Source(Source),
@@ -427,6 +428,13 @@ pub enum Cdc {
     /// Maintains a replica of the table.
     Replica(Replica),
 }
+
+debug_text!(Cdc {
+    Self::Source(source) => "Source({source:?})";
+    Self::Connector(connector) => "Connector({})", NOTATION.format(connector);
+    Self::Broker(broker) => "Broker({})", NOTATION.format(broker);
+    Self::Replica(replica) => "Replica({replica:?})";
+});
 
 /// The state of the connector.
 #[derive(Clone, Debug, Serialize)]

@@ -52,7 +52,8 @@ use crate::{
         table::{DenseMap, Table},
     },
     blocks::broker::{
-        self, Batch, Broker, Consumer, Delivery, Partition, Position, Producer, PublishAck, TopicId,
+        self, Batch, Broker, Consumer, Delivery, Notation, Partition, Position, Producer,
+        PublishAck, TopicId,
     },
     embed,
     engine::{
@@ -101,7 +102,7 @@ pub enum Message {
 }
 
 debug_text!(Message {
-    Self::Broker(inner) => "{inner:?}";
+    Self::Broker(inner) => "{}", NOTATION.format(inner);
 });
 
 /// An event that a service publishes about a saga.
@@ -177,10 +178,10 @@ pub enum Record {
 }
 
 debug_text!(Record {
-    Self::Broker(inner) => "{inner:?}";
-    Self::Turn(txn) => "Turn({txn:?})";
-    Self::Acked(ack) => "Acked({ack:?})";
-    Self::Moved(position) => "Moved({position:?})";
+    Self::Broker(inner) => "{}", NOTATION.format(inner);
+    Self::Turn(txn) => "Turn({})", NOTATION.format(txn);
+    Self::Acked(ack) => "Acked({})", NOTATION.format(ack);
+    Self::Moved(position) => "Moved({})", NOTATION.format(position);
     Self::Published(event) => "Published({event:?})";
 });
 
@@ -197,7 +198,7 @@ pub enum Timer {
 }
 
 debug_text!(Timer {
-    Self::Broker(inner) => "{inner:?}";
+    Self::Broker(inner) => "{}", NOTATION.format(inner);
     Self::SagaTimeout(saga) => "SagaTimeout(saga {saga:?})";
 });
 
@@ -254,13 +255,18 @@ crate::steps! {
 type Ctx<'a> = context::Ctx<'a, SagaChoreography>;
 
 /// The state of a node, by role.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Serialize)]
 pub enum SagaChoreography {
     /// The broker that stores the events.
     Broker(Broker<Event>),
     /// A service that executes one step of every saga. The first service also accepts orders.
     Service(Service),
 }
+
+debug_text!(SagaChoreography {
+    Self::Broker(broker) => "Broker({})", NOTATION.format(broker);
+    Self::Service(service) => "Service({})", NOTATION.format(service);
+});
 
 /// The state of a service.
 #[derive(Clone, Debug, Serialize)]
@@ -766,9 +772,21 @@ impl StepEvent {
     /// Returns the broker topic. There is one per step and event kind, partitioned by saga.
     fn topic(self) -> TopicId {
         let (Self::Did(step) | Self::Failed(step) | Self::Undid(step) | Self::Cancel(step)) = self;
-        TopicId((self.kind() as u16) << 5 | step)
+        TopicId((self.kind() as u16) << STEP_BITS | step)
     }
 }
+
+const STEP_BITS: u32 = 5;
+
+/// Names a topic after the event that it carries.
+const NOTATION: Notation = Notation {
+    topic: |id| {
+        let events = StepEvent::all(id % (1 << STEP_BITS));
+        let event = events.into_iter().find(|event| event.topic() == TopicId(id));
+        event.map_or_else(|| id.to_string(), |event| format!("{event:?}"))
+    },
+    ..Notation::DECIMAL
+};
 
 #[cfg(test)]
 mod tests;

@@ -86,3 +86,44 @@ fn shipped_scenarios_print_no_field_dump_packed_number_or_node_index() {
     assert!(scenarios > 400, "only {scenarios} scenarios were found");
     assert!(found.is_empty(), "{}", found.into_values().collect::<Vec<_>>().join("\n"));
 }
+
+/// Returns the text of a run's first events, and of the nodes' state after them.
+fn text_of(name: &str) -> String {
+    let path = format!("{}/scenarios/{name}.ron", env!("CARGO_MANIFEST_DIR"));
+    let plan = plan(name, &fs::read_to_string(path).expect("a scenario"), &[]);
+    let mut world = plan.configured.simulation(plan.setup.clone());
+    world.reset(Seed(1), Recording::Full);
+    while world.counters().events < 600 && world.step() {}
+    let mut texts: Vec<String> = world.entries().iter().map(|entry| entry.text.clone()).collect();
+    for (node, _) in (0..).zip(&plan.catalog.nodes) {
+        texts.extend(world.look(NodeId(node)).state.into_iter().map(|(_, value)| value));
+    }
+    texts.join("\n")
+}
+
+#[test]
+fn cdc_sequence_numbers_print_as_commit_and_chunk() {
+    let text = text_of("cdc/small_table");
+    assert!(text.contains("sequence 2.0 after 1.1"), "{text}");
+    assert!(["65537", "131072", "196608"].iter().all(|packed| !text.contains(packed)), "{text}");
+}
+
+#[test]
+fn a_polling_cursor_is_not_split_into_commit_and_chunk() {
+    let text = text_of("cdc/polling_misses_late_commits");
+    assert!(text.contains("sequence 2741291 after 0"), "{text}");
+}
+
+#[test]
+fn a_sagas_plan_lists_each_steps_predecessors() {
+    let text = text_of("saga_choreography/textbook_subscription_table");
+    assert!(text.contains("Pivot after steps [2], Retriable after steps [3]]"), "{text}");
+}
+
+#[test]
+fn choreography_topics_print_as_the_events_that_they_carry() {
+    let text = text_of("saga_choreography/textbook_subscription_table");
+    assert!(text.contains("topic Did(step 0)") && text.contains("topic Failed(step 2)"), "{text}");
+    let mut names = text.split("topic ").skip(1);
+    assert_eq!(names.find(|name| name.starts_with(|char: char| char.is_ascii_digit())), None);
+}

@@ -14,9 +14,9 @@
 
 use super::{
     GroupId, Offset, Partition, Position, ProducerId, Record, Retention, TopicId, UnreadPolicy,
-    shared_log::SharedLog,
+    notation::sequence_text, shared_log::SharedLog,
 };
-use crate::base::{list::List, table::Table, time::Time};
+use crate::base::{debug_text::debug_state, list::List, table::Table, time::Time};
 use serde::{Deserialize, Serialize};
 
 /// One event in its partition.
@@ -49,7 +49,7 @@ struct PartitionLog<E> {
 }
 
 /// The broker state that is rebuilt from the log.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Kept")]
 pub struct DurableState<E> {
     logs: Table<Partition, PartitionLog<E>>,
@@ -60,6 +60,17 @@ pub struct DurableState<E> {
     /// The number of records since the last checkpoint.
     records: u32,
 }
+
+debug_state!(DurableState<E> {
+    logs,
+    sequences => mapped(sequences.iter(), |(key, last)| {
+        format!("{key:?}: {}", sequence_text(*last))
+    }),
+    subscribed,
+    committed,
+    attempts,
+    records,
+});
 
 impl<E> Default for DurableState<E> {
     fn default() -> Self {

@@ -13,10 +13,14 @@
 
 use super::{
     Message, Partition, Peer, ProducerId, ProducerSequence, Producers, Settings, Timer,
-    is_step_enabled,
+    is_step_enabled, notation::sequence_text,
 };
 use crate::{
-    base::{ids::NodeId, table::Table},
+    base::{
+        debug_text::{debug_state, debug_text},
+        ids::NodeId,
+        table::Table,
+    },
     engine::api::context::Ctx,
 };
 use serde::{Deserialize, Serialize};
@@ -34,7 +38,7 @@ pub struct ProducerConfig<'a> {
 }
 
 /// A cumulative acknowledgement of published events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Acked")]
 pub struct PublishAck {
     /// The partition of the events.
@@ -42,6 +46,10 @@ pub struct PublishAck {
     /// The highest acknowledged sequence number.
     pub sequence: u64,
 }
+
+debug_text!(PublishAck {
+    Self { partition, sequence } => "({partition:?}, sequence {})", sequence_text(*sequence);
+});
 
 /// The state of a producer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,7 +61,7 @@ pub struct Producer<E> {
 }
 
 /// The send queue of one partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Queue")]
 struct SendQueue<E> {
     // Replayed from the host's log.
@@ -64,14 +72,22 @@ struct SendQueue<E> {
     in_flight: u16,
 }
 
+debug_state!(SendQueue<E> { last => sequence_text(*last), open, in_flight, });
+
 /// An event that is not acknowledged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Open")]
 struct UnackedEvent<E> {
     after: u64,
     sequence: u64,
     event: E,
 }
+
+debug_state!(UnackedEvent<E> {
+    after => sequence_text(*after),
+    sequence => sequence_text(*sequence),
+    event,
+});
 
 impl<E> Default for Producer<E> {
     fn default() -> Self {

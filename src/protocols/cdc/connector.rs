@@ -5,6 +5,7 @@
 //! ```
 
 use super::*;
+use crate::{base::debug_text::unpacked, blocks::broker::Notation};
 
 /// The connector handles one batch at a time: read, publish, store the offset, request the next.
 impl Connector {
@@ -256,5 +257,19 @@ impl Connector {
 /// covers the same keys, so any row that the broker drops as a duplicate was either published
 /// before or is in the log.
 fn producer_sequence(version: Version) -> u64 {
-    version.0 << 16
+    version.0 << CHUNK_BITS
 }
+
+const CHUNK_BITS: u32 = 16;
+
+/// Prints a producer sequence number as `commit.chunk`, unless it is a poll's cursor.
+///
+/// `Debug` cannot see the capture mode, so a chunk number of 256 or more is taken for the low bits
+/// of a timestamp. One timestamp in 256 is still split.
+pub(super) const NOTATION: Notation = Notation {
+    sequence: |number| match number % (1 << CHUNK_BITS) {
+        ..256 => unpacked(number, CHUNK_BITS),
+        _ => number.to_string(),
+    },
+    ..Notation::DECIMAL
+};

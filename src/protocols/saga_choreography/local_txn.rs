@@ -48,8 +48,14 @@ pub struct LocalTxn {
 debug_text!(LocalTxn {
     Self { step, saga, order, plan, at, heard, deed, publishes, end } =>
         "(saga {saga:?}, step {step:?}, received {heard:?}, effect {deed:?}, publishes \
-         {publishes:?}, outcome {end:?}, {order:?}, at {at:?}, plan {plan:?})";
+         {publishes:?}, outcome {end:?}, {order:?}, at {at:?}, plan {})",
+        listed(plan, |step| planned_step_text(*step));
 });
+
+fn planned_step_text((predecessors, kind): (u32, StepKind)) -> String {
+    let steps: Vec<u32> = (0..u32::BITS).filter(|step| predecessors >> step & 1 == 1).collect();
+    if steps.is_empty() { format!("{kind:?}") } else { format!("{kind:?} after steps {steps:?}") }
+}
 
 /// The outcome of a step, and the transfer that it made.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
