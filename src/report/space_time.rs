@@ -98,7 +98,7 @@ pub fn space_time(run: &Run, options: SpaceTimeOptions) -> String {
 const MARGIN: f64 = 16.0;
 const HEADING_LINE_HEIGHT: f64 = 20.0;
 
-/// Returns the lines above the diagram: title, run address, omitted steps and violation.
+/// Returns the lines above the diagram: title, run address, omitted steps and verdict.
 fn heading(notes: &Notes<'_>, layout: &Layout<'_>) -> Vec<Line> {
     let (run, mut lines) = (notes.run, Vec::new());
     let mut add = |class, text: &str, char_width: f64| {
@@ -121,6 +121,8 @@ fn heading(notes: &Notes<'_>, layout: &Layout<'_>) -> Vec<Line> {
     if let Some((property, witness)) = notes.violation {
         let sentence = witness.sentence.lines().next().unwrap_or_default();
         add("caption", &format!("✗ {property} violated: {sentence}"), 8.2);
+    } else if !run.judgements.is_empty() {
+        add("note", &format!("No violation was found: {}.", verdicts(run)), 6.6);
     }
     let violated = run.judgements.iter().filter(|it| matches!(it.verdict, Verdict::Violated(_)));
     let others: Vec<&str> = violated.skip(1).map(|result| result.property).collect();
@@ -130,17 +132,22 @@ fn heading(notes: &Notes<'_>, layout: &Layout<'_>) -> Vec<Line> {
     lines
 }
 
+/// Lists each property with its verdict.
+fn verdicts(run: &Run) -> String {
+    let results = run.judgements.iter();
+    let verdicts =
+        results.map(|it| format!("{} {}", it.property, it.verdict.word().replace('_', " ")));
+    verdicts.collect::<Vec<_>>().join(", ")
+}
+
 fn description(run: &Run, layout: &Layout<'_>) -> String {
-    let verdicts = run.judgements.iter();
-    let verdicts: Vec<String> =
-        verdicts.map(|result| format!("{} {}", result.property, result.verdict.word())).collect();
     format!(
         "Space-time diagram of a run of {}, with {} of its {}. Time runs down, and each node or \
          client has a column. Verdicts: {}.",
         run.protocol,
         layout.entries.len(),
         plural(run.entries.len() as u64, "event"),
-        if verdicts.is_empty() { "none".to_owned() } else { verdicts.join(", ") },
+        if run.judgements.is_empty() { "none".to_owned() } else { verdicts(run) },
     )
 }
 

@@ -164,6 +164,7 @@ fn the_cause_of_a_violation_is_drawn() {
             "saga_choreography/textbook_subscription_table",
             &["payment: fsyncs Turn(saga 1,", "broker ← inventory: Publish((saga 1, Failed"],
         ),
+        ("quorum/wiped_disk_breaks_intersection", &["c2 ← r3: State(o2, [value 1"]),
         ("relay/disks_that_forget", &["broker ← consumer: Fetch(offset 42)"]),
         ("data_sync/each_at_its_own_pace", &["analytics: fsyncs Took("]),
     ] {
@@ -219,4 +220,19 @@ fn a_node_without_a_part_in_the_violation_has_no_column() {
         diagram.shows("skipped or interrupted step")
             && diagram.shows("A bar is a client operation")
     );
+}
+
+#[test]
+fn a_node_that_missed_a_write_has_a_column() {
+    let diagram = Diagram::of("migration/a_crash_between_two_writes");
+    assert!(diagram.texts_of("name").contains(&"new"), "{:?}", diagram.texts_of("name"));
+}
+
+#[test]
+fn a_passing_run_states_its_verdicts_and_counts_the_events_after_the_excerpt() {
+    let diagram = Diagram::of("cdc/small_table");
+    assert!(diagram.shows("No violation was found: copy.order holds, copy.complete holds"));
+    let folded = diagram.texts_of("folded");
+    assert!(matches!(folded[..], [rest] if rest.ends_with("events omitted")), "{folded:?}");
+    assert!(!Diagram::of("locking/writes_are_skewed").shows("No violation"));
 }

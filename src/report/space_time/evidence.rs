@@ -81,8 +81,10 @@ pub(super) fn find(notes: &Notes<'_>, cited: &[usize], subject: Option<Subject<'
     for &start in cited {
         let chain = causes(run, start).take_while(|index| is_about(*index) != Some(false));
         for (depth, index) in chain.take(CAUSES_MAX).enumerate() {
-            found.push((depth, index));
-            found.extend(other_replies(notes, index).into_iter().map(|other| (depth, other)));
+            // The last cited event completes the violation, so its causes are followed further.
+            let rank = if start == last { depth / 2 } else { depth };
+            found.push((rank, index));
+            found.extend(other_replies(notes, index).into_iter().map(|other| (rank, other)));
         }
     }
     if notes.is_open() {

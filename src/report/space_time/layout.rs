@@ -105,6 +105,7 @@ impl<'a> Layout<'a> {
                 endpoints.extend([entry.who, entry.peer]);
             }
         }
+        endpoints.extend(notes.named_nodes());
         let (gaps, bottom) = assign_y(&mut rows, notes, &entries);
         let ending = notes.ending();
         let bottom = if ending.is_empty() { bottom } else { bottom + row_height(&ending) };
@@ -182,6 +183,13 @@ fn assign_y(
         }
         row.y = y;
         y += row_height(&row.lines);
+    }
+    // A passing run has no event to end on, so its excerpt would look like the whole run.
+    let last = entries.iter().next_back().filter(|_| notes.violation.is_none());
+    if let Some([shown, rest @ .., end]) = last.map(|(index, _)| &notes.run.entries[*index..]) {
+        let (span, omitted) = (end.at.saturating_since(shown.at), rest.len() as u32 + 1);
+        gaps.push(Gap { y: y + 4.0, span, omitted });
+        y += GAP_HEIGHT;
     }
     (gaps, y)
 }

@@ -53,7 +53,8 @@ impl Legend {
             (true, "Time runs down, not to scale. Only the most closely related events are shown."),
             (
                 shows(&[TraceKind::Invoke]),
-                "A bar is a client operation (o1, o2, …), dashed if its outcome is unknown.",
+                "A bar is a client operation (o1, o2, …), orange if it failed and dashed if its \
+                 outcome is unknown.",
             ),
             (
                 kinds().any(|kind| matches!(kind, TraceKind::Lose(_))),

@@ -8,7 +8,7 @@
 use super::causes::index_of;
 use crate::{
     base::{
-        ids::{EventId, Topic},
+        ids::{EventId, NodeId, Topic},
         table::{Set, Table},
         time::Time,
     },
@@ -18,6 +18,7 @@ use crate::{
             fault_name,
             script::{InjectionPoint, RandomDecision},
         },
+        network::Endpoint,
         observe::trace::{TraceEntry, TraceKind},
         sim::runner::DOWN_REASON,
     },
@@ -144,6 +145,15 @@ impl<'a> Notes<'a> {
             lines.extend(shortened(&text, "", COLUMNS, 1).into_iter().map(|line| ("note", line)));
         }
         lines
+    }
+
+    /// Returns the nodes that the witness quotes by name. One may have no events, if its part in
+    /// the violation is that it missed a write.
+    pub(super) fn named_nodes(&self) -> impl Iterator<Item = Endpoint> {
+        let sentence = self.violation.map_or("", |(_, witness)| &witness.sentence);
+        let nodes = (0..).zip(&self.run.catalog.nodes);
+        let named = nodes.filter(move |(_, name)| sentence.contains(&format!("`{name}`")));
+        named.map(|(index, _)| NodeId(index).into())
     }
 
     pub(super) fn citations(&self) -> &'a [Citation] {
