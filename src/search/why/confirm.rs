@@ -225,11 +225,11 @@ fn confirm(
     let is_swept = is_complete && totals.seeds == baseline.seeds;
     let mut confirmation =
         objection.or_else(|| is_swept.then(|| compare(&totals, baseline, property)))?;
-    // In a scenario that scripts one race, any other timing passes every seed.
+    // Equal event counts suggest one scripted race, where any other timing passes every seed.
     let is_one_run = baseline.events_min == Some(baseline.events_max);
     if confirmation.status == FixStatus::Fixes && is_one_run && candidate.change.series.is_some() {
         confirmation.status = FixStatus::Unconfirmed;
-        "the scenario scripts one race, so the bug may remain with other timing"
+        "the seeds appear to repeat one run, so the bug may remain with other timing"
             .clone_into(&mut confirmation.reason);
     }
     // A shrunk scenario draws nothing, so its seeds cannot tell a fix from a lucky change.
