@@ -1,62 +1,47 @@
-//! Embeds exercises, scenarios, studies and the playground, so that an installed program has them.
+//! Embeds the scenarios, the exercises and the pages' files, and tells the code if it is optimized.
 //!
 //! ```text
-//!   book/course/**  ──▶  OUT_DIR/course.rs: [("00_hello_drop/task.md", include_str!("…")), …]
-//!   scenarios/**    ──▶  OUT_DIR/scenarios.rs, likewise
-//!   src/playground/page/**  ──▶  OUT_DIR/playground.rs, likewise
+//!   scenarios/**  ──▶  OUT_DIR/scenarios.rs: [("cdc/swarm.ron", "…"), …], and so for each folder
+//!   OPT_LEVEL=0   ──▶  cfg(unoptimized)
+//!   dev profile   ──▶  cfg(live_assets)
 //! ```
 //!
-//! A table of every file below each folder, in order. A new exercise is a new folder and no code: a
-//! macro that lists a folder was rejected, because cargo does not see it when a file is added.
+//! A release build is repeated when a file in these folders is added, changed or removed. A
+//! development build is not, because it reads the folders when it runs (`src/base/assets.rs`).
 
-use std::{
-    fmt::Write,
-    fs, io,
-    path::{Path, PathBuf},
-};
+#[path = "src/base/assets/read.rs"]
+mod read;
+
+use std::{env, fs, io, path::Path};
 
 /// Each folder, and the table that it becomes.
-const FOLDERS: [(&str, &str); 3] = [
+const FOLDERS: [(&str, &str); 5] = [
     ("book/course", "course.rs"),
     ("scenarios", "scenarios.rs"),
     ("src/playground/page", "playground.rs"),
+    ("src/report/architecture", "architecture.rs"),
+    ("src/report/page", "report.rs"),
 ];
 
 fn main() -> io::Result<()> {
-    let out = std::env::var_os("OUT_DIR").ok_or(io::ErrorKind::NotFound)?;
-    for (folder, table) in FOLDERS {
-        println!("cargo::rerun-if-changed={folder}");
-        fs::write(Path::new(&out).join(table), table_of(folder)?)?;
-    }
-    Ok(())
-}
-
-/// An array of the names of all files below a folder, each with its text.
-fn table_of(folder: &str) -> io::Result<String> {
-    let mut paths = Vec::new();
-    gather(Path::new(folder), &mut paths)?;
-    paths.sort();
-    let mut table = String::from("&[\n");
-    for path in paths {
-        let path = path.to_string_lossy().replace('\\', "/");
-        let name = path.trim_start_matches(folder).trim_start_matches('/');
-        let file = format!("concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/{path}\")");
-        _ = writeln!(table, "    ({name:?}, include_str!({file})),");
-    }
-    table.push_str("]\n");
-    Ok(table)
-}
-
-fn gather(folder: &Path, paths: &mut Vec<PathBuf>) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        let is_hidden =
-            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));
-        if path.is_dir() {
-            gather(&path, paths)?;
-        } else if !is_hidden {
-            paths.push(path);
+    let is = |name: &str, value: &str| env::var_os(name).is_some_and(|it| it == value);
+    let is_live = is("PROFILE", "debug") && !is("CARGO_CFG_TARGET_FAMILY", "wasm");
+    for (name, is_set) in [("unoptimized", is("OPT_LEVEL", "0")), ("live_assets", is_live)] {
+        println!("cargo::rustc-check-cfg=cfg({name})");
+        if is_set {
+            println!("cargo::rustc-cfg={name}");
         }
+    }
+    // Without any such line, cargo would watch the whole package.
+    println!("cargo::rerun-if-changed=build.rs");
+    let out = env::var_os("OUT_DIR").ok_or(io::ErrorKind::NotFound)?;
+    for (folder, table) in FOLDERS {
+        if !is_live {
+            println!("cargo::rerun-if-changed={folder}");
+        }
+        // Literals, because cargo watches every file that `include_str!` names.
+        let files = read::files_below(Path::new(folder))?;
+        fs::write(Path::new(&out).join(table), format!("({folder:?}, &{files:?})"))?;
     }
     Ok(())
 }

@@ -5,6 +5,7 @@
 //!   digest ◀── draws · labels                 stable hashing, randomness, variant names
 //!   queue · table · list                      the event queue and collections
 //!   settings · text                           setting schemas and RON parsing
+//!   assets                                    the files that are built into the program
 //! ```
 //!
 //! This layer does not depend on protocols or the engine. All arithmetic uses integers, so a value
@@ -44,6 +45,8 @@ pub mod order;
 pub mod settings;
 
 pub mod text;
+
+pub(crate) mod assets;
 
 pub(crate) mod symbol;
 

@@ -12,6 +12,7 @@
 
 use super::model::{CourseFile, ExerciseFile, FORMAT_VERSION, Part, PlannedExercise};
 use crate::{
+    base::assets::COURSE,
     base::text::{
         decode::decode_all,
         diagnostic::{Code, Diagnostic},
@@ -65,8 +66,7 @@ const DEFINITION_FILE: &str = "exercise.ron";
 
 /// Returns the files of the built-in course.
 pub fn built_in() -> Files {
-    const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/course.rs"));
-    FILES.iter().map(|&(path, text)| (path.to_owned(), text.to_owned())).collect()
+    COURSE.files().iter().map(|&(path, text)| (path.to_owned(), text.to_owned())).collect()
 }
 
 impl Course {

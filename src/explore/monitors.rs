@@ -212,14 +212,14 @@ pub(super) fn checker_states_key(checkers: &[Box<dyn Checker>]) -> u128 {
 mod tests {
     use super::*;
     use crate::{
-        base::{ids::ClientId, text::source::EditedText},
+        base::{assets::SCENARIOS, ids::ClientId, text::source::EditedText},
         engine::events::operations::{OpOutcome, Operation},
         scenario::{load::load, registry::Registry},
     };
 
     #[test]
     fn read_completed_on_one_path_is_still_checked_on_another() {
-        let text = EditedText::new(include_str!("../../scenarios/quorum/small_register.ron"));
+        let text = EditedText::new(SCENARIOS.get("quorum/small_register.ron").unwrap());
         let plan = load(&Registry::built_in(), "small", &text).expect("it is shipped");
         let mut monitors = Monitors::new(plan.checkers());
         let (write, read) = (OpId(1), OpId(2));

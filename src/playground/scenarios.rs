@@ -3,15 +3,13 @@
 //! Only the embedded copies are used, so that a request cannot read a file.
 
 use crate::{
+    base::assets::SCENARIOS,
     base::text::{
         decode::decode,
         diagnostic::suggest,
         source::{SyntaxNode, SyntaxTree},
     },
-    scenario::{
-        catalogue::{FILES, GROUPS},
-        model::Expect,
-    },
+    scenario::{catalogue::GROUPS, model::Expect},
 };
 use serde::Serialize;
 
@@ -25,7 +23,7 @@ pub(super) struct Listing {
 }
 
 fn files() -> impl Iterator<Item = (&'static str, &'static str)> {
-    FILES.iter().filter_map(|(path, text)| Some((path.strip_suffix(".ron")?, *text)))
+    SCENARIOS.files().iter().filter_map(|(path, text)| Some((path.strip_suffix(".ron")?, *text)))
 }
 
 /// Lists the scenarios in the order of the protocol catalogue.

@@ -23,9 +23,6 @@ use crate::{base::ids::NodeId, engine::api::architecture::Architecture, scenario
 use request::{FollowedRequest, Selection};
 use std::fmt::Write as _;
 
-/// The style sheet of the section.
-pub(super) const STYLE: &str = include_str!("architecture/architecture.css");
-
 /// The maximum number of listed events of the request.
 const STEPS_MAX: usize = 200;
 

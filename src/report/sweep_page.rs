@@ -11,6 +11,7 @@
 //! upper bound on the failure rate.
 
 use super::{page::document, svg::escape};
+use crate::base::assets::REPORT;
 use crate::base::text::plural::plural;
 use std::fmt::Write as _;
 
@@ -99,15 +100,11 @@ pub struct FailureGroup {
     pub is_expected: bool,
 }
 
-const STYLE: &str = concat!(
-    include_str!("page/page.css"),
-    include_str!("page/parts.css"),
-    include_str!("page/sweep.css")
-);
+const STYLE: &[&str] = &["page.css", "parts.css", "sweep.css"];
 
 /// Renders sweep results as an HTML document.
 pub fn sweep_page(title: &str, command: &str, cases: &[SweepCase]) -> String {
-    let mut out = document::html_head(title, "", STYLE);
+    let mut out = document::html_head(title, "", &REPORT.concat(STYLE));
     let seeds: u64 = cases.iter().map(|case| case.seeds).sum();
     let count = |status| cases.iter().filter(|case| case.standing == status).count();
     let rest = match (count(ExpectationStatus::Undecided), count(ExpectationStatus::NotMet)) {

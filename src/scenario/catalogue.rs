@@ -19,9 +19,6 @@ pub struct Group {
     pub protocols: &'static [&'static str],
 }
 
-/// The shipped scenarios and studies: each path below `scenarios/` with its text, sorted by path.
-pub(crate) static FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
-
 /// Returns the `title` in the text of a scenario or study.
 pub(crate) fn file_title(text: &str) -> Option<String> {
     let tree = SyntaxTree::parse(text).ok()?;

@@ -6,6 +6,8 @@
 //! ```
 
 mod account;
+#[path = "../common/amount.rs"]
+mod amount;
 mod damage;
 mod histories;
 mod logs;

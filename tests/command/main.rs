@@ -8,6 +8,8 @@
 //! ```
 
 mod advice;
+#[path = "../common/amount.rs"]
+mod amount;
 mod authors;
 mod chaos;
 mod cli;

@@ -9,6 +9,8 @@
 //! A program of its own, for the allocator that counts.
 
 mod allocations;
+#[path = "../common/amount.rs"]
+mod amount;
 #[path = "../common/counting.rs"]
 mod counting;
 #[path = "../common/echo.rs"]

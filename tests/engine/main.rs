@@ -4,6 +4,8 @@
 //!   draws · samplers ──▶ network, disks, clocks, faults ──▶ blocks ──▶ the same run, to the last bit
 //! ```
 
+#[path = "../common/amount.rs"]
+mod amount;
 mod blocks;
 mod blocks_database;
 mod clients;

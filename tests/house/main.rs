@@ -4,6 +4,8 @@
 //!   page ──▶ its transcripts run, its figures drawn, its tables made again ──▶ the same bytes
 //! ```
 
+#[path = "../common/amount.rs"]
+mod amount;
 mod book;
 mod catalogue;
 mod chapters;

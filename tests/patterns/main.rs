@@ -8,6 +8,8 @@
 //! Most of it is short without optimization and long with it: `.ci/run` names the modules that run
 //! a second time there, so what they need is best kept in this program.
 
+#[path = "../common/amount.rs"]
+mod amount;
 mod asking_again;
 mod backup_restore;
 mod calm;

@@ -5,6 +5,8 @@
 //! ```
 
 mod ablate;
+#[path = "../common/amount.rs"]
+mod amount;
 mod boundary;
 mod explore;
 mod explorer;

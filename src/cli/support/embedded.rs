@@ -13,7 +13,7 @@
 //! Limits: CI settings (`scenarios/splitbrain.ron`) are project-specific and not built in.
 
 use super::file_io;
-use crate::scenario::catalogue::FILES;
+use crate::base::assets::SCENARIOS;
 use std::path::{Component, Path, PathBuf};
 
 /// The root directory of local and built-in scenarios and studies.
@@ -31,9 +31,9 @@ pub(crate) fn read(path: &Path) -> Result<String, String> {
 pub(crate) fn text(path: &Path) -> Option<&'static str> {
     let name = relative_to_root(path)?;
     let name = name.to_str()?.replace(std::path::MAIN_SEPARATOR, "/");
-    let (_, text) = FILES.iter().find(|(known, _)| *known == name)?;
+    let text = SCENARIOS.get(&name)?;
     let (folder, _) = name.split_once('/')?;
-    (!Path::new(ROOT).join(folder).exists()).then_some(*text)
+    (!Path::new(ROOT).join(folder).exists()).then_some(text)
 }
 
 /// Returns the unshadowed built-in files under `folder`.
@@ -52,7 +52,7 @@ pub(crate) fn all() -> Vec<PathBuf> {
 
 fn unshadowed() -> impl Iterator<Item = (&'static str, &'static str)> {
     let mut last = ("", false);
-    FILES.iter().copied().filter(move |(name, _)| {
+    SCENARIOS.files().iter().copied().filter(move |(name, _)| {
         let Some((folder, _)) = name.split_once('/') else { return false };
         if last.0 != folder {
             last = (folder, !Path::new(ROOT).join(folder).exists());
@@ -88,7 +88,7 @@ mod tests {
         for path in ["quorum/swarm.ron", "/scenarios/quorum/swarm.ron", "../scenarios/quorum"] {
             assert_eq!(relative_to_root(Path::new(path)), None, "{path}");
         }
-        assert!(FILES.iter().any(|(known, _)| Path::new(known) == name));
+        assert!(SCENARIOS.files().iter().any(|(known, _)| Path::new(known) == name));
     }
 
     #[test]

@@ -9,6 +9,7 @@
 
 use super::{HelpText, phrase::words};
 use crate::{
+    base::assets::SCENARIOS,
     base::{sampler::Distribution, settings::Described as _},
     manual::{choices, fault_choices, glossary, setting_index, studies},
     scenario::{catalogue, model::TriggerSpec, presets, registry::Registry},
@@ -133,7 +134,7 @@ pub(super) fn all(registry: &Registry, is_available: &dyn Fn(&str) -> bool) -> V
         entries.push(Entry::new(Kind::Glossary, term.names[0], &[term.text, &aliases]));
     }
     entries.extend(studies::TERMS.map(|(name, text, _)| Entry::new(Kind::Glossary, name, &[text])));
-    let files = catalogue::FILES.iter().filter(|(path, _)| is_available(path));
+    let files = SCENARIOS.files().iter().filter(|(path, _)| is_available(path));
     entries.extend(files.filter_map(|(path, text)| file_entry(path, text)));
     entries
 }

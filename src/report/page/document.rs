@@ -16,6 +16,7 @@ use super::{
     PageOptions, ViewerData,
 };
 use crate::{
+    base::assets::{ARCHITECTURE, REPORT},
     checkers::{CheckResult, Verdict},
     scenario::run::Run,
 };
@@ -23,38 +24,33 @@ use sha2::{Digest, Sha256};
 use std::fmt::Write as _;
 
 /// The scripts that draw a run from `data`, in dependency order. They share one scope.
-const SHARED_SCRIPTS: &str = concat!(
-    include_str!("data.js"),
-    include_str!("words.js"),
-    include_str!("scale.js"),
-    include_str!("view.js"),
-    include_str!("search.js"),
-    include_str!("shapes.js"),
-    include_str!("arrows.js"),
-    include_str!("lifelines.js"),
-    include_str!("diagram.js"),
-    include_str!("minimap.js"),
-    include_str!("charts.js"),
-);
+const SHARED_SCRIPTS: &[&str] = &[
+    "data.js",
+    "words.js",
+    "scale.js",
+    "view.js",
+    "search.js",
+    "shapes.js",
+    "arrows.js",
+    "lifelines.js",
+    "diagram.js",
+    "minimap.js",
+    "charts.js",
+];
 /// The scripts of the report's own panels and controls.
-const REPORT_SCRIPTS: &str = concat!(
-    include_str!("table.js"),
-    include_str!("state.js"),
-    include_str!("panels.js"),
-    include_str!("main.js"),
-);
-const STYLE: &str = concat!(include_str!("page.css"), include_str!("parts.css"));
+const REPORT_SCRIPTS: &[&str] = &["table.js", "state.js", "panels.js", "main.js"];
+const STYLE: &[&str] = &["page.css", "parts.css"];
 
 /// Concatenates the viewer's sources inside a function scope.
 fn viewer_script() -> String {
-    let load = include_str!("load.js");
-    format!("\n\"use strict\";\n(() => {{\n{load}{SHARED_SCRIPTS}{REPORT_SCRIPTS}}})();\n")
+    let scripts = REPORT.concat(&[&["load.js"], SHARED_SCRIPTS, REPORT_SCRIPTS].concat());
+    format!("\n\"use strict\";\n(() => {{\n{scripts}}})();\n")
 }
 
 /// Returns the drawing scripts as an ES module, for a page that shows one run after another.
 pub(crate) fn viewer_module() -> String {
-    let exports = include_str!("exports.js");
-    format!("export function createViewer(data) {{\n{SHARED_SCRIPTS}{exports}}}\n")
+    let scripts = REPORT.concat(&[SHARED_SCRIPTS, &["exports.js"]].concat());
+    format!("export function createViewer(data) {{\n{scripts}}}\n")
 }
 
 /// Builds the complete HTML document.
@@ -62,11 +58,14 @@ pub(super) fn document(run: &Run, options: &PageOptions, data: &ViewerData<'_>) 
     let script = viewer_script();
     let json = serde_json::to_string(data).expect("the viewer data serializes to JSON");
     let architecture = architecture::section(run);
-    let style = [STYLE, if architecture.is_some() { architecture::STYLE } else { "" }].concat();
+    let mut style = REPORT.concat(STYLE);
+    if architecture.is_some() {
+        style += &ARCHITECTURE.concat(&["architecture.css"]);
+    }
     let mut out = html_head(&format!("{} (seed {})", run.title, run.seed), &script, &style);
     out += &header(run, options);
     out.extend(architecture);
-    out += include_str!("body.html");
+    out += &REPORT.concat(&["body.html"]);
     _ = writeln!(
         out,
         "<script type=\"application/json\" id=\"data\">{}</script>\n<script>{script}</script>\n\

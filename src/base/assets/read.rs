@@ -1,0 +1,42 @@
+//! Reads a folder of assets.
+//!
+//! `build.rs` uses this file too, so embedded and live assets have the same names and order.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+/// Returns the relative path, with `/`, and the text of each file below `folder`, sorted by path.
+///
+/// Rust sources, hidden files and editors' backups are left out.
+pub(super) fn files_below(folder: &Path) -> io::Result<Vec<(String, String)>> {
+    let mut paths = Vec::new();
+    gather(folder, &mut paths)?;
+    paths.sort();
+    let mut files = Vec::new();
+    for path in paths {
+        let name = path.strip_prefix(folder).unwrap_or(&path).to_string_lossy().replace('\\', "/");
+        let text = fs::read_to_string(&path)
+            .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
+        files.push((name, text));
+    }
+    Ok(files)
+}
+
+fn gather(folder: &Path, paths: &mut Vec<PathBuf>) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let (path, name) = (entry.path(), entry.file_name());
+        let name = name.to_string_lossy();
+        if name.starts_with('.') || name.ends_with('~') {
+            continue;
+        }
+        if path.is_dir() {
+            gather(&path, paths)?;
+        } else if path.extension().is_none_or(|extension| extension != "rs") {
+            paths.push(path);
+        }
+    }
+    Ok(())
+}
