@@ -4,6 +4,7 @@
 //!   tidy/tree.rs     which files there are      src · tests · scenarios
 //!   tidy/source.rs   what a file says           header · code · imports · functions
 //!   tidy/arrows.rs   rules between modules      who may import whom
+//!   tidy/build.rs    what keeps builds short    features · embedded files
 //!   tidy/walks.rs    how to add one             the tables of the hacking page
 //!   here             rules within files         every `file:line: what is wrong`, all at once
 //! ```
@@ -16,6 +17,8 @@
 
 #[path = "tidy/arrows.rs"]
 mod arrows;
+#[path = "tidy/build.rs"]
+mod build;
 #[path = "tidy/source.rs"]
 mod source;
 #[path = "tidy/tree.rs"]

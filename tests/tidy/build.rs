@@ -1,0 +1,38 @@
+//! Rules that keep the library from being compiled more often than necessary.
+//!
+//! Compiling it takes minutes, and cargo does not say when it does so twice.
+
+use crate::{demand, tree::src};
+use std::{collections::BTreeSet, process::Command};
+
+/// Returns each package with its enabled features, following these kinds of dependencies.
+fn packages(edges: &str) -> BTreeSet<String> {
+    let output = Command::new(env!("CARGO"))
+        .args(["tree", "--frozen", "--prefix", "none", "--format", "{p} {f}", "--edges", edges])
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .output()
+        .expect("cargo starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let tree = String::from_utf8_lossy(&output.stdout);
+    tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+}
+
+#[test]
+fn the_tests_reuse_the_library_that_cargo_run_built() {
+    let (program, tests) = (packages("normal,build"), packages("normal,build,dev"));
+    let changed: Vec<_> = program.difference(&tests).collect();
+    assert!(changed.is_empty(), "a dev-dependency enables more features of {changed:?}");
+}
+
+#[test]
+fn editing_a_scenario_or_a_page_script_compiles_nothing() {
+    demand("read it through `base::assets`", &src(), |source, broken| {
+        for (index, line) in source.text.lines().enumerate() {
+            let is_asset =
+                [".ron\")", ".js\")", ".css\")", ".html\")"].iter().any(|end| line.contains(end));
+            if line.contains("include_str!(") && is_asset {
+                broken.push((index + 1, line.trim().to_owned()));
+            }
+        }
+    });
+}
