@@ -208,7 +208,10 @@ fn execute(
     if launcher.is_some() && !takes_program(&command) {
         return environment.usage_error("this command does not run a program: remove --program");
     }
-    let code = match support::panics::catch_panic(|| dispatch(environment, command)) {
+    let is_work = is_long_running(&command) && !matches!(command, Command::Play(_));
+    let run = || support::panics::catch_panic(|| dispatch(environment, command));
+    let result = if is_work { support::unoptimized::note_if_slow(environment, run) } else { run() };
+    let code = match result {
         Ok(code) => code,
         Err(_) if launcher.is_some_and(ProgramLauncher::is_aborted) => exit::Code::NotAsExpected,
         // Ctrl-C while a program starts cancels loading, which is outside any run.

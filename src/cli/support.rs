@@ -17,4 +17,5 @@ pub(super) mod program;
 pub(super) mod shell;
 pub(super) mod summary;
 pub(super) mod threads;
+pub(super) mod unoptimized;
 pub(super) mod walk;

@@ -19,6 +19,7 @@ use super::{
 use crate::{
     base::{
         ids::Seed,
+        order::Order as _,
         text::{
             diagnostic::{Colour, Diagnostic, Source, render},
             plural::plural,
@@ -175,7 +176,7 @@ impl<'a> Sweep<'a> {
         };
         let examine = |(fingerprint, found)| self.examine(&plan, fingerprint, found);
         let mut failures: Vec<Failure> = unexpected.into_iter().map(examine).collect();
-        failures.sort_by_key(Failure::seed);
+        failures.order_by_key(Failure::seed);
         Err(SweepError { summary, failures })
     }
 

@@ -11,6 +11,7 @@
 //! ordered by directory name.
 
 use super::model::{CourseFile, ExerciseFile, FORMAT_VERSION, Part, PlannedExercise};
+use crate::base::order::CollectTree as _;
 use crate::{
     base::assets::COURSE,
     base::text::{
@@ -66,7 +67,7 @@ const DEFINITION_FILE: &str = "exercise.ron";
 
 /// Returns the files of the built-in course.
 pub fn built_in() -> Files {
-    COURSE.files().iter().map(|&(path, text)| (path.to_owned(), text.to_owned())).collect()
+    COURSE.files().iter().map(|&(path, text)| (path.to_owned(), text.to_owned())).collect_tree()
 }
 
 impl Course {

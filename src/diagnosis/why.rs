@@ -9,7 +9,7 @@
 //! The text shows the most useful experiments and counts the others. JSON has them all.
 
 use crate::{
-    base::{ids::Seed, text::plural::plural},
+    base::{ids::Seed, order::Order as _, text::plural::plural},
     checkers::{Verdict, support::wording::round_times},
     engine::events::{facts::Fact, signal::SignalKind},
     report::failure_summary::{failure_summary, how_decision_was_learned},
@@ -154,7 +154,7 @@ impl Report<'_> {
         let candidates = self.explanation.candidates.iter();
         let mut all: Vec<_> =
             candidates.filter_map(|it| Some((it, it.confirmation.as_ref()?))).collect();
-        all.sort_by_key(|(_, confirmation)| confirmation.status);
+        all.order_by_key(|(_, confirmation)| confirmation.status);
         let mut shown: Vec<(&Experiment, &FixValidation)> = Vec::new();
         for (candidate, confirmation) in all {
             let is_repeated = shown.iter().any(|it| choices(it.0).eq(choices(candidate)));

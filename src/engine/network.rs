@@ -26,6 +26,7 @@ use super::{
 use crate::base::{
     draws::DrawKey,
     ids::{NodeId, NodeSet},
+    order::Order as _,
     quantity::Probability,
     sampler::Sampler,
     time::{Duration, Time},
@@ -201,7 +202,7 @@ pub struct Network {
 impl Network {
     pub(super) fn new(nodes: u16, setup: &RunSetup) -> Self {
         let mut overrides = setup.links.clone();
-        overrides.sort_by_key(|entry| entry.0);
+        overrides.order_by_key(|entry| entry.0);
         Self {
             uniform: overrides.is_empty() && setup.by_label.is_empty() && setup.link.is_simple(),
             default: setup.link.clone(),

@@ -18,6 +18,7 @@ mod studies;
 
 use crate::{
     base::{
+        order::Order as _,
         sampler::Distribution,
         settings::{
             ArgumentSchema as Described, Defaults, Described as _, SettingsSchema, VariantSchema,
@@ -106,7 +107,7 @@ pub(crate) fn topics(registry: &Registry) -> Vec<(&'static str, Vec<&str>)> {
     let properties = registry.checks().iter().flat_map(|check| check.properties);
     let mut steps: Vec<&str> =
         registry.protocols().flat_map(ProtocolFactory::steps).map(|step| step.name).collect();
-    steps.sort_unstable();
+    steps.order();
     steps.dedup(); // Protocols share step names.
     let codes = MistakeCode::ALL.iter().map(|code| code.as_str());
     let choices = |form| choices(form).iter().map(|choice| choice.name);

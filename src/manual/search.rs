@@ -13,6 +13,7 @@ mod phrase;
 mod synonyms;
 
 use super::{names_match, wrap};
+use crate::base::order::Order as _;
 use crate::{base::text::plural::plural, scenario::registry::Registry};
 use entries::{Entry, Kind};
 use phrase::{Phrase, words};
@@ -89,9 +90,9 @@ fn find<'a>(entries: &'a [Entry], query: &str) -> Vec<Match<'a>> {
         let parts: Vec<Phrase> = words(query).iter().map(|word| Phrase::new(word)).collect();
         matches.extend(entries.iter().filter_map(|entry| match_scattered(entry, &parts)));
     }
-    matches.sort_by_key(|one| Reverse(one.score));
+    matches.order_by_key(|one| Reverse(one.score));
     credit_protocols(entries, &mut matches);
-    matches.sort_by_key(|one| (Reverse(one.score), one.entry.kind));
+    matches.order_by_key(|one| (Reverse(one.score), one.entry.kind));
     let mut pages = BTreeSet::new();
     matches.retain(|one| pages.insert((one.entry.kind, one.entry.command.as_str())));
     matches

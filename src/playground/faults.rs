@@ -9,10 +9,12 @@
 //! Limits: a chaos partition that an event triggers has no links, because its sides depend on the
 //! node of that event.
 
+use crate::base::order::CollectTree as _;
 use crate::{
     base::{
         draws::Draws,
         ids::EventId,
+        order::Order as _,
         text::source::{SyntaxNode, SyntaxTree},
     },
     engine::{
@@ -99,7 +101,7 @@ fn losses(run: &Run) -> BTreeMap<MessageIdentity, EventId> {
         }
         _ => None,
     });
-    losses.collect()
+    losses.collect_tree()
 }
 
 /// Returns the directed pairs of endpoints that a partition separates.
@@ -116,6 +118,6 @@ fn blocked_links(action: &FaultAction) -> Vec<(usize, usize)> {
             links.extend(receivers.flat_map(|to| senders.iter().map(move |from| (*from, *to))));
         }
     }
-    links.sort_unstable();
+    links.order();
     links
 }

@@ -2,6 +2,7 @@
 //!
 //! Only the embedded copies are used, so that a request cannot read a file.
 
+use crate::base::order::Order as _;
 use crate::{
     base::assets::SCENARIOS,
     base::text::{
@@ -31,7 +32,7 @@ pub(super) fn list() -> Vec<Listing> {
     let protocols: Vec<&str> = GROUPS.iter().flat_map(|group| group.protocols).copied().collect();
     let rank = |protocol| protocols.iter().position(|known| *known == protocol);
     let mut all: Vec<Listing> = files().filter_map(|(name, text)| listing(name, text)).collect();
-    all.sort_by_key(|listing| rank(listing.protocol).unwrap_or(usize::MAX));
+    all.order_by_key(|listing| rank(listing.protocol).unwrap_or(usize::MAX));
     all
 }
 

@@ -64,6 +64,7 @@ use super::{
 };
 use crate::{
     base::{
+        order::Order as _,
         table::Set,
         time::{Duration, Time},
     },
@@ -112,7 +113,7 @@ pub fn all(run: &Run, plan: &Plan) -> Vec<(&'static str, Chart)> {
             property if property.starts_with("raft.") => "raft_logs",
             _ => "violation",
         };
-        charts.sort_by_key(|(name, _)| *name != first);
+        charts.order_by_key(|(name, _)| *name != first);
     }
     charts
 }
@@ -154,7 +155,7 @@ pub fn heat(map: &HeatMap) -> String {
 pub fn latency(run: &Run) -> Chart {
     let mut points: Vec<LatencyPoint> =
         run.history.iter().map(|entry| latency_point(run, entry)).collect();
-    points.sort_by_key(|dot| (dot.at, dot.latency));
+    points.order_by_key(|dot| (dot.at, dot.latency));
     let title = latency_title(&points);
     let description = "A point per operation: its start time and its latency. Circles succeeded, \
                        triangles failed, and crosses timed out or are pending. Lines are \
@@ -258,7 +259,7 @@ fn draw_quantiles(chart: &frame::PlotArea<'_, '_>, points: &[LatencyPoint], scal
     for (nth, latencies) in
         windows.iter_mut().enumerate().filter(|(_, latencies)| latencies.len() >= SAMPLES_MIN)
     {
-        latencies.sort_unstable();
+        latencies.order();
         let edge = |nth: usize| end * nth as f64 / WINDOWS as f64;
         for (percent, width) in [(50, 3), (95, 1)] {
             let quantile = latencies[(latencies.len() * percent).div_ceil(100) - 1];

@@ -15,6 +15,7 @@ use super::{
     svg::{PathKind, SvgWriter, point},
     text::{clip, display_width, pad, sanitize},
 };
+use crate::base::order::Order as _;
 use crate::checkers::history::isolation::{Anomaly, TransactionSummary};
 use serde_json::{Value as Json, json};
 use std::fmt::Write;
@@ -99,7 +100,7 @@ fn rows<'a>(anomaly: &'a Anomaly, all: &'a [TransactionSummary]) -> Vec<Transact
     let own = anomaly.members.iter().zip((0..).map(Some));
     let mut others: Vec<TransactionRow<'_>> =
         all.iter().filter(|one| !of_anomaly(one)).map(|one| (one, None)).collect();
-    others.sort_by_key(|(member, _)| member.events);
+    others.order_by_key(|(member, _)| member.events);
     own.chain(others).collect()
 }
 

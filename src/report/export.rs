@@ -22,7 +22,7 @@
 
 use super::event_format::{EventFormatter, OperationFormatter};
 use crate::{
-    base::{ids::EventId, time::Time},
+    base::{ids::EventId, order::Order as _, time::Time},
     checkers::history::recorder::unwritten_values,
     engine::{
         events::{
@@ -87,7 +87,7 @@ pub fn history(run: &Run) -> String {
             events.push((at, phase, entry_index, true));
         }
     }
-    events.sort();
+    events.order();
     let initial = Some(0).filter(|zero| unwritten_values(&run.history).contains(zero));
     let (processes, decoder) = (assign_processes(run), CustomHistory::of(run));
     let mut lines = String::new();

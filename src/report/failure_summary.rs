@@ -14,6 +14,7 @@ use super::{
     event_format::{EventFormatter, cited_events},
     text::wrap,
 };
+use crate::base::order::Order as _;
 use crate::{
     base::ids::EventId,
     checkers::{CheckResult, Citation, Verdict, support::wording::round_times},
@@ -53,7 +54,7 @@ pub fn failure_summary(run: &Run) -> Vec<String> {
     selected.truncate(LINES_MAX);
     // A witness dates a logged fact by its fsync, which is later than its trace entry.
     let time_of = |entry: &TraceEntry| citation_of(run, entry).map_or(entry.at, |cited| cited.at);
-    selected.sort_by_key(|(_, entry)| time_of(entry));
+    selected.order_by_key(|(_, entry)| time_of(entry));
     // The times are rounded together, so that different ones stay different.
     let times: Vec<String> = selected.iter().map(|(_, entry)| time_of(entry).to_string()).collect();
     let times = round_times(times.join(" "));

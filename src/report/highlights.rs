@@ -17,6 +17,7 @@ use super::{
 use crate::{
     base::{
         ids::{NodeId, TxnId},
+        order::Order as _,
         time::{Duration, Time},
     },
     checkers::{CheckResult, Verdict},
@@ -72,7 +73,7 @@ pub fn highlights(run: &Run) -> Vec<Highlight> {
     faults.extend(data_losses);
     // The faults that most closely precede the first violation are its likeliest causes.
     let violated_at = first_violation(run).unwrap_or(Time::ZERO);
-    faults.sort_by_key(|fault| match fault.at <= violated_at {
+    faults.order_by_key(|fault| match fault.at <= violated_at {
         true => (false, violated_at.saturating_since(fault.at)),
         false => (true, fault.at.saturating_since(violated_at)),
     });
@@ -81,7 +82,7 @@ pub fn highlights(run: &Run) -> Vec<Highlight> {
     let is_incomplete = room < faults.len();
     faults.truncate(room);
     lines.extend(faults);
-    lines.sort_by_key(|line| (line.at, line.symbol));
+    lines.order_by_key(|line| (line.at, line.symbol));
     lines.extend(is_incomplete.then(|| omitted_highlight(run)));
     lines
 }
@@ -208,7 +209,7 @@ fn longest_in_doubt(run: &Run, spans: &RunSpans) -> Vec<Highlight> {
         }
     }
     let length = |group: &InDoubtGroup| group.until.unwrap_or(end).saturating_since(group.since);
-    groups.sort_by_key(|group| (std::cmp::Reverse(length(group)), group.since));
+    groups.order_by_key(|group| (std::cmp::Reverse(length(group)), group.since));
     let is_fault_free =
         spans.down.is_empty() && spans.partitions.is_empty() && spans.paused.is_empty();
     groups.truncate(if is_fault_free { 1 } else { DOUBTS_MAX });
@@ -230,7 +231,7 @@ fn belongs(group: &InDoubtGroup, doubt: &TimeSpan<InDoubt>, end: Time) -> bool {
 fn group_highlight(run: &Run, group: &InDoubtGroup, length: Duration) -> Highlight {
     const NAMES_MAX: usize = 6;
     let mut nodes = group.nodes.clone();
-    nodes.sort();
+    nodes.order();
     let mut names: Vec<String> = nodes.iter().map(|node| node_name(run, *node)).collect();
     if NAMES_MAX < names.len() {
         let more = names.len() - NAMES_MAX;

@@ -18,6 +18,7 @@ use super::{
     svg::{SvgWriter, point},
     text::{clip, display_width, pad, sanitize},
 };
+use crate::base::order::Order as _;
 use crate::checkers::history::{
     Proof,
     calls::{Call, EventPosition, History, Timing},
@@ -51,7 +52,7 @@ impl IntervalDiagram {
         let proven = proof.calls.iter().map(|call| (call, false));
         let context = proof.context.iter().map(|call| (call, true));
         let mut calls: Vec<(&Call, bool)> = proven.chain(context).collect();
-        calls.sort_by_key(|(call, _)| call.invoked.rank);
+        calls.order_by_key(|(call, _)| call.invoked.rank);
         let label =
             |call: &Call| clip(&sanitize(&history.format_action(call.action)), LABEL_WIDTH_MAX);
         // (rank, call index, is response)
@@ -60,7 +61,7 @@ impl IntervalDiagram {
             events.push((call.invoked.rank, index, false));
             events.extend(call.ended.map(|ended| (ended.rank, index, true)));
         }
-        events.sort_unstable();
+        events.order();
         let (mut from, mut to) = (vec![0; calls.len()], vec![None; calls.len()]);
         let mut column = 0;
         for (_, index, is_end) in events {
@@ -93,7 +94,7 @@ impl IntervalDiagram {
     fn render_narrow(&self, name_width: usize) -> String {
         let ends = self.bars.iter().flat_map(|bar| [Some(bar.from), bar.to]);
         let mut events: Vec<usize> = ends.flatten().collect();
-        events.sort_unstable();
+        events.order();
         let rank_of = |column: usize| events.partition_point(|moment| *moment < column);
         let label_width = self.bars.iter().map(|bar| display_width(&bar.label)).max().unwrap_or(0);
         let mut lines = String::new();
@@ -128,7 +129,7 @@ impl ResponseTimes {
         }
         let ends = history.calls.iter().filter_map(|call| Some((call.invoked.rank, call.ended?)));
         let mut ends: Vec<(u32, EventPosition)> = ends.collect();
-        ends.sort_by_key(|(invoked, _)| *invoked);
+        ends.order_by_key(|(invoked, _)| *invoked);
         Self(ends)
     }
 

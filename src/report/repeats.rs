@@ -12,7 +12,7 @@
 
 use super::event_format::symbol;
 use crate::{
-    base::{ids::EventId, table::Table},
+    base::{ids::EventId, order::Order as _, table::Table},
     engine::observe::trace::{TraceEntry, TraceKind},
 };
 
@@ -88,7 +88,7 @@ fn find_repeat(ids: &[u64], prefix_sums: &[u64], index: usize) -> Option<(usize,
 
 fn sorted(ids: &[u64]) -> Vec<u64> {
     let mut sorted = ids.to_vec();
-    sorted.sort_unstable();
+    sorted.order();
     sorted
 }
 

@@ -14,6 +14,7 @@ use super::{
     json::run_object,
     text::{display_width, pad, sanitize},
 };
+use crate::base::order::Order as _;
 use crate::base::table::Table;
 use crate::{checkers::Verdict, scenario::run::Run};
 use serde_json::Value;
@@ -85,7 +86,7 @@ pub fn counters(runs: [&Run; 2]) -> Vec<ComparisonRow> {
         flat
     });
     let mut names: Vec<&String> = counted.iter().flat_map(Table::keys).collect();
-    names.sort();
+    names.order();
     names.dedup();
     let row = |name: &String| ComparisonRow {
         name: sanitize(name),

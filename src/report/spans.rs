@@ -15,6 +15,7 @@
 use crate::{
     base::{
         ids::{EventId, NodeId, TxnId},
+        order::Order as _,
         time::{Duration, Time},
     },
     engine::observe::trace::{TraceEntry, TraceKind},
@@ -155,7 +156,7 @@ fn prepared_spans<P: PreparedState, T>(
     let (mut promises, mut finished) = (PreparedTracker::default(), Vec::new());
     run.signals.iter().for_each(|signal| promises.on_signal(signal, |bound| finished.push(bound)));
     promises.finish(|bound| finished.push(bound));
-    finished.sort_by_key(|bound: &PreparedInterval<P>| (bound.made.at, bound.made.event));
+    finished.order_by_key(|bound: &PreparedInterval<P>| (bound.made.at, bound.made.event));
     let span = |PreparedInterval { node, to, made, until, .. }| TimeSpan {
         subject: subject(node, to),
         since: made.at,
@@ -216,7 +217,7 @@ impl RunSpans {
         paused.for_each(|span| add(LifelineStatus::Paused, span.since, span.until));
         let doubts = self.in_doubt.iter().filter(|span| span.subject.node == node);
         doubts.for_each(|span| add(LifelineStatus::InDoubt, span.since, span.until));
-        changes.sort();
+        changes.order();
         let mut open = [1, 0, 0, 0];
         let mut line = Lifeline(Vec::new());
         for (at, status, change) in changes {
@@ -284,7 +285,7 @@ pub(super) fn median_gap(instants: impl Iterator<Item = Time>) -> Duration {
     let instants: Vec<Time> = instants.collect();
     let gaps = instants.windows(2).map(|pair| pair[1].saturating_since(pair[0]));
     let mut gaps: Vec<Duration> = gaps.filter(|gap| !gap.is_zero()).collect();
-    gaps.sort();
+    gaps.order();
     let middle = gaps.get(gaps.len() / 2).copied().unwrap_or_default();
     middle.max(Duration::from_micros(1))
 }

@@ -8,6 +8,7 @@
 //! The groups are listed here because a constant on `Protocol` could not express the order within a
 //! group. Protocols of other crates have no group and are listed last.
 
+use crate::base::order::Order as _;
 use crate::base::text::source::SyntaxTree;
 
 /// A catalogue section: the protocols that solve related problems.
@@ -71,7 +72,7 @@ pub fn title(pattern: &str) -> &'static str {
 
 /// Groups items by the catalogue section of their protocol. Empty groups are omitted.
 pub fn grouped<T>(mut items: Vec<T>, pattern: fn(&T) -> &str) -> Vec<(&'static str, Vec<T>)> {
-    items.sort_by_key(|item| find(pattern(item)).0);
+    items.order_by_key(|item| find(pattern(item)).0);
     let mut groups: Vec<(&str, Vec<T>)> = Vec::new();
     for item in items {
         let title = title(pattern(&item));

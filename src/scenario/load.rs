@@ -26,6 +26,7 @@ use super::{
 use crate::{
     base::{
         ids::NodeId,
+        order::Order as _,
         quantity::Probability,
         sampler::{Distribution, Sampler},
         settings::Described,
@@ -105,7 +106,7 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
     let text = &edited.text;
     let fail = |mut errors: Vec<Diagnostic>| {
         edited.name_flags(&mut errors);
-        errors.sort_by_key(|error| error.span);
+        errors.order_by_key(|error| error.span);
         LoadError { text: text.clone(), mistakes: errors }
     };
     let tree = SyntaxTree::parse(text).map_err(|error| fail(vec![error]))?;

@@ -22,6 +22,7 @@ use super::{
     shrink::{ShrinkContext, shrink},
     sweep::{JobExecutor, JobFn, WorkerStopReason},
 };
+use crate::base::order::CollectTree as _;
 use crate::{
     base::{ids::Seed, text::source::EditedText},
     checkers::{CheckResult, Verdict},
@@ -209,7 +210,7 @@ impl StepProgress {
         let others = failures.seeds.into_iter().map(|(other, seeds)| (other, seeds.len() as u64));
         if let Some(seeds) = failing_seeds {
             self.detection =
-                Some(Detection { place: scenario_index, seeds, others: others.collect() });
+                Some(Detection { place: scenario_index, seeds, others: others.collect_tree() });
             return;
         }
         self.seeds += seeds;

@@ -19,6 +19,7 @@ use super::{
     sweep_stats::{FailureSummary, PropertyStats, RuleStats},
     verdict::{SweepVerdict, illustrating_seed, verdict},
 };
+use crate::base::order::Order as _;
 use crate::{
     base::text::{plural::plural, sanitize::sanitize},
     engine::faults::{chaos::Chaos, fault_name},
@@ -126,7 +127,7 @@ pub fn failure_groups<'t>(
     result: &'t SweepResult,
 ) -> Vec<(&'t Fingerprint, &'t FailureSummary)> {
     let mut groups: Vec<_> = result.tally.failures.iter().collect();
-    groups.sort_by_key(|(fingerprint, failure)| {
+    groups.order_by_key(|(fingerprint, failure)| {
         let expected = header.expects(fingerprint) || header.quarantined(fingerprint).is_some();
         (expected, std::cmp::Reverse(failure.seeds), *fingerprint)
     });

@@ -17,6 +17,7 @@ use super::{
     sweep::{SweepHeader, SweepResult, SweepStopReason},
     sweep_stats::{NONDETERMINISM, SweepStats},
 };
+use crate::base::order::Order as _;
 use crate::base::text::plural::{join_with_and, plural};
 
 #[doc(hidden)]
@@ -147,7 +148,7 @@ fn unexpected_violations<'h>(header: &'h SweepHeader, stats: &SweepStats) -> Vec
         (seeds > 0 && !expect.allows(property)).then_some((property.as_str(), seeds))
     };
     let mut violations: Vec<_> = header.properties.iter().filter_map(count).collect();
-    violations.sort_by_key(|(property, _)| {
+    violations.order_by_key(|(property, _)| {
         let own = failures.iter().filter(|(fingerprint, _)| fingerprint.property == *property);
         own.map(|(_, failure)| failure.smallest).min().unwrap_or(u64::MAX)
     });

@@ -20,6 +20,7 @@ use super::{
     closed_forms::{self, ClosedForm},
     metrics::{self, MetricEntry},
 };
+use crate::base::order::Order as _;
 use crate::base::text::{
     decode::{NamedValue, decode_all, decode_named},
     diagnostic::{Code, Diagnostic},
@@ -191,7 +192,7 @@ pub fn load(text: &str) -> Result<Study, Vec<Diagnostic>> {
     match study {
         Some(study) if parser.errors.is_empty() => Ok(study),
         _ => {
-            parser.errors.sort_by_key(|error| error.span);
+            parser.errors.order_by_key(|error| error.span);
             Err(parser.errors)
         }
     }

@@ -16,6 +16,7 @@ use super::{
     metrics::Unit,
     run::CellResult,
 };
+use crate::base::order::CollectTree as _;
 use crate::{
     base::text::{plural::plural, sanitize::sanitize},
     report::charts::cell as csv_cell,
@@ -247,7 +248,7 @@ impl StudyResults<'_> {
             cell.edits.iter().map(|(path, value)| json!({"path": path, "value": value})).collect();
         json!({
             "schema": "splitbrain.study_cell/1",
-            "point": Value::Object(points.collect()),
+            "point": Value::Object(points.collect_tree()),
             "sets": edits,
             "first_seed": self.first.to_string(),
             "seeds": self.seeds,

@@ -82,6 +82,19 @@ fn wrong(arguments: &[&str]) -> String {
 // Equal bytes.
 
 #[test]
+fn an_unoptimized_build_says_once_how_to_get_a_fast_one() {
+    let notes = |seeds| {
+        let short = ["--set", "run.for=1ms", "--set", "run.quiet_tail=0s"];
+        let told = call("note", &[&["sweep", HAPPY, HAPPY, "-n", seeds], &short[..]].concat());
+        assert_ne!(told.code, Some(2), "{}", told.stderr);
+        assert!(!told.stdout.contains("--release"), "{}", told.stdout);
+        told.stderr.matches("`cargo run --release`").count()
+    };
+    assert_eq!(notes("1000"), usize::from(cfg!(unoptimized)));
+    assert_eq!(notes("10"), 0);
+}
+
+#[test]
 fn one_two_and_seven_threads_give_the_same_bytes() {
     for format in ["human", "json", "jsonl"] {
         let with = |threads| {

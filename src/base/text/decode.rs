@@ -21,6 +21,7 @@ mod placeholder;
 mod reader;
 mod recovery;
 
+use crate::base::order::Order as _;
 use crate::base::settings::{BadSetting, Described};
 use std::{fmt::Debug, marker::PhantomData};
 
@@ -197,7 +198,7 @@ fn merge_diagnostics(
             Diagnostic::error(Code::Unreadable, root.anchor(), "this value cannot be read")
         }));
     }
-    found.sort_by_key(|diagnostic| diagnostic.span);
+    found.order_by_key(|diagnostic| diagnostic.span);
     found
 }
 

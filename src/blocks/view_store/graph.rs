@@ -14,6 +14,7 @@ use super::{
     one_field,
     settings::OnMissingVertex,
 };
+use crate::base::order::CollectTree as _;
 use crate::base::{
     fields::{Fields, Scalar},
     symbol::Symbol,
@@ -89,7 +90,7 @@ impl Store for GraphStore {
         }
         let neighbors: Vec<_> = self.neighbors(start).collect();
         let second_hop = neighbors.iter().flat_map(|neighbor| self.neighbors(*neighbor));
-        let mut reachable: BTreeSet<_> = second_hop.chain(neighbors.iter().copied()).collect();
+        let mut reachable: BTreeSet<_> = second_hop.chain(neighbors.iter().copied()).collect_tree();
         reachable.remove(&start);
         let result = one_field("neighbors".into(), count(neighbors.len()));
         (!neighbors.is_empty()).then(|| result.with("reachable".into(), count(reachable.len())))
@@ -98,7 +99,7 @@ impl Store for GraphStore {
     /// Looks up each edge, and traverses from the first vertices that have one.
     fn covering_queries(&self, settings: &ViewSettings) -> Vec<Fields> {
         let start = |vertex| one_field(settings.key, vertex);
-        let sources: BTreeSet<_> = self.edges.keys(..).map(|(from, _)| from).collect();
+        let sources: BTreeSet<_> = self.edges.keys(..).map(|(from, _)| from).collect_tree();
         let edges = self.edges.keys(..).map(|(from, to)| start(from).with("target".into(), to));
         edges.chain(sources.into_iter().take(TRAVERSALS_LISTED_MAX).map(start)).collect()
     }

@@ -11,6 +11,7 @@
 //! Limits: the store is append-only and ignores deletes.
 
 use super::{Aggregate, Store, ViewEvent, ViewSettings, integer, one_field, settings::OnDuplicate};
+use crate::base::order::CollectTree as _;
 use crate::base::{
     fields::{Fields, Scalar},
     symbol::Symbol,
@@ -77,7 +78,8 @@ impl Store for TimeSeriesStore {
     }
 
     fn covering_queries(&self, settings: &ViewSettings) -> Vec<Fields> {
-        let windows: BTreeSet<_> = self.buckets.keys().map(|&(key, at, _)| (key, at)).collect();
+        let windows: BTreeSet<_> =
+            self.buckets.keys().map(|&(key, at, _)| (key, at)).collect_tree();
         let query =
             |(key, window)| one_field(settings.key, key).with("window".into(), Scalar::Int(window));
         windows.into_iter().map(query).collect()

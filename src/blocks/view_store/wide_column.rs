@@ -11,6 +11,7 @@
 //! Limits: the store is append-only and ignores deletes.
 
 use super::{Aggregate, Store, ViewEvent, ViewSettings, integer, one_field, settings::OnCollision};
+use crate::base::order::CollectTree as _;
 use crate::base::{
     fields::{Fields, Scalar},
     symbol::Symbol,
@@ -76,6 +77,6 @@ impl Store for WideColumnStore {
             let Some(position) = position.map(Scalar::Int) else { return whole };
             whole.with("range_start".into(), position).with("range_end".into(), position)
         };
-        ranges.collect::<BTreeSet<_>>().into_iter().map(query).collect()
+        ranges.collect_tree::<BTreeSet<_>>().into_iter().map(query).collect()
     }
 }

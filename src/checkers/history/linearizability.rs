@@ -32,7 +32,7 @@ use super::{
     calls::{Action, Call, History, Observed, ObservedList, Value},
 };
 use crate::{
-    base::{list::List, table::PagedMap},
+    base::{list::List, order::Order as _, table::PagedMap},
     checkers::support::verdicts::{and_count, pluralize},
 };
 
@@ -92,7 +92,7 @@ fn check_with_proof(
     let note = pluralize(calls as u64, "call", "calls");
     let note = and_count(note, " on ", count as u64, ["object", "objects"]);
     let note = and_count(note, ", with ", exercised, ["response", "responses"]) + " to verify";
-    objects.sort_by_key(|calls| calls.len());
+    objects.order_by_key(|calls| calls.len());
     let (mut violations, mut gave_up) = (Vec::new(), None);
     for states_max in [FIRST_PASS_STATES_MAX.min(config.states_max), config.states_max] {
         let config = ModelConfig { states_max, ..config.clone() };
@@ -145,7 +145,7 @@ fn shortest_proof(
     mut violations: Vec<(usize, Vec<Call>)>,
     prove: ProofBuilder,
 ) -> Proof {
-    violations.sort_by_key(|(subset_len, calls)| (*subset_len, calls.len()));
+    violations.order_by_key(|(subset_len, calls)| (*subset_len, calls.len()));
     let mut shortest: Option<Proof> = None;
     let size = |proof: &Proof| proof.calls.len() + proof.context.len();
     for (_, calls) in violations.into_iter().take(PROOFS_MAX) {
@@ -265,7 +265,7 @@ fn find_excess_removal(calls: &[Call], initial: &[Value]) -> Option<Vec<Call>> {
     };
     let mut moves: Vec<(Value, i64)> = calls.iter().filter_map(of_value).collect();
     moves.extend(initial.iter().map(|&value| (value, 1)));
-    moves.sort_unstable();
+    moves.order();
     let mut by_value = moves.chunk_by(|one, other| one.0 == other.0);
     let value = by_value.find(|moves| moves.iter().map(|one| one.1).sum::<i64>() < 0)?[0].0;
     let is_for_value =
@@ -379,7 +379,7 @@ fn observed_values(history: &History, calls: &[Call]) -> Option<List<Value>> {
             _ => {}
         }
     }
-    observed.sort_unstable();
+    observed.order();
     observed.dedup();
     Some(observed)
 }

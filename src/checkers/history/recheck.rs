@@ -12,6 +12,7 @@
 use crate::{
     base::{
         ids::{ClientId, OpId},
+        order::Order as _,
         table::Table,
         time::Time,
     },
@@ -212,7 +213,7 @@ struct Reset {
 /// Returns the resets of each register, in the order of their invocations.
 fn resets_by_key(all: &[RegisterOp], initial: i64) -> Table<Option<u32>, Vec<Reset>> {
     let mut writes: Vec<_> = all.iter().filter(|op| op.written() == Some(initial)).collect();
-    writes.sort_by_key(|write| (write.key(), write.invoked));
+    writes.order_by_key(|write| (write.key(), write.invoked));
     let mut resets: Table<_, Vec<Reset>> = Table::new();
     for write in writes {
         let earlier = resets.entry_or_default(write.key());

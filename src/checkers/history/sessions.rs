@@ -35,6 +35,7 @@ use super::{
     linearizability::{key_name, models::Model},
     unique_versions::{SYNTHETIC_PROCESS, UniqueVersions},
 };
+use crate::base::order::order_by_number;
 use crate::{base::list::List, checkers::support::verdicts::pluralize};
 
 /// The property names of the four session guarantees.
@@ -430,7 +431,7 @@ fn build_proof(
     mut cited: Vec<usize>,
     legal: Option<String>,
 ) -> Proof {
-    cited.sort_by_key(|&call| calls[call].invoked.rank);
+    order_by_number(&mut cited, |&call| calls[call].invoked.rank);
     cited.dedup();
     let [first, second] = [pair.first, pair.second].map(|call| calls[call]);
     let sentence = format!(

@@ -28,6 +28,7 @@ use super::{
     linearizability::key_name,
     unique_versions::{SYNTHETIC_PROCESS, UniqueVersions},
 };
+use crate::base::order::{Order as _, order_by_number};
 use crate::{base::time::Duration, checkers::support::verdicts::pluralize};
 
 /// The property names of the version bound and the time bound.
@@ -138,7 +139,7 @@ pub fn versions_behind(history: &History, initial: Value) -> Vec<(Call, u64)> {
     for object in calls.chunk_by(|one, other| one.key == other.key) {
         let Ok(versions) = collect_versions(history, object, initial) else { continue };
         let mut lags = read_lags(object, &versions);
-        lags.sort_by_key(|lag| lag.read.invoked.rank);
+        order_by_number(&mut lags, |lag| lag.read.invoked.rank);
         let is_read = |call: &&Call| matches!(call.action, Action::Read(Observed::One(_)));
         for read in object.iter().filter(is_read) {
             // A read that began before any write ended is not stale.
@@ -146,7 +147,7 @@ pub fn versions_behind(history: &History, initial: Value) -> Vec<(Call, u64)> {
             reads.push((*read, lag.map_or(0, |index| lags[index].versions)));
         }
     }
-    reads.sort_by_key(|(read, _)| read.invoked.rank);
+    order_by_number(&mut reads, |(read, _)| read.invoked.rank);
     reads
 }
 
@@ -182,7 +183,7 @@ fn read_lags(calls: &[Call], versions: &[Version]) -> Vec<ReadLag> {
         .filter(|&call| written_value(&calls[call]).is_some() && calls[call].ended.is_some())
         .filter(|&call| calls[call].process != SYNTHETIC_PROCESS)
         .collect();
-    writes.sort_by_key(|&call| calls[call].invoked.rank);
+    order_by_number(&mut writes, |&call| calls[call].invoked.rank);
     let mut first_ends = vec![usize::MAX; writes.len() + 1];
     for index in (0..writes.len()).rev() {
         let later = first_ends[index + 1];
@@ -191,10 +192,10 @@ fn read_lags(calls: &[Call], versions: &[Version]) -> Vec<ReadLag> {
         first_ends[index] = if is_sooner { writes[index] } else { later };
     }
     let mut by_end: Vec<usize> = (0..writes.len()).collect();
-    by_end.sort_by_key(|&index| calls[writes[index]].end_rank());
+    order_by_number(&mut by_end, |&index| calls[writes[index]].end_rank());
     let mut reads: Vec<usize> =
         (0..calls.len()).filter(|&call| observed_value(&calls[call]).is_some()).collect();
-    reads.sort_by_key(|&call| calls[call].invoked.rank);
+    order_by_number(&mut reads, |&call| calls[call].invoked.rank);
     let (mut ended, mut next) = (FenwickTree::new(writes.len()), by_end.into_iter().peekable());
     let (mut lags, mut newest) = (Vec::new(), None);
     for read in reads {
@@ -268,7 +269,7 @@ fn collect_versions(
     });
     let first = Version { value: initial, write: None, installed_by: Some(0) };
     let mut versions: Vec<Version> = writes.chain([first]).collect();
-    versions.sort_by_key(|version| version.value);
+    versions.order_by_key(|version| version.value);
     let object = || key_name(history, calls[0].key);
     if let Some(duplicate) = versions.windows(2).find(|two| two[0].value == two[1].value) {
         let value = history.names.text(duplicate[0].value);
@@ -290,7 +291,7 @@ fn proof(history: &History, lag: &ReadLag, limit: &str) -> Proof {
     let mut calls = vec![lag.read];
     let others = [lag.read_from, lag.overwritten_by, lag.newest];
     calls.extend(others.into_iter().flatten());
-    calls.sort_by_key(|call| call.invoked.rank);
+    order_by_number(&mut calls, |call| call.invoked.rank);
     calls.dedup();
     let since = lag.overwritten_by.and_then(|call| call.ended).unwrap_or_default();
     // A client may invoke at the same instant at which another gets its response.

@@ -19,6 +19,7 @@ use super::{
     HistoryVerdict, PropertyResult,
     calls::{Action, Call, EventPosition, History, Observed, Value},
 };
+use crate::base::order::order_by_number;
 use crate::base::table::Table;
 use std::borrow::Cow;
 
@@ -96,7 +97,7 @@ impl<'h> UniqueVersions<'h> {
                 *call = self.original.calls
                     [synthetic_index.map_or(index, |nth| self.synthetic_sources[nth])];
             }
-            proof.calls.sort_by_key(|call| call.invoked.rank);
+            order_by_number(&mut proof.calls, |call| call.invoked.rank);
             proof.calls.dedup();
         }
         finding

@@ -32,6 +32,7 @@ use crate::{
         digest::StableHasher,
         ids::OpId,
         list::List,
+        order::Order as _,
         table::{DenseMap, PagedMap},
     },
     checkers::{
@@ -253,7 +254,7 @@ impl Checker for Idempotency {
             }
         }
         let mut charges: Vec<RequestBody> = self.charges.iter().map(|(body, _)| *body).collect();
-        charges.sort();
+        charges.order();
         for RequestBody { key, amount } in charges {
             fold.word(key);
             fold.word(amount as u64);
@@ -315,7 +316,7 @@ impl Idempotency {
         let groups = || by_body.iter().filter(|(_, group)| group.len() > 1);
         let differ = groups().filter_map(|(body, group)| {
             let mut group = group.clone();
-            group.sort_by_key(|one| (one.signal.at, one.signal.event));
+            group.order_by_key(|one| (one.signal.at, one.signal.event));
             let other = *group.iter().find(|one| one.outcome != group[0].outcome)?;
             Some((*body, group[0], other))
         });
@@ -345,7 +346,7 @@ impl Idempotency {
         let charged = self.charges.iter().copied();
         let ok = self.responses().filter(Response::is_ok).map(|one| (one.body, one.signal));
         let mut done: List<(RequestBody, Signal)> = charged.chain(ok).collect();
-        done.sort_by_key(|(_, signal)| (signal.at, signal.event));
+        done.order_by_key(|(_, signal)| (signal.at, signal.event));
         let mut first: DenseMap<u64, (i64, Signal)> = DenseMap::new();
         let violation = done.into_iter().find_map(|(RequestBody { key, amount }, signal)| {
             let &mut (before, earlier) = first.or_insert_with(key, || (amount, signal));

@@ -15,7 +15,7 @@
 //! deletion shows only at its next append, and an entry that a node skips is not noticed.
 
 use crate::{
-    base::{digest::StableHasher, ids::NodeId, table::Table},
+    base::{digest::StableHasher, ids::NodeId, order::Order as _, table::Table},
     checkers::{
         CheckEntry, CheckResult, Checker, EndOfRun, NoSettings, PropertyInfo, Verdict, Witness,
         rules::EventIndex,
@@ -283,7 +283,7 @@ impl RaftSafety {
             self.state.violations[property as usize].get_or_insert_with(|| {
                 let sentence = message(cited.map(|report| self.catalog.node(report.node)));
                 let mut events = cited.map(|report| report.event);
-                events.sort_unstable();
+                events.order();
                 let citations = events.map(|event| self.reader.cite(event)).to_vec();
                 Witness { sentence, citations }
             });

@@ -14,6 +14,7 @@ use super::{
     value::{Decimal, Value},
 };
 use crate::base::{
+    order::Order as _,
     settings::{FieldSchema, SettingsSchema, VariantSchema},
     symbol::intern,
     table::Table,
@@ -50,7 +51,7 @@ pub(crate) fn parse_file(text: &str) -> Result<RuleSet, Vec<Diagnostic>> {
         Some("Rules") => parser.rules(root.items(), root.anchor()),
         _ => parser.rules(std::slice::from_ref(&root), root.anchor()),
     }
-    parser.errors.sort_by_key(|error| error.span);
+    parser.errors.order_by_key(|error| error.span);
     if parser.errors.is_empty() { Ok(parser.set) } else { Err(parser.errors) }
 }
 

@@ -17,6 +17,7 @@ use super::{
 use crate::{
     base::{
         ids::{ClientId, EventId, NodeId, OpId},
+        order::Order as _,
         symbol::Symbol,
         table::{Set, Table},
         time::Time,
@@ -160,7 +161,7 @@ impl Recorder {
     /// Returns the emitted names in alphabetical order, if the protocol declares none.
     pub(super) fn names_seen(&self) -> Vec<String> {
         let mut names: Vec<_> = self.emitted.iter().map(ToString::to_string).collect();
-        names.sort();
+        names.order();
         names
     }
 

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     base::{
+        order::Order as _,
         text::diagnostic::suggest,
         time::{Duration, Time},
     },
@@ -259,7 +260,7 @@ impl Evaluation<'_> {
     /// Builds a witness whose sentence starts with the key of the cited events.
     fn witness(&self, sentence: &str, cited: [Option<EventIndex>; 2]) -> Witness {
         let mut cited: Vec<EventIndex> = cited.into_iter().flatten().collect();
-        cited.sort_unstable();
+        cited.order();
         cited.dedup();
         let key: Vec<_> =
             self.rule.per.iter().filter_map(|it| self.show_field(cited[0], it)).collect();

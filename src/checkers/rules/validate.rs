@@ -12,6 +12,7 @@ use super::{
     model::{Field, Rule, RuleSet, Selector, Test},
     value::Value,
 };
+use crate::base::order::Order as _;
 use crate::base::text::diagnostic::{Code, Diagnostic};
 
 const LISTING: &str = "`splitbrain events SCENARIO` lists all events with their fields";
@@ -34,7 +35,7 @@ pub(super) fn validate(rules: &RuleSet, types: &EventTypes) -> Vec<Diagnostic> {
         }
     }
     // Several selectors may share one `per`.
-    errors.sort_by_key(|error| error.span);
+    errors.order_by_key(|error| error.span);
     errors.dedup_by_key(|error| error.span);
     errors
 }

@@ -46,7 +46,7 @@ mod state;
 mod tests;
 
 use crate::{
-    base::{digest::StableHasher, table::Table},
+    base::{digest::StableHasher, order::Order as _, table::Table},
     checkers::{
         CheckEntry, CheckResult, Checker, EndOfRun, PropertyInfo, Witness,
         support::{
@@ -268,7 +268,7 @@ impl Checker for Saga {
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
         let mut cited = evidence::resolve_citations(witness, signals)?;
-        cited.sort_by_key(|(position, _)| *position);
+        cited.order_by_key(|(position, _)| *position);
         match property {
             TERMINATION => {
                 let ends = |signal: &Signal| match signal.what {

@@ -20,6 +20,7 @@
 //! Limits: a refused step is not checked, although it may have read dirty data. Effects lost in a
 //! crash still count.
 
+use crate::base::order::Order as _;
 use crate::{
     base::table::Table,
     checkers::{
@@ -129,7 +130,7 @@ impl Checker for SagaIsolation {
         }
         evidence::verify_any_match(witness, signals, |cited| {
             let mut cited = cited.to_vec();
-            cited.sort_by_key(|(position, _)| *position);
+            cited.order_by_key(|(position, _)| *position);
             let [first, between, last] = cited.as_slice() else {
                 return Err("three changes of a balance are needed".to_owned());
             };

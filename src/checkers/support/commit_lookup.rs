@@ -7,6 +7,7 @@
 //! Rechecks use this scan; checkers track the scope incrementally (`trackers/commit_scope.rs`).
 
 use super::evidence::emitted_facts;
+use crate::base::order::CollectTree as _;
 use crate::{
     base::ids::{NodeId, NodeSet},
     engine::events::{
@@ -42,9 +43,9 @@ pub(crate) fn responsible_copies(signals: &[Signal], key: u32, full: NodeSet) ->
         let Fact::Holds { key, .. } = fact else { return None };
         matches!(commit_scope_at(signals, node, at)?, CommitScope::Copy(_)).then_some((node, key))
     });
-    let held: BTreeSet<(NodeId, u32)> = held.collect();
+    let held: BTreeSet<(NodeId, u32)> = held.collect_tree();
     let of_holders = held.iter().filter(|(copy, _)| held.contains(&(*copy, key)));
-    let shared: BTreeSet<u32> = of_holders.map(|(_, other)| *other).collect();
+    let shared: BTreeSet<u32> = of_holders.map(|(_, other)| *other).collect_tree();
     let peers = held.iter().filter(|(_, other)| shared.contains(other)).map(|(copy, _)| *copy);
-    peers.chain(full.iter()).collect::<BTreeSet<_>>().into_iter().collect()
+    peers.chain(full.iter()).collect_tree::<BTreeSet<_>>().into_iter().collect()
 }

@@ -22,6 +22,7 @@ use super::{
 use crate::{
     base::{
         digest::StableHasher,
+        order::Order as _,
         text::{decode::NamedValue, diagnostic::Diagnostic},
         time::{Duration, Time},
     },
@@ -252,7 +253,7 @@ impl Deadline {
             ended.get(&work).is_none_or(|at| *at > deadline).then_some(deadline)
         });
         let mut deadlines: Vec<Time> = at_risk.collect();
-        deadlines.sort_unstable();
+        deadlines.order();
         deadlines.dedup();
         deadlines
     }

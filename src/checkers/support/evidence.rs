@@ -13,6 +13,7 @@
 //! Limits: each query is linear in the length of the run. They are meant for witnesses, not for
 //! every run.
 
+use crate::base::order::Order as _;
 use crate::{
     base::ids::{NodeId, OpId, TxnId},
     checkers::{Citation, Witness},
@@ -34,7 +35,7 @@ static NO_NAMES: LazyLock<Catalog> = LazyLock::new(|| Catalog::named(&[]));
 /// Builds a witness that cites the given checker events in time order.
 pub fn witness(message: String, cited: &[Signal]) -> Witness {
     let mut cited = cited.to_vec();
-    cited.sort_by_key(|signal| (signal.at, signal.event));
+    cited.order_by_key(|signal| (signal.at, signal.event));
     Witness { sentence: message, citations: cited.iter().map(cite).collect() }
 }
 
@@ -261,7 +262,7 @@ pub fn current_decision(signals: &[Signal], node: NodeId, txn: TxnId) -> Option<
 /// Returns all nodes that appear in the checker events, sorted.
 pub fn nodes(signals: &[Signal]) -> Vec<NodeId> {
     let mut nodes: Vec<_> = signals.iter().filter_map(|signal| node_of(&signal.what)).collect();
-    nodes.sort();
+    nodes.order();
     nodes.dedup();
     nodes
 }

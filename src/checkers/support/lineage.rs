@@ -36,6 +36,7 @@ use crate::{
         digest::StableHasher,
         ids::{NodeId, OpId},
         list::List,
+        order::Order as _,
         table::{DenseMap, StableHashMap, Table},
     },
     engine::events::{
@@ -342,7 +343,7 @@ impl AuthoritativeLog {
             self.indices_by_key.entry_or_default(id.0).pop();
             candidates.push(id);
         }
-        candidates.sort_unstable();
+        candidates.order();
         candidates.dedup();
         candidates
     }
@@ -456,7 +457,7 @@ impl AuthoritativeLog {
         fold.word(self.pending.len() as u64);
         self.pending.keys().for_each(|op| fold.word(u64::from(op.0)));
         let mut writes: Vec<_> = self.writes.entries().iter().collect();
-        writes.sort_by_key(|(id, _)| *id);
+        writes.order_by_key(|(id, _)| *id);
         for ((key, value), write) in writes {
             let lost = write.lost.map_or(0, |(cause, _)| cause as u64 + 1);
             let lsn = write.logged.map_or(0, |(lsn, _)| lsn);

@@ -25,6 +25,7 @@ use crate::{
     base::{
         ids::{NodeId, TxnId},
         list::List,
+        order::Order as _,
         table::Table,
         time::Time,
     },
@@ -244,7 +245,7 @@ impl TxnLog {
         }
         let mut writes: List<_> =
             self.writes.iter().map(|s| (self.commit_position(s), *s)).collect();
-        writes.sort_unstable_by_key(|(position, write)| {
+        writes.order_by_key(|(position, write)| {
             let begun = first.get(&(write.txn, write.node)).copied();
             ((write.node, write.key), position.is_none(), *position, begun, write.index)
         });

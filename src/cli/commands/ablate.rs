@@ -15,6 +15,7 @@ use super::sweep::vary::{self, Override, VaryAxis};
 use crate::{
     base::{
         ids::Seed,
+        order::Order as _,
         text::{diagnostic::suggest, plural::plural},
     },
     cli::{
@@ -203,7 +204,7 @@ fn snake_case(name: &str) -> String {
 
 /// Moves the swarm-testing scenario (random faults), which finds the most failures, to the front.
 fn swarm_first(mut files: Vec<PathBuf>) -> Vec<PathBuf> {
-    files.sort_by_key(|path| path.file_stem().is_none_or(|stem| stem != "swarm"));
+    files.order_by_key(|path| path.file_stem().is_none_or(|stem| stem != "swarm"));
     files
 }
 
@@ -287,7 +288,7 @@ fn resolve_steps(plan: &Plan, names: &[String]) -> Result<Vec<usize>, String> {
         })
     };
     let mut steps = names.iter().map(find).collect::<Result<Vec<usize>, String>>()?;
-    steps.sort_unstable();
+    steps.order();
     steps.dedup();
     Ok(steps)
 }

@@ -7,6 +7,7 @@
 //! The scenario's checks are left out, so the list is available while a rule has an error.
 
 use super::run::parse_override;
+use crate::base::order::CollectTree as _;
 use crate::{
     base::{
         ids::Seed,
@@ -97,7 +98,8 @@ fn rows(events: &Recorder) -> Vec<Row<'_>> {
         ..Row::default()
     });
     let mut rows: Vec<Row<'_>> = declared.collect();
-    let mut positions: BTreeMap<&str, usize> = rows.iter().map(|row| row.name).zip(0..).collect();
+    let mut positions: BTreeMap<&str, usize> =
+        rows.iter().map(|row| row.name).zip(0..).collect_tree();
     for event in events.indices() {
         let name = events.name(event);
         let position = *positions.entry(name).or_insert_with(|| {
@@ -156,7 +158,7 @@ impl Row<'_> {
             "doc": self.doc(),
             "declared": self.declared.is_some(),
             "fields": self.fields,
-            "values": self.fields.iter().filter_map(choices).collect::<Map<_, _>>(),
+            "values": self.fields.iter().filter_map(choices).collect_tree::<Map<_, _>>(),
             "count": self.count,
             "example": example.and_then(|line| serde_json::from_str::<Json>(&line).ok()),
         })

@@ -15,6 +15,7 @@ mod panics;
 mod resumable;
 mod threads;
 
+use crate::cli::support::unoptimized;
 use crate::{
     base::ids::Seed,
     cli::{
@@ -394,6 +395,7 @@ const FIRST_PROGRESS_STATES: u32 = 1 << 20;
 /// Runs a search and shows its progress on stderr. Stops on an interrupt or at the memory limit; in
 /// the latter case, also returns the limit in bytes.
 fn search_with_progress<T>(
+    environment: &Environment<'_>,
     arguments: &Arguments,
     run: impl FnOnce(&SearchOptions, &mut threads::ProgressCallback<'_>) -> T,
 ) -> (T, Option<u64>) {
@@ -404,6 +406,9 @@ fn search_with_progress<T>(
     let style = ProgressStyle::with_template("{spinner} {human_pos} states, {per_sec}, {msg}");
     spinner.set_style(style.expect("the template is valid"));
     let explored = run(options, &mut |progress: &Progress| {
+        if unoptimized::LONG_WORK_STATES_MIN <= progress.distinct {
+            unoptimized::note(environment);
+        }
         spinner.set_position(u64::from(progress.distinct));
         let Progress { depth, frontier, seen_bytes, .. } = *progress;
         let used = memory::resident_bytes().unwrap_or(seen_bytes);
@@ -464,9 +469,10 @@ fn explore_models(environment: &Environment<'_>, arguments: &Arguments) -> Code 
             let message = format!("unknown model {name:?}; models: {}", names.join(", "));
             return environment.usage_error(&message);
         };
-        let (searched, memory_limit_hit) = search_with_progress(arguments, |options, watch| {
-            entry.explore(&choice, options, watch)
-        });
+        let (searched, memory_limit_hit) =
+            search_with_progress(environment, arguments, |options, watch| {
+                entry.explore(&choice, options, watch)
+            });
         let explored = match searched {
             Ok(explored) => explored,
             Err(refusal) => return environment.usage_error(&refusal.to_string()),

@@ -15,6 +15,7 @@
 use crate::{
     base::{
         ids::Seed,
+        order::Order as _,
         table::Table,
         text::{diagnostic::suggest, plural::plural, sanitize::sanitize},
         time::Duration,
@@ -259,7 +260,7 @@ impl MatrixReporter<'_> {
             }
         }
         let kinds: Vec<String> = rows.iter().map(|row| row.kind.clone()).collect();
-        rows.sort_by_key(|row| {
+        rows.order_by_key(|row| {
             let kind = kinds.iter().position(|kind| *kind == row.kind);
             (kind, row.of.matches('+').count(), row.of.clone())
         });

@@ -45,6 +45,7 @@ use crate::{
         table::StudyResults,
     },
 };
+use crate::{cli::support::unoptimized, study::run::BLOCK};
 use indicatif::{ProgressBar, ProgressDrawTarget};
 use std::{
     io::IsTerminal,
@@ -370,6 +371,9 @@ const PROGRESS_BLOCKS_MIN: u64 = 1_000;
 
 impl<'a> Progress<'a> {
     fn new(environment: &'a Environment<'a>, all: u64) -> Self {
+        if unoptimized::LONG_WORK_RUNS_MIN <= all * BLOCK {
+            unoptimized::note(environment);
+        }
         let bar = ProgressBar::with_draw_target(Some(all), ProgressDrawTarget::stderr());
         Self { environment, bar, done: 0, total: all }
     }

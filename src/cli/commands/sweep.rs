@@ -17,6 +17,7 @@ pub(crate) mod table;
 pub(crate) mod vary;
 
 use self::{failed_seeds::FailedSeeds, options::SweepOptions, vary::VaryAxis};
+use crate::cli::support::unoptimized;
 use crate::{
     base::{text::plural::plural, time::Duration},
     cli::{
@@ -441,6 +442,9 @@ const PROGRESS_SEEDS_MIN: u64 = 10_000;
 impl<'a> Progress<'a> {
     fn new(environment: &'a Environment<'a>, head: &SweepHeader) -> Self {
         let all = head.seeds.count() / head.slice.of;
+        if unoptimized::LONG_WORK_RUNS_MIN <= all {
+            unoptimized::note(environment);
+        }
         let bar = ProgressBar::with_draw_target(Some(all), ProgressDrawTarget::stderr());
         Self { environment, bar, name: head.scenario.clone(), done: 0, total: all }
     }

@@ -15,6 +15,7 @@ use super::{
     paths::canonical_path,
     walk,
 };
+use crate::base::order::Order as _;
 use crate::{base::text::diagnostic::suggest, manual::wrap};
 use std::path::{Path, PathBuf};
 
@@ -60,7 +61,7 @@ pub(crate) fn find_by_name(name: &str, known: &[PathBuf]) -> Result<Option<PathB
 
 /// Builds the error for an unknown scenario, suggesting a similar unambiguous name.
 fn not_found_message(scenario: &str, mut known: Vec<PathBuf>) -> String {
-    known.sort();
+    known.order();
     known.dedup();
     let input = Path::new(scenario).with_extension("");
     let names = |depth: usize| known.iter().map(move |file| path_suffix(file, depth));

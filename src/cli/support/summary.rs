@@ -10,6 +10,7 @@
 //! repeats the failures at the end. With `--vary` it is a table of all variants. It is omitted for a
 //! single scenario.
 
+use crate::base::order::Order as _;
 use crate::{
     base::text::plural::plural,
     cli::{commands::sweep::table::SweepTable, exit::Code},
@@ -59,7 +60,7 @@ impl Summary {
             return String::new();
         }
         let mut kinds: Vec<&str> = self.entries.iter().map(|one| label(one.code)).collect();
-        kinds.sort_by_key(|kind| (*kind == AS_EXPECTED, *kind));
+        kinds.order_by_key(|kind| (*kind == AS_EXPECTED, *kind));
         kinds.dedup();
         let count =
             |kind: &&str| self.entries.iter().filter(|one| label(one.code) == *kind).count();

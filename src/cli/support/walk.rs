@@ -9,6 +9,7 @@
 //! Unlike in ripgrep, symlinks to other locations are followed, since they are used to share
 //! scenarios. Machine-specific git excludes are not applied, so the result is the same everywhere.
 
+use crate::base::order::Order as _;
 use ignore::{Walk, WalkBuilder};
 use std::{
     fs,
@@ -64,7 +65,7 @@ fn collect_files(walk: Walk, extension: &str) -> Result<Vec<PathBuf>, String> {
             Err(error) => return Err(format!("failed to read a folder: {error}")),
         }
     }
-    files.sort();
+    files.order();
     Ok(files)
 }
 

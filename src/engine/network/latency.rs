@@ -27,6 +27,7 @@ use super::{DeliveryPlan, Endpoint, Link, Network};
 use crate::{
     base::{
         draws::{DrawKey, Draws, Purpose, below, name_hash},
+        order::Order as _,
         quantity::Probability,
         sampler::{Distribution, Sampler},
         time::{Duration, Time},
@@ -122,7 +123,7 @@ impl LatencyState {
         let cap = latency_cap(setup);
         let links = [&setup.link, &setup.client_link].into_iter();
         let mut overrides: Vec<_> = setup.links.iter().collect();
-        overrides.sort_by_key(|entry| entry.0);
+        overrides.order_by_key(|entry| entry.0);
         let links = links.chain(overrides.into_iter().map(|(_, link)| link));
         let is_measured = setup.weather == LatencyModel::Measured;
         let samplers = if is_measured {

@@ -14,6 +14,7 @@ use crate::{
     base::{
         debug_text::marked,
         ids::{EventId, Lsn, NodeId},
+        order::Order as _,
         quantity::Offset,
         time::Time,
     },
@@ -148,11 +149,11 @@ impl<P: Protocol> World<P> {
 }
 
 fn sort_by_deadline(timers: &mut [(String, Option<Time>)]) {
-    timers.sort_by(|one, other| (one.1, &one.0).cmp(&(other.1, &other.0)));
+    timers.order_by(|one, other| (one.1, &one.0).cmp(&(other.1, &other.0)));
 }
 
 fn sort_by_arrival(messages: &mut [InFlightMessage]) {
-    messages.sort_by_key(|message| (message.arrives, message.sent));
+    messages.order_by_key(|message| (message.arrives, message.sent));
 }
 
 fn status_flags(status: u8) -> Vec<NodeStatus> {

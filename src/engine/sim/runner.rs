@@ -22,6 +22,7 @@ use crate::{
         draws::name_hash,
         ids::{ClientId, EventId, NodeId, Seed},
         labels::Labels,
+        order::Order as _,
         settings::{Defaults, SettingsSchema},
         symbol::intern_list,
         text::{decode::NamedValue, diagnostic::Diagnostic},
@@ -448,7 +449,7 @@ fn custom_types(
         _ => None,
     });
     let mut types: Vec<_> = requested.chain(declared.iter().copied()).collect();
-    types.sort();
+    types.order();
     types.dedup();
     if let Some(CustomTypeInfo { name, .. }) =
         types.iter().find(|info| RequestKind::is_shared(info.name))

@@ -13,6 +13,7 @@ use super::{
 use crate::base::{
     draws::{Draws, Purpose},
     ids::EventId,
+    order::Order as _,
     queue::{CalendarQueue, EventClass},
     time::Time,
 };
@@ -86,7 +87,7 @@ impl Scheduler {
     pub(crate) fn cancel_matching(&mut self, matches: impl Fn(&Event) -> bool) -> Vec<QueuedEvent> {
         let found = self.queue.iter().filter(|(.., queued)| matches(&queued.event));
         let mut found: Vec<_> = found.map(|(at, tag, queued)| (at, tag.slot(), *queued)).collect();
-        found.sort_by_key(|&(at, slot, _)| (at, slot));
+        found.order_by_key(|&(at, slot, _)| (at, slot));
         found.iter().for_each(|&(_, slot, _)| self.cancel(slot));
         found.into_iter().map(|(.., queued)| queued).collect()
     }
@@ -118,7 +119,7 @@ impl Scheduler {
     /// Returns the pending events with their times and causes, latest first.
     pub(crate) fn pending_by_time(&self) -> Vec<(Time, EventId, &Event)> {
         let mut pending: Vec<_> = self.queue.iter().collect();
-        pending.sort_by_key(|&(at, tag, _)| Reverse((at, tag)));
+        pending.order_by_key(|&(at, tag, _)| Reverse((at, tag)));
         pending.into_iter().map(|(at, _, queued)| (at, queued.cause, &queued.event)).collect()
     }
 

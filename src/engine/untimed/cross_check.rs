@@ -16,10 +16,12 @@ use super::{
     capture::{ActiveTimer, EffectCapture, TimedCapture},
     state_key::{StateKeyInputs, timers_key},
 };
+use crate::base::order::CollectTree as _;
 use crate::{
     base::{
         digest::digest,
         ids::{NodeId, OpId},
+        order::Order as _,
         time::{Duration, Time},
     },
     engine::{
@@ -134,7 +136,7 @@ impl Core {
                 jobs.push((due, *job));
             }
         }
-        jobs.sort_by_key(|(due, _)| *due);
+        jobs.order_by_key(|(due, _)| *due);
         let jobs = jobs.into_iter().map(|(_, job)| job).collect();
         let local = events().filter_map(|event| match event {
             Event::Deliver(envelope) if (envelope.from, envelope.to) == (node, node) => {
@@ -157,5 +159,5 @@ impl Core {
 
 fn answers(timed: &TimedCapture, op: OpId) -> BTreeSet<u128> {
     let of = timed.answers.iter().filter(|(answered, _)| *answered == op);
-    of.map(|(_, key)| *key).collect()
+    of.map(|(_, key)| *key).collect_tree()
 }

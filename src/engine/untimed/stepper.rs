@@ -23,6 +23,7 @@ use super::{
 use crate::{
     base::{
         ids::{EventId, NodeId, OpId, Seed},
+        order::Order as _,
         table::Table,
         time::Time,
     },
@@ -280,7 +281,7 @@ impl NodeStepper {
         // Local messages are part of the node's state, not of the network.
         let mut local: Vec<MessageId> =
             local.into_iter().map(|envelope| self.intern_message(envelope)).collect();
-        local.sort_by_key(|message| self.messages[message.0 as usize].key);
+        local.order_by_key(|message| self.messages[message.0 as usize].key);
         let keys = local.iter().map(|message| self.messages[message.0 as usize].key);
         let local_key = keys.fold(0, u128::wrapping_add);
         let runtime = &self.world.core().runtimes[usize::from(node.0)];
@@ -331,7 +332,8 @@ impl NodeStepper {
         };
         let mut indices: Vec<_> =
             (0..active.len()).filter(is_enabled).map(|index| index as u16).collect();
-        indices.sort_by_key(|index| self.world.core().timer_key(active[usize::from(*index)].timer));
+        indices
+            .order_by_key(|index| self.world.core().timer_key(active[usize::from(*index)].timer));
         indices
     }
 

@@ -25,6 +25,7 @@ use super::{
 use crate::{
     base::{
         ids::{OpId, TxnId},
+        order::Order as _,
         table::Table,
         time::{Duration, Time},
     },
@@ -234,7 +235,7 @@ impl Source {
         });
         let mut newer: Vec<(u64, RowChange)> =
             with_cursor.filter(|(cursor, _)| *cursor > since).collect();
-        newer.sort_by_key(|(cursor, change)| (*cursor, change.key));
+        newer.order_by_key(|(cursor, change)| (*cursor, change.key));
         let last = newer
             .get(usize::from(ctx.config().batch_max) - 1)
             .map_or(u64::MAX, |(cursor, _)| *cursor);

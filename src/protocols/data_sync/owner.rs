@@ -22,6 +22,7 @@ use crate::{
     base::{
         ids::{NodeId, OpId},
         list::List,
+        order::Order as _,
         table::Table,
         time::{Duration, Time},
     },
@@ -191,7 +192,7 @@ impl Owner {
         {
             newer.retain(|(_, change)| change.value.is_some());
         }
-        newer.sort_by_key(|(cursor, change)| (*cursor, change.key));
+        newer.order_by_key(|(cursor, change)| (*cursor, change.key));
         let upto = newer.last().map(|(cursor, _)| Cursor::Mark(*cursor));
         (newer.into_iter().map(|(_, change)| change).collect(), upto)
     }

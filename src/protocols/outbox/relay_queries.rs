@@ -18,7 +18,7 @@
 use super::settings::{Cursor, Publish};
 use super::{Config, Ctx, Event, Message, Name, OutboxTable, Row, Service, Step};
 use crate::{
-    base::{ids::NodeId, list::List, time::Duration},
+    base::{ids::NodeId, list::List, order::Order as _, time::Duration},
     blocks::database::{ChangeStreamError, Commit, Version},
 };
 
@@ -88,13 +88,13 @@ impl Service {
             Publish::Polling { .. } | Publish::DualWrite { .. } => self.table_rows(relay, config),
         };
         rows.retain(|row| after < row.0);
-        rows[..].sort_by_key(|row| row.0);
+        rows[..].order_by_key(|row| row.0);
         let end = self.settled_before(after, &rows, ctx);
         rows.retain(|row| row.0 < end);
         rows.truncate(config.batch_max.into());
         let mut sent: Vec<_> = rows.iter().map(|&(position, _, event)| (position, event)).collect();
         if !rows.is_sorted_by_key(|row| row.1) && !ctx.step(Step::InOrderOfCommits) {
-            rows.sort_by_key(|row| row.1);
+            rows.order_by_key(|row| row.1);
             sent.iter_mut().zip(&rows).for_each(|(sent, row)| sent.1 = row.2);
         }
         sent

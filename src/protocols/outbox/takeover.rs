@@ -19,7 +19,7 @@ use super::{
     Claims, Config, Ctx, Event, Orders, OutboxTable, Service, relay_queries::PositionedRow,
 };
 use crate::{
-    base::{ids::NodeId, list::List},
+    base::{ids::NodeId, list::List, order::Order as _},
     blocks::database::Version,
 };
 
@@ -60,7 +60,7 @@ impl Service {
         rows.retain(|(_, row, event)| {
             config.assigned_relay((*row, event.key)) == Some(original_relay)
         });
-        rows.sort_by_key(|row| row.0);
+        rows.order_by_key(|row| row.0);
         rows
     }
 
@@ -77,7 +77,7 @@ impl Service {
         relay: NodeId,
         ctx: &mut Ctx<'_>,
     ) {
-        rows.sort_by_key(|(.., event)| self.committed_at(event));
+        rows.order_by_key(|(.., event)| self.committed_at(event));
         for (_, row, event) in rows {
             let mut txn = self.database.begin();
             txn.put(OutboxTable, row, event);

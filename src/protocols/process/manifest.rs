@@ -6,6 +6,7 @@
 //!
 //! Names are declared up front so that a scenario's faults and rules are checked when it loads.
 
+use crate::base::order::Order as _;
 use crate::{
     base::symbol::intern,
     blocks::program::json::{self, Object},
@@ -46,7 +47,7 @@ impl Manifest {
         if steps.len() > STEPS_MAX {
             return Err(format!("{} steps exceed the limit of {STEPS_MAX}", steps.len()));
         }
-        steps.sort_by_key(|step| step.guards.is_empty());
+        steps.order_by_key(|step| step.guards.is_empty());
         steps.push(FORCE_STEP);
         validate_names("steps", steps.iter().map(|step| step.name))?;
         let events = objects(hello, "events", parse_event)?;

@@ -13,6 +13,7 @@ use super::{
     layout::{BOX, Layout},
     request::RequestStep,
 };
+use crate::base::order::Order as _;
 use crate::{
     base::ids::NodeId,
     engine::{
@@ -115,7 +116,7 @@ fn hits(run: &Run, spans: &RunSpans) -> Vec<Hit> {
     ];
     let mut hits = Vec::new();
     for (kind, verb, mut nodes) in by_kind {
-        nodes.sort_unstable();
+        nodes.order();
         nodes.dedup();
         hits.extend(nodes.into_iter().map(|node| Hit { node, kind, verb }));
     }

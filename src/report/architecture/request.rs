@@ -10,6 +10,7 @@
 use crate::{
     base::{
         ids::{EventId, NodeId},
+        order::Order as _,
         table::Table,
         time::{Duration, Time},
     },
@@ -97,7 +98,7 @@ impl FollowedRequest {
                 detail: changed.join(" "),
             });
         }
-        steps.sort_by_key(|step| (step.at, step.event));
+        steps.order_by_key(|step| (step.at, step.event));
         (!steps.is_empty()).then_some(Self { number, selection, steps })
     }
 

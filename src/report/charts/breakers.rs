@@ -18,6 +18,7 @@ use super::{
 use crate::{
     base::{
         ids::NodeId,
+        order::Order as _,
         table::Set,
         time::{Duration, Time},
     },
@@ -117,7 +118,7 @@ fn row(run: &Run, breaker: &BreakerHistory, callers: usize) -> Strip {
     };
     // Half-open periods are short, so draw them last to keep them visible.
     let mut periods = breaker.periods.clone();
-    periods.sort_by_key(|period| period.circuit == CircuitState::HalfOpen);
+    periods.order_by_key(|period| period.circuit == CircuitState::HalfOpen);
     let bars = periods.iter().map(|period| {
         let (colour, (height, opacity)) = match period.circuit {
             CircuitState::Closed => (PRIMARY, CLOSED),

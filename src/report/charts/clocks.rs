@@ -17,6 +17,7 @@ use super::{
     frame::{cell, seconds},
     time_series::{self, Curve, Fill, LabelPlacement, Panel, TickLabels, curve_style},
 };
+use crate::base::order::Order as _;
 use crate::{
     base::time::{Duration, Time},
     report::{probes::GaugeSeries, text::format_duration},
@@ -78,7 +79,7 @@ fn group_identical(lines: &[Vec<(Time, i64)>]) -> Vec<Vec<usize>> {
             None => groups.push(vec![node]),
         }
     }
-    groups.sort_by_key(|group| lines[group[0]].iter().all(|now| now.1 == 0));
+    groups.order_by_key(|group| lines[group[0]].iter().all(|now| now.1 == 0));
     groups
 }
 

@@ -10,6 +10,7 @@
 use crate::{
     base::{
         ids::{EventId, NodeId},
+        order::Order as _,
         time::Time,
     },
     engine::{
@@ -71,7 +72,7 @@ pub(super) fn of(run: &Run, spans: &RunSpans) -> Vec<Fault> {
         let effects = effects.take(MESSAGE_FAULTS_MAX);
         faults.extend(effects.filter_map(|signal| delayed_message(run, signal.event)));
     }
-    faults.sort();
+    faults.order();
     faults
 }
 

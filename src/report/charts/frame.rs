@@ -16,6 +16,7 @@ use super::{
     caption::{Caption, violations},
     faults::{self, Fault, Scope},
 };
+use crate::base::order::Order as _;
 use crate::{base::time::Time, scenario::run::Run};
 use plotters::{
     coord::{Shift, types::RangedCoordf64},
@@ -360,7 +361,7 @@ pub(super) fn draw_fault_bands(chart: &mut PlotArea<'_, '_>, run: &Run, spans: &
         fits
     };
     // The longest faults are labelled first.
-    faults.sort_by_key(|it| Reverse(it.until.map(|until| until.saturating_since(it.since))));
+    faults.order_by_key(|it| Reverse(it.until.map(|until| until.saturating_since(it.since))));
     for Fault { since, until, text, scope } in faults {
         let (colour, opacity) =
             if scope == Scope::Partition { (MUTED, 0.12) } else { (DANGER, 0.08) };

@@ -24,6 +24,7 @@ use super::{
 use crate::{
     base::{
         ids::{NodeId, TxnId},
+        order::Order as _,
         table::Table,
         time::Time,
     },
@@ -89,7 +90,7 @@ fn bars(spans: &RunSpans) -> Vec<TransactionBar> {
         bar.lock = Some(covering_interval(bar.lock, lock));
     }
     let mut bars: Vec<TransactionBar> = bars.into_values().collect();
-    bars.sort_by_key(|bar| (bar.node, bar.since(), bar.txn));
+    bars.order_by_key(|bar| (bar.node, bar.since(), bar.txn));
     bars
 }
 

@@ -21,6 +21,7 @@ use super::{
 use crate::{
     base::{
         ids::{NodeId, TxnId},
+        order::Order as _,
         table::{Set, Table},
         time::{Duration, Time},
     },
@@ -80,7 +81,7 @@ pub(super) fn locks(run: &Run) -> Option<Chart> {
         format!("Locks: {txn} held key {key} of {node} for {span}; {conflicts} (n = {total})")
     };
     let mut hot: Vec<(&(NodeId, u32), &LockHistory)> = keys.iter().collect();
-    hot.sort_by_key(|(lock_id, history)| (std::cmp::Reverse(history.total_time()), **lock_id));
+    hot.order_by_key(|(lock_id, history)| (std::cmp::Reverse(history.total_time()), **lock_id));
     if hot.len() > ROWS_MAX {
         let total = hot.len();
         _ = write!(title, ", {ROWS_MAX} of {total} keys drawn");

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     base::{
         ids::NodeId,
+        order::Order as _,
         table::{Set, Table},
         time::{Duration, Time},
     },
@@ -89,7 +90,7 @@ fn longest_outage_title(run: &Run) -> String {
             _ => None,
         })
         .collect();
-    successes.sort();
+    successes.order();
     let (Some(first), Some(last)) = (
         run.history.iter().map(|entry| entry.invoked_at).min(),
         run.history.iter().map(|entry| entry.invoked_at).max(),

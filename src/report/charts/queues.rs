@@ -31,6 +31,7 @@ use super::{
 };
 use crate::{
     base::{
+        order::Order as _,
         table::Set,
         time::{Duration, Time},
     },
@@ -136,7 +137,7 @@ fn row_changes(run: &Run) -> Option<Vec<CommittedChange>> {
     let slowest = copies.changes(full_copies(&run.catalog));
     let mut changes: Vec<_> = slowest.into_iter().map(|slowest| slowest.change).collect();
     changes.retain(|change| !change.is_withdrawn);
-    changes.sort_by_key(|change| (change.number, change.key));
+    changes.order_by_key(|change| (change.number, change.key));
     copies.has_rows().then_some(changes)
 }
 
@@ -181,7 +182,7 @@ fn oldest_arrivals(items: &[(u64, QueueWait)]) -> Vec<(Time, Option<Time>)> {
         changes.push((since, false, (since, index)));
         changes.extend(until.map(|until| (until, true, (since, index))));
     }
-    changes.sort();
+    changes.order();
     let (mut open, mut oldest) = (Set::new(), Vec::new());
     for (at, is_removal, item) in changes {
         if is_removal {

@@ -18,6 +18,7 @@ use super::{
 };
 use crate::{
     base::{
+        order::Order as _,
         table::Table,
         time::{Duration, Time},
     },
@@ -56,11 +57,11 @@ pub(super) fn saga_strips(run: &Run) -> Option<Chart> {
     let mut title = chart_title(*id, longest, &sagas, end);
     let mut drawn: Vec<(&u64, &SagaTimeline)> = sagas.iter().collect();
     if drawn.len() > ROWS_MAX {
-        drawn.sort_by_key(|(id, saga)| (Reverse(saga.length(end)), **id));
+        drawn.order_by_key(|(id, saga)| (Reverse(saga.length(end)), **id));
         drawn.truncate(ROWS_MAX);
         _ = write!(title, ", the longest {ROWS_MAX} drawn");
     }
-    drawn.sort_by_key(|(id, saga)| (saga.began, **id));
+    drawn.order_by_key(|(id, saga)| (saga.began, **id));
     let rows: Vec<Strip> = drawn.iter().map(|(id, saga)| row(**id, saga, end)).collect();
     let description = "A row per saga, from its start to its end. A circle is a completed step, \
                        a triangle its compensation, and a cross a compensation that arrived \
@@ -96,7 +97,7 @@ fn chart_title(
     end: Time,
 ) -> String {
     let mut lengths: Vec<Duration> = sagas.values().map(|saga| saga.length(end)).collect();
-    lengths.sort_unstable();
+    lengths.order();
     let median = format_duration(lengths[(lengths.len() - 1) / 2]);
     let span = format_duration(longest.length(end));
     let steps = plural(longest.count_of(StepEffect::Did), "step");

@@ -13,6 +13,7 @@ use super::{
     Chart,
     frame::{self, ChartFrame, DANGER, LegendEntry, LegendSymbol, MUTED, PRIMARY, Scale, TEXT},
 };
+use crate::base::order::Order as _;
 use crate::{
     base::time::Duration,
     engine::events::operations::{HistoryEntry, OpOutcome},
@@ -31,7 +32,7 @@ const SAMPLES_MIN: usize = 20;
 /// Charts tail latency, or returns `None` if there are too few operations.
 pub(super) fn tail(run: &Run) -> Option<Chart> {
     let mut latencies: Vec<Duration> = run.history.iter().filter_map(response_time).collect();
-    latencies.sort_unstable();
+    latencies.order();
     let total = run.history.len();
     if total < SAMPLES_MIN || latencies.is_empty() {
         return None;

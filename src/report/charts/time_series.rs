@@ -16,6 +16,7 @@ use super::frame::{
     self, ACCENT, Canvas, ChartFrame, DANGER, HEADER_HEIGHT, LegendEntry, LegendSymbol, MUTED,
     PRIMARY, WARNING, seconds,
 };
+use crate::base::order::Order as _;
 use crate::{base::time::Time, report::spans::RunSpans, scenario::run::Run};
 use plotters::{
     element::{PathElement, Polygon, Text},
@@ -172,7 +173,7 @@ fn label_curve_ends(root: &Canvas<'_>, chart: &frame::PlotArea<'_, '_>, curves: 
         .iter()
         .filter_map(|curve| Some((chart.backend_coord(curve.path.last()?), curve)))
         .collect();
-    ends.sort_by_key(|(at, _)| at.1);
+    ends.order_by_key(|(at, _)| at.1);
     let (horizontal, vertical) = chart.plotting_area().get_pixel_range();
     let early = horizontal.start + (horizontal.end - horizontal.start) * 3 / 4;
     let mut next_free_y = vertical.start + LABEL_SPACING;

@@ -17,6 +17,7 @@ use super::{
     },
     over_time::success_latency,
 };
+use crate::base::order::Order as _;
 use crate::{
     base::time::Duration,
     engine::observe::counters::MessageCounts,
@@ -36,7 +37,7 @@ use std::fmt::Write as _;
 /// Charts the latency CDF of successful operations, or returns `None` if there are none.
 pub(super) fn latency_cdf(run: &Run) -> Option<Chart> {
     let mut spans: Vec<_> = run.history.iter().filter_map(success_latency).collect();
-    spans.sort_unstable();
+    spans.order();
     let (samples, all) = (spans.len(), run.history.len());
     let max = *spans.last()?;
     let quantile =
@@ -62,7 +63,7 @@ pub(super) fn in_doubt_cdf(run: &Run) -> Option<Chart> {
     let (doubts, end) = (RunSpans::of(run).in_doubt, simulated_until(run));
     let mut all: Vec<(Duration, bool)> =
         doubts.iter().map(|doubt| (doubt.length(end), doubt.until.is_some())).collect();
-    all.sort_unstable();
+    all.order();
     let samples = all.len();
     let ended: Vec<Duration> = all.iter().filter(|one| one.1).map(|one| one.0).collect();
     let median = all.get(samples.checked_sub(1)? / 2).map_or(Duration::ZERO, |one| one.0);
@@ -184,7 +185,7 @@ fn counts_by_kind(run: &Run) -> Vec<(String, MessageCounts)> {
         .map(|(label, name)| (name.clone(), counted(label)))
         .filter(|(_, counts)| counts.sent > 0)
         .collect();
-    kinds.sort_by(|one, other| (other.1.sent, &one.0).cmp(&(one.1.sent, &other.0)));
+    kinds.order_by(|one, other| (other.1.sent, &one.0).cmp(&(one.1.sent, &other.0)));
     kinds
 }
 

@@ -32,6 +32,7 @@ use super::{
     faults::{self, Fault, Scope},
     frame::{DANGER, MUTED, TEXT},
 };
+use crate::base::order::Order as _;
 use crate::{
     base::time::Time,
     engine::events::signal::SignalKind,
@@ -138,12 +139,12 @@ fn add_faults(scene: &mut Scene, run: &Run, faults: &[Fault], violated_at: Time)
     let (earliest, latest) = (start.saturating_sub(length), end + length / 4);
     let is_near = |it: &&Fault| it.since <= latest && earliest <= it.until.unwrap_or(it.since);
     let mut near: Vec<&Fault> = faults.iter().filter(is_near).collect();
-    near.sort_by_key(|it| {
+    near.order_by_key(|it| {
         (it.until.is_none(), it.since.as_nanos().abs_diff(violated_at.as_nanos()))
     });
     scene.leave_out(near.len().saturating_sub(FAULTS_MAX), "fault");
     near.truncate(FAULTS_MAX);
-    near.sort();
+    near.order();
     for Fault { since, until, text, scope } in near {
         if earliest <= *since {
             scene.include(*since);

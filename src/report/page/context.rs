@@ -15,6 +15,7 @@ use super::super::{
 use crate::{
     base::{
         ids::EventId,
+        order::Order as _,
         table::Table,
         text::source::{SyntaxNode, SyntaxTree},
         time::Time,
@@ -266,7 +267,7 @@ fn events_caused_by(run: &Run, rule: u16) -> Vec<u32> {
         let is_crash = matches!(run.rules[usize::from(rule)].class, "crash" | "pause");
         events.extend(effect.filter(|_| is_crash).map(|entry| entry.event));
     }
-    events.sort();
+    events.order();
     events.dedup();
     events.into_iter().map(|event| event.0).collect()
 }

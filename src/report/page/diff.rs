@@ -12,6 +12,7 @@
 //! its common prefix and suffix. The result may not be minimal, but takes near-linear instead of
 //! quadratic time.
 
+use crate::base::order::Order as _;
 use std::ops::Range;
 
 /// One edit. Lengths are in UTF-16 code units, as in JavaScript.
@@ -96,7 +97,7 @@ fn anchors(old: &str, new: &str) -> Vec<(Range<usize>, Range<usize>)> {
     for (is_new, text) in [(false, old), (true, new)] {
         tokens.extend(tokenize(text).into_iter().map(|at| (&text[at.clone()], is_new, at)));
     }
-    tokens.sort_unstable_by_key(|&(token, is_new, _)| (token, is_new));
+    tokens.order_by_key(|&(token, is_new, _)| (token, is_new));
     let mut unique: Vec<(Range<usize>, Range<usize>)> = tokens
         .chunk_by(|one, other| one.0 == other.0)
         .filter_map(|occurrences| match occurrences {
@@ -104,7 +105,7 @@ fn anchors(old: &str, new: &str) -> Vec<(Range<usize>, Range<usize>)> {
             _ => None,
         })
         .collect();
-    unique.sort_by_key(|(one, _)| one.start);
+    unique.order_by_key(|(one, _)| one.start);
     longest_increasing(&unique)
 }
 

@@ -11,6 +11,7 @@
 //! any truncation.
 
 use super::{super::text::sanitize, diff, strings::StringInterner};
+use crate::base::order::Order as _;
 use crate::{
     base::ids::NodeId,
     engine::observe::{
@@ -114,7 +115,7 @@ fn affected_nodes(entries: &[TraceEntry], nodes: usize, is_first: bool) -> Vec<u
         .map(|end| usize::from(end.0))
         .collect();
     touched.retain(|end| *end < nodes);
-    touched.sort_unstable();
+    touched.order();
     touched.dedup();
     touched
 }

@@ -3,6 +3,7 @@
 //! Ids are assigned in order of first use, so the output is deterministic. Most event descriptions
 //! repeat, and interning shrinks them to about a fifth.
 
+use crate::base::order::Order as _;
 use std::collections::BTreeMap;
 
 /// Interned strings, numbered in order of first use.
@@ -21,7 +22,7 @@ impl StringInterner {
     /// Returns all strings, indexed by id.
     pub(super) fn into_strings(self) -> Vec<String> {
         let mut all: Vec<(String, u32)> = self.ids.into_iter().collect();
-        all.sort_by_key(|(_, id)| *id);
+        all.order_by_key(|(_, id)| *id);
         all.into_iter().map(|(text, _)| text).collect()
     }
 }

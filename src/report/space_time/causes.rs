@@ -9,6 +9,7 @@
 //! direct causes. The full happens-before relation was rejected: in a busy run it contains almost
 //! every earlier event. Events are identified by their index in the trace.
 
+use crate::base::order::Order as _;
 use crate::{
     base::ids::EventId,
     engine::observe::trace::{TraceEntry, TraceKind},
@@ -79,7 +80,7 @@ impl<'a> CauseGraph<'a> {
                 edges.extend([(index, other), (other, index)]);
             }
         }
-        edges.sort_unstable();
+        edges.order();
         Self { entries: &run.entries, edges }
     }
 

@@ -10,6 +10,7 @@
 //! in the events' texts, because the trace does not record which data a handler read.
 
 use super::{causes::index_of, notes::Notes, story::words};
+use crate::base::order::Order as _;
 use crate::{
     base::table::Set,
     engine::observe::trace::{TraceEntry, TraceKind},
@@ -91,7 +92,7 @@ pub(super) fn find(notes: &Notes<'_>, cited: &[usize], subject: Option<Subject<'
         found
             .extend(trail(notes, last, is_about).into_iter().map(|index| (SIDE_CAUSES_MAX, index)));
     }
-    found.sort_by_key(|(rank, _)| *rank);
+    found.order_by_key(|(rank, _)| *rank);
     found.into_iter().map(|(_, index)| index).collect()
 }
 

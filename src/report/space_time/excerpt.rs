@@ -18,6 +18,7 @@ use super::{
 use crate::{
     base::{
         ids::EventId,
+        order::Order as _,
         table::{Set, Table},
     },
     engine::{
@@ -242,7 +243,7 @@ impl<'a> Excerpt<'a> {
                 }
         };
         let mut involved: Vec<_> = faults.iter().filter(is_involved).collect();
-        involved.sort_by_key(|fault| {
+        involved.order_by_key(|fault| {
             let to = |anchor: &usize| anchor.abs_diff((*anchor).clamp(fault.start, fault.end));
             (*horizon < fault.start, anchors.iter().map(to).min())
         });

@@ -11,6 +11,7 @@
 use super::notes::{self, Line, Notes, row_height};
 use crate::{
     base::{
+        order::Order as _,
         table::{Set, Table},
         time::{Duration, Time},
     },
@@ -168,7 +169,7 @@ fn assign_y(
             intervals.push((row, span, omitted));
         }
     }
-    intervals.sort_by_key(|&(_, span, _)| Reverse(span));
+    intervals.order_by_key(|&(_, span, _)| Reverse(span));
     let longest = intervals.first().map_or(0, |it| it.1.as_nanos());
     intervals.retain(|it| longest / GAP_RATIO_MAX <= it.1.as_nanos() || GAP_EVENTS_MIN <= it.2);
     intervals.truncate(GAPS_MAX);
@@ -198,7 +199,7 @@ fn assign_y(
 fn columns(notes: &Notes<'_>, endpoints: &Set<Endpoint>) -> Vec<Column> {
     let catalog = &notes.run.catalog;
     let mut order: Vec<Endpoint> = endpoints.iter().copied().collect();
-    order.sort_by_key(|endpoint| !notes.formatter.is_client(*endpoint));
+    order.order_by_key(|endpoint| !notes.formatter.is_client(*endpoint));
     let spacing = (420.0 / order.len().max(1) as f64).clamp(66.0, 130.0);
     let mut columns = Vec::<Column>::new();
     for endpoint in order {

@@ -15,7 +15,7 @@ use super::{
     notes::Notes,
 };
 use crate::{
-    base::{ids::EventId, table::Set},
+    base::{ids::EventId, order::Order as _, table::Set},
     engine::{
         events::signal::SignalKind,
         observe::trace::{TraceEntry, TraceKind},
@@ -56,7 +56,7 @@ impl<'a> Story<'a> {
         let run = notes.run;
         let facts = run.signals.iter().filter(|it| matches!(it.what, SignalKind::Stated(..)));
         let mut with_facts: Vec<EventId> = facts.map(|signal| signal.event).collect();
-        with_facts.sort_unstable();
+        with_facts.order();
         let mut anchors = cited(notes);
         let subject = Subject::of(notes);
         let evidence = evidence::find(notes, &anchors, subject);
@@ -149,7 +149,7 @@ impl<'a> Story<'a> {
         let range = invoked.first().map_or(0, |first| *first)..self.horizon.min(run.entries.len());
         let mut changes: Vec<usize> = range.filter(is_change).collect();
         for list in [&mut invoked, &mut changes] {
-            list.sort_by_key(|index| index.abs_diff(last.unwrap_or(0)));
+            list.order_by_key(|index| index.abs_diff(last.unwrap_or(0)));
         }
         let (first, step) = if last.is_some() { (OPERATION_DISTANCE, 2) } else { (0, 4) };
         self.starts.extend(invoked.into_iter().zip(0..).map(|(it, nth)| (first + nth * step, it)));

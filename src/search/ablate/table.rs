@@ -12,6 +12,7 @@
 //! last gap is censored.
 
 use super::{AblationResult, AblationRow, ControlFailure, Detection, StepOutcome};
+use crate::base::order::Order as _;
 use crate::{
     base::text::plural::plural,
     search::{
@@ -194,7 +195,7 @@ fn format_row(
 fn format_other_violations(others: &BTreeMap<String, u64>) -> String {
     let mut others: Vec<(&String, u64)> =
         others.iter().map(|(property, seeds)| (property, *seeds)).collect();
-    others.sort_by_key(|&(property, seeds)| (std::cmp::Reverse(seeds), property));
+    others.order_by_key(|&(property, seeds)| (std::cmp::Reverse(seeds), property));
     others.iter().map(|(property, _)| property.as_str()).collect::<Vec<_>>().join(", ")
 }
 

@@ -20,6 +20,7 @@ use super::{
 use crate::{
     base::{
         ids::{EventId, NodeId},
+        order::Order as _,
         table::Table,
         time::{Duration, Time},
     },
@@ -435,7 +436,7 @@ fn partition_sides(nodes: usize) -> Vec<Vec<NodeId>> {
             if other.len() < own.len() { other } else { own }
         })
         .collect();
-    sides.sort_by_key(|side| (side.len(), side.clone()));
+    sides.order_by_key(|side| (side.len(), side.clone()));
     sides
 }
 

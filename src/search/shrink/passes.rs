@@ -10,6 +10,7 @@
 //! is found.
 
 use super::{Shrinker, freeze};
+use crate::base::order::Order as _;
 use crate::{
     engine::{faults::script::RandomDecision, observe::trace::TraceKind},
     scenario::{
@@ -230,7 +231,7 @@ fn class_of(fault: &Fault) -> &'static str {
 
 fn classes(faults: &[Fault]) -> Vec<&'static str> {
     let mut classes: Vec<_> = faults.iter().map(class_of).collect();
-    classes.sort_unstable();
+    classes.order();
     classes.dedup();
     classes
 }

@@ -18,7 +18,7 @@ use super::{
     script::{describe_decision, describe_delivery, describe_fault, describe_message},
 };
 use crate::{
-    base::{quantity::Probability, sampler::Distribution, time::Duration},
+    base::{order::Order as _, quantity::Probability, sampler::Distribution, time::Duration},
     checkers::Verdict,
     engine::{
         faults::{
@@ -290,7 +290,7 @@ fn message_changes(failing: &FailingRun<'_>, detail: &Refinement) -> Vec<Change>
         };
         suspects.push((Reverse(rank), *key, fate));
     }
-    suspects.sort_by_key(|(rank, ..)| *rank);
+    suspects.order_by_key(|(rank, ..)| *rank);
     let deliver = |(_, key, fate)| {
         let message = message_line(&run.catalog, key, fate);
         let description = format!("without {}", describe_delivery(&run.protocol, &message));

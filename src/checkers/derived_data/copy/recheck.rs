@@ -8,9 +8,11 @@
 //!
 //! These stateless scans share no code with the checker.
 
+use crate::base::order::CollectTree as _;
 use crate::{
     base::{
         ids::{NodeId, NodeSet},
+        order::Order as _,
         time::Time,
     },
     checkers::support::{
@@ -107,7 +109,7 @@ fn last_commit(
     let Some((node, commit)) = commit else { return Err("no commit is cited".to_owned()) };
     ensure(evidence::is_up(signals, node), "the source is down")?;
     let commits = row_facts(signals, node, commit.key).into_iter().filter(|row| row.is_source);
-    let by_number: BTreeMap<u64, RowFact> = commits.map(|row| (row.number, row)).collect();
+    let by_number: BTreeMap<u64, RowFact> = commits.map(|row| (row.number, row)).collect_tree();
     let last = by_number.values().rfind(|row| signals[row.position].at <= cutoff || exempts(row));
     ensure(last == Some(&commit), "it is not the last commit of its key")?;
     ensure(signals[commit.position].at <= cutoff, "it has time still")?;
@@ -132,7 +134,7 @@ fn exposers(signals: &[Signal], key: u32) -> Vec<NodeId> {
     let rows = evidence::emitted_facts(signals).filter_map(|(at, ..)| row_fact_at(signals, at));
     let exposed = rows.filter(|(_, row)| !row.is_source && row.key == key);
     let mut copies: Vec<NodeId> = exposed.map(|(copy, _)| copy).collect();
-    copies.sort();
+    copies.order();
     copies.dedup();
     copies
 }

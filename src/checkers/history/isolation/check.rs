@@ -20,6 +20,7 @@ use super::{
     visibility,
     windows::{PassOutcome, WindowedSearch},
 };
+use crate::base::order::Order as _;
 use crate::{checkers::history::STATES_MAX, checkers::support::verdicts::pluralize};
 
 /// Checks a transaction log against an isolation level.
@@ -294,7 +295,7 @@ impl IsolationChecker<'_> {
         };
         let mut components: Vec<Vec<u32>> =
             graph.cyclic_components().iter().map(transactions_of).collect();
-        components.sort_by_key(Vec::len);
+        components.order_by_key(Vec::len);
         components
     }
 
@@ -310,7 +311,7 @@ impl IsolationChecker<'_> {
             (writer.ended.unwrap_or(writer.invoked).rank, *txn)
         };
         let mut writers: Vec<u32> = marked(&self.included).collect();
-        writers.sort_unstable_by_key(end);
+        writers.order_by_key(end);
         for access in writers.iter().flat_map(|txn| log.accesses_of(*txn)) {
             let Access::Write(version) = *access else { continue };
             if !std::mem::replace(&mut is_known[version as usize], true) {
@@ -388,7 +389,7 @@ fn apply_commit_order(log: &TransactionLog, orders: &mut VersionOrders, found: &
         let rest = &mut order[object.longest.len()..];
         let at: Vec<usize> = (0..rest.len()).filter(|at| position(rest[*at]).is_some()).collect();
         let mut moved: Vec<u32> = at.iter().map(|at| rest[*at]).collect();
-        moved.sort_by_key(|version| position(*version));
+        moved.order_by_key(|version| position(*version));
         at.iter().zip(moved).for_each(|(at, version)| rest[*at] = version);
     }
 }

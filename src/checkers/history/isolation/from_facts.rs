@@ -14,6 +14,7 @@ use super::log::{
     Access, NONE, Object, ObjectKind, Transaction, TransactionLog, TransactionOutcome, Version,
 };
 use crate::base::list::List;
+use crate::base::order::Order as _;
 use crate::{base::time::Time, checkers::history::calls::EventPosition};
 
 /// A transaction that changed values.
@@ -110,7 +111,7 @@ fn add_transactions(
         .flat_map(|reported| [Some(reported.begun), reported.ended])
         .flatten()
         .collect();
-    instants.sort();
+    instants.order();
     instants.dedup();
     for (reported, own) in transactions.iter().zip(accesses) {
         // Within an instant, invocations precede responses, so touching intervals are concurrent.

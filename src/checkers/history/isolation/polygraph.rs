@@ -17,6 +17,7 @@ use super::{
     search::RealTimeMode,
     sessions::session_order,
 };
+use crate::base::order::order_by_number;
 use std::ops::Range;
 
 /// Limits on the polygraph's nodes and undecided writer pairs, whose tables take a few hundred
@@ -340,7 +341,7 @@ fn real_time_edges(
     };
     let transaction = |index: &u32| &log.transactions[set[*index as usize] as usize];
     let mut begun: Vec<u32> = (0..set.len() as u32).collect();
-    begun.sort_unstable_by_key(|index| transaction(index).invoked.rank);
+    order_by_number(&mut begun, |index| transaction(index).invoked.rank);
     let mut ended: Vec<(u32, u32)> = begun
         .iter()
         .filter_map(|index| Some((transaction(index).ended?.rank + slack, *index)))

@@ -12,6 +12,7 @@ use super::{
     log::TransactionLog,
     read_anomalies::ReadAnomaly,
 };
+use crate::base::order::Order as _;
 use std::collections::VecDeque;
 
 /// An isolation anomaly and the transactions that exhibit it.
@@ -118,7 +119,7 @@ pub(super) fn describe_steps(log: &TransactionLog, steps: &[Step]) -> (Vec<u32>,
 /// Returns the edges of the shortest cycle found within the budget.
 fn shortest_cycle(graph: &DependencyGraph, components: &[Vec<u32>]) -> Vec<Edge> {
     let mut components: Vec<&Vec<u32>> = components.iter().collect();
-    components.sort_by_key(|component| component.len());
+    components.order_by_key(|component| component.len());
     let mut component_of = vec![u32::MAX; graph.nodes as usize];
     for (id, component) in (0..).zip(&components) {
         component.iter().for_each(|node| component_of[*node as usize] = id);
@@ -128,7 +129,7 @@ fn shortest_cycle(graph: &DependencyGraph, components: &[Vec<u32>]) -> Vec<Edge>
         component != u32::MAX && component == component_of[edge.to as usize]
     };
     let mut edges: Vec<Edge> = graph.edges.iter().filter(inner).copied().collect();
-    edges.sort_by_key(|edge| edge.from);
+    edges.order_by_key(|edge| edge.from);
     let (mut best, mut budget): (Vec<Edge>, usize) = (Vec::new(), STEPS_MAX);
     let mut search = CycleSearch {
         graph,

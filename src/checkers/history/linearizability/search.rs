@@ -23,6 +23,7 @@
 //! which limit it hit. Spare vector capacity may double the actual memory use.
 
 use super::models::{SequentialSpec, StateId};
+use crate::base::order::order_by_number;
 use crate::{base::list::List, checkers::history::calls::Call};
 use timeline::{BitAssignment, Timeline};
 use visited::VisitedSet;
@@ -106,7 +107,7 @@ impl<'s, O: SequentialSpec> Search<'s, O> {
     fn new(calls: &[Call], object: &'s mut O) -> Self {
         let mut by_end: List<u32> = (0..calls.len() as u32).collect();
         by_end.retain(|&call| calls[call as usize].ended.is_some());
-        by_end.sort_unstable_by_key(|&call| calls[call as usize].end_rank());
+        order_by_number(&mut by_end, |&call| calls[call as usize].end_rank());
         let mut ends = List::filled(u32::MAX, calls.len());
         for (&call, index) in by_end.iter().zip(0..) {
             ends[call as usize] = index;

@@ -15,6 +15,7 @@
 //! Limits: histories with very many reads of large sets are not split.
 
 use super::{find_linearization, relevant_calls, search::SearchOutcome};
+use crate::base::order::{Order as _, order_by_number};
 use crate::checkers::history::{
     ModelConfig,
     calls::{Action, Call, History, ObservedList, Value},
@@ -46,7 +47,7 @@ pub(crate) fn find_element_violation(
             action: Action::Contains(element, seen.binary_search(&element).is_ok()),
             ..**call
         }));
-        projection.sort_unstable_by_key(|call| call.invoked.rank);
+        order_by_number(&mut projection, |call| call.invoked.rank);
         let initial =
             rules.initial.iter().filter(|&&present| present == element).copied().collect();
         let result = find_linearization(
@@ -98,7 +99,7 @@ type SplitCalls<'c> = (Vec<(Value, Call)>, Vec<(&'c Call, Vec<Value>)>);
 fn split<'c>(history: &History, calls: &'c [Call]) -> SplitCalls<'c> {
     let single_element = calls.iter().filter_map(|call| Some((element_of(call.action)?, *call)));
     let mut by_element: Vec<(Value, Call)> = single_element.collect();
-    by_element.sort_by_key(|(element, _)| *element);
+    by_element.order_by_key(|(element, _)| *element);
     let reads = calls.iter().filter_map(|call| match call.action {
         Action::ReadSet(ObservedList::One(list)) => {
             let mut seen = history.elements_of(list).to_vec();

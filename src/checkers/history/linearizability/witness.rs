@@ -17,6 +17,7 @@
 use super::{
     ObjectVerdict, check_object, find_linearization, key_name, models::Model, relevant_calls,
 };
+use crate::base::order::Order as _;
 use crate::{
     checkers::history::{
         ModelConfig, Proof,
@@ -144,7 +145,7 @@ impl<'h> Minimizer<'h> {
     fn shortest_illegal_prefix(&mut self, calls: Vec<Call>) -> Vec<Call> {
         let mut ends: Vec<u32> =
             calls.iter().filter_map(|call| call.ended).map(|end| end.rank).collect();
-        ends.sort_unstable();
+        ends.order();
         let (mut legal, mut illegal) = (0, ends.len());
         let mut shortest = calls;
         while legal + 1 < illegal {

@@ -18,6 +18,7 @@
 use super::{
     AccessKind, CallPair, Guarantee, GuaranteeResult, build_proof, session_events, session_pairs,
 };
+use crate::base::order::Order as _;
 use crate::checkers::history::{
     calls::{Action, Call, History, ObservedList, Value},
     linearizability::key_name,
@@ -82,7 +83,7 @@ fn maximal_reads(history: &History, calls: &[Call]) -> Vec<usize> {
     let is_read = |call: &usize| AccessKind::Reads.matches(calls[*call].action);
     let mut reads: Vec<usize> = (0..calls.len()).filter(is_read).collect();
     // In lexicographic order, a prefix of any list is also a prefix of its immediate successor.
-    reads.sort_by(|&one, &other| list(history, &calls[one]).cmp(list(history, &calls[other])));
+    reads.order_by(|&one, &other| list(history, &calls[one]).cmp(list(history, &calls[other])));
     let mut maximal = Vec::new();
     for (index, &read) in reads.iter().enumerate() {
         let next = reads.get(index + 1).map(|&next| list(history, &calls[next]));

@@ -12,6 +12,7 @@
 //! Limits: every value between the bounds is accepted, even if no subset of the adds has that sum.
 
 use super::{Call, InvariantResult, Workload, WorkloadError, anomaly, canonical_text, integer};
+use crate::base::order::{CollectTree as _, Order as _, order_by_number};
 use crate::checkers::{
     history::{
         isolation::{Anomaly, TransactionSummary},
@@ -77,7 +78,7 @@ pub(super) fn check(
         let value = if is_read && value == RawValue::Null { initial } else { integer(&value)? };
         Ok(Some(Operation { key: canonical_text(key), is_read, value }))
     })?;
-    calls.sort_by(|one, other| one.operation.key.cmp(&other.operation.key));
+    calls.order_by(|one, other| one.operation.key.cmp(&other.operation.key));
     let (mut out_of_bounds, mut decrease) = (None, None);
     let (mut add_count, mut bounded, mut ordered) = (0, 0, 0);
     for counter in calls.chunk_by(|one, other| one.operation.key == other.operation.key) {
@@ -148,11 +149,11 @@ impl AddSums {
 fn find_out_of_bounds(calls: &[Counted], adds: &[&Counted], initial: i128) -> Option<Anomaly> {
     let all = AddSums::new(adds);
     let mut by_process = adds.to_vec();
-    by_process.sort_by_key(|add| add.process);
+    order_by_number(&mut by_process, |add| add.process);
     let by_process = by_process.chunk_by(|one, other| one.process == other.process);
     // For each process, its adds by rank, and the sums of those so far in program order.
     let mut own: BTreeMap<u32, (AddSums, [i128; 4])> =
-        by_process.map(|adds| (adds[0].process, (AddSums::new(adds), [0; 4]))).collect();
+        by_process.map(|adds| (adds[0].process, (AddSums::new(adds), [0; 4]))).collect_tree();
     calls.iter().enumerate().find_map(|(index, call)| {
         if !call.operation.is_read {
             let (amount, (_, so_far)) = (call.operation.value, own.get_mut(&call.process)?);
@@ -196,7 +197,7 @@ fn find_out_of_bounds(calls: &[Counted], adds: &[&Counted], initial: i128) -> Op
 /// read. `reads` is in invocation order.
 fn with_greatest_predecessor<'c>(reads: &[&'c Counted]) -> Vec<[&'c Counted; 2]> {
     let mut by_end = reads.to_vec();
-    by_end.sort_by_key(|read| read.end_rank());
+    order_by_number(&mut by_end, |read| read.end_rank());
     let (mut ended, mut greatest) = (by_end.into_iter().peekable(), None::<&Counted>);
     let mut previous = BTreeMap::new();
     let pairs = reads.iter().filter_map(|&read| {

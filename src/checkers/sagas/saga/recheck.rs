@@ -11,6 +11,7 @@
 //!
 //! Limits: a step and its compensation must be on the same node.
 
+use crate::base::order::Order as _;
 use crate::{
     checkers::support::evidence::{self, IndexedSignal, ensure},
     engine::events::{
@@ -39,7 +40,7 @@ fn surviving_facts(signals: &[Signal]) -> Vec<Fact> {
     let nodes = evidence::nodes(signals).into_iter();
     let mut surviving: Vec<(usize, Fact)> =
         nodes.flat_map(|node| evidence::facts_since_restart(signals, node)).collect();
-    surviving.sort_by_key(|(position, _)| *position);
+    surviving.order_by_key(|(position, _)| *position);
     surviving.into_iter().map(|(_, fact)| fact).collect()
 }
 

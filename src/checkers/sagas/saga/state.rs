@@ -13,7 +13,7 @@
 //! counts as compensable and without dependencies.
 
 use crate::{
-    base::{digest::StableHasher, ids::NodeId, list::List},
+    base::{digest::StableHasher, ids::NodeId, list::List, order::Order as _},
     engine::events::{
         facts::{Fact, SagaOutcome, StepKind},
         signal::Signal,
@@ -235,7 +235,7 @@ impl SagaState {
                 steps.push(step);
             }
         }
-        steps.sort_unstable();
+        steps.order();
         steps.dedup();
         steps
     }

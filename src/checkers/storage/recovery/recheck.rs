@@ -8,6 +8,7 @@
 //! signals directly after the recovery. No code is shared with the checkers' incremental state.
 
 use super::{ACKNOWLEDGED, IDEMPOTENT, PREFIX, READ, REFUSAL};
+use crate::base::order::Order as _;
 use crate::{
     base::ids::{NodeId, OpId},
     checkers::{
@@ -127,7 +128,7 @@ pub(crate) fn recoveries(cited: &[IndexedSignal]) -> Vec<(usize, NodeId, u64)> {
         _ => None,
     };
     let mut found: Vec<_> = cited.iter().filter_map(recovered).collect();
-    found.sort();
+    found.order();
     found
 }
 
@@ -156,7 +157,7 @@ fn last_of_each(values: &[WriteId]) -> Vec<WriteId> {
         last.retain(|(known, _)| *known != key);
         last.push((key, value));
     }
-    last.sort_unstable();
+    last.order();
     last
 }
 

@@ -14,6 +14,7 @@
 use crate::{
     base::{
         ids::{NodeId, TxnId},
+        order::Order as _,
         table::Table,
     },
     checkers::support::evidence::{self, IndexedSignal, ensure},
@@ -92,7 +93,7 @@ fn applied_writes(signals: &[Signal], node: NodeId) -> Vec<(usize, Fact)> {
             _ => {}
         }
     }
-    applied_writes.sort_by_key(|&(at, _)| at);
+    applied_writes.order_by_key(|&(at, _)| at);
     applied_writes
 }
 

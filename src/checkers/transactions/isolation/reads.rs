@@ -18,6 +18,7 @@ use crate::{
     base::{
         ids::{NodeId, TxnId},
         list::List,
+        order::Order as _,
         table::{DenseMap, Table},
     },
     checkers::support::{verdicts::Violation, wording::witness},
@@ -103,7 +104,7 @@ impl TxnLog {
                 evidence: [two[0].signal, two[1].signal],
             }));
         }
-        positions.sort_unstable();
+        positions.order();
         let last_write = |of: (NodeId, u32, TxnId)| {
             let end = positions.partition_point(|(write, _)| *write <= of);
             positions[..end].last().filter(|(write, _)| *write == of).map(|(_, index)| *index)
@@ -139,7 +140,7 @@ impl TxnLog {
 /// Returns the shortest cycle, if any.
 fn shortest_cycle(edges: &[DependencyEdge]) -> Option<Vec<DependencyEdge>> {
     let mut edges = prune_acyclic(edges);
-    edges.sort_by_key(|edge| edge.from);
+    edges.order_by_key(|edge| edge.from);
     let mut starts: Vec<TxnId> = edges.iter().map(|edge| edge.from).collect();
     starts.dedup();
     let cycles = starts.into_iter().filter_map(|start| shortest_cycle_through(start, &edges));
@@ -149,7 +150,7 @@ fn shortest_cycle(edges: &[DependencyEdge]) -> Option<Vec<DependencyEdge>> {
 /// Repeatedly removes transactions without predecessors (Kahn 1962). Usually no edge remains.
 fn prune_acyclic(edges: &[DependencyEdge]) -> Vec<DependencyEdge> {
     let mut ends: List<(TxnId, TxnId)> = edges.iter().map(|edge| (edge.from, edge.to)).collect();
-    ends.sort_unstable();
+    ends.order();
     let mut in_degree: DenseMap<TxnId, u32> = DenseMap::new();
     for edge in edges {
         in_degree.entry_or_default(edge.from);

@@ -17,6 +17,7 @@
 use crate::{
     base::{
         ids::{NodeId, TxnId},
+        order::Order as _,
         table::PagedMap,
         time::Time,
     },
@@ -122,7 +123,7 @@ fn read_forbidden_value(write: &OrderedWrite, all: &[OrderedWrite], level: Level
     let on_key = || all.iter().filter(|other| other.location == write.location);
     let mut applied: Vec<&OrderedWrite> =
         on_key().filter(|other| other.commit_order.is_some()).collect();
-    applied.sort_by_key(|other| (other.commit_order, other.index));
+    applied.order_by_key(|other| (other.commit_order, other.index));
     let own = applied.iter().position(|other| other.index == write.index).unwrap_or(0);
     let (earlier, later) = applied.split_at(own);
     let initial = on_key().next().map_or(0, |first| first.before);
@@ -178,7 +179,7 @@ fn has_write_cycle(
 
 /// Returns whether `came_before` has a cycle among `txns`.
 fn has_cycle(mut txns: Vec<TxnId>, precedes: impl Fn(TxnId, TxnId) -> bool) -> bool {
-    txns.sort();
+    txns.order();
     txns.dedup();
     // A transaction without a predecessor is in no cycle.
     while let Some(free) =

@@ -10,6 +10,7 @@
 //! A class of one looks like an unpacked archive, so it needs `--each`.
 
 use super::workspace::Workspace;
+use crate::base::order::Order as _;
 use crate::course::load::Course;
 use std::{fs, path::Path};
 
@@ -35,7 +36,7 @@ pub(super) fn list(root: &Path, course: &Course) -> Vec<Submission> {
         }
         found.push(Submission { name, workspace: open(&path, course) });
     }
-    found.sort_by(|one, other| one.name.cmp(&other.name));
+    found.order_by(|one, other| one.name.cmp(&other.name));
     found
 }
 

@@ -8,6 +8,7 @@
 //! The progress file is only a convenience and does not affect grades. A student's work is never
 //! overwritten: `reset` makes backups.
 
+use crate::base::order::Order as _;
 use crate::{
     base::table::Table,
     cli::support::{file_io, walk},
@@ -83,7 +84,7 @@ impl Workspace {
         let nested = fs::read_dir(&self.root).into_iter().flatten().flatten();
         let mut nested: Vec<PathBuf> =
             nested.map(|entry| entry.path().join(&exercise.folder).join(file)).collect();
-        nested.sort();
+        nested.order();
         let in_root = is_unambiguous.then(|| self.root.join(file));
         let mut candidates = std::iter::once(default_path.clone()).chain(nested).chain(in_root);
         candidates.find(|path| path.exists()).unwrap_or(default_path)

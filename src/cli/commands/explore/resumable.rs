@@ -62,7 +62,7 @@ pub(super) fn explore_scenario(
         None => catch_panic(|| Frontier::new(model, &arguments.options()))
             .map_err(SearchError::Panic)?,
     };
-    let (ran, memory_limit_hit) = search_with_progress(arguments, |_, watch| {
+    let (ran, memory_limit_hit) = search_with_progress(environment, arguments, |_, watch| {
         threads::run(&mut frontier, plan, &world, thread_count(arguments.jobs), watch)
     });
     let path = arguments.checkpoint.as_ref().filter(|_| ran.is_ok() && frontier.is_resumable());
@@ -79,12 +79,17 @@ pub(super) fn explore_scenario(
         Err(_) => {}
     }
     let (explored, memory_limit_hit) =
-        catch_panic(|| explore_sequentially(arguments, model)).map_err(SearchError::Panic)?;
+        catch_panic(|| explore_sequentially(environment, arguments, model))
+            .map_err(SearchError::Panic)?;
     Ok(SearchResult { explored, memory_limit_hit, saved: None })
 }
 
-fn explore_sequentially(arguments: &Arguments, model: &WorldModel) -> (ExploreResult, Option<u64>) {
-    search_with_progress(arguments, |options, watch| {
+fn explore_sequentially(
+    environment: &Environment<'_>,
+    arguments: &Arguments,
+    model: &WorldModel,
+) -> (ExploreResult, Option<u64>) {
+    search_with_progress(environment, arguments, |options, watch| {
         breadth_first(model, options, &mut |progress| {
             if model.refused().is_some() { ControlFlow::Break(()) } else { watch(progress) }
         })

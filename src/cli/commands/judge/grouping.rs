@@ -15,6 +15,7 @@ use super::{
     input::Files,
     sources::{self, HistorySource},
 };
+use crate::base::order::Order as _;
 use crate::{
     base::time::{Duration, Time},
     checkers::history::parse::events::{EventLog, HistoryOptions, LogFile, Order},
@@ -127,7 +128,7 @@ fn check_overlap(sources: &[HistorySource], options: &HistoryOptions) -> Result<
         Some((period.filter(is_wall_clock)?, source.name()))
     };
     let mut periods: Vec<_> = files.filter_map(period).collect();
-    periods.sort_by_key(|(period, _)| *period.start());
+    periods.order_by_key(|(period, _)| *period.start());
     match periods.windows(2).find(|pair| pair[1].0.start() <= pair[0].0.end()) {
         Some([(_, first), (_, second)]) => Err(format!(
             "{first} and {second} overlap in time, and the files share process names: add --files \
@@ -190,7 +191,7 @@ fn doubt(outlines: &[Outline], joined: &HistorySource, options: &HistoryOptions)
     let doubt = match periods {
         None => "no times".to_owned(),
         Some(mut periods) => {
-            periods.sort_by_key(|period| *period.start());
+            periods.order_by_key(|period| *period.start());
             let (mut end, mut pause) = (*periods[0].end(), Duration::ZERO);
             for period in &periods {
                 pause = pause.max(period.start().saturating_since(end));

@@ -11,6 +11,7 @@ use super::{
     node_logs::{result_json, result_row},
     output::HistoryReport,
 };
+use crate::base::order::Order as _;
 use crate::{
     checkers::{
         CheckResult, Verdict,
@@ -102,7 +103,7 @@ pub(super) fn find_logs(paths: &[PathBuf]) -> Result<LogFiles, String> {
         let entries =
             std::fs::read_dir(path).and_then(|all| all.map(|it| Ok(it?.path())).collect());
         let mut entries: Vec<PathBuf> = entries.map_err(|error| failed_to_read(path, &error))?;
-        entries.sort();
+        entries.order();
         let export = path.join(EXPORT_FILE);
         let has_export = export.is_file() && is_export(&export).unwrap_or(false);
         for entry in entries {

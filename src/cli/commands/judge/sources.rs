@@ -12,6 +12,8 @@
 //! only the most detailed format is used. Symlinks are followed only when given as arguments, since
 //! `store/latest` duplicates a sibling run.
 
+use crate::base::order::CollectTree as _;
+use crate::base::order::Order as _;
 use crate::{
     base::text::encoding::{decode_bytes, normalize_spaces},
     checkers::history::parse::{
@@ -88,7 +90,7 @@ pub(super) fn find_sources(paths: &[PathBuf]) -> Result<Vec<HistorySource>, Stri
         }
     }
     let fact_logs: BTreeSet<&PathBuf> =
-        found.iter().filter(|it| it.ends_with(FACTS_FILE)).collect();
+        found.iter().filter(|it| it.ends_with(FACTS_FILE)).collect_tree();
     let has_facts = |path: &PathBuf| {
         let facts = path.with_file_name(FACTS_FILE);
         *path != facts && fact_logs.contains(&facts)
@@ -169,7 +171,7 @@ fn collect_histories(folder: &Path, found: &mut Vec<PathBuf>) -> std::io::Result
         return Ok(());
     }
     let mut entries = std::fs::read_dir(folder)?.collect::<Result<Vec<_>, _>>()?;
-    entries.sort_by_key(std::fs::DirEntry::file_name);
+    entries.order_by_key(std::fs::DirEntry::file_name);
     for entry in entries {
         let (path, kind) = (entry.path(), entry.file_type()?);
         let extension =

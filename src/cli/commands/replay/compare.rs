@@ -9,6 +9,7 @@
 //! A divergence is reported as the first differing event on each side. Its cause is inferred: a
 //! different engine version (epoch), an edited scenario or, if neither applies, changed code.
 
+use crate::base::order::Order as _;
 use crate::{
     cli::support::{address::ResolvedRun, embedded},
     engine::observe::trace::ENGINE_EPOCH,
@@ -210,7 +211,7 @@ fn changed_verdicts(recorded: &[(String, String)], replayed: &[(String, String)]
     };
     let mut properties: Vec<&String> =
         recorded.iter().chain(replayed).map(|(name, _)| name).collect();
-    properties.sort();
+    properties.order();
     properties.dedup();
     let both =
         properties.iter().map(|name| (name, verdict(recorded, name), verdict(replayed, name)));

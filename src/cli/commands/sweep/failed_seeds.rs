@@ -8,6 +8,7 @@
 //! replaces only the entries of its own scenarios, so concurrent sweeps do not lose updates.
 
 use super::vary::Override;
+use crate::base::order::Order as _;
 use crate::{
     cli::support::{file_io, paths::canonical_path},
     search::sweep::SweepHeader,
@@ -67,7 +68,7 @@ impl FailedSeeds {
         let known = self.failed.iter().filter(|f| f.scenario == scenario && f.edits == edits);
         let seeds = known.flat_map(|failed| &failed.seeds).filter_map(|seed| seed.parse().ok());
         let mut seeds: Vec<u64> = seeds.collect();
-        seeds.sort_unstable();
+        seeds.order();
         seeds.dedup();
         seeds
     }

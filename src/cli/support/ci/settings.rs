@@ -17,6 +17,7 @@
 
 use crate::{
     base::{
+        order::Order as _,
         text::{
             decode::decode_all,
             diagnostic::{Code, Diagnostic},
@@ -153,7 +154,7 @@ pub(crate) fn load(text: &str) -> Result<CiSettings, Vec<Diagnostic>> {
     if validator.errors.is_empty() {
         return Ok(CiSettings { profiles, quarantine });
     }
-    validator.errors.sort_by_key(|diagnostic| diagnostic.span);
+    validator.errors.order_by_key(|diagnostic| diagnostic.span);
     Err(validator.errors)
 }
 

@@ -6,6 +6,7 @@
 //!   n1      1 1 1 2 2 2 3                  ..2  3
 //! ```
 
+use crate::base::order::Order as _;
 use crate::base::table::{Set, Table};
 use std::ops::RangeInclusive;
 
@@ -82,7 +83,7 @@ pub(super) fn fold(
     let longest = logs.iter().map(|(log, _)| log.last_index()).max().unwrap_or(0);
     let mut term_ends: Vec<Index> =
         logs.iter().flat_map(|(log, _)| log.0.iter().map(|last| last.index)).collect();
-    term_ends.sort_unstable_by(|a, b| b.cmp(a));
+    term_ends.order_by(|a, b| b.cmp(a));
     let differ_after = |index: &Index| {
         let mut terms = logs.iter().filter_map(|(log, _)| log.term_at(index + 1));
         terms.next().is_some_and(|first| terms.any(|term| term != first))

@@ -6,7 +6,7 @@
 
 use super::log::{EntryId, Index, Log, Predecessors, Term};
 use crate::{
-    base::{ids::NodeId, table::Set, time::Time},
+    base::{ids::NodeId, order::Order as _, table::Set, time::Time},
     checkers::{
         Verdict, Witness,
         rules::{EventIndex, EventTypes, Events as _, Field, Recorder, Value},
@@ -233,7 +233,7 @@ fn choose_moments(run: &Run, events: &[Event]) -> Vec<(usize, Moment)> {
     let chosen = earlier.chain(later).take(MOMENTS_MAX.saturating_sub(moments.len()));
     // Elections go first, so that the stable sort keeps the end last.
     moments.splice(..0, chosen.map(|(count, event)| (count, event.moment(run))));
-    moments.sort_by_key(|(count, _)| *count);
+    moments.order_by_key(|(count, _)| *count);
     moments
 }
 

@@ -18,6 +18,7 @@ use super::{
     },
     scene::{GREEN, Group, Item, Lane, Plot, Scene, Style, YELLOW},
 };
+use crate::base::order::Order as _;
 use crate::{
     base::time::Time,
     report::text::{clip, plural, wrap},
@@ -145,7 +146,7 @@ impl Label {
 /// Places the labels of a lane, and counts those without room in `dropped`.
 fn place_labels(lane: &Lane, axis: Axis, dropped: &mut usize) -> Vec<Label> {
     let mut items: Vec<&Item> = lane.items.iter().filter(|item| !item.label.is_empty()).collect();
-    items.sort_by_key(|item| item.since);
+    items.order_by_key(|item| item.since);
     let mut labels: Vec<Label> = Vec::new();
     for item in items {
         let (text, is_cited) = (label_text(item), !item.citations.is_empty());
@@ -280,7 +281,7 @@ impl Painter<'_, '_> {
 
     /// Draws a vertical line, except for one line of text at each of `gaps`.
     fn vertical(&self, x: i32, (mut from, to): (i32, i32), mut gaps: Vec<i32>, style: ShapeStyle) {
-        gaps.sort_unstable();
+        gaps.order();
         for gap in gaps.into_iter().filter(|gap| *gap < to).chain([to + 2]) {
             if from < gap - 2 {
                 self.line(vec![(x, from), (x, gap - 2)], style);
@@ -328,7 +329,7 @@ impl Painter<'_, '_> {
         let rule = vec![(14, top - LANE_GAP / 2), (RIGHT, top - LANE_GAP / 2)];
         self.line(rule, MUTED.mix(0.2).stroke_width(1));
         let mut items: Vec<&Item> = lane.items.iter().collect();
-        items.sort_by_key(|item| (Reverse(item.until.is_some()), item.since));
+        items.order_by_key(|item| (Reverse(item.until.is_some()), item.since));
         items.dedup_by_key(|item| (self.axis.extent(item), style(item)));
         for item in items {
             let (from, to) = self.axis.extent(item);

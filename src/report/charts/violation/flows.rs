@@ -12,6 +12,7 @@ use super::{
     events::{Event, Evidence},
     scene::{EVENT, Group, Item, Plot, Scene, YELLOW},
 };
+use crate::base::order::Order as _;
 use crate::{
     base::time::Time,
     engine::observe::trace::{TraceEntry, TraceKind},
@@ -63,7 +64,7 @@ pub(super) fn scene(evidence: &Evidence<'_>) -> Option<Scene> {
     evidence.is_about(&["delivery.", "publication.", "saga.", "progress"]).then_some(())?;
     let flow = FLOWS.iter().find(|it| evidence.declares(it.start) && evidence.declares(it.end))?;
     let mut ops: Vec<i64> = evidence.cited().filter_map(|event| event.int("op")).collect();
-    ops.sort_unstable();
+    ops.order();
     ops.dedup();
     if ops.is_empty() {
         return None;
@@ -75,10 +76,10 @@ pub(super) fn scene(evidence: &Evidence<'_>) -> Option<Scene> {
         ops.extend(
             started.iter().take(index + NEIGHBOURS + 1).skip(index.saturating_sub(NEIGHBOURS)),
         );
-        ops.sort_unstable();
+        ops.order();
         ops.dedup();
     }
-    ops.sort_by_key(|op| started.iter().position(|it| it == op));
+    ops.order_by_key(|op| started.iter().position(|it| it == op));
     let mut scene = Scene::new(flow.topic);
     scene.plots.extend(cited_balance(evidence));
     for op in ops {

@@ -15,6 +15,7 @@ use super::{
 use crate::{
     base::{
         ids::NodeId,
+        order::Order as _,
         time::{Duration, Time},
     },
     engine::observe::trace::Recording,
@@ -84,7 +85,7 @@ fn queues(run: &Run, plan: &Plan, end: Time) -> Option<Plot> {
     }
     let peak = |points: &[(Time, f64)]| points.iter().map(|point| point.1 as u64).max();
     plot.series.retain(|series| peak(&series.points) > Some(1));
-    plot.series.sort_by_key(|series| std::cmp::Reverse(peak(&series.points)));
+    plot.series.order_by_key(|series| std::cmp::Reverse(peak(&series.points)));
     plot.series.truncate(QUEUES_MAX);
     Some(plot)
 }

@@ -13,6 +13,7 @@ use super::super::{
 use crate::{
     base::{
         ids::EventId,
+        order::Order as _,
         time::{Duration, Time},
     },
     report::text::plural,
@@ -200,7 +201,7 @@ impl Scene {
         }
         self.lanes.retain(|lane| !lane.items.is_empty());
         self.lanes
-            .sort_by_key(|it| (it.group, (it.group != Group::Flows).then(|| it.name.clone())));
+            .order_by_key(|it| (it.group, (it.group != Group::Flows).then(|| it.name.clone())));
         let (all, mut uncited) = (self.lanes.len(), 0);
         self.lanes.retain(|lane| {
             let is_cited = lane.items.iter().any(|item| !item.citations.is_empty());

@@ -23,6 +23,7 @@ use super::{
 use crate::{
     base::{
         ids::NodeId,
+        order::Order as _,
         table::{Set, Table},
         time::Time,
     },
@@ -368,6 +369,6 @@ fn add_lag_by_copy(scene: &mut Scene, evidence: &Evidence<'_>) {
         }
     }
     // The first curve is the widest.
-    plot.series.sort_by_key(|series| series.points.iter().map(|it| -it.1 as i64).min());
+    plot.series.order_by_key(|series| series.points.iter().map(|it| -it.1 as i64).min());
     scene.plots.push(plot);
 }

@@ -14,6 +14,7 @@
 //! Limits: registers and locks only. An indeterminate call stays pending forever, unless its effect
 //! is never observed.
 
+use crate::base::order::Order as _;
 use crate::checkers::history::{
     ModelConfig,
     calls::{Action, Call, EventPosition, History, Observed, Value},
@@ -91,7 +92,7 @@ fn is_always_illegal(history: &History, calls: &[Call], config: &ModelConfig) ->
             _ => {}
         }
     }
-    values.sort();
+    values.order();
     values.dedup();
     values.into_iter().all(|value| {
         let config =
@@ -129,7 +130,7 @@ fn possible_values_after(
         Action::Release => Some(FREE),
         _ => None,
     }));
-    values.sort();
+    values.order();
     values.dedup();
     let last = calls.iter().map(Call::end_rank).max()?;
     let mut possible = Vec::new();

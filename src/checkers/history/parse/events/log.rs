@@ -16,6 +16,8 @@ use super::{
     processes::Processes,
     roles::parse_kind,
 };
+use crate::base::order::CollectTree as _;
+use crate::base::order::Order as _;
 use crate::checkers::history::{
     calls::{EventPosition, Timing},
     linearizability::models::Model,
@@ -261,7 +263,7 @@ impl EventLog {
             return;
         }
         // After a damaged line, pairing errors are likely to be its consequence.
-        let known: BTreeSet<usize> = self.damaged.iter().map(|(line, _)| *line).collect();
+        let known: BTreeSet<usize> = self.damaged.iter().map(|(line, _)| *line).collect_tree();
         let anonymous = self.errors.iter().map(|it| it.line).filter(|it| !known.contains(it)).min();
         let mut first_damaged = vec![anonymous.unwrap_or(usize::MAX); self.processes.len()];
         for &(line, process) in self.damaged.iter().filter(|_| !self.errors.is_empty()) {
@@ -359,7 +361,7 @@ impl EventLog {
         ids.for_each(|id| _ = distinct.insert(id));
         let mut names: Vec<&str> = distinct.into_iter().map(|id| self.functions.text(id)).collect();
         names.retain(|name| !name.is_empty());
-        names.sort_unstable();
+        names.order();
         names
     }
 
@@ -391,7 +393,7 @@ impl EventLog {
     pub(crate) fn finish(&self, errors: Vec<LineError>) -> Result<(), Vec<LineError>> {
         let mut all: Vec<LineError> = self.errors.iter().cloned().chain(errors).collect();
         all.extend(self.problem.clone().map(|message| LineError { line: 1, message }));
-        all.sort_by_key(|error| error.line);
+        all.order_by_key(|error| error.line);
         all.dedup();
         if all.is_empty() { Ok(()) } else { Err(all) }
     }

@@ -13,6 +13,7 @@ use super::{
     EventKind, LineError,
     log::{EventLog, HistoryOptions, StoredEvent},
 };
+use crate::base::order::order_by_number;
 use crate::{
     base::time::{Duration, Time},
     checkers::history::{
@@ -225,7 +226,7 @@ pub(super) fn explain_unpaired(log: &EventLog) -> Option<LineError> {
         return None;
     }
     let mut by_line: Vec<(usize, &StoredEvent)> = log.events.iter().enumerate().collect();
-    by_line.sort_by_key(|(_, event)| event.line);
+    order_by_number(&mut by_line, |(_, event)| event.line);
     // For each process, the position of its last event and whether that is an invocation.
     let (mut last, mut backward) = (vec![(0, false); log.processes.len()], None);
     for (position, event) in by_line {

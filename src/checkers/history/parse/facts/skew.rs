@@ -12,9 +12,11 @@
 //! after it. Besides the clocks that the witness cites, at most [`OTHER_CLOCKS_MAX`] are moved.
 
 use super::FactLog;
+use crate::base::order::CollectTree as _;
 use crate::{
     base::{
         ids::{ClientId, EventId, NodeId},
+        order::Order as _,
         time::{Duration, Time},
     },
     checkers::{
@@ -59,14 +61,14 @@ pub(super) struct SkewTest<'a> {
 impl<'a> SkewTest<'a> {
     pub(super) fn new(log: &'a FactLog, property: &'a str, witness: &'a Witness) -> Self {
         let cited = resolve_citations(witness, &log.signals).unwrap_or_default();
-        let cited = cited.into_iter().map(|(index, _)| index).collect();
+        let cited = cited.into_iter().map(|(index, _)| index).collect_tree();
         Self { log, property, witness, clocks: clocks(&log.signals), cited }
     }
 
     /// Describes a clock error of at most `bound` that invalidates the witness.
     pub(super) fn doubt(&self, checker: &mut dyn Checker, bound: Duration) -> Option<String> {
         let cited = self.cited_clocks();
-        let all: BTreeSet<Clock> = self.clocks.iter().flatten().copied().collect();
+        let all: BTreeSet<Clock> = self.clocks.iter().flatten().copied().collect_tree();
         let clocks = cited.iter().chain(all.difference(&cited).take(OTHER_CLOCKS_MAX));
         let error = errors(clocks, bound).find(|error| !self.survives(checker, *error))?;
         Some(self.describe(error))
@@ -84,7 +86,7 @@ impl<'a> SkewTest<'a> {
     }
 
     fn cited_clocks(&self) -> BTreeSet<Clock> {
-        self.cited.iter().filter_map(|&index| self.clocks[index]).collect()
+        self.cited.iter().filter_map(|&index| self.clocks[index]).collect_tree()
     }
 
     fn describe(&self, ClockError { clock, is_ahead, by }: ClockError) -> String {
@@ -106,7 +108,7 @@ impl<'a> SkewTest<'a> {
             (Signal { at, ..signal }, is_delayed)
         };
         let mut signals: Vec<_> = (0..self.log.signals.len()).map(corrected).collect();
-        signals.sort_by_key(|(signal, is_delayed)| (signal.at, *is_delayed));
+        signals.order_by_key(|(signal, is_delayed)| (signal.at, *is_delayed));
         let signals: Vec<Signal> = signals.into_iter().map(|(signal, _)| signal).collect();
         let end = RunSummary { end: delayed(self.log.end.end), ..self.log.end };
         let results = self.log.run(checker, &signals, &end);
@@ -130,7 +132,7 @@ fn errors<'c>(
 }
 
 fn cited_events(witness: &Witness) -> BTreeSet<EventId> {
-    witness.citations.iter().map(|citation| citation.event).collect()
+    witness.citations.iter().map(|citation| citation.event).collect_tree()
 }
 
 fn clocks(signals: &[Signal]) -> Vec<Option<Clock>> {

@@ -7,6 +7,7 @@
 //! ```
 
 use super::{super::selection::Subject, Arguments, Code, ERRORS_MAX, HistoryReport};
+use crate::base::order::CollectTree as _;
 use crate::{
     base::{table::Set, time::Duration},
     checkers::history::parse::events::{EventLog, LineError, Order},
@@ -81,7 +82,11 @@ impl Reading {
             warnings: log.warnings.clone(),
             violation_warnings,
             ignored_fields: log.ignored_fields.clone(),
-            names: log.processes.renamed().map(|(number, it)| (number, it.to_owned())).collect(),
+            names: log
+                .processes
+                .renamed()
+                .map(|(number, it)| (number, it.to_owned()))
+                .collect_tree(),
             numbering: files.map(|(name, before)| format!("{name} from #{}", before + 1)).collect(),
         }
     }

@@ -12,6 +12,7 @@
 //! Limits: native histograms and summaries are not read.
 
 use super::{Arguments, MILLION, Measured, excerpt, list_some};
+use crate::base::order::Order as _;
 use crate::{
     base::text::plural::plural,
     base::{table::Table, time::Duration},
@@ -153,7 +154,7 @@ fn parse_series(text: &str) -> Option<(Series, &str)> {
     loop {
         rest = rest.trim_start_matches([' ', '\t', ',']);
         if let Some(rest) = rest.strip_prefix('}') {
-            labels.sort();
+            labels.order();
             return Some((Series { name, labels }, rest));
         }
         let (label, quoted) = rest.split_once('=')?;
@@ -208,7 +209,7 @@ fn sum(selected: &[(Series, Vec<Bucket>)]) -> Result<Vec<Bucket>, String> {
     let mut total: Vec<Bucket> = Vec::new();
     for (series, buckets) in selected {
         let (series, mut buckets) = (excerpt(&series.to_string()), buckets.clone());
-        buckets.sort_by(|one, other| one.bound.total_cmp(&other.bound));
+        buckets.order_by(|one, other| one.bound.total_cmp(&other.bound));
         for (lower, Bucket { line, bound, count }) in buckets.iter().zip(&buckets[1..]) {
             if *bound <= lower.bound {
                 return Err(format!(

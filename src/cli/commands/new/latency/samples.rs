@@ -9,6 +9,7 @@
 //! Limits: numbers have no thousands separators.
 
 use super::{Arguments, MILLION, Measured, Unit, excerpt, list_some};
+use crate::base::order::Order as _;
 use crate::{base::text::plural::plural, base::time::Duration};
 
 /// The shares, in millionths, at which the samples are summarized. The tail gets more of them.
@@ -53,7 +54,7 @@ pub(super) fn read(text: &str, arguments: &Arguments) -> Result<Measured, String
     if samples.is_empty() {
         return Err("there are no samples; write one latency per row".to_owned());
     }
-    samples.sort_unstable();
+    samples.order();
     let count = samples.len() as u64;
     // A share with less than one sample on either side says nothing that the extremes do not.
     let is_supported = |&share: &u64| {
