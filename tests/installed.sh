@@ -3,10 +3,11 @@
 #
 #   clone ──cargo install --git file://…──▶ program ──▶ empty folder: list · run · sweep · study · …
 #   cargo package ──unpacked──cargo install --path──▶ program ──▶ the same
+#   sdk/python ──maturin──▶ wheel ──pip, without Rust──▶ new node · a sweep finds the starter's bug
 #
 # HOME and CARGO_HOME are new, so nothing of this machine helps; crates come from the registry. What is
-# committed is what is installed. Takes two release builds: `.ci/run --installed` does both,
-# `tests/installed.sh git` or `tests/installed.sh package` one of the two.
+# committed is what is installed. Each way takes a release build: `.ci/run --installed` does all three,
+# and `tests/installed.sh git`, `package` or `wheel` does one.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -87,13 +88,42 @@ from_package() {
     use "$home/package/bin/splitbrain" "$unpacked"
 }
 
+from_wheel() {
+    say "From the wheel"
+    python3 -m venv "$home/builder"
+    time "$home/builder/bin/pip" wheel --quiet --wheel-dir "$home/wheels" "$home/clone/sdk/python"
+    ls -l "$home"/wheels/*.whl | awk '{ print "wheel", $5 / 1000000, "MB" }'
+    python3 -m venv "$home/venv"
+    mkdir "$home/python"
+    (
+        cd "$home/python"
+        # Only the environment's own programs, so neither cargo nor another splitbrain.
+        PATH=$home/venv/bin
+        time pip install --quiet --no-index "$home"/wheels/*.whl
+        python3 -I -c 'import splitbrain.service; print("SDK", splitbrain.__file__)'
+        splitbrain new node demo
+        # The node must run on the installed SDK, and not only on the copy beside it.
+        python3 -c 'import shutil; shutil.rmtree("demo/splitbrain")'
+        local status=0 result
+        result=$(splitbrain sweep demo/register.ron -n 200 --program 'python3 demo/node.py') || status=$?
+        printf '%s\n' "$result"
+        if [[ $status != 1 || $result != *linearizable*VIOLATED* ]]; then
+            echo "error: the sweep did not find the starter's bug (exit code $status)" >&2
+            exit 1
+        fi
+    )
+}
+
 case "${1:-all}" in
-git | package | all)
+git | package | wheel | all)
     git -c init.defaultBranch=main clone --quiet . "$home/clone"
     # A clone of a worktree has the branch of the repository.
     git -C "$home/clone" checkout --quiet -B installed "$(git rev-parse HEAD)"
     ;;
 *) sed -n '2,/^set/{/^set/d;s/^# \{0,1\}//;p}' "${BASH_SOURCE[0]}" && exit 2 ;;
 esac
-[ "${1:-all}" = package ] || from_git
-[ "${1:-all}" = git ] || from_package
+for way in git package wheel; do
+    if [[ ${1:-all} = all || $1 = "$way" ]]; then
+        "from_$way"
+    fi
+done

@@ -1,11 +1,15 @@
 # splitbrain in GitHub Actions. Copy it to .github/workflows/splitbrain.yml.
 #
+#   install builds the program once, unless the cache has it, and hands it to the other jobs
 #   change  the swarms, the same seeds for everybody, in four parts
 #   judge   merges the parts whatever became of them, and runs every scenario once
 #   night   the swarms, seeds of their own for every night, as many as there is time
 #
 # A failure is an annotation on the scenario's line, a case of the test report, a page in the
 # summary, and, from the night, a folder with the shrunk scenario and its picture.
+#
+# By default it builds the crate in your repository. If you have only scenarios, set the repository
+# variable SPLITBRAIN_SOURCE to `--git URL --rev COMMIT`, with splitbrain's URL and a release.
 name: splitbrain
 
 on:
@@ -14,8 +18,28 @@ on:
     - cron: "17 3 * * *"
 
 jobs:
+  install:
+    runs-on: ubuntu-latest
+    env:
+      SOURCE: ${{ vars.SPLITBRAIN_SOURCE || '--path .' }}
+    steps:
+      - uses: actions/checkout@v7
+      - id: cache
+        uses: actions/cache@v6
+        with:
+          path: .splitbrain
+          key: splitbrain-${{ runner.os }}-${{ vars.SPLITBRAIN_SOURCE || hashFiles('Cargo.*', 'build.rs', 'src/**') }}
+      - if: steps.cache.outputs.cache-hit != 'true'
+        run: xargs cargo install --locked --root .splitbrain <<< "$SOURCE"
+      - uses: actions/upload-artifact@v7
+        with:
+          name: program
+          path: .splitbrain/bin
+          include-hidden-files: true
+
   change:
     if: github.event_name == 'pull_request'
+    needs: install
     runs-on: ubuntu-latest
     strategy:
       fail-fast: false
@@ -23,15 +47,15 @@ jobs:
         part: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v7
-      - &cache
-        uses: actions/cache@v6
+      - &download
+        uses: actions/download-artifact@v8
         with:
-          path: |
-            ~/.cargo/registry
-            target
-          key: splitbrain-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}-${{ github.sha }}
-          restore-keys: splitbrain-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}-
-      - run: cargo install --path . --locked
+          name: program
+          path: .splitbrain/bin
+      - &path
+        run: |
+          chmod +x .splitbrain/bin/*
+          echo "$PWD/.splitbrain/bin" >> "$GITHUB_PATH"
       # A part that finds something, or runs out of time, still hands its lines over: judge has the last
       # word. `timeout` tells the sweep to end before GitHub ends the step, of which only the shell would hear.
       - timeout-minutes: 60
@@ -50,8 +74,8 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v7
-      - *cache
-      - run: cargo install --path . --locked
+      - *download
+      - *path
       - uses: actions/download-artifact@v8
         with:
           path: parts
@@ -68,11 +92,12 @@ jobs:
 
   night:
     if: github.event_name == 'schedule'
+    needs: install
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v7
-      - *cache
-      - run: cargo install --path . --locked
+      - *download
+      - *path
       - run: splitbrain sweep scenarios/*/swarm*.ron --profile night --rotate ${{ github.sha }}-${{ github.run_id }} --artifacts reports/failures --format github --junit reports/splitbrain.xml
       - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}

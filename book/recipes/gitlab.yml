@@ -1,24 +1,40 @@
 # splitbrain in GitLab CI. Copy it to .gitlab-ci.yml, or include it from there.
 #
+#   install builds the program once, unless the cache has it, and hands it to the other jobs
 #   change  the swarms, the same seeds for everybody, in four parts
 #   judge   merges the parts whatever became of them, and runs every scenario once
 #   night   the swarms, seeds of their own for every night, as many as there is time
 #
 # `--partition ci` reads CI_NODE_INDEX and CI_NODE_TOTAL, which `parallel` sets. A failure is a case
 # of the test report, which merge requests show.
-stages: [sweep, judge]
+stages: [install, sweep, judge]
 
 variables:
-  CARGO_HOME: $CI_PROJECT_DIR/.cargo
+  # The crate in your repository. If you have only scenarios, write `--git URL --rev COMMIT`, with
+  # splitbrain's URL and a release.
+  SPLITBRAIN_SOURCE: --path .
 
 default:
   image: rust:latest
-  cache:
-    key:
-      files: [Cargo.lock]
-    paths: [.cargo/registry, target]
   before_script:
-    - cargo install --path . --locked --root /usr/local
+    - export PATH=$CI_PROJECT_DIR/.splitbrain/bin:$PATH
+
+install:
+  stage: install
+  rules:
+    - if: $CI_PIPELINE_SOURCE == "merge_request_event" || $CI_PIPELINE_SOURCE == "schedule"
+  cache:
+    key: splitbrain
+    paths: [.splitbrain]
+  script:
+    - |
+      wanted="$SPLITBRAIN_SOURCE $(git ls-files --stage 'Cargo.*' build.rs src | sha256sum)"
+      if [ "$(cat .splitbrain/source 2>/dev/null)" != "$wanted" ]; then
+        cargo install $SPLITBRAIN_SOURCE --locked --force --root .splitbrain
+        echo "$wanted" > .splitbrain/source
+      fi
+  artifacts:
+    paths: [.splitbrain/bin]
 
 change:
   stage: sweep
@@ -30,8 +46,8 @@ change:
   script:
     - mkdir -p parts
     # A part that finds something, or runs out of time, still hands its lines over: judge has the last
-    # word. `timeout` tells the sweep to end before GitLab ends the script, with the installation in it.
-    - timeout 30m splitbrain sweep scenarios/*/swarm*.ron -n 2000 --partition ci --format jsonl > parts/$CI_NODE_INDEX.jsonl || case $? in 1|3|124|130) ;; *) exit 1 ;; esac
+    # word. `timeout` tells the sweep to end before GitLab ends the script.
+    - timeout 45m splitbrain sweep scenarios/*/swarm*.ron -n 2000 --partition ci --format jsonl > parts/$CI_NODE_INDEX.jsonl || case $? in 1|3|124|130) ;; *) exit 1 ;; esac
   artifacts:
     when: always
     paths: [parts]

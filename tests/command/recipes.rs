@@ -178,7 +178,7 @@ fn a_kubernetes_part_forwards_sigterm_to_its_sweep() {
 fn commands(recipe: &str) -> Vec<String> {
     let lines = recipe.lines().filter_map(|line| {
         let line = line.trim().trim_start_matches("- ").trim_start_matches("run: ");
-        let line = ["timeout 50m ", "timeout 30m "].iter().fold(line, |line, limit| {
+        let line = ["timeout 50m ", "timeout 45m "].iter().fold(line, |line, limit| {
             line.strip_prefix(limit).unwrap_or(line) // It is the system's.
         });
         line.starts_with("splitbrain ").then_some(line)
@@ -206,6 +206,7 @@ fn the_commands_of_every_service_are_commands_of_this_program() {
         let recipe = recipe(name);
         let yaml: Yaml = serde_yaml_ng::from_str(&recipe).unwrap();
         assert!(yaml.as_mapping().is_some(), "{name}");
+        assert_eq!(recipe.matches("cargo install").count(), 1, "{name} installs once");
         let commands = commands(&recipe);
         assert_eq!(commands.len(), 4, "{name}: {commands:?}");
         for command in commands {

@@ -1,0 +1,115 @@
+# Builds the archives, the wheels and the site for a tag. actionlint accepts this file, but it has
+# never run, and the program has not been tested on macOS or Windows.
+#
+#   tag v* ──▶ build (each platform) ──▶ draft: a draft release with the archives and wheels
+#          └─▶ site: the book and the playground ──▶ GitHub Pages
+#
+# A manual run builds everything and publishes nothing. Nothing is uploaded to a package registry.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  build:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { runner: ubuntu-24.04, target: x86_64-unknown-linux-gnu, manylinux: "2_28" }
+          - { runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-gnu, manylinux: "2_28" }
+          - { runner: ubuntu-24.04, target: x86_64-unknown-linux-musl, manylinux: musllinux_1_2 }
+          - { runner: macos-15, target: aarch64-apple-darwin }
+          - { runner: macos-15-intel, target: x86_64-apple-darwin }
+          - { runner: windows-2025, target: x86_64-pc-windows-msvc }
+    runs-on: ${{ matrix.runner }}
+    env:
+      NAME: splitbrain-${{ matrix.target }}
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - uses: PyO3/maturin-action@v1
+        with:
+          working-directory: sdk/python
+          target: ${{ matrix.target }}
+          manylinux: ${{ matrix.manylinux || 'off' }}
+          args: --release --out ../../wheels
+      - name: Pack the wheel's program as an archive
+        run: |
+          python -m zipfile --extract wheels/*.whl unpacked
+          mkdir dist "$NAME"
+          cp unpacked/*.data/scripts/splitbrain* README.md LICENSE-* "$NAME"
+          chmod +x "$NAME"/splitbrain*
+          cp wheels/*.whl dist
+          if [ "$RUNNER_OS" = Windows ]; then
+            python -m zipfile --create "dist/$NAME.zip" "$NAME"
+          else
+            tar -czf "dist/$NAME.tar.gz" "$NAME"
+          fi
+      - name: Check that the program reproduces the README's run
+        run: |
+          hash=$("$NAME/splitbrain" run two_phase_commit/coordinator_dies_in_the_window --format json |
+            python -c 'import json, sys; print(json.load(sys.stdin)[0]["trace_hash"])')
+          grep "$hash" tests/golden/hashes.txt
+      - uses: actions/upload-artifact@v7
+        with:
+          name: ${{ env.NAME }}
+          path: dist
+
+  draft:
+    if: github.ref_type == 'tag'
+    needs: build
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+      GH_REPO: ${{ github.repository }}
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          path: dist
+          pattern: splitbrain-*
+          merge-multiple: true
+      - working-directory: dist
+        run: |
+          sums=$(sha256sum -- *)
+          echo "$sums" > SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes -- *
+
+  site:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v7
+      - run: |
+          rustup target add wasm32-unknown-unknown
+          cargo install mdbook wasm-opt --locked
+          book/playground/build.sh site
+      - uses: actions/upload-pages-artifact@v4
+        with:
+          path: site
+
+  pages:
+    if: github.ref_type == 'tag'
+    needs: [build, site]
+    runs-on: ubuntu-24.04
+    permissions:
+      pages: write
+      id-token: write
+    environment:
+      name: github-pages
+      url: ${{ steps.deploy.outputs.page_url }}
+    steps:
+      - id: deploy
+        uses: actions/deploy-pages@v4
