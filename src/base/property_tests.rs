@@ -3,9 +3,16 @@
 //! The seed is fixed, so a test fails on every machine or on none. `PROPTEST_RNG_SEED=7 cargo test`
 //! draws other cases.
 
-use proptest::test_runner::{Config, RngSeed};
+use proptest::test_runner::{Config, FileFailurePersistence, RngSeed};
 
-/// Returns a configuration that runs `cases` cases from a fixed seed.
+/// One file for all tests. By default it is named after the test's source file, and is silently
+/// ignored once that file moves.
+const SAVED_CASES: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/proptest-regressions/cases.txt");
+
+/// Returns a configuration that runs the saved cases, and then `cases` cases from a fixed seed.
 pub(crate) fn seeded(cases: u32) -> Config {
-    Config { cases, rng_seed: RngSeed::Fixed(1), ..Config::default() }
+    assert!(std::path::Path::new(SAVED_CASES).is_file(), "{SAVED_CASES} has moved");
+    let failure_persistence = Some(Box::new(FileFailurePersistence::Direct(SAVED_CASES)) as _);
+    Config { cases, rng_seed: RngSeed::Fixed(1), failure_persistence, ..Config::default() }
 }

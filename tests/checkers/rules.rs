@@ -4,6 +4,7 @@
 //!   swarm × seeds × { with, without the guarding step } ──▶ built-in property ═══ its rule
 //! ```
 
+use crate::amount::amount;
 use splitbrain::{
     base::ids::Seed,
     checkers::{CheckResult, Verdict},
@@ -15,7 +16,7 @@ use splitbrain::{
     },
 };
 
-const SEEDS: u64 = if cfg!(debug_assertions) { 40 } else { 1_000 };
+const SEEDS: u64 = amount(3, 40, 1_000);
 
 fn try_load(scenario: &str, sets: &[(&str, &str)]) -> Result<Plan, LoadError> {
     let path = format!("{}/scenarios/{scenario}.ron", env!("CARGO_MANIFEST_DIR"));

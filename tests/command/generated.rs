@@ -222,7 +222,7 @@ fn thousands_of_generated_inputs_are_read_or_refused() {
 }
 
 #[test]
-#[ignore = "it takes minutes"]
+#[cfg_attr(debug_assertions, ignore = "takes minutes; run it with --release")]
 fn a_million_generated_inputs_are_read_or_refused() {
     meets(1_000_000);
 }

@@ -13,6 +13,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+use crate::amount::amount;
 use serde_json::Value;
 use std::{
     fs,
@@ -80,7 +81,7 @@ fn build(home: &Path, arguments: &[&str]) -> String {
 fn built() -> &'static (PathBuf, PathBuf) {
     static BUILT: OnceLock<(PathBuf, PathBuf)> = OnceLock::new();
     BUILT.get_or_init(|| {
-        let profile = if cfg!(debug_assertions) { "dev" } else { "release" };
+        let profile = amount("dev", "full", "release");
         build(root(), &["--example", "box_office", "--profile", profile]);
         let program = format!("box_office{}", std::env::consts::EXE_SUFFIX);
         let folder = Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap();

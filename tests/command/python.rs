@@ -8,12 +8,13 @@
 
 mod services;
 
+use crate::amount::amount;
 use crate::programs::{Folder, assert_says};
 use splitbrain::search::summary::shell_quote;
 use std::{fs, io::Write as _, path::Path, process::Command};
 
 /// The number of seeds in which a correct node must hold.
-const SEEDS: &str = if cfg!(debug_assertions) { "8" } else { "100" };
+const SEEDS: &str = amount("2", "8", "100");
 
 /// A folder that `new node` wrote, and the command that runs its `node.py`.
 struct Project {

@@ -7,6 +7,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+use crate::amount::amount;
 use serde_json::Value;
 use std::{
     fs,
@@ -79,7 +80,7 @@ fn a_sweep_finds_the_bug_of_the_starter_and_one_line_fixes_it() {
         r#"Call(to: "psp.charge", idempotency_key: "order")"#,
     );
     fs::write(home.join("shop.ron"), fixed).unwrap();
-    let seeds = if cfg!(debug_assertions) { 30 } else { 2_000 };
+    let seeds = amount(3, 30, 2_000);
     let held = call(&home, 0, &format!("sweep shop.ron -n {seeds}"));
     assert!(!held.contains("not exercised") && !held.contains("no effect"), "{held}");
     assert_has(&call(&home, 2, "new system shop.ron"), &["shop.ron already exists"]);

@@ -14,6 +14,7 @@
 
 #![allow(dead_code, reason = "each test binary uses a part of it")]
 
+use crate::amount::amount;
 use splitbrain::{
     base::ids::Seed,
     checkers::{CheckResult, Verdict},
@@ -27,11 +28,13 @@ use splitbrain::{
 use std::{collections::BTreeMap, fs};
 
 /// How many seeds of a swarm are proved.
-pub(crate) const SEEDS: u64 = if cfg!(debug_assertions) { 500 } else { 10_000 };
+pub(crate) const SEEDS: u64 = amount(25, 500, 10_000);
 /// A step that nobody missed by then bears no load.
 const ABLATED_SEEDS_MAX: u64 = 3_000;
+/// The number of steps of each protocol that are omitted. Some omissions take thousands of seeds.
+const OMITTED_STEPS_MAX: usize = amount(2, usize::MAX, usize::MAX);
 /// How many seeds a twin holds at least, however soon its step is missed.
-const TWIN_SEEDS_MIN: u64 = 50;
+const TWIN_SEEDS_MIN: u64 = amount(2, 50, 50);
 
 /// The text of a scenario below `scenarios/`: of `wal/swarm`, say.
 pub(crate) fn text(path: &str) -> String {
@@ -161,7 +164,7 @@ impl Pattern {
         let registry = Registry::built_in();
         let protocol = registry.protocols().find(|protocol| protocol.name() == self.protocol);
         let mut missed = Vec::new();
-        for step in protocol.expect("it is built in").steps() {
+        for step in protocol.expect("it is built in").steps().iter().take(OMITTED_STEPS_MAX) {
             let stage = stage(step.name);
             let Some(seed) = self.first_fall(stage, step) else {
                 missed.push(step.name);

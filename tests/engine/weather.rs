@@ -9,6 +9,7 @@
 //! promise: they overtake, they end with the healing, they share all other draws, and two-phase
 //! commit survives each of them.
 
+use crate::amount::amount;
 use splitbrain::{
     base::{
         ids::Seed,
@@ -145,7 +146,7 @@ fn swizzled_links_hold_messages_and_let_them_go_at_once() {
 
 #[test]
 fn two_phase_commit_survives_every_weather() {
-    let seeds = if cfg!(debug_assertions) { 300 } else { 3_000 };
+    let seeds = amount(30, 300, 3_000);
     for weather in ALONE {
         let plan = plan(SWARM, &[("weather", weather)]);
         let mut runner = plan.runner();

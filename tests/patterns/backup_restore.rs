@@ -5,6 +5,7 @@
 //!   markers, recovery point and time ──▶ closed forms  small_cut.ron ──explore──▶ golden counts
 //! ```
 
+use crate::amount::amount;
 use crate::pattern::{Pattern, SEEDS, hold};
 use splitbrain::{
     base::{
@@ -28,7 +29,7 @@ use std::ops::ControlFlow;
 const BACKUP: Pattern = Pattern { folder: "backup_restore", protocol: "BackupRestore" };
 
 fn assert_swarm_holds(name: &str, rules: usize) {
-    let seeds = if cfg!(debug_assertions) { 150 } else { SEEDS };
+    let seeds = amount(10, 150, SEEDS);
     let held = hold(&BACKUP.scenario(name, &[]), seeds);
     held.assert_exercised(4, seeds * 6 / 10).assert_effective(rules, seeds / 20);
     held.assert_crashes_inside(seeds / 4, seeds / 20);

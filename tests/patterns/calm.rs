@@ -7,10 +7,11 @@
 //! Who tries a pattern begins here, so all that it promises is checked, and that everyone is answered.
 //! Only the load differs: what is in step at ten requests a second may stumble over itself at a hundred.
 
+use crate::amount::amount;
 use crate::pattern::{hold, plan};
 use splitbrain::{engine::sim::runner::ProtocolFactory, scenario::registry::Registry};
 
-const SEEDS: u64 = if cfg!(debug_assertions) { 3 } else { 100 };
+const SEEDS: u64 = amount(1, 3, 100);
 
 /// What the pattern itself suggests to begin with, at another rate.
 fn scenario(protocol: &dyn ProtocolFactory, rate: &str, seconds: u64) -> String {

@@ -4,6 +4,7 @@
 //!   a swarm without its faults, with chaos ──▶ holds · fails without a step · freezes to the same run
 //! ```
 
+use crate::amount::amount;
 use crate::pattern::{falls, is_violated, scenario};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
@@ -70,7 +71,7 @@ fn classes(plan: &Plan, seeds: u64) -> BTreeSet<&'static str> {
 
 #[test]
 fn chaos_finds_nothing_in_a_correct_protocol() {
-    let seeds = if cfg!(debug_assertions) { 100 } else { 10_000 };
+    let seeds = amount(3, 100, 10_000);
     for folder in PROTOCOLS {
         // A crash loop dead-letters an event, which these two protocols declare as an exception.
         let has_dead_letters = ["cdc", "data_sync"].contains(&folder);

@@ -11,6 +11,7 @@
 //! Optimized, ten thousand seeds are proved; without optimization a few hundred. Counts of states were
 //! read off and change with the protocol and with the broker.
 
+use crate::amount::amount;
 use crate::pattern::{Pattern, SEEDS, falls, hold};
 use splitbrain::{
     base::ids::Seed,
@@ -22,7 +23,7 @@ use splitbrain::{
 use std::ops::ControlFlow;
 
 /// Without optimization a quarter of the seeds is enough.
-const SHARE: u64 = if cfg!(debug_assertions) { 4 } else { 1 };
+const SHARE: u64 = amount(1, 4, 1);
 
 const DATA_SYNC: Pattern = Pattern { folder: "data_sync", protocol: "DataSync" };
 

@@ -9,6 +9,7 @@
 //! guard, which explains some of its numbers and not all. Where the numbers are the same, that is
 //! demanded too. No number here may be changed to make a test green.
 
+use crate::amount::amount;
 use splitbrain::explore::{
     breadth_first::{
         OnViolation, Progress, SearchEnd, SearchOptions, SearchReport, Symmetry, breadth_first,
@@ -369,7 +370,7 @@ fn what_a_model_cannot_be_is_refused_with_a_reason() {
 #[test]
 #[expect(clippy::disallowed_types, reason = "this is about wall time")]
 fn two_phase_generates_millions_of_states_a_second() {
-    let size = if cfg!(debug_assertions) { 5 } else { 7 };
+    let size = amount(4, 5, 7);
     let mut best = 0;
     for _ in 0..5 {
         let begin = std::time::Instant::now();

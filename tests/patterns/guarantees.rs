@@ -14,6 +14,7 @@
 //! `SPLITBRAIN_TRIALS=full` runs at least 4,000 combinations of 25 seeds, as an optimized build does
 //! by default. `SPLITBRAIN_TRIALS=500` runs 500 for each stage, and `500..600` that part of them.
 
+use crate::amount::amount;
 use crate::pattern::{falls, scenario, text};
 use splitbrain::{
     base::ids::Seed,
@@ -48,8 +49,7 @@ fn sizes() -> (Range<usize>, u64) {
             let (start, end) = trials.split_once("..").unwrap_or(("0", trials));
             (number(start)..number(end), 25)
         }
-        Err(_) if cfg!(debug_assertions) => (0..40, 10),
-        Err(_) => (0..TRIALS_FULL, 25),
+        Err(_) => (0..amount(4, 40, TRIALS_FULL), amount(2, 10, 25)),
     }
 }
 

@@ -5,6 +5,7 @@
 //!   a scenario per step × seeds, the step ablated ──▶ the property that the step's doc names falls
 //! ```
 
+use crate::amount::amount;
 use crate::pattern::{Pattern, SEEDS, hold, plan};
 use splitbrain::{
     base::ids::Seed,
@@ -20,7 +21,7 @@ const LOCKING: Pattern = Pattern { folder: "locking", protocol: "Locking" };
 #[test]
 fn transfers_are_as_if_one_came_after_the_other_whatever_the_scheme() {
     for swarm in ["swarm", "swarm_locks", "swarm_leases"] {
-        let seeds = if cfg!(debug_assertions) { SEEDS / 2 } else { SEEDS };
+        let seeds = amount(SEEDS, SEEDS / 2, SEEDS);
         let held = hold(&LOCKING.scenario(swarm, &[]), seeds);
         held.assert_exercised(4, seeds / 4).assert_effective(6, seeds / 20);
         held.assert_crashes_inside(seeds / 4, seeds / 20);

@@ -8,11 +8,12 @@
 //! Brooker 2015, Exponential Backoff and Jitter: each hop takes |Normal(10, 2)| ms, and the pause before
 //! attempt n+1 is at most 5·2ⁿ ms and 2 s. A mean may be off by four standard errors.
 
+use crate::amount::amount;
 use crate::pattern::plan;
 use splitbrain::base::ids::Seed;
 
 /// How many runs there are of each kind.
-const RUNS: u64 = if cfg!(debug_assertions) { 150 } else { 5_000 };
+const RUNS: u64 = amount(150, 150, 5_000);
 /// The published simulator averages this many runs for each entry of the table.
 const TABLE_RUNS: f64 = 100.0;
 

@@ -5,8 +5,7 @@
 //!   NAME_ground_truth   published numbers, closed forms  explorer_counts     published state counts
 //! ```
 //!
-//! Most of it is short without optimization and long with it: `.ci/run` names the modules that run
-//! a second time there, so what they need is best kept in this program.
+//! Most tests here choose their number of seeds with `amount`.
 
 #[path = "../common/amount.rs"]
 mod amount;

@@ -78,7 +78,7 @@ fn a_writer_and_a_reader_are_exhausted_with_a_crash_a_loss_a_copy_and_with_every
 }
 
 #[test]
-#[ignore = "minutes and gigabytes: cargo test --release --test patterns -- --ignored quorum_explored"]
+#[cfg_attr(debug_assertions, ignore = "takes minutes and gigabytes; run it with --release")]
 fn a_writer_and_two_readers_are_exhausted_and_no_order_breaks_the_register() {
     let plan = scenario("quorum/small_register", &[]);
     assert_eq!(counts(&plan, multiset(3, [0, 0, 0])), (37_008_490, 258_628_248, 43));

@@ -91,7 +91,7 @@ fn every_scenario_breaks_only_what_it_says_it_breaks_in_many_seeds() {
 }
 
 #[test]
-#[ignore = "minutes: cargo test --release --test patterns -- --ignored quorum_swarm"]
+#[cfg_attr(debug_assertions, ignore = "takes minutes; run it with --release")]
 fn every_scenario_breaks_only_what_it_says_it_breaks_in_ten_thousand_seeds() {
     QUORUM.assert_scenarios_break_only_what_they_say(SEEDS);
 }

@@ -7,6 +7,7 @@
 //!   small_election.ron ──explore──▶ exhausted, with golden counts
 //! ```
 
+use crate::amount::amount;
 use crate::pattern::{Pattern, SEEDS, falls, hold, plan};
 use splitbrain::{
     base::ids::Seed,
@@ -32,7 +33,7 @@ const SWARMS: [(&str, usize); 5] = [
 
 #[test]
 fn the_swarms_hold_and_exercise_every_property() {
-    let seeds = if cfg!(debug_assertions) { 300 } else { 100_000 };
+    let seeds = amount(10, 300, 100_000);
     for (name, rules) in SWARMS {
         let held = hold(&RAFT.scenario(name, &[]), seeds);
         held.assert_exercised(7, seeds / 4).assert_effective(rules, seeds / 10);

@@ -92,7 +92,7 @@ fn a_small_saga_is_exhausted_with_a_copy_a_crash_and_a_cancellation() {
 }
 
 #[test]
-#[ignore = "minutes and gigabytes: cargo test --release --test patterns -- --ignored saga_choreography"]
+#[cfg_attr(debug_assertions, ignore = "takes minutes and gigabytes; run it with --release")]
 fn a_saga_of_three_steps_is_exhausted_on_the_way_back() {
     let steps = r#"[(name: "order"), (name: "payment", action: Charge, after: ["order"]),
         (name: "shipping", after: ["payment"], kind: Pivot)]"#;

@@ -10,6 +10,7 @@
 //! Optimized, anomalies are counted over a thousand seeds, else over a tenth of them. Counts of
 //! states were read off and change with the protocol; whoever changes one should be able to say why.
 
+use crate::amount::amount;
 use crate::pattern::{falls, is_violated, scenario};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
@@ -202,7 +203,7 @@ impl Share {
     }
 }
 
-const ANOMALY_SEEDS: u64 = if cfg!(debug_assertions) { 100 } else { 1_000 };
+const ANOMALY_SEEDS: u64 = amount(20, 100, 1_000);
 
 fn anomalies(sets: &[(&str, &str)]) -> Anomalies {
     let plan = scenario("saga_orchestration/lost_update", &[&[("expect", "Holds")], sets].concat());

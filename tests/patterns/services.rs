@@ -5,6 +5,7 @@
 //!   one request ──▶ messages and latency, as counted along the arrows
 //! ```
 
+use crate::amount::amount;
 use crate::pattern::{Pattern, SEEDS, hold, text};
 use splitbrain::{
     base::ids::Seed,
@@ -24,7 +25,7 @@ const SERVICES: Pattern = Pattern { folder: "services", protocol: "Services" };
 
 #[test]
 fn stock_and_pages_stay_correct_under_every_fault() {
-    let seeds = if cfg!(debug_assertions) { SEEDS / 5 } else { SEEDS };
+    let seeds = amount(SEEDS, SEEDS / 5, SEEDS);
     let held = hold(&SERVICES.scenario("swarm", &[]), seeds);
     held.assert_exercised(8, seeds / 2).assert_effective(6, seeds / 10);
     for name in ["swarm_caches", "swarm_copies"] {

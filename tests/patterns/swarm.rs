@@ -10,6 +10,7 @@
 //! the step kept, which must be green. Only looking for *some* failure was rejected: a step is
 //! load-bearing when the named property falls.
 
+use crate::amount::amount;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::{CheckResult, Verdict},
@@ -22,7 +23,7 @@ use splitbrain::{
 };
 use std::collections::BTreeMap;
 
-const SEEDS: u64 = if cfg!(debug_assertions) { 1_000 } else { 10_000 };
+const SEEDS: u64 = amount(50, 1_000, 10_000);
 const ABLATED_SEEDS_MAX: u64 = 3_000;
 
 fn swarm(sets: &[(&str, String)]) -> Plan {

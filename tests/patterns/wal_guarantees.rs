@@ -8,6 +8,7 @@
 //! The table is read from the page: a kind of fault that is missing there, or promised too much, is
 //! red here. A promise between the two nodes has a case of its own, with every instant given.
 
+use crate::amount::amount;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::{CheckResult, Verdict},
@@ -24,7 +25,7 @@ use splitbrain::{
 };
 use std::{collections::BTreeSet, path::Path};
 
-const SEEDS: u64 = if cfg!(debug_assertions) { 100 } else { 1_000 };
+const SEEDS: u64 = amount(5, 100, 1_000);
 
 /// Everything that can be wrong with a disk, and the crash that shows it.
 const FAULTS: [&str; 8] =

@@ -4,6 +4,7 @@
 //!   scenario × seeds ──▶ violations ──▶ fingerprints, with a message of each
 //! ```
 
+use crate::amount::amount;
 use splitbrain::{
     base::ids::Seed,
     checkers::Verdict,
@@ -15,7 +16,7 @@ use splitbrain::{
 };
 use std::collections::BTreeMap;
 
-const SEEDS: u64 = if cfg!(debug_assertions) { 600 } else { 3_000 };
+const SEEDS: u64 = amount(60, 600, 3_000);
 
 /// The most fingerprints that one omitted step may have, over all properties that it breaks.
 const FINGERPRINTS_MAX: usize = 8;

@@ -7,6 +7,7 @@
 mod audit;
 mod backoff;
 
+use crate::amount::amount;
 use crate::property_tests::seeded;
 use audit::Audit;
 use proptest::{collection::vec, num, test_runner::TestRunner};
@@ -177,7 +178,7 @@ fn with_drawn_setting(registry: &Registry, plan: &Plan, which: u64, random: u64)
 fn failures_under_drawn_settings_keep_their_design() {
     let registry = Registry::built_in();
     let shipped = shipped_failures(&registry);
-    let cases = if cfg!(debug_assertions) { 20 } else { 100 };
+    let cases = amount(3, 20, 100);
     let audited = Cell::new(0);
     let draws = (0..shipped.len(), vec((num::u64::ANY, num::u64::ANY), 4));
     let config = proptest::test_runner::Config { max_shrink_iters: 0, ..seeded(cases) };

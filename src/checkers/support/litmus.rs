@@ -502,20 +502,35 @@ fn renamed(signals: &[Signal]) -> Vec<Signal> {
     signals.iter().map(|signal| Signal { what: what(signal.what), ..*signal }).collect()
 }
 
+fn assert_renaming_changes_no_verdict(signals: &[Signal]) {
+    for entry in built_in_definitions() {
+        let case = CheckCase { end: Time::from_secs(5), ..CheckCase::of(entry.name) };
+        let [before, after] = [signals, &renamed(signals)].map(|signals| {
+            let results = case.results(signals).into_iter();
+            let verdicts = results.map(|results| (results.verdict.word(), results.exercised));
+            verdicts.collect::<Vec<_>>()
+        });
+        assert_eq!(before, after, "{}", entry.name);
+    }
+}
+
+/// A saved case, written out because its seed gives another trace when `any_history` changes.
+#[test]
+fn renaming_changes_no_verdict_on_a_recovery_that_loses_an_acknowledged_write() {
+    assert_renaming_changes_no_verdict(&to_timed_signals(&[
+        (0, fact(C, Fact::Logged { lsn: 0, key: 0, value: 1 })),
+        (100, registers::invoke(1, 0, Operation::Write { key: 0, value: 1 })),
+        (200, registers::respond(1, None)),
+        (300, fact(C, Fact::Recovered(0))),
+    ]));
+}
+
 proptest! {
     #![proptest_config(crate::base::property_tests::seeded(256))]
     #[test]
     fn renaming_ids_changes_no_verdict_and_every_witness_passes_its_recheck(
         signals in any_history(0..40),
     ) {
-        for entry in built_in_definitions() {
-            let case = CheckCase { end: Time::from_secs(5), ..CheckCase::of(entry.name) };
-            let [before, after] = [signals.clone(), renamed(&signals)].map(|signals| {
-                let results = case.results(&signals).into_iter();
-                let verdicts = results.map(|results| (results.verdict.word(), results.exercised));
-                verdicts.collect::<Vec<_>>()
-            });
-            prop_assert_eq!(before, after, "{}", entry.name);
-        }
+        assert_renaming_changes_no_verdict(&signals);
     }
 }

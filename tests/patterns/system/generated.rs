@@ -3,11 +3,12 @@
 //! A failure names the number from which `generator` rebuilds the system.
 
 use super::generator;
+use crate::amount::amount;
 use crate::pattern::{hold, plan};
 use splitbrain::{base::ids::Seed, engine::observe::trace::Recording};
 use std::collections::BTreeMap;
 
-const SYSTEMS: u64 = if cfg!(debug_assertions) { 60 } else { 600 };
+const SYSTEMS: u64 = amount(6, 60, 600);
 
 #[test]
 fn systems_with_outboxes_and_once_per_pass_end_to_end_under_faults() {

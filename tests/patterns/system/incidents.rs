@@ -6,6 +6,7 @@
 //!   checkout.ron ──▶ holds ──one small change──▶ violates each safety rule
 //! ```
 
+use crate::amount::amount;
 use crate::pattern::{self, falls, hold, scenario};
 use splitbrain::{
     base::{ids::Seed, text::source::SyntaxTree},
@@ -13,8 +14,8 @@ use splitbrain::{
     scenario::plan::Plan,
 };
 
-const REPAIR_SEEDS: u64 = if cfg!(debug_assertions) { 20 } else { 2_000 };
-const CHECKOUT_SEEDS: u64 = if cfg!(debug_assertions) { 20 } else { 10_000 };
+const REPAIR_SEEDS: u64 = amount(2, 20, 2_000);
+const CHECKOUT_SEEDS: u64 = amount(2, 20, 10_000);
 /// The number of seeds in which a failing scenario must fail every time.
 const FAILING_SEEDS: u64 = 5;
 /// The number of seeds within which a change to the checkout must cause its violation.

@@ -5,6 +5,7 @@
 //! ```
 
 use super::plan;
+use crate::amount::amount;
 use splitbrain::{
     base::text::source::EditedText,
     explore::{
@@ -16,7 +17,7 @@ use splitbrain::{
 };
 use std::{fs, ops::ControlFlow};
 
-const STATES: u32 = if cfg!(debug_assertions) { 6_000 } else { 100_000 };
+const STATES: u32 = amount(1_000, 6_000, 100_000);
 
 fn one_crash() -> WorldOptions {
     let budgets = Budgets { crashes: 1, ..Budgets::default() };

@@ -6,6 +6,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+use crate::amount::amount;
 use crate::property_tests;
 use proptest::prelude::*;
 use serde_json::Value;
@@ -152,7 +153,7 @@ fn every_claim_about_every_shipped_failure_is_true() {
 }
 
 proptest! {
-    #![proptest_config(property_tests::seeded(if cfg!(debug_assertions) { 4 } else { 32 }))]
+    #![proptest_config(property_tests::seeded(amount(1, 4, 32)))]
 
     #[test]
     fn the_threshold_of_a_pause_follows_the_lease_that_the_user_set(

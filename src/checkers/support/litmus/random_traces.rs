@@ -121,3 +121,10 @@ proptest! {
         assert_agreement(&checks, &trace);
     }
 }
+
+/// A saved case, written out because its seed gives another trace when `any_history` changes.
+#[test]
+fn checkers_and_rechecks_agree_on_a_refusal_of_an_empty_log() {
+    let checks: Vec<&str> = built_in_definitions().iter().map(|entry| entry.name).collect();
+    assert_agreement(&checks, &to_timed_signals(&[(0, fact(C, Fact::Refuses(0)))]));
+}
