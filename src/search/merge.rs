@@ -23,7 +23,10 @@ use super::{
     sweep::{SweepHeader, SweepResult, SweepStopReason},
     sweep_stats::SweepStats,
 };
-use crate::{base::table::Table, base::text::plural::plural};
+use crate::{
+    base::table::{Set, Table},
+    base::text::plural::plural,
+};
 use std::collections::{BTreeMap, VecDeque};
 
 #[doc(hidden)]
@@ -373,16 +376,20 @@ fn describe_incomplete((name, part): &(&str, Option<ShardResults>)) -> Option<St
         .then(|| format!("{name} was stopped after {seeds}", seeds = plural(seeds, "seed")))
 }
 
-/// Describes the shards that are in no file, assuming that all files use the same shard count.
+/// Describes the shards that are in no file.
 fn describe_missing_slices(slices: &[Slice], blocks: u64) -> Option<String> {
-    let of = slices.iter().map(|slice| slice.of).max()?;
-    let expected = of.min(blocks).max(1); // Further slices have no block.
-    let has = |index: &u64| slices.iter().any(|slice| slice.index == *index && slice.of == of);
-    let first = (1..=expected).find(|index| !has(index))?;
-    let more = expected - first - slices.iter().filter(|slice| slice.index > first).count() as u64;
-    Some(match more {
+    let of = slices.first()?.of;
+    if slices.iter().any(|slice| slice.of != of) {
+        let assigned = slices.iter().map(|slice| slice.blocks(blocks)).fold(0, u64::saturating_add);
+        let missing = blocks.checked_sub(assigned).filter(|missing| *missing > 0)?;
+        return Some(format!("the files lack {} of {blocks}", plural(missing, "block")));
+    }
+    let expected = of.min(blocks); // Further slices have no block.
+    let present: Set<u64> = slices.iter().map(|it| it.index).filter(|it| *it <= expected).collect();
+    let first = (1..=expected).find(|index| !present.contains(index))?;
+    Some(match expected - present.len() as u64 - 1 {
         0 => format!("slice:{first}/{of} is in no file"),
-        _ => format!("slice:{first}/{of} and {more} more are in no file"),
+        more => format!("slice:{first}/{of} and {more} more are in no file"),
     })
 }
 
