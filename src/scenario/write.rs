@@ -18,6 +18,7 @@ use super::{
     script::{ScriptSection, ScriptText},
 };
 use crate::{
+    base::text::sanitize::sanitize,
     base::{table::Table, text::encode::encode, time::Duration},
     engine::{
         events::request_kinds::RequestKind,
@@ -109,10 +110,7 @@ impl Draft {
 
     /// Serializes the draft with the given requests and script text instead of its own.
     pub(super) fn text_with(&self, operations: &[ScriptedRequest], script: &str) -> String {
-        let mut text = String::new();
-        for line in &self.story {
-            push_fmt(&mut text, format_args!("{}\n", format!("// {line}").trim_end()));
-        }
+        let mut text: String = self.story.iter().map(|line| comment(line)).collect();
         text += "Scenario(\n";
         push_field(&mut text, "title", &quoted(&self.title));
         push_field(&mut text, "protocol", &self.protocol);
@@ -272,6 +270,12 @@ fn list(lines: &[String], depth: usize) -> String {
 /// When the value holds a float; the model's own lines do not.
 pub fn line<T: Serialize>(value: &T) -> String {
     encode(value)
+}
+
+/// Formats any text as comment lines. A line break in it starts another comment.
+pub(crate) fn comment(text: &str) -> String {
+    let line = |line: &str| format!("{}\n", format!("// {}", sanitize(line)).trim_end());
+    text.split('\n').map(line).collect()
 }
 
 fn quoted(text: &str) -> String {

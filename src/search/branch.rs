@@ -40,7 +40,7 @@ use crate::{
         registry::Registry,
         run::Run,
         script::{DeliverySpec, MessageLine, REPLY, REQUEST},
-        write::{expected, line},
+        write::{comment, expected, line},
     },
 };
 
@@ -141,12 +141,12 @@ pub fn to_scenario_file(branch: &Branch, origin: &str) -> String {
         let set = edited.set(path, &value, path);
         set.expect("a loaded scenario accepts `title` and `expect`");
     }
-    let description = branch.says.replace(char::is_control, " ");
-    format!(
-        "// A branch of {origin}: {description}.\n// The seed decides everything else, so run it \
-         with seed {}.\n//\n{}",
-        branch.run.seed, edited.text
-    )
+    let header = format!(
+        "A branch of {origin}: {}.\nThe seed decides everything else, so run it with seed {}.\n",
+        branch.says.replace(char::is_control, " "),
+        branch.run.seed
+    );
+    comment(&header) + &edited.text
 }
 
 /// Converts the latencies of a message and its duplicates into a delivery outcome.
