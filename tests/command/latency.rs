@@ -76,6 +76,54 @@ fn a_histogram_keeps_its_buckets_and_skips_the_empty_ones() {
 }
 
 #[test]
+fn quoted_names_and_other_metrics_do_not_change_a_histogram() {
+    let home = folder("exposition");
+    let buckets = |line: &str| {
+        let line = |(bound, count)| line.replace("LE", bound).replace("COUNT", count) + "\n";
+        [("0.01", "50.0"), ("0.1", "100.0"), ("+Inf", "100.0")].map(line).concat()
+    };
+    let plain = buckets(r#"rpc_bucket{le="LE"} COUNT"#);
+    let quoted = buckets(r#"{"rpc.time_bucket","a.b"="}",le="LE"} COUNT # {id="a} b"} 0.005"#);
+    for (text, options) in [
+        (format!("{plain}# TYPE token_bucket gauge\ntoken_bucket{{client=\"a\"}} NaN\n"), ""),
+        (format!("{plain}{{\"jobs.open\",queue=\"s3_bucket\",le=\"1\"}} 7\n"), ""),
+        (quoted.clone(), ""),
+        (format!("{plain}{quoted}"), "--series rpc.time"),
+        (format!("{plain}{quoted}"), r#"--series {"rpc.time","a.b"="}"}"#),
+        (buckets(r#"rpc_bucket{"a=b"="c","le"="LE"} COUNT"#), ""),
+        (buckets(r#"{le="LE",__name__="rpc_bucket"} COUNT"#), ""),
+    ] {
+        let expected = r#"Quantiles([("0%","0s"),("50%","10ms"),("100%","100ms"),])"#;
+        assert_eq!(quantiles(&home, &text, &format!("--unit s {options}")), expected, "{text}");
+    }
+    for damaged in [plain.replacen("le=", "el=", 1), quoted.replacen("le=\"", "le=", 1)] {
+        assert_has(&convert(&home, 2, &damaged, "--unit s"), &["line 1: expected"]);
+    }
+}
+
+#[test]
+fn a_unit_that_contradicts_the_name_is_a_warning() {
+    let home = folder("units");
+    let histogram =
+        |name: &str| format!("{name}_bucket{{le=\"1\"}} 5\n{name}_bucket{{le=\"+Inf\"}} 5\n");
+    for (text, stated) in [
+        ("duration_ms\n12\n".to_owned(), "ms"),
+        ("Latency (µs)\n12\n".to_owned(), "us"),
+        ("elapsedNanos\n12\n".to_owned(), "ns"),
+        (histogram("rpc_milliseconds"), "ms"),
+        (format!("# UNIT rpc microseconds\n{}", histogram("rpc")), "us"),
+    ] {
+        let option = format!("--unit {stated}");
+        assert_has(&convert(&home, 0, &text, "--unit s"), &["warning: ", &option]);
+        assert!(!convert(&home, 0, &text, &option).contains("warning"), "{text}");
+        assert_has(&convert(&home, 2, &text, ""), &[&format!("add {option}\n")]);
+    }
+    for text in ["items\n12\n", "user's wait\n12\n", "took_s\n12ms\n"] {
+        assert!(!convert(&home, 0, text, "--unit ms").contains("warning"), "{text}");
+    }
+}
+
+#[test]
 fn ambiguous_or_broken_input_is_refused_with_the_fix() {
     let home = folder("refused");
     let cases = [

@@ -54,6 +54,40 @@ enum Unit {
 }
 
 impl Unit {
+    const fn symbol(self) -> &'static str {
+        match self {
+            Self::S => "s",
+            Self::Ms => "ms",
+            Self::Us => "us",
+            Self::Ns => "ns",
+        }
+    }
+
+    /// Returns the unit that a name states, as in `took_ms`, `tookMs` or `Latency (µs) p99`.
+    fn stated_by(name: &str) -> Option<Self> {
+        let (mut words, mut previous) = (String::new(), ' ');
+        for letter in name.chars() {
+            words.extend((previous.is_lowercase() && letter.is_uppercase()).then_some(' '));
+            words.extend(letter.to_lowercase());
+            previous = letter;
+        }
+        let mut words = words.rsplit(|it: char| !it.is_alphanumeric() && it != '\'');
+        words.find_map(|word| match word {
+            "s" | "sec" | "secs" | "second" | "seconds" => Some(Self::S),
+            "ms" | "msec" | "msecs" | "millis" | "millisecond" | "milliseconds" => Some(Self::Ms),
+            "us" | "µs" | "μs" | "usec" | "usecs" | "micros" | "microsecond" | "microseconds" => {
+                Some(Self::Us)
+            }
+            "ns" | "nsec" | "nsecs" | "nanos" | "nanosecond" | "nanoseconds" => Some(Self::Ns),
+            _ => None,
+        })
+    }
+
+    /// Returns the option to suggest for numbers whose source states this unit.
+    fn option(stated: Option<Self>) -> String {
+        format!("--unit {}", stated.map_or("s, ms, us or ns", Self::symbol))
+    }
+
     /// Converts an amount, rounded to nanoseconds. Returns `None` if it is negative or too large.
     fn duration(self, amount: f64) -> Option<Duration> {
         let nanos = amount
@@ -79,6 +113,8 @@ struct Measured {
     /// Strictly increasing shares in millionths, from 0 to `MILLION`, each with its latency.
     points: Vec<(u64, Duration)>,
     source: String,
+    /// The unit that the column or the metric states, if the numbers have none of their own.
+    stated_unit: Option<Unit>,
 }
 
 pub(super) fn convert(environment: &Environment<'_>, arguments: &Arguments) -> Code {
@@ -95,8 +131,15 @@ pub(super) fn convert(environment: &Environment<'_>, arguments: &Arguments) -> C
         samples::read(&text, arguments)
     };
     match measured {
-        Ok(Measured { points, source }) => {
+        Ok(Measured { points, source, stated_unit }) => {
             environment.eprint(&format!("read {source}\n"));
+            if let Some((given, stated)) = arguments.unit.zip(stated_unit).filter(|(a, b)| a != b) {
+                let (given, stated) = (given.symbol(), stated.symbol());
+                environment.eprint(&format!(
+                    "warning: the numbers were read as {given}, but the file labels them as \
+                     {stated}: did you mean --unit {stated}?\n"
+                ));
+            }
             environment.print(&format_quantiles(&points));
             Code::AsExpected
         }

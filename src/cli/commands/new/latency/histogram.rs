@@ -7,11 +7,11 @@
 //! ```
 //!
 //! As in `histogram_quantile`, observations are spread evenly within a bucket, and the first bucket
-//! starts at zero.
+//! starts at zero. Names may be quoted, as in `{"http.duration_bucket","http.route"="/pay",…}`.
 //!
 //! Limits: native histograms and summaries are not read.
 
-use super::{Arguments, MILLION, Measured, excerpt, list_some};
+use super::{Arguments, MILLION, Measured, Unit, excerpt, list_some};
 use crate::base::order::Order as _;
 use crate::{
     base::text::plural::plural,
@@ -27,6 +27,12 @@ struct Series {
     name: String,
     /// Sorted by name. Values keep their escapes.
     labels: Vec<(String, String)>,
+}
+
+impl Series {
+    fn strip_bucket_suffix(&mut self) {
+        self.name.truncate(self.name.strip_suffix(BUCKET_SUFFIX).unwrap_or(&self.name).len());
+    }
 }
 
 impl fmt::Display for Series {
@@ -53,19 +59,38 @@ pub(super) fn is_exposition(text: &str) -> bool {
     text.lines().any(|line| is_bucket(line) || line.starts_with("# TYPE "))
 }
 
+/// Returns whether the name of a line's metric ends like that of a bucket.
 fn is_bucket(line: &str) -> bool {
     let is_name = |name: &str| name.chars().all(|it| it.is_alphanumeric() || "_:.".contains(it));
-    let name = line.split_once('{').map(|(name, _)| name.trim());
-    name.is_some_and(|name| name.ends_with(BUCKET_SUFFIX) && is_name(name))
+    match line.split_once('{').map(|(name, labels)| (name.trim(), labels)) {
+        Some(("", labels)) => {
+            let ends_name =
+                |(at, _): (usize, &str)| labels[at + BUCKET_SUFFIX.len()..].starts_with('"');
+            let named = |(series, _): (Series, _)| series.name.ends_with(BUCKET_SUFFIX);
+            parse_series(line)
+                .map_or_else(|| labels.match_indices(BUCKET_SUFFIX).any(ends_name), named)
+        }
+        Some((name, _)) => name.ends_with(BUCKET_SUFFIX) && is_name(name),
+        None => false,
+    }
+}
+
+/// Returns the value in a metric's comment, such as `histogram` in `# TYPE NAME histogram`.
+fn metadata<'t>(text: &'t str, keyword: &str, metric: &str) -> Option<&'t str> {
+    text.lines().find_map(|line| {
+        let rest = line.strip_prefix("# ")?.strip_prefix(keyword)?;
+        let (name, value) = rest.trim().rsplit_once(' ')?;
+        (name.trim().trim_matches('"') == metric).then_some(value)
+    })
 }
 
 pub(super) fn read(text: &str, arguments: &Arguments) -> Result<Measured, String> {
     let selected = select(parse(text)?, arguments)?;
     let (first, _) = &selected[0];
+    let stated_unit = Unit::stated_by(metadata(text, "UNIT", &first.name).unwrap_or(&first.name));
     let Some(unit) = arguments.unit else {
-        let hint =
-            if first.name.ends_with("_seconds") { "--unit s" } else { "--unit s, ms, us or ns" };
-        return Err(format!("the bounds of `{}` have no unit; add {hint}", first.name));
+        let (name, option) = (excerpt(&first.name), Unit::option(stated_unit));
+        return Err(format!("the bounds of `{name}` have no unit; add {option}"));
     };
     let buckets = sum(&selected)?;
     let total = buckets[buckets.len() - 1].count;
@@ -107,6 +132,7 @@ pub(super) fn read(text: &str, arguments: &Arguments) -> Result<Measured, String
     Ok(Measured {
         points: strictly_increasing(&points),
         source: format!("{total} from {name}", total = plural(total, "observation")),
+        stated_unit,
     })
 }
 
@@ -125,48 +151,69 @@ fn strictly_increasing(points: &[(f64, Duration)]) -> Vec<(u64, Duration)> {
 }
 
 fn parse(text: &str) -> Result<Table<Series, Vec<Bucket>>, String> {
-    let mut all = Table::<Series, Vec<Bucket>>::new();
+    let malformed = |line: usize, content: &str| {
+        let found = excerpt(content);
+        format!("line {line}: expected `NAME_bucket{{le=\"0.5\"}} COUNT`, found `{found}`")
+    };
+    let (mut all, mut unbounded) = (Table::<Series, Vec<Bucket>>::new(), Table::new());
     for (line, content) in (1..).zip(text.lines()).filter(|(_, content)| is_bucket(content)) {
+        let (mut series, rest) = parse_series(content).ok_or_else(|| malformed(line, content))?;
+        series.strip_bucket_suffix();
+        let Some(bound) = series.labels.iter().position(|(name, _)| name == "le") else {
+            unbounded.or_insert_with(series.name, || (line, content));
+            continue;
+        };
+        let (_, bound) = series.labels.remove(bound);
         let bucket = || {
-            let (mut series, rest) = parse_series(content)?;
-            let bound = series.labels.iter().position(|(name, _)| name == "le")?;
-            let bound: f64 = series.labels.remove(bound).1.parse().ok()?;
+            let bound: f64 = bound.parse().ok()?;
             let count: f64 = rest.split_whitespace().next()?.parse().ok()?;
             let is_valid = !bound.is_nan() && count.is_finite() && count >= 0.0;
-            is_valid.then_some((series, Bucket { line, bound, count }))
+            is_valid.then_some(Bucket { line, bound, count })
         };
-        let (series, bucket) = bucket().ok_or_else(|| {
-            format!(
-                "line {line}: expected `NAME_bucket{{le=\"0.5\"}} COUNT`, found `{}`",
-                excerpt(content)
-            )
-        })?;
-        all.entry_or_default(series).push(bucket);
+        all.entry_or_default(series).push(bucket().ok_or_else(|| malformed(line, content))?);
     }
-    Ok(all)
+    // A gauge such as `token_bucket` has no bound. Only a histogram needs one.
+    let is_histogram = |name: &String| all.keys().any(|series| series.name == *name);
+    match unbounded.iter().find(|(name, _)| is_histogram(name)) {
+        Some((_, (line, content))) => Err(malformed(*line, content)),
+        None => Ok(all),
+    }
 }
 
-/// Parses `name{label="value",…}`, and returns the rest of the text too.
+/// Parses `name{label="value",…}` or `{"name","label"="value",…}`, and returns the rest of the text
+/// too.
 fn parse_series(text: &str) -> Option<(Series, &str)> {
     let (name, mut rest) = text.split_once('{').unwrap_or((text, "}"));
-    let name = name.trim().strip_suffix(BUCKET_SUFFIX).unwrap_or(name.trim()).to_owned();
-    let mut labels = Vec::new();
+    let (mut name, mut labels) = (name.trim().trim_matches('"'), Vec::new());
     loop {
         rest = rest.trim_start_matches([' ', '\t', ',']);
         if let Some(rest) = rest.strip_prefix('}') {
             labels.order();
-            return Some((Series { name, labels }, rest));
+            return Some((Series { name: name.to_owned(), labels }, rest));
         }
-        let (label, quoted) = rest.split_once('=')?;
-        let (quoted, mut is_escaped) = (quoted.trim_start().strip_prefix('"')?, false);
-        let end = quoted.find(|letter| {
-            let is_end = letter == '"' && !is_escaped;
-            is_escaped = letter == '\\' && !is_escaped;
-            is_end
-        })?;
-        labels.push((label.trim().to_owned(), quoted[..end].to_owned()));
-        rest = &quoted[end + 1..];
+        let (label, after) = split_quoted(rest).or_else(|| Some(rest.split_at(rest.find('=')?)))?;
+        let Some(value) = after.trim_start().strip_prefix('=') else {
+            (name, rest) = (label, after);
+            continue;
+        };
+        let (value, after) = split_quoted(value.trim_start())?;
+        match label.trim() {
+            "__name__" => name = value,
+            label => labels.push((label.to_owned(), value.to_owned())),
+        }
+        rest = after;
     }
+}
+
+/// Splits a text that starts with a quoted string into the string's content and the rest.
+fn split_quoted(text: &str) -> Option<(&str, &str)> {
+    let (quoted, mut is_escaped) = (text.strip_prefix('"')?, false);
+    let end = quoted.find(|letter| {
+        let is_end = letter == '"' && !is_escaped;
+        is_escaped = letter == '\\' && !is_escaped;
+        is_end
+    })?;
+    Some((&quoted[..end], &quoted[end + 1..]))
 }
 
 /// Returns the series that the options select. There is at least one.
@@ -180,11 +227,12 @@ fn select(
         );
     }
     let selector = arguments.series.as_deref().unwrap_or_default();
-    let Some((wanted, "")) = parse_series(selector.trim()) else {
+    let Some((mut wanted, "")) = parse_series(selector.trim()) else {
         return Err(format!(
             "`{selector}` is not a selector; write --series 'NAME{{LABEL=\"VALUE\"}}'"
         ));
     };
+    wanted.strip_bucket_suffix();
     let known = list_some(all.keys().map(Series::to_string));
     let matches = |series: &Series| {
         (wanted.name.is_empty() || wanted.name == series.name)

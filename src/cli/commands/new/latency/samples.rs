@@ -42,13 +42,14 @@ pub(super) fn read(text: &str, arguments: &Arguments) -> Result<Measured, String
     let rows = split(text, separator(text, arguments.decimal_comma))?;
     let (column, start) = select_column(&rows, arguments.column.as_deref())?;
     let header = start.checked_sub(1).map(|index| &rows[index]);
+    let stated_unit = header.and_then(|it| Unit::stated_by(it.cell(column)));
     let (mut samples, mut empty) = (Vec::new(), 0);
     for row in rows[start..].iter().filter(|row| header.is_none_or(|it| it.cells != row.cells)) {
         let at_line = |error: String| format!("line {}: {error}", row.line);
         check_row(row, header.unwrap_or(&rows[start])).map_err(at_line)?;
         match row.cell(column) {
             "" => empty += 1,
-            cell => samples.push(parse_sample(cell, arguments).map_err(at_line)?),
+            cell => samples.push(parse_sample(cell, arguments, stated_unit).map_err(at_line)?),
         }
     }
     if samples.is_empty() {
@@ -65,6 +66,7 @@ pub(super) fn read(text: &str, arguments: &Arguments) -> Result<Measured, String
     let name = header.map_or(String::new(), |it| format!(" (`{}`)", excerpt(it.cell(column))));
     let skipped =
         if empty == 0 { String::new() } else { format!("; empty cells skipped: {empty}") };
+    let is_bare = |row: &Row| row.cell(column).ends_with(|it: char| it.is_ascii_digit());
     Ok(Measured {
         points: SHARES.into_iter().filter(is_supported).map(point).collect(),
         source: format!(
@@ -72,6 +74,7 @@ pub(super) fn read(text: &str, arguments: &Arguments) -> Result<Measured, String
             column + 1,
             count = plural(count, "sample")
         ),
+        stated_unit: stated_unit.filter(|_| rows[start..].iter().any(is_bare)),
     })
 }
 
@@ -202,7 +205,11 @@ fn check_row(row: &Row, first: &Row) -> Result<(), String> {
     Ok(())
 }
 
-fn parse_sample(cell: &str, arguments: &Arguments) -> Result<Duration, String> {
+fn parse_sample(
+    cell: &str,
+    arguments: &Arguments,
+    stated: Option<Unit>,
+) -> Result<Duration, String> {
     let shown = excerpt(cell);
     let number = cell.trim_end_matches(char::is_alphabetic);
     let own_unit = match cell[number.len()..].to_lowercase().as_str() {
@@ -228,7 +235,7 @@ fn parse_sample(cell: &str, arguments: &Arguments) -> Result<Duration, String> {
         return Err(format!("`{shown}` is not a latency; write a number without separators"));
     };
     let Some(unit) = own_unit.or(arguments.unit) else {
-        return Err(format!("`{shown}` has no unit; add --unit s, ms, us or ns"));
+        return Err(format!("`{shown}` has no unit; add {}", Unit::option(stated)));
     };
     let out_of_range =
         || format!("`{shown}` is negative or longer than a year; check --column and --unit");
