@@ -14,7 +14,7 @@ mod http;
 
 use self::{
     access::Token,
-    http::{Connection, Refusal},
+    http::{Connection, Handle, Refusal},
 };
 use super::shrink::catch;
 use crate::{
@@ -42,11 +42,14 @@ use crate::{
 use std::{
     net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream},
     path::Path,
+    sync::{Mutex, MutexGuard},
     thread,
 };
 
-/// The maximum number of connections that are served at the same time. Others wait.
-const CONNECTIONS_MAX: usize = 32;
+/// The maximum number of requests that are answered at the same time. Others wait.
+const REQUESTS_MAX: usize = 32;
+/// The maximum number of connections without a valid request. A further one closes the oldest.
+const IDLE_CONNECTIONS_MAX: usize = 64;
 /// The stack of a connection's thread, as large as that of a main thread.
 const STACK_BYTES: usize = 8 << 20;
 
@@ -87,6 +90,7 @@ pub(crate) fn play(environment: &Environment<'_>, arguments: &Arguments) -> Code
         },
         token: Token::random(),
         time_limit: std::time::Duration::from_nanos(arguments.time_limit.as_nanos()),
+        slots: Default::default(),
     };
     let url = format!("http://{address}/{}/", server.token);
     environment.print(&match environment.format {
@@ -139,6 +143,8 @@ struct Server<'a> {
     backend: Backend<'a>,
     token: Token,
     time_limit: std::time::Duration,
+    /// A request holds one of these while it is answered.
+    slots: [Mutex<()>; REQUESTS_MAX],
 }
 
 impl Server<'_> {
@@ -150,22 +156,39 @@ impl Server<'_> {
                 wait_while(|| true);
                 _ = TcpStream::connect(address); // Wakes the blocked `accept`.
             });
-            let mut threads = Vec::new();
+            let mut open = Vec::new();
             for stream in listener.incoming().take_while(|_| !is_interrupted()).flatten() {
+                let connection = Connection::new(stream);
+                open.push(connection.handle());
                 let serve = move || {
                     set_program_flags(flags.clone());
-                    self.serve(Connection::new(stream));
+                    self.serve(connection);
                 };
                 // If no thread can be started, the connection is closed.
-                threads.extend(
-                    thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, serve),
-                );
+                _ = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, serve);
+                let idle = || (0..).zip(&open).filter(|(_, it)| it.is_idle());
+                if let Some((oldest, _)) =
+                    idle().next().filter(|_| idle().count() > IDLE_CONNECTIONS_MAX)
+                {
+                    open.remove(oldest).close();
+                }
                 wait_while(|| {
-                    threads.retain(|thread| !thread.is_finished());
-                    threads.len() >= CONNECTIONS_MAX
+                    open.retain(Handle::is_open);
+                    open.iter().filter(|it| !it.is_idle()).count() >= REQUESTS_MAX
                 });
             }
         });
+    }
+
+    /// Marks a connection's request as valid, and waits for its turn or for an interrupt.
+    fn admit(&self, connection: &Connection) -> Option<MutexGuard<'_, ()>> {
+        connection.admit();
+        let mut slot = None;
+        wait_while(|| {
+            slot = self.slots.iter().find_map(|slot| slot.try_lock().ok());
+            slot.is_none()
+        });
+        slot
     }
 
     fn serve(&self, mut connection: Connection) {
@@ -179,11 +202,13 @@ impl Server<'_> {
         match (head.method.as_str(), access::authorize(&head, &self.token)?) {
             ("POST", "api") => {
                 let request = connection.read_body(&head)?;
+                let _slot = self.admit(connection);
                 call::answer(&self.backend, &request, connection, self.time_limit);
             }
             ("GET", name) => {
                 let missing = || Refusal::new(http::NOT_FOUND, "there is no such file");
                 let (media_type, text) = file(name).ok_or_else(missing)?;
+                let _slot = self.admit(connection);
                 connection.send(http::OK, media_type, &text);
             }
             _ => return Err(Refusal::new(http::BAD_REQUEST, "use GET for files and POST for api")),

@@ -7,9 +7,10 @@
 use super::Server;
 use serde_json::json;
 use std::{
-    io::{BufRead, BufReader, Read},
-    net::Shutdown,
+    io::{BufRead, BufReader, Read, Write},
+    net::{Shutdown, TcpStream},
     process::Command,
+    time::Duration,
 };
 
 /// Sends `list` with one part of the HTTP request replaced, and returns the status.
@@ -77,6 +78,26 @@ fn oversized_and_malformed_requests_are_refused() {
     let find = json!({ "type": "find", "text": "", "from": "1", "count": 100_001 });
     assert!(server.error(find).contains("from 1 to 100000"));
     assert_eq!(status_with(&server, "POST", "POST"), 200);
+}
+
+#[test]
+fn idle_connections_do_not_delay_a_request() {
+    let server = Server::start(&[]);
+    let valid = server.post(&json!({ "type": "list" }));
+    // Nothing, half a head, half a body, and a refused request whose client stays.
+    let starts = ["", &valid[..10], &valid[..valid.len() - 1], "GET / HTTP/1.1\r\n\r\n"];
+    let idle: Vec<_> = starts.iter().cycle().take(100).map(|it| server.connect(it)).collect();
+    // The server gives up on an idle connection only after 10 s.
+    let answer = |mut stream: &TcpStream| {
+        stream.set_read_timeout(Some(Duration::from_secs(8))).unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).map(|_| response).unwrap()
+    };
+    assert!(answer(&server.connect(&valid)).contains("happy_path"));
+    assert_eq!(answer(&idle[0]), "", "the oldest connection is closed");
+    let mut slow = &idle[98];
+    slow.write_all(b"}").unwrap();
+    assert!(answer(slow).contains("happy_path"), "a recent connection stays open");
 }
 
 #[test]

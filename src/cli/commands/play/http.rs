@@ -15,6 +15,10 @@ use crate::{
 use std::{
     io::{self, ErrorKind, Read as _, Write as _},
     net::{Shutdown, TcpStream},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -69,8 +73,32 @@ impl Head {
     }
 }
 
-pub(super) struct Connection {
+struct Socket {
     stream: TcpStream,
+    /// Whether a valid request has arrived.
+    is_admitted: AtomicBool,
+}
+
+/// Lets the thread that accepts connections observe and close one.
+pub(super) struct Handle(Weak<Socket>);
+
+impl Handle {
+    pub(super) fn is_open(&self) -> bool {
+        self.0.strong_count() > 0
+    }
+
+    /// Returns whether the connection is open, and has sent no valid request.
+    pub(super) fn is_idle(&self) -> bool {
+        self.0.upgrade().is_some_and(|socket| !socket.is_admitted.load(Ordering::Relaxed))
+    }
+
+    pub(super) fn close(self) {
+        _ = self.0.upgrade().map(|socket| socket.stream.shutdown(Shutdown::Both));
+    }
+}
+
+pub(super) struct Connection {
+    socket: Arc<Socket>,
     /// The bytes that are received but not yet parsed.
     received: Vec<u8>,
     opened_at: Deadline,
@@ -82,7 +110,21 @@ impl Connection {
         _ = stream.set_read_timeout(Some(POLL_INTERVAL));
         _ = stream.set_write_timeout(Some(TRANSFER_TIME_MAX));
         _ = stream.set_nodelay(true);
-        Self { stream, received: Vec::new(), opened_at: Deadline::now() }
+        let socket = Arc::new(Socket { stream, is_admitted: AtomicBool::new(false) });
+        Self { socket, received: Vec::new(), opened_at: Deadline::now() }
+    }
+
+    pub(super) fn handle(&self) -> Handle {
+        Handle(Arc::downgrade(&self.socket))
+    }
+
+    /// Protects the connection from being closed as idle.
+    pub(super) fn admit(&self) {
+        self.socket.is_admitted.store(true, Ordering::Relaxed);
+    }
+
+    fn stream(&self) -> &TcpStream {
+        &self.socket.stream
     }
 
     pub(super) fn read_head(&mut self) -> Result<Head, Refusal> {
@@ -125,7 +167,7 @@ impl Connection {
     fn receive(&mut self) -> Result<(), Refusal> {
         let mut buffer = [0; 16 << 10];
         while self.opened_at.elapsed() < TRANSFER_TIME_MAX && !is_interrupted() {
-            match self.stream.read(&mut buffer) {
+            match self.stream().read(&mut buffer) {
                 Err(error) if is_transient(&error) => {}
                 Ok(0) | Err(_) => break,
                 Ok(length) => {
@@ -142,13 +184,13 @@ impl Connection {
         let response = format!(
             "HTTP/1.1 {status}\r\nContent-Type: {media_type}; charset=utf-8\r\n{COMMON_HEADERS}\r\n{body}"
         );
-        _ = self.stream.write_all(response.as_bytes());
+        _ = self.stream().write_all(response.as_bytes());
     }
 
     pub(super) fn refuse(&mut self, refusal: &Refusal) {
         self.send(refusal.status, "application/json", &(error_response(&refusal.message) + "\n"));
         // Closing with unread input would reset the connection, and the client could lose the reply.
-        _ = self.stream.shutdown(Shutdown::Write);
+        _ = self.stream().shutdown(Shutdown::Write);
         while self.receive().is_ok() {
             self.received.clear();
         }
@@ -156,7 +198,7 @@ impl Connection {
 
     /// Returns a handle for streaming the rest of the response.
     pub(super) fn body_stream(&self) -> io::Result<TcpStream> {
-        self.stream.try_clone()
+        self.stream().try_clone()
     }
 }
 
