@@ -31,6 +31,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 use std::{
     ffi::OsString,
     io::ErrorKind,
+    path::PathBuf,
     process::ExitCode,
     sync::{
         Arc,
@@ -67,7 +68,7 @@ enum FormatOption {
     Json,
     /// One JSON object per line.
     Jsonl,
-    /// Text, plus annotations and a summary for GitHub Actions (run, sweep and merge).
+    /// Text, plus annotations and a summary for GitHub Actions (run, sweep, merge, judge and check).
     Github,
 }
 
@@ -136,6 +137,7 @@ struct Environment<'a> {
     program: String,
     /// Whether to emit GitHub Actions annotations for failures.
     annotates: bool,
+    ci: support::ci::CiResults,
     /// Whether a CI runner interprets workflow commands in the output, so they must be escaped.
     escapes_ci_commands: bool,
     colour: clap::ColorChoice,
@@ -186,17 +188,40 @@ pub fn call(registry: &Registry, arguments: impl IntoIterator<Item = OsString>) 
         format,
         program,
         annotates,
+        ci: support::ci::CiResults::default(),
         escapes_ci_commands,
         colour,
         stdout_closed,
         stdout_failed,
     };
     environment.choose_colour();
-    let code = execute(&environment, command, launcher.as_deref());
-    if environment.stdout_failed.load(Ordering::Relaxed) {
-        return code.or_secondary(exit::Code::Usage);
-    }
-    code
+    let reports = ci_reports(&command);
+    let with_output_error =
+        |code: exit::Code| match environment.stdout_failed.load(Ordering::Relaxed) {
+            true => code.or_secondary(exit::Code::Usage),
+            false => code,
+        };
+    let code = with_output_error(execute(&environment, command, launcher.as_deref()));
+    let Some(CiReports { junit }) = reports else { return code };
+    with_output_error(environment.publish_ci_reports(code, junit.as_deref()))
+}
+
+/// The CI reports of a command, besides those of `--format github`.
+struct CiReports {
+    junit: Option<PathBuf>,
+}
+
+/// Returns `None` for a command that writes no CI reports.
+fn ci_reports(command: &Command) -> Option<CiReports> {
+    let junit = match command {
+        Command::Run(arguments) => arguments.junit.clone(),
+        Command::Sweep(arguments) => arguments.junit.clone(),
+        Command::Merge(arguments) => arguments.junit.clone(),
+        Command::Judge(arguments) => arguments.junit.clone(),
+        Command::Check(_) => None,
+        _ => return None,
+    };
+    Some(CiReports { junit })
 }
 
 /// Runs a command, and then stops the children that it started.
@@ -220,6 +245,7 @@ fn execute(
     };
     if let Some(message) = launcher.and_then(ProgramLauncher::finish) {
         environment.eprint(&format!("error: {message}\n"));
+        environment.ci.add_error(None, &message);
         return exit::Code::NotAsExpected;
     }
     match support::threads::is_interrupted() {
@@ -313,6 +339,7 @@ impl Environment<'_> {
     /// Reports a panic in splitbrain itself and asks for a bug report.
     fn report_internal_error(&self, panic: &str) -> exit::Code {
         let version = env!("CARGO_PKG_VERSION");
+        self.ci.add_error(None, &format!("a bug in splitbrain {version}: {panic}"));
         self.eprint(&format!(
             "error: {panic}\nthis is a bug in splitbrain {version}, not in your scenario: please report it \
              with these lines, the command and the scenario\n"

@@ -12,6 +12,7 @@ mod advice;
 mod amount;
 mod authors;
 mod chaos;
+mod ci_reports;
 mod cli;
 mod course;
 mod empty_folder;

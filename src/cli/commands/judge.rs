@@ -105,6 +105,10 @@ pub(crate) struct Arguments {
                   AtomicCommit or 'NoBlocking(limit: \"1s\")'; may be given several times")]
     check: Vec<String>,
 
+    /// Write a JUnit report.
+    #[arg(long, value_name = "FILE", help_heading = "Pipelines")]
+    pub(crate) junit: Option<PathBuf>,
+
     #[command(flatten)]
     input: input::InputArguments,
 
@@ -143,6 +147,7 @@ pub(crate) fn judge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
         let done: Vec<&HistoryReport> = reports.iter().filter_map(OnceLock::get).collect();
         (done.len(), output::print_reports(environment, arguments, &done))
     };
+    let junit = arguments.junit.as_deref();
     // A search has no partial verdict, so an interrupt does not wait for it.
     let interrupted = || {
         let ((done, code), all) = (show(), sources.len());
@@ -150,7 +155,7 @@ pub(crate) fn judge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
             "interrupted: checked {done} of {all}\n",
             all = plural(all, "history")
         ));
-        code
+        environment.publish_ci_reports(code.most_severe(Code::Interrupted), junit)
     };
     threads::exit_on_interrupt(
         &|| check_all(environment.registry, arguments, &sources, &reports),
@@ -181,7 +186,7 @@ fn judge_by_rules(
         || _ = report.set(rules::check_logs(parsed.take(), &arguments.input.options(), &files));
     threads::exit_on_interrupt(&check, &|| {
         environment.eprint("interrupted: the log was not checked\n");
-        Code::Interrupted
+        environment.publish_ci_reports(Code::Interrupted, arguments.junit.as_deref())
     });
     Ok(output::print_reports(environment, arguments, &Vec::from_iter(report.get())))
 }

@@ -40,7 +40,7 @@ pub(crate) struct Arguments {
 
     /// Write a JUnit report.
     #[arg(long, value_name = "FILE", help_heading = "Pipelines")]
-    junit: Option<PathBuf>,
+    pub(crate) junit: Option<PathBuf>,
 }
 
 pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Code {
@@ -90,10 +90,8 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
         Format::Json => environment.print(&format!("{}\n", serde_json::Value::from(objects))),
         Format::Jsonl => {}
     }
-    match environment.publish_ci_reports(&suites, arguments.junit.as_deref()) {
-        Ok(()) => code,
-        Err(error) => code.or_secondary(environment.usage_error(&error)),
-    }
+    environment.ci.add(suites);
+    code
 }
 
 /// Builds the CI test suite of a merged sweep. Includes traces if the local scenario file is
@@ -112,13 +110,7 @@ fn ci_suite(
 /// Builds the CI test suite of a sweep that never started.
 fn unreached_suite(name: &str) -> CiSuite {
     let outcome = CiOutcome::Undecided(UNREACHED.to_owned());
-    CiSuite {
-        scenario: name.to_owned(),
-        variant: String::new(),
-        title: name.to_owned(),
-        seeds: "none".to_owned(),
-        cases: vec![CiCase { name: "expectation".to_owned(), line: 1, outcome }],
-    }
+    CiSuite::without_seeds(name, vec![CiCase { name: "expectation".to_owned(), line: 1, outcome }])
 }
 
 fn print_lines(

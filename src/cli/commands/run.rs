@@ -123,7 +123,7 @@ pub(crate) struct Arguments {
 
     /// Write a JUnit report.
     #[arg(long, value_name = "FILE", help_heading = "Pipelines")]
-    junit: Option<PathBuf>,
+    pub(crate) junit: Option<PathBuf>,
 }
 
 fn parse_seed(text: &str) -> Result<Seed, String> {
@@ -212,10 +212,8 @@ pub(crate) fn run(environment: &Environment<'_>, arguments: &Arguments) -> Code 
         }
         Format::Jsonl => {}
     }
-    match environment.publish_ci_reports(&results.suites, arguments.junit.as_deref()) {
-        Ok(()) => code,
-        Err(error) => code.or_secondary(environment.usage_error(&error)),
-    }
+    environment.ci.add(results.suites);
+    code
 }
 
 /// Checks that `--report` and `--record` suit the number of scenarios and name usable files.

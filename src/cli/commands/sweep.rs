@@ -125,7 +125,7 @@ pub(crate) struct Arguments {
 
     /// Write a JUnit report.
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run", help_heading = "Pipelines")]
-    junit: Option<PathBuf>,
+    pub(crate) junit: Option<PathBuf>,
 
     /// The date that the expiry of quarantined failures is compared with; default today (UTC).
     #[arg(long, value_name = "DAY", help_heading = "Pipelines")]
@@ -322,12 +322,9 @@ impl SweepSession<'_> {
             self.environment
                 .eprint(&format!("note: failed seeds were not saved for --failed: {error}\n"));
         }
-        let published =
-            self.environment.publish_ci_reports(&suites, self.arguments.junit.as_deref());
-        for side_file in [published, self.write_page(&page_cases)] {
-            if let Err(error) = side_file {
-                code = code.or_secondary(self.environment.usage_error(&error));
-            }
+        self.environment.ci.add(suites);
+        if let Err(error) = self.write_page(&page_cases) {
+            code = code.or_secondary(self.environment.usage_error(&error));
         }
         code
     }

@@ -16,17 +16,16 @@
 pub(crate) mod github;
 pub(crate) mod junit;
 pub(crate) mod provider;
+mod publish;
 mod rerun;
 pub(crate) mod settings;
 mod single_run;
 
-use super::file_io;
 use crate::{
     base::{
         table::Table,
         text::{diagnostic::position, plural::plural},
     },
-    cli::Environment,
     scenario::plan::Plan,
     search::{
         fingerprint::Fingerprint,
@@ -38,9 +37,10 @@ use crate::{
     },
 };
 pub(crate) use github::{escape_json, escape_stderr, escape_stdout};
+pub(crate) use publish::CiResults;
 pub(crate) use rerun::{reload_plan, render_failing_seed};
 pub(crate) use single_run::RunSuiteBuilder;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// The CI results of one variant of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,6 +54,8 @@ pub(crate) struct CiSuite {
     /// A description of the seeds that were run.
     pub(crate) seeds: String,
     pub(crate) cases: Vec<CiCase>,
+    /// Remarks that do not affect the exit code.
+    pub(crate) warnings: Vec<String>,
 }
 
 /// The CI result of one property or one distinct failure.
@@ -61,7 +63,7 @@ pub(crate) struct CiSuite {
 pub(crate) struct CiCase {
     /// A property name, a failure fingerprint, or a label such as `expectation`.
     pub(crate) name: String,
-    /// The 1-based line of the scenario that declares the check.
+    /// The 1-based line of the scenario that declares the check, or 0 if there is no file.
     pub(crate) line: usize,
     pub(crate) outcome: CiOutcome,
 }
@@ -71,6 +73,8 @@ pub(crate) struct CiCase {
 pub(crate) enum CiOutcome {
     Passed,
     CiFailure(CiFailure),
+    /// An error in a file or in the arguments.
+    Error(String),
     Undecided(String),
     /// The property was never tested, or the failure is quarantined.
     Skipped(String),
@@ -96,6 +100,18 @@ pub(crate) type RenderSeed<'a> = &'a dyn Fn(u64) -> String;
 pub(crate) type ArtifactFolders = Table<String, PathBuf>;
 
 impl CiSuite {
+    /// Builds the suite of a file that no seed was run for.
+    pub(crate) fn without_seeds(file: &str, cases: Vec<CiCase>) -> Self {
+        Self {
+            scenario: file.to_owned(),
+            variant: String::new(),
+            title: file.to_owned(),
+            seeds: "none".to_owned(),
+            cases,
+            warnings: Vec::new(),
+        }
+    }
+
     /// Builds the suite of a sweep. `lines` maps a property to its line in the scenario.
     pub(crate) fn from_sweep(
         head: &SweepHeader,
@@ -131,6 +147,7 @@ impl CiSuite {
             title: head.title.clone(),
             seeds: head.seeds.to_string(),
             cases,
+            warnings: Vec::new(),
         };
         suite.add_expectation_case(&verdict);
         suite
@@ -162,7 +179,7 @@ impl CiSuite {
 impl CiOutcome {
     /// Returns whether this outcome implies a nonzero exit code.
     pub(crate) fn fails_build(&self) -> bool {
-        matches!(self, Self::CiFailure(_) | Self::Undecided(_))
+        matches!(self, Self::CiFailure(_) | Self::Error(_) | Self::Undecided(_))
     }
 }
 
@@ -277,26 +294,4 @@ pub(crate) fn validate_floors(
         }
     }
     Ok(())
-}
-
-impl Environment<'_> {
-    /// Writes the JUnit report and the GitHub annotations and summary, if requested.
-    pub(crate) fn publish_ci_reports(
-        &self,
-        suites: &[CiSuite],
-        junit: Option<&Path>,
-    ) -> Result<(), String> {
-        if let Some(path) = junit {
-            file_io::write(path, &junit::report(suites))?;
-        }
-        if !self.annotates {
-            return Ok(());
-        }
-        self.write(&github::annotations(suites));
-        let Some(path) = provider::variable(github::SUMMARY_VARIABLE) else { return Ok(()) };
-        let path = Path::new(&path);
-        let written = std::fs::metadata(path).map_or(0, |file| file.len() as usize);
-        github::append(path, &github::summary(suites, written))
-            .map_err(|error| format!("failed to write {}: {error}", path.display()))
-    }
 }

@@ -313,6 +313,7 @@ impl Environment<'_> {
 
     pub(crate) fn usage_error(&self, message: &str) -> Code {
         self.eprint(&format!("error: {message}\n"));
+        self.ci.add_error(None, message);
         Code::Usage
     }
 
@@ -323,6 +324,12 @@ impl Environment<'_> {
         error: &LoadError,
         collected: &mut Vec<serde_json::Value>,
     ) {
+        for mistake in error.mistakes.iter().filter(|it| it.severity == Severity::Error) {
+            let (line, _) = position(&error.text, mistake.span.start);
+            let help: String = mistake.help.iter().map(|it| format!("\nhelp: {it}")).collect();
+            let message = format!("{}: {}{help}", mistake.code.as_str(), mistake.message);
+            self.ci.add_error(Some((name, line)), &message);
+        }
         let objects = error.mistakes.iter().map(|one| diagnostic_json(name, &error.text, one));
         match self.format {
             Format::Human => {

@@ -7,6 +7,7 @@
 //! ```
 
 mod anomalies;
+mod ci;
 mod reading;
 
 pub(super) use reading::{Reading, Verdict};
@@ -36,6 +37,8 @@ pub(super) struct HistoryReport {
     objects: Vec<Json>,
     /// Errors and notes for stderr.
     diagnostics: String,
+    /// The warnings among the diagnostics, and the notes on how a history was read.
+    warnings: Vec<String>,
     svg: Option<String>,
     code: Code,
 }
@@ -49,6 +52,7 @@ impl HistoryReport {
             witnesses: Vec::new(),
             objects: Vec::new(),
             diagnostics: format!("error: {message}\n"),
+            warnings: Vec::new(),
             svg: None,
             code: Code::Usage,
         }
@@ -80,6 +84,7 @@ impl HistoryReport {
     /// Adds warnings for stderr.
     pub(super) fn with_warnings(mut self, warnings: &[String]) -> Self {
         self.diagnostics.extend(warnings.iter().map(|warning| format!("warning: {warning}\n")));
+        self.warnings.extend_from_slice(warnings);
         self
     }
 
@@ -175,6 +180,7 @@ impl HistoryReport {
             witnesses: witnesses.collect(),
             objects: findings.iter().map(object).collect(),
             diagnostics,
+            warnings: Vec::new(),
             svg: picture,
             code: exit_code(findings),
         }
@@ -199,6 +205,7 @@ pub(super) fn print_reports(
         print_objects(environment, objects.collect());
     }
     checked.iter().for_each(|checked| environment.eprint(&sanitize_lines(&checked.diagnostics)));
+    checked.iter().for_each(|checked| checked.add_to(&environment.ci));
     let Some(file) = &arguments.svg else { return code };
     let Some(picture) = select_svg(checked) else {
         if code != Code::Usage && !checked.is_empty() {

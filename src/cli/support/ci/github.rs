@@ -17,20 +17,33 @@ use std::{borrow::Cow, fmt::Write as _, io::Write as _, path::Path};
 
 /// The environment variable that holds the path of the step summary.
 pub(crate) const SUMMARY_VARIABLE: &str = "GITHUB_STEP_SUMMARY";
+/// The environment variable that holds the path of the checkout.
+pub(crate) const WORKSPACE_VARIABLE: &str = "GITHUB_WORKSPACE";
 
 /// The maximum number of annotations per severity.
 const ANNOTATIONS_MAX: usize = 10;
 /// The maximum total size of a step's summaries, in bytes. GitHub's limit is 1 MiB.
 const SUMMARY_MAX: usize = 900_000;
 
-/// Formats one annotation per failed, undecided or quarantined case.
-pub(crate) fn annotations(suites: &[CiSuite]) -> String {
-    let all = || suites.iter().flat_map(|suite| suite.cases.iter().map(move |case| (suite, case)));
-    let errors = all().filter(|(_, case)| case.outcome.fails_build());
-    let errors = errors.map(|(suite, case)| annotation("error", suite, case)).collect();
-    let quarantined = all().filter(|(_, case)| is_quarantined(&case.outcome));
-    let quarantined = quarantined.map(|(suite, case)| annotation("warning", suite, case)).collect();
-    limit_annotations("error", errors) + &limit_annotations("warning", quarantined)
+/// Formats one annotation per warning and per failed, undecided or quarantined case. `locate` maps
+/// a scenario to its path in the repository.
+pub(crate) fn annotations(suites: &[CiSuite], locate: &dyn Fn(&str) -> String) -> String {
+    let (mut errors, mut warnings) = (Vec::new(), Vec::new());
+    for suite in suites {
+        let file = escape_property(&locate(&suite.scenario));
+        for case in &suite.cases {
+            if case.outcome.fails_build() {
+                errors.push(annotation("error", &file, suite, case));
+            } else if is_quarantined(&case.outcome) {
+                warnings.push(annotation("warning", &file, suite, case));
+            }
+        }
+        let warning = |text: &String| {
+            format!("::warning file={file},title=splitbrain::{}\n", escape_data(text))
+        };
+        warnings.extend(suite.warnings.iter().map(warning));
+    }
+    limit_annotations("error", errors) + &limit_annotations("warning", warnings)
 }
 
 /// Returns whether a case was skipped because its failure is quarantined.
@@ -47,8 +60,11 @@ fn limit_annotations(level: &str, mut lines: Vec<String>) -> String {
     lines.concat()
 }
 
-fn annotation(level: &str, suite: &CiSuite, case: &CiCase) -> String {
-    let file = escape_property(&suite.scenario);
+fn annotation(level: &str, file: &str, suite: &CiSuite, case: &CiCase) -> String {
+    let position = match case.line {
+        0 => String::new(),
+        line => format!("file={file},line={line},"),
+    };
     let variant = match suite.variant.as_str() {
         "" => String::new(),
         variant => format!(" [{variant}]"),
@@ -61,10 +77,10 @@ fn annotation(level: &str, suite: &CiSuite, case: &CiCase) -> String {
             format!("{sentence}\n{reproduce}")
         }
         CiOutcome::CiFailure(CiFailure { message: sentence, .. }) => sentence.clone(),
-        CiOutcome::Undecided(why) | CiOutcome::Skipped(why) => why.clone(),
+        CiOutcome::Error(why) | CiOutcome::Undecided(why) | CiOutcome::Skipped(why) => why.clone(),
         CiOutcome::Passed => String::new(),
     };
-    format!("::{level} file={file},line={},title={title}::{}\n", case.line, escape_data(&message))
+    format!("::{level} {position}title={title}::{}\n", escape_data(&message))
 }
 
 /// Escapes the message of a workflow command.
@@ -95,7 +111,7 @@ pub(crate) fn summary(suites: &[CiSuite], written: usize) -> String {
             name.trim(),
             escape_cell(&suite.seeds),
             count(|outcome| matches!(outcome, CiOutcome::Passed)),
-            count(|outcome| matches!(outcome, CiOutcome::CiFailure(_))),
+            count(|outcome| matches!(outcome, CiOutcome::CiFailure(_) | CiOutcome::Error(_))),
             count(|outcome| matches!(outcome, CiOutcome::Undecided(_))),
             count(|outcome| matches!(outcome, CiOutcome::Skipped(_))),
         );
@@ -121,7 +137,7 @@ fn case_details(suite: &CiSuite, case: &CiCase) -> String {
     match &case.outcome {
         CiOutcome::Passed => String::new(),
         CiOutcome::Skipped(_) if !is_quarantined(&case.outcome) => String::new(),
-        CiOutcome::Skipped(why) | CiOutcome::Undecided(why) => {
+        CiOutcome::Skipped(why) | CiOutcome::Error(why) | CiOutcome::Undecided(why) => {
             format!(
                 "\n**{}** in {}: {}\n",
                 escape_html(&case.name),
@@ -225,12 +241,13 @@ mod tests {
             title: "a | b".to_owned(),
             seeds: "1 to 10".to_owned(),
             cases: (0..failures).map(case).collect(),
+            warnings: Vec::new(),
         }
     }
 
     #[test]
     fn a_failure_is_one_line_with_its_command() {
-        let lines = annotations(&[suite(1)]);
+        let lines = annotations(&[suite(1)], &str::to_owned);
         assert_eq!(
             lines,
             "::error file=a%2Cb.ron,line=7,title=p/000000::50%25 of it, and: <more>%0Ahere%0A\
@@ -252,8 +269,8 @@ mod tests {
 
     #[test]
     fn the_tenth_error_says_how_many_there_are() {
-        assert_eq!(annotations(&[suite(10)]).lines().count(), 10);
-        let lines = annotations(&[suite(6), suite(8)]);
+        assert_eq!(annotations(&[suite(10)], &str::to_owned).lines().count(), 10);
+        let lines = annotations(&[suite(6), suite(8)], &str::to_owned);
         assert_eq!(lines.lines().count(), 10);
         assert!(lines.ends_with("::and 5 more, see the summary\n"), "{lines}");
     }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   <testsuites> ─ <testsuite name="FILE [variant]"> ─ <properties> title, seeds
+//!                     ├ <system-err> a line per warning
 //!                     └ <testcase name="property or fingerprint">
 //!                          ├ <failure message="description"> trace, command, artifacts </failure>
 //!                          ├ <error   message="why it is undecided"> the same text </error>
@@ -19,7 +20,9 @@ use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, Te
 pub(crate) fn report(suites: &[CiSuite]) -> String {
     let mut report = Report::new("splitbrain");
     report.add_test_suites(suites.iter().map(test_suite));
-    report.to_string().expect("text can be written to memory")
+    let xml = report.to_string().expect("text can be written to memory");
+    // `quick-junit` removes control characters, but XML forbids these two as well.
+    xml.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
 }
 
 fn test_suite(source: &CiSuite) -> TestSuite {
@@ -29,9 +32,15 @@ fn test_suite(source: &CiSuite) -> TestSuite {
     for case in &source.cases {
         let mut test_case = TestCase::new(case.name.as_str(), status(&case.outcome));
         test_case.set_classname(class_name(source));
-        test_case.extra.insert("file".into(), source.scenario.as_str().into());
-        test_case.extra.insert("line".into(), case.line.to_string().into());
+        if case.line > 0 {
+            test_case.extra.insert("file".into(), source.scenario.as_str().into());
+            test_case.extra.insert("line".into(), case.line.to_string().into());
+        }
         suite.add_test_case(test_case);
+    }
+    if !source.warnings.is_empty() {
+        let lines = source.warnings.iter().map(|warning| format!("warning: {warning}\n"));
+        suite.set_system_err(lines.collect::<String>());
     }
     suite
 }
@@ -68,6 +77,11 @@ fn status(outcome: &CiOutcome) -> TestCaseStatus {
         CiOutcome::Undecided(why) => {
             let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
             status.set_message(why.as_str()).set_type("undecided").set_description(why.as_str());
+            status
+        }
+        CiOutcome::Error(why) => {
+            let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+            status.set_message(why.as_str()).set_type("error").set_description(why.as_str());
             status
         }
         CiOutcome::CiFailure(failed) => {

@@ -35,6 +35,7 @@ impl<'a> RunSuiteBuilder<'a> {
             title: plan.title.clone(),
             seeds: seed.to_string(),
             cases: Vec::new(),
+            warnings: Vec::new(),
         };
         Self { plan, suite }
     }

@@ -112,6 +112,7 @@ impl Reading {
             *witness += &self.legend(witness);
         }
         let causes: &[String] = if report.is_violated() { &self.violation_warnings } else { &[] };
+        report.warnings.extend([&self.warnings, causes, &self.notes].concat());
         for (label, lines) in
             [("warning", &self.warnings[..]), ("warning", causes), ("note", &self.notes[..])]
         {
