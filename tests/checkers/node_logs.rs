@@ -375,3 +375,54 @@ fn times_that_go_far_back_get_a_warning() {
     assert!(with(10).contains("the times of bank go back by 50s"));
     assert!(!with(59).contains("go back"));
 }
+
+#[test]
+fn times_that_go_far_back_leave_only_violations_that_need_no_order() {
+    let log = |decision: &str| {
+        [
+            states(1, "shop", &json!({"Voted": [7, "Yes"]})),
+            states(60_000, "shop", &json!({"RestsOn": [7, ["shop", "bank"]]})),
+            states(2, "bank", &json!({"Voted": [7, "Yes"]})),
+            states(3, "shop", &json!({"Decided": [7, "Commit"]})),
+            states(4, "bank", &json!({"Decided": [7, decision]})),
+        ]
+        .concat()
+    };
+    let judged = judge(&log("Commit"), &[]);
+    judged.assert(VALIDITY, "unknown", &["the times of shop go back"]);
+    assert_eq!(judged.code, 3);
+    judge(&log("Abort"), &[]).assert(AGREEMENT, "VIOLATED", &[]);
+}
+
+#[test]
+fn a_skipped_line_that_may_be_a_fact_makes_verdicts_unknown() {
+    for line in [
+        r#"{"time":9000000,"node":"bank","states":{"Decided":[7,"Abo"#,
+        r#"{"time":9000000,"node":"bank","states":{"Decided":[7,"Abord"]}}"#,
+        "time=9000000 node=bank states=Decided",
+    ] {
+        let judged = judge(&format!("{CUT}{line}"), &["--skip-invalid"]);
+        judged.assert(VALIDITY, "unknown", &["may be an event"]);
+        assert_eq!(judged.code, 3);
+    }
+    judge(&format!("{CUT}all states: fine"), &[]).assert(
+        VALIDITY,
+        "holds",
+        &["warning: skipped 1"],
+    );
+}
+
+#[test]
+fn concurrent_writes_are_not_exercised_unless_a_node_reports_a_value() {
+    let writes = r#"{"time":1,"asks":{"Write":{"key":0,"value":1}},"client":0,"operation":1}
+{"time":2,"asks":{"Write":{"key":0,"value":2}},"client":1,"operation":2}
+{"time":5,"hears":{"Ok":null},"operation":1}
+{"time":6,"hears":{"Ok":null},"operation":2}
+"#;
+    let check = |log: &str| judge(&format!("{log}{ENDED}"), &["--check", "ConcurrentWrites"]);
+    check(writes).assert("concurrent_writes", "not exercised", &[]);
+    let holds = |value: u64| {
+        states(7, "r1", &json!({"Holds": {"key": 0, "value": value, "beside": value - 1}}))
+    };
+    check(&format!("{writes}{}{}", holds(1), holds(2))).assert("concurrent_writes", "holds", &[]);
+}

@@ -26,6 +26,7 @@ mod javascript;
 mod kept;
 mod latency;
 mod libraries;
+mod log_formats;
 mod malformed;
 mod outside;
 mod pipelines;

@@ -15,9 +15,9 @@
 //! The check does not require that a client has read the value it overwrites: most clients read
 //! first, but none reports that dependency.
 //!
-//! Limits: a write is not checked if a delete may have followed it. Writes of the same value are
-//! indistinguishable. A crashed node counts with its values unless it is down for good.
-//! `ReplicasKeep` covers writes that are lost to an older write.
+//! Limits: a write is not checked if a delete may have followed it, or if no node reports a value of
+//! its register. Writes of the same value are indistinguishable. A crashed node counts with its values
+//! unless it is down for good. `ReplicasKeep` covers writes that are lost to an older write.
 
 use crate::{
     base::{
@@ -135,7 +135,8 @@ impl Checker for ConcurrentWrites {
                 other.acked.is_none_or(|ended| signal_order(&write.invoked) < signal_order(&ended))
             };
             let concurrent = || others().map(|(_, other)| other).filter(|other| overlaps(other));
-            exercised += u64::from(concurrent().any(|other| other.acked.is_some()));
+            let is_reported = self.registers.anywhere(write.key).next().is_some();
+            exercised += u64::from(is_reported && concurrent().any(|other| other.acked.is_some()));
             let winner = concurrent().find(|other| self.is_stored(other));
             if let Some(winner) = winner.filter(|_| violation.is_none() && !self.is_stored(write)) {
                 violation = Some(lost_write_witness(write, &acked, winner));

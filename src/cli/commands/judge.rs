@@ -173,17 +173,15 @@ fn judge_by_rules(
     let parsed = Cell::new(environment.parse_rules(&file.display().to_string(), &text)?);
     let logs =
         rules::find_logs(&arguments.paths).map_err(|error| environment.usage_error(&error))?;
-    if let Some(warning) = logs.warning() {
-        environment.eprint(&format!("warning: {warning}\n"));
-    }
-    let files = logs.files;
-    if files.is_empty() {
-        environment.eprint("found no log files (*.jsonl, *.ndjson, *.json or *.log)\n");
+    if logs.files.is_empty() {
+        logs.warning().iter().for_each(|it| environment.eprint(&format!("warning: {it}\n")));
+        environment
+            .eprint("found no log files (*.jsonl, *.ndjson, *.json, *.log, *.clef or *.logfmt)\n");
         return Ok(Code::NothingToRun);
     }
     let report = OnceLock::new();
     let check =
-        || _ = report.set(rules::check_logs(parsed.take(), &arguments.input.options(), &files));
+        || _ = report.set(rules::check_logs(parsed.take(), &arguments.input.options(), &logs));
     threads::exit_on_interrupt(&check, &|| {
         environment.eprint("interrupted: the log was not checked\n");
         environment.publish_ci_reports(Code::Interrupted, arguments.junit.as_deref())

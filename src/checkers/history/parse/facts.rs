@@ -80,6 +80,7 @@ pub struct FactLog {
     kept_boots: Boots,
     /// The boots after which the log does not say what the node remembers.
     ambiguous_boots: Vec<(NodeId, Signal)>,
+    step_back: Option<StepBack>,
     /// Whether the log contains only client events.
     clients_only: bool,
     /// Whether the log has an explicit end event.
@@ -88,6 +89,14 @@ pub struct FactLog {
     is_numbered: bool,
     /// Whether a simulation wrote the log, so that it has one clock and all replays.
     is_export: bool,
+}
+
+/// A node's times go back too far for a clock correction, so its times or its order are wrong.
+#[derive(Clone, Debug)]
+struct StepBack {
+    reason: String,
+    /// The log in which the times are right.
+    by_time: Option<Box<FactLog>>,
 }
 
 /// Parses a fact log. A protocol's own facts must be declared in its header, as in an export.

@@ -10,20 +10,25 @@
 //! The format is detected from the text. A record borrows its values as source text, and the caller
 //! parses only those it needs. Other text, such as a banner or a stack trace, is skipped and
 //! counted. A damaged record is an error, because it may be the event that decides a verdict.
+//! `application` adds the formats that only application logs have.
 
+mod application;
 mod clock;
 mod console;
 mod data;
 mod fields;
+mod logfmt;
 mod numbers;
+mod otlp;
 mod raw;
 mod table;
 mod time;
 mod value;
+mod zap;
 
 pub(crate) use self::{
+    application::{Format, LogDecoder, Origin, is_line_delimited},
     clock::{Clock, Stamp},
-    data::scan_data,
     fields::{Field, FieldMap, NODE_FIELDS, Role, TIME_FIELDS},
     numbers::Number,
     raw::Raw,
@@ -62,6 +67,8 @@ pub(crate) struct Record<'t> {
     pub(crate) line: usize,
     /// Name-value pairs in source order.
     pub(crate) fields: Vec<(Cow<'t, str>, Raw<'t>)>,
+    /// The text before the record on its line, which is not read.
+    pub(crate) prefix: &'t str,
 }
 
 impl<'t> Record<'t> {
@@ -91,10 +98,12 @@ pub(crate) enum Entry<'r> {
     /// A line of other text.
     Unrelated {
         line: usize,
+        text: &'r str,
     },
     /// A damaged record.
     Invalid {
         line: usize,
+        text: &'r str,
         message: &'r str,
     },
 }
@@ -162,8 +171,8 @@ pub(crate) fn read_records(
     scan_entries(text, options, |entry| {
         let (line, result) = match entry {
             Entry::Record(record) => (record.line, read(record)),
-            Entry::Unrelated { line } => (line, Ok(Relevance::Unrelated)),
-            Entry::Invalid { line, message } => (line, Err(message.to_owned())),
+            Entry::Unrelated { line, .. } => (line, Ok(Relevance::Unrelated)),
+            Entry::Invalid { line, message, .. } => (line, Err(message.to_owned())),
         };
         match result {
             Ok(Relevance::Used) => {}
@@ -184,24 +193,31 @@ pub(crate) fn scan_entries(
 ) {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     _ = if data::starts_with_record(text) {
-        scan_data(text, 1, &mut visit)
+        data::scan_data(text, 1, &mut visit)
     } else if let Some(header) = table::find_header(text, options) {
         table::scan(text, header, &mut visit)
     } else if text.lines().any(console::is_event) {
         console::scan(text, &mut visit)
     } else {
-        scan_data(text, 1, &mut visit)
+        data::scan_data(text, 1, &mut visit)
     };
 }
 
-/// Returns whether a log that begins with `head` has one record per line, so that [`scan_data`] can
-/// read it line by line.
-pub(crate) fn is_line_delimited(head: &str, options: &ReadOptions) -> bool {
-    let head = head.strip_prefix('\u{feff}').unwrap_or(head);
-    let first = head.lines().map(str::trim).find(|line| data::starts_with_record(line));
-    let opens_object = |line: &str| line.trim_start_matches(['[', ' ']) == "{";
-    !first.is_some_and(|line| opens_object(line) || line.starts_with('[') || line.ends_with(','))
-        && table::find_header(head, options).is_none()
+/// Returns the positions at which `text` has `word`, other than inside a longer word.
+pub(crate) fn find_word(text: &str, word: &str) -> impl Iterator<Item = usize> {
+    let is_letter = |it: char| it.is_alphanumeric() || it == '_';
+    // The last letter of `\n`, or of a terminal's colour code, belongs to no word.
+    let ends_with_escape = |text: &str| {
+        let code = text
+            .strip_suffix('m')
+            .map(|it| it.trim_end_matches(|it: char| it.is_ascii_digit() || it == ';'));
+        code.is_some_and(|it| it.ends_with('['))
+            || ["\\n", "\\r", "\\t"].iter().any(|it| text.ends_with(it))
+    };
+    text.match_indices(word).map(|(at, _)| at).filter(move |&at| {
+        let (before, after) = (&text[..at], &text[at + word.len()..]);
+        !after.starts_with(is_letter) && (!before.ends_with(is_letter) || ends_with_escape(before))
+    })
 }
 
 /// Parses a single JSON value.

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   a filter value is a typo of a logged one ──▶ not exercised
-//!   a skipped line names an event of the rule ──▶ unknown
+//!   an unread line contains an event of the rule ──▶ unknown
+//!   another time field, or the other order of equal times, changes the verdict ──▶ unknown
 //! ```
 
 use super::{
@@ -11,7 +12,8 @@ use super::{
         results::is_typo,
         value::Value,
     },
-    Log,
+    Interpretation, Log,
+    survey::Direction,
 };
 use crate::checkers::{CheckResult, Verdict};
 
@@ -61,19 +63,65 @@ impl Log {
         literals.iter().filter_map(misspelt).collect()
     }
 
-    pub(super) fn doubt_skipped(&self, rule: &Rule, result: &mut CheckResult) {
+    pub(super) fn doubt_unread(&self, rule: &Rule, result: &mut CheckResult) {
         let is_certain = match result.verdict {
             Verdict::Violated(_) => !rule.kind.is_violated_by_absence(),
             Verdict::Holds => rule.kind == Kind::Sometimes,
             Verdict::NotExercised => false,
             Verdict::Unknown(_) => true,
         };
-        let skipped = |it: &Selector| Some((it.name, self.skipped_events[it.name_index].as_ref()?));
-        if let Some((name, position)) =
-            rule.selectors.iter().find_map(skipped).filter(|_| !is_certain)
+        let doubt = |it: &Selector| {
+            let doubt = self.unread.doubts[it.name_index].as_ref()?;
+            (!doubt.has_other_name || !self.declared.contains(it.name)).then_some(&doubt.reason)
+        };
+        let doubt = rule.selectors.iter().find_map(doubt).filter(|_| !is_certain);
+        if let Some(reason) =
+            doubt.or(self.unread.untimed.as_ref().filter(|_| depends_on_time(rule)))
         {
-            let reason = format!("the skipped line {position} may be an event `{name}`");
-            (result.verdict, result.exercised) = (Verdict::Unknown(reason), 0);
+            withdraw(result, reason.clone());
         }
+    }
+
+    /// Evaluates the rules under each other plausible interpretation, and withdraws the verdicts that
+    /// this changes.
+    pub(super) fn doubt_times(&mut self, results: &mut [CheckResult]) {
+        if let Some([used, other]) = self.rival_fields.clone() {
+            for (result, rival) in results.iter_mut().zip(self.evaluate(Interpretation::RivalTimes))
+            {
+                if is_violated(result) != is_violated(&rival) {
+                    let field = if is_violated(result) { &used } else { &other };
+                    let fix = format!("add --time-field {used}, or --time-field {other}");
+                    withdraw(result, format!("violated only if `{field}` is the time: {fix}"));
+                }
+            }
+        }
+        let Some(file) = self.files.iter().find(|it| it.is_newest_first()) else { return };
+        let reason = format!(
+            "the verdict depends on the order of lines with equal times in {}, which seems to be \
+             newest first: record finer times, or put the lines in their true order",
+            file.name
+        );
+        let is_guess = self.files.iter().any(|it| it.direction == Direction::ProbablyNewestFirst);
+        // A descending sort by time may leave equal times in either order.
+        for (result, forward) in results.iter_mut().zip(self.evaluate(Interpretation::LineOrder)) {
+            if is_violated(result) != is_violated(&forward) && (is_violated(result) || is_guess) {
+                withdraw(result, reason.clone());
+            }
+        }
+    }
+}
+
+fn depends_on_time(rule: &Rule) -> bool {
+    matches!(rule.kind, Kind::Precedes | Kind::LeadsTo { .. } | Kind::Increasing { .. })
+}
+
+fn is_violated(result: &CheckResult) -> bool {
+    matches!(result.verdict, Verdict::Violated(_))
+}
+
+/// Makes a verdict unknown, unless it already is.
+fn withdraw(result: &mut CheckResult, reason: String) {
+    if !matches!(result.verdict, Verdict::Unknown(_)) {
+        (result.verdict, result.exercised) = (Verdict::Unknown(reason), 0);
     }
 }

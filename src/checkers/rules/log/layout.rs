@@ -1,11 +1,11 @@
-//! Says which fields of a log line hold the time, the name, the node and the values that rules read.
+//! Says which fields of a log line may hold the time and the name, and which hold the values that
+//! rules read.
 //!
 //! ```text
-//!   "ts" ──▶ Time    "event", else "msg" ──▶ Name    "order.id" ──▶ Field 0
+//!   "ts" ──▶ Time 5      "msg" ──▶ Name 8      "service" ──▶ Slot 0      "order.id" ──▶ Slot 4
 //! ```
 //!
-//! Without an option, each line uses the first of the usual names that it has, so the logs of
-//! services with different logging libraries can be read together.
+//! A line may have several candidates for its time and its name. `survey` chooses among them.
 
 use super::super::{event_types::NODE, model::RuleSet};
 use crate::{
@@ -25,9 +25,16 @@ pub(crate) const NAME_FIELDS: &[&str] = &[
     "eventType",
     "msg",
     "message",
+    "@mt",
+    "@m",
+    "MessageTemplate",
     "type",
     "name",
+    "body",
 ];
+
+/// The names of fields that often hold something else than the name of the event.
+pub(super) const GENERIC_NAME_FIELDS: [&str; 3] = ["type", "name", "body"];
 
 /// The name of the last line of an export, which says how the run ended.
 pub(crate) const RUN_ENDED: &str = "run.ended";
@@ -36,19 +43,27 @@ pub(crate) const RUN_ENDED: &str = "run.ended";
 pub(crate) const END_FIELDS: [&str; 3] = ["declared_events", "faults_ended_ns", "ending"];
 
 // The slots in which the values of a line are collected.
-pub(super) const TIME: usize = 0;
-pub(super) const NAME: usize = 1;
-pub(super) const NODE_SLOT: usize = 2;
-pub(super) const END: usize = 3;
+pub(super) const NODE_SLOT: usize = 0;
+pub(super) const END: usize = 1;
 const FIELDS: usize = END + END_FIELDS.len();
 
-/// A path whose value goes into a slot.
+/// The use of a field.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Purpose {
+    /// An index into [`Layout::time_fields`].
+    Time(usize),
+    /// An index into [`Layout::name_fields`].
+    Name(usize),
+    /// Of several fields for one slot, the lowest rank wins.
+    Slot { slot: usize, rank: usize },
+}
+
 #[derive(Clone, Debug)]
-pub(super) struct Wanted {
+struct Wanted {
     path: String,
-    pub(super) slot: usize,
-    /// Of several paths for one slot, the lowest rank wins.
-    pub(super) rank: usize,
+    purpose: Purpose,
+    /// Case matters only in the fields of rules.
+    ignores_case: bool,
 }
 
 #[derive(Debug)]
@@ -58,21 +73,25 @@ pub(super) struct Layout {
     pub(super) slot_count: usize,
     /// For each event name of the rules, the fields to keep and their slots.
     pub(super) kept: Vec<Vec<(Symbol, usize)>>,
-    /// Each candidate for the time field, and the unit of its numbers if that is known.
+    /// The candidates for the time by priority, each with the unit of its numbers if that is known.
     pub(super) time_fields: Vec<(String, Option<u64>)>,
+    pub(super) name_fields: Vec<String>,
+    pub(super) node_fields: Vec<String>,
 }
 
 impl Layout {
     pub(super) fn new(rules: &RuleSet, options: &ReadOptions) -> Self {
-        fn or_usual<'a>(chosen: Option<&'a str>, usual: &[&'a str]) -> Vec<&'a str> {
-            chosen.map_or_else(|| usual.to_vec(), |field| vec![field])
-        }
-        let mut slots = vec![
-            or_usual(options.field("time"), TIME_FIELDS),
-            or_usual(options.field("name"), NAME_FIELDS),
-            or_usual(options.field("node"), NODE_FIELDS),
-        ];
-        slots.extend(END_FIELDS.map(|field| vec![field]));
+        let candidates = |role: &str, usual: &[&str]| {
+            let mut names: Vec<String> = Vec::new();
+            for name in options.field(role).map_or_else(|| usual.to_vec(), |field| vec![field]) {
+                let is_new = names.iter().all(|known| !known.eq_ignore_ascii_case(name));
+                names.extend(is_new.then(|| name.to_owned()));
+            }
+            names
+        };
+        let (times, names) = (candidates("time", TIME_FIELDS), candidates("name", NAME_FIELDS));
+        let mut slots = vec![candidates("node", NODE_FIELDS)];
+        slots.extend(END_FIELDS.map(|field| vec![field.to_owned()]));
         let mut kept = vec![vec![(Symbol::new(NODE), NODE_SLOT)]; rules.events.len()];
         for rule in &rules.rules {
             for selector in &rule.selectors {
@@ -84,32 +103,50 @@ impl Layout {
                     }
                     let known = (FIELDS..slots.len()).find(|slot| slots[*slot] == [field.name]);
                     kept.push((field.symbol, known.unwrap_or(slots.len())));
-                    slots.extend(known.is_none().then(|| vec![field.name]));
+                    slots.extend(known.is_none().then(|| vec![field.name.to_owned()]));
                 }
             }
         }
-        let length_max = slots.iter().flatten().map(|path| path.len()).max().unwrap_or(0);
-        let mut by_length = vec![Vec::new(); length_max + 1];
-        for (slot, paths) in slots.iter().enumerate() {
+        let mut by_length = Vec::<Vec<Wanted>>::new();
+        let mut add = |paths: &[String], ignores_case, purpose: &dyn Fn(usize) -> Purpose| {
             for (rank, path) in paths.iter().enumerate() {
-                by_length[path.len()].push(Wanted { path: (*path).to_owned(), slot, rank });
+                by_length.resize(by_length.len().max(path.len() + 1), Vec::new());
+                let wanted = Wanted { path: path.clone(), purpose: purpose(rank), ignores_case };
+                by_length[path.len()].push(wanted);
             }
+        };
+        add(&times, true, &Purpose::Time);
+        add(&names, true, &Purpose::Name);
+        for (slot, paths) in slots.iter().enumerate() {
+            add(paths, slot == NODE_SLOT, &|rank| Purpose::Slot { slot, rank });
         }
-        let time_fields = slots[TIME]
-            .iter()
-            .map(|&it| (it.to_owned(), options.time_unit.or(unit_of_field(it))))
-            .collect();
-        Self { by_length, slot_count: slots.len(), kept, time_fields }
+        let with_unit = |field: String| {
+            let stated = unit_of_field(&field).or(field.ends_with("UnixNano").then_some(1));
+            (field, options.time_unit.or(stated))
+        };
+        Self {
+            by_length,
+            slot_count: slots.len(),
+            kept,
+            time_fields: times.into_iter().map(with_unit).collect(),
+            name_fields: names,
+            node_fields: slots.swap_remove(NODE_SLOT),
+        }
     }
 
-    /// Returns the slots that a path fills. Case matters only in the fields of rules.
+    /// Returns the uses of the field at a path.
     #[inline]
-    pub(super) fn wanted(&self, path: &str) -> impl Iterator<Item = &Wanted> {
+    pub(super) fn purposes(&self, path: &str) -> impl Iterator<Item = Purpose> {
         let first = path.as_bytes().first().map(u8::to_ascii_lowercase);
         let candidates = self.by_length.get(path.len()).into_iter().flatten();
-        candidates.filter(move |it| {
+        let matching = candidates.filter(move |it| {
             it.path.as_bytes().first().map(u8::to_ascii_lowercase) == first
-                && (it.path == path || it.slot < END && it.path.eq_ignore_ascii_case(path))
-        })
+                && (it.path == path || it.ignores_case && it.path.eq_ignore_ascii_case(path))
+        });
+        matching.map(|it| it.purpose)
+    }
+
+    pub(super) fn time_field(&self, name: &str) -> Option<usize> {
+        self.time_fields.iter().position(|(known, _)| known == name)
     }
 }

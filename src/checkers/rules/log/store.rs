@@ -11,7 +11,7 @@ use super::super::{
     value::Value,
 };
 use crate::{
-    base::{ids::EventId, symbol::Symbol, time::Time},
+    base::{ids::EventId, symbol::Symbol, table::Table, time::Time},
     checkers::{Citation, history::parse::records::format_time},
     vocabulary::sentences::describe_event,
 };
@@ -19,6 +19,10 @@ use crate::{
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
     pub(super) at: Time,
+    /// The time in the file's second time field, if that may be the true one. Otherwise `at`.
+    pub(super) rival_at: Time,
+    /// The position among all entries in the order of reading, which identifies the entry.
+    pub(super) sequence: u32,
     /// An index into the event names of the rules.
     pub(super) name: u32,
     pub(super) file: u32,
@@ -37,28 +41,21 @@ enum Stored {
     Number(usize, u32),
 }
 
-/// All fields of one line.
-#[derive(Debug)]
-pub(super) struct Details {
-    pub(super) entry: Entry,
-    pub(super) fields: Vec<(String, String)>,
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Store {
     pub(super) names: Vec<&'static str>,
     pub(super) files: Vec<String>,
     pub(super) entries: Vec<Entry>,
-    /// For each rule that is a `Never`, the earliest event that violates it.
-    pub(super) details: Vec<Option<Details>>,
+    /// All fields of the events that may be the earliest violation of a `Never`, by sequence.
+    pub(super) details: Table<u32, Vec<(String, String)>>,
+    pushed: u32,
     values: Vec<(Symbol, Stored)>,
     texts: String,
 }
 
 impl Store {
     pub(super) fn new(rules: &RuleSet) -> Self {
-        let details = rules.rules.iter().map(|_| None).collect();
-        Self { names: rules.events.clone(), details, ..Self::default() }
+        Self { names: rules.events.clone(), ..Self::default() }
     }
 
     /// Adds an event from a line of the last file. Each field says whether it is a JSON number.
@@ -83,7 +80,9 @@ impl Store {
             self.values.push((field, stored));
         }
         let (name, file) = (name as u32, self.files.len() as u32 - 1);
-        self.entries.push(Entry { at, name, file, line, values: (start, self.values.len()) });
+        let (sequence, values) = (self.pushed, (start, self.values.len()));
+        self.entries.push(Entry { at, rival_at: at, sequence, name, file, line, values });
+        self.pushed += 1;
     }
 
     fn values(&self, event: EventIndex) -> &[(Symbol, Stored)] {
@@ -122,10 +121,7 @@ impl Events for Store {
     }
 
     fn details(&self, event: EventIndex) -> Vec<(String, String)> {
-        let Entry { file, line, .. } = self.entries[event as usize];
-        let mut all = self.details.iter().flatten();
-        let found = all.find(|it| (it.entry.file, it.entry.line) == (file, line));
-        found.map(|it| it.fields.clone()).unwrap_or_default()
+        self.details.get(&self.entries[event as usize].sequence).cloned().unwrap_or_default()
     }
 
     /// The id of the citation is the line number.

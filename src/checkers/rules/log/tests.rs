@@ -41,15 +41,16 @@ fn equal_times_keep_the_order_of_each_file() {
 }
 
 #[test]
-fn the_name_is_the_candidate_that_a_rule_mentions() {
+fn the_name_field_is_the_one_that_holds_the_events_of_the_rules() {
     assert_judged(ONCE, &[&[A, r#""type":"a","message":"Done""#]], "violated");
-    assert_judged(ONCE, &[&[A, r#""event":"Card charged","type":"a""#]], "violated");
+    assert_judged(ONCE, &[&[A, r#""event":"Card charged","type":"a""#]], "unknown");
+    assert_judged(ONCE, &[&[r#""event":"Card charged","type":"a""#; 2]], "violated");
     assert_judged(ONCE, &[&[A, r#""event":"mailed","type":"a""#]], "holds");
 }
 
 #[test]
 fn a_skipped_event_makes_its_rules_unknown() {
-    let (bad_time, cut) = (r#""ts":"01/03/2026","event":"a""#, r#""event":"a","x"#);
+    let (bad_time, cut) = (r#""time_ms":"01/03/2026","event":"a""#, r#""event":"a","x"#);
     assert_judged(ONCE, &[&[A, bad_time]], "unknown: the skipped line log:2");
     assert_judged(ONCE, &[&[A, cut]], "unknown");
     assert_judged(ONCE, &[&[A, A, cut]], "violated");

@@ -57,7 +57,8 @@ checks of --check, else those named in its first line, else those that fit its f
   {"time":8,"operation":7,"hears":{"Ok":5}}
   {"time":9,"event":"ended"}
 
-With --rules, the inputs are application logs, in any order. Their roles are time, name and node:
+With --rules, the inputs are application logs, in any order. They may also be logfmt, zap's console
+format, Serilog's compact JSON, Docker's json-file or OTLP JSON. Their roles are time, name and node:
 
   {"ts":"2026-03-01T12:00:00.5Z","service":"shop","event":"charged","order":{"id":7}}
 

@@ -6,7 +6,10 @@
 //!
 //! Checkers receive the same signals as in a simulated run. A witness cites lines of the log.
 
-use super::{output::HistoryReport, sources::SourceMap};
+use super::{
+    output::{HistoryReport, Verdict as RowVerdict},
+    sources::SourceMap,
+};
 use crate::{
     base::time::Duration,
     checkers::{
@@ -39,24 +42,30 @@ pub(super) fn check_log(
     let locate = |line| source_map.locate(line, name);
     let texts: Vec<&str> = files.iter().map(|file| &*file.text).collect();
     let types: Vec<_> = registry.nameable_protocols().flat_map(ProtocolFactory::words).collect();
-    let Input { log, skipped, mut warnings, origin } =
+    let Input { log, skipped, unread_fact, mut warnings, origin } =
         match facts::read_files(&texts, options, &types) {
             Ok(input) => input,
             Err(errors) => return HistoryReport::parse_errors(&errors, locate),
         };
     warnings.iter_mut().for_each(|warning| *warning = format!("{name}: {warning}"));
-    let mut notes = skipped.notes(locate);
-    notes.extend(
-        origin.map(|origin| format!("{name}: times are relative to {}", format_time(origin))),
-    );
+    warnings.extend(skipped.notes(locate));
+    let note =
+        origin.map(|origin| format!("{name}: times are relative to {}", format_time(origin)));
     let checks = if checks.is_empty() { &log.checks } else { checks };
-    let report = if checks.is_empty() {
+    let mut report = if checks.is_empty() {
         let message = format!("{name}: no check matches its facts; name one with --check");
         HistoryReport::usage_error(name, &message)
     } else {
         run_checks(registry, &log, &source_map, checks, name, options.clock_skew)
     };
-    report.with_warnings(&warnings).with_notes(&notes)
+    if let Some(line) = unread_fact {
+        let decided =
+            [RowVerdict::Holds, RowVerdict::Violated].map(|it| report.properties(it)).concat();
+        let reason = format!("the skipped line {} may be an event: correct it", locate(line));
+        report.withdraw(|it| decided.contains(it), &reason);
+    }
+    let skipped_lines = skipped.unrelated.count + skipped.invalid.count;
+    report.with_warnings(&warnings).with_notes(note.as_slice()).with_input_json(skipped_lines)
 }
 
 /// Checks a client history of payment requests for idempotency.
@@ -180,7 +189,7 @@ pub(super) fn result_json(name: &str, result: &CheckResult) -> Json {
         "property": result.property,
         "verdict": result.verdict.word(),
         "exercised": result.exercised,
-        "note": result.note,
+        "note": if let Verdict::Unknown(reason) = &result.verdict { reason } else { &result.note },
         "witness": witness,
     })
 }

@@ -35,6 +35,8 @@ pub(super) struct HistoryReport {
     /// Each counterexample's number of client calls and its formatted text.
     witnesses: Vec<(usize, String)>,
     objects: Vec<Json>,
+    /// The lines that say how application logs were read.
+    sources: String,
     /// Errors and notes for stderr.
     diagnostics: String,
     /// The warnings among the diagnostics, and the notes on how a history was read.
@@ -53,6 +55,7 @@ impl HistoryReport {
             objects: Vec::new(),
             diagnostics: format!("error: {message}\n"),
             warnings: Vec::new(),
+            sources: String::new(),
             svg: None,
             code: Code::Usage,
         }
@@ -81,10 +84,23 @@ impl HistoryReport {
         Self { objects, diagnostics, ..Self::usage_error(name, "") }
     }
 
+    pub(super) fn with_sources(self, sources: String) -> Self {
+        Self { sources, ..self }
+    }
+
     /// Adds warnings for stderr.
     pub(super) fn with_warnings(mut self, warnings: &[String]) -> Self {
         self.diagnostics.extend(warnings.iter().map(|warning| format!("warning: {warning}\n")));
         self.warnings.extend_from_slice(warnings);
+        self
+    }
+
+    /// Adds the warnings so far and the number of skipped lines to the JSON of each verdict.
+    pub(super) fn with_input_json(mut self, skipped_lines: u64) -> Self {
+        for object in &mut self.objects {
+            (object["skipped_lines"], object["warnings"]) =
+                (json!(skipped_lines), json!(self.warnings));
+        }
         self
     }
 
@@ -181,6 +197,7 @@ impl HistoryReport {
             objects: findings.iter().map(object).collect(),
             diagnostics,
             warnings: Vec::new(),
+            sources: String::new(),
             svg: picture,
             code: exit_code(findings),
         }
@@ -252,6 +269,7 @@ fn format_text(arguments: &Arguments, checked: &[&HistoryReport], picture: Optio
         }
     }
     page += &reading::order_line(&checked);
+    page.extend(checked.iter().map(|checked| checked.sources.as_str()));
     if checked.len() > 1 {
         _ = writeln!(page, "\n{}", summary(&checked));
     }

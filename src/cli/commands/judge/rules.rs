@@ -18,7 +18,7 @@ use crate::{
         history::parse::{events::LineError, records::ReadOptions},
         rules::{
             RuleSet,
-            log::{END_FIELDS, Log, RUN_ENDED},
+            log::{END_FIELDS, FileSummary, Log, RUN_ENDED},
         },
     },
     cli::exit::Code,
@@ -33,7 +33,7 @@ use std::{
 const HEADING: &str = "Application logs";
 /// The file that `run --export events` writes.
 const EXPORT_FILE: &str = "events.jsonl";
-const EXTENSIONS: [&str; 4] = ["jsonl", "ndjson", "json", "log"];
+const EXTENSIONS: [&str; 6] = ["jsonl", "ndjson", "json", "log", "clef", "logfmt"];
 /// The maximum number of skipped files that a warning names.
 const SKIPPED_MAX: usize = 5;
 const BUFFER_BYTES: usize = 1 << 16;
@@ -140,11 +140,8 @@ fn read_file(log: &mut Log, path: &Path) -> io::Result<Vec<LineError>> {
 }
 
 /// Checks one or more files as a single log.
-pub(super) fn check_logs(
-    rules: RuleSet,
-    options: &ReadOptions,
-    files: &[PathBuf],
-) -> HistoryReport {
+pub(super) fn check_logs(rules: RuleSet, options: &ReadOptions, logs: &LogFiles) -> HistoryReport {
+    let files = &logs.files;
     let mut log = Log::new(rules, options);
     for path in files {
         match read_file(&mut log, path) {
@@ -158,15 +155,13 @@ pub(super) fn check_logs(
         all => format!("{} and {} more", display_name(&files[0]), all - 1),
     };
     let results = log.results();
+    let warnings: Vec<String> = logs.warning().into_iter().chain(log.warnings()).collect();
     let object = |result: &CheckResult| {
         let mut object = result_json(&name, result);
-        match &result.verdict {
-            Verdict::Violated(witness) => {
-                object["witness"]["lines"] =
-                    witness.citations.iter().map(|it| json!(it.says)).collect();
-            }
-            Verdict::Unknown(reason) => object["note"] = json!(reason),
-            Verdict::Holds | Verdict::NotExercised => {}
+        object["files"] = log.files().iter().map(file_json).collect();
+        if let Verdict::Violated(witness) = &result.verdict {
+            object["witness"]["lines"] =
+                witness.citations.iter().map(|it| json!(it.says)).collect();
         }
         object
     };
@@ -175,7 +170,21 @@ pub(super) fn check_logs(
     let witnesses = results.iter().filter_map(format_witness).collect();
     let code = results.iter().map(exit_code).fold(Code::AsExpected, Code::most_severe);
     HistoryReport::from_check_results(&name, code, rows, witnesses, objects)
-        .with_warnings(&log.warnings())
+        .with_sources(log.describe())
+        .with_warnings(&warnings)
+        .with_input_json(log.unread_lines())
+}
+
+fn file_json(file: &FileSummary) -> serde_json::Value {
+    json!({
+        "file": file.name,
+        "formats": file.formats,
+        "records": file.records,
+        "time_fields": file.time_fields,
+        "name_fields": file.name_fields,
+        "node_fields": file.node_fields,
+        "newest_first": file.is_newest_first(),
+    })
 }
 
 fn exit_code(result: &CheckResult) -> Code {

@@ -18,7 +18,7 @@ use crate::{
         events::LineError,
         records::{
             Clock, Entry, Field, FieldMap, NODE_FIELDS, Raw, RawValue, ReadOptions, Record,
-            Relevance, Role, Skipped, TIME_FIELDS, read_records, scan_entries,
+            Relevance, Role, Skipped, TIME_FIELDS, find_word, read_records, scan_entries,
         },
     },
     engine::events::custom::CustomTypeInfo,
@@ -51,6 +51,9 @@ const ROLES: [Role; 21] = [
     Role::new("terms", &[]),
     Role::new("saga_steps", &[]),
 ];
+
+/// The fields that make a line an event which checkers read.
+const EVENT_FIELDS: [&str; 6] = ["states", "replays", "asks", "answers", "hears", "event"];
 
 /// A log that begins after this time has dates, and its times are shown from its first line.
 const DATES_MIN: Time = Time::from_secs(1_000_000_000);
@@ -86,6 +89,8 @@ impl<'r> Fields<'r> {
 pub(crate) struct Input {
     pub(crate) log: FactLog,
     pub(crate) skipped: Skipped,
+    /// A skipped line that may be an event.
+    pub(crate) unread_fact: Option<usize>,
     pub(crate) warnings: Vec<String>,
     /// The date from which the log's times count, if it has dates.
     pub(crate) origin: Option<Time>,
@@ -97,14 +102,59 @@ pub(crate) fn read_files(
     options: &ReadOptions,
     types: &[&'static CustomTypeInfo],
 ) -> Result<Input, Vec<LineError>> {
+    let mut input = read_with(files, options, FactLogBuilder::new(types))?;
+    if let Some(step_back) = &mut input.log.step_back {
+        let by_time = read_with(files, options, FactLogBuilder::new(types).trusting_times());
+        step_back.by_time = by_time.ok().map(|input| Box::new(input.log));
+    }
+    if input.skipped.unrelated.count + input.skipped.invalid.count > 0 {
+        input.unread_fact = input.unread_fact.or_else(|| first_unread_fact(files, options));
+    }
+    Ok(input)
+}
+
+/// Returns the first line that is no record, and has a field of an event.
+fn first_unread_fact(files: &[&str], options: &ReadOptions) -> Option<usize> {
+    let is_field = |before: &str, after: &str| {
+        let quoted = after.strip_prefix(['"', '\'']).or_else(|| after.strip_prefix("\\\""));
+        let is_json = quoted.is_some_and(|it| it.trim_start().starts_with(':'));
+        is_json || before.ends_with(':') || after.starts_with('=')
+    };
+    let has_content = |text: &str| {
+        let mut fields = EVENT_FIELDS.iter().map(|role| options.field(role).unwrap_or(role));
+        fields.any(|name| {
+            !name.is_empty()
+                && find_word(text, name).any(|at| is_field(&text[..at], &text[at + name.len()..]))
+        })
+    };
+    let (mut offset, mut found) = (0, None);
+    for text in files {
+        scan_entries(text, options, |entry| match entry {
+            Entry::Unrelated { line, text } | Entry::Invalid { line, text, .. }
+                if has_content(text) =>
+            {
+                found = found.or(Some(offset + line));
+                ControlFlow::Break(())
+            }
+            _ => ControlFlow::Continue(()),
+        });
+        offset += text.lines().count();
+    }
+    found
+}
+
+fn read_with(
+    files: &[&str],
+    options: &ReadOptions,
+    mut builder: FactLogBuilder,
+) -> Result<Input, Vec<LineError>> {
     let mut map = FieldMap::new(ROLES, options);
     let (mut clock, first_time) = read_times(files, options, &mut map);
     let origin = first_time.filter(|first| *first >= DATES_MIN);
-    let mut builder = FactLogBuilder::new(types);
     let (mut errors, mut skipped) = (Vec::new(), Skipped::default());
-    let (mut offset, mut is_used) = (0, false);
+    let (mut offset, mut is_used, mut unread_fact) = (0, false, None);
     for text in files {
-        let scan = read_records(text, options, |record| {
+        let mut read = |record: &Record<'_>| {
             let fields = Fields(map.select(record));
             let Some(content) = fields.content()? else { return unrelated(record) };
             let stamp = fields.field("time").map(|time| clock.read(time)).transpose()?;
@@ -114,6 +164,9 @@ pub(crate) fn read_files(
             builder.add_line(line, offset + record.line)?;
             is_used = true;
             Ok(Relevance::Used)
+        };
+        let scan = read_records(text, options, |record| {
+            read(record).inspect_err(|_| _ = unread_fact.get_or_insert(offset + record.line))
         });
         let shifted = |error: LineError| LineError { line: offset + error.line, ..error };
         errors.extend(scan.errors.into_iter().map(shifted));
@@ -150,7 +203,7 @@ pub(crate) fn read_files(
     warnings.extend(builder.step_back_warning());
     let log = builder.finish()?;
     warnings.extend(similar_nodes(&log.catalog.nodes));
-    Ok(Input { log, skipped, warnings, origin })
+    Ok(Input { log, skipped, unread_fact, warnings, origin })
 }
 
 /// Warns of two node names that differ only in case, spaces or punctuation.

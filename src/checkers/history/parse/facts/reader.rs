@@ -5,7 +5,7 @@
 //! ```
 
 use super::{
-    FORMAT, FactLog, hints,
+    FORMAT, FactLog, StepBack, hints,
     lines::{Content, Event, Header, Line},
     payload::{Payload, PayloadDecoder, to_json},
     restarts::{self, Boots, REPLAYS_MAX},
@@ -49,6 +49,7 @@ pub(super) fn has_unhealed_fault(signals: &[Signal]) -> bool {
 }
 
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties of the input")]
 pub(super) struct FactLogBuilder {
     pub(super) payloads: PayloadDecoder,
     signals: Vec<Signal>,
@@ -64,6 +65,8 @@ pub(super) struct FactLogBuilder {
     last_times: ByNode<Time>,
     /// The furthest that a node's times go back.
     step_back: Option<(Duration, NodeId)>,
+    /// Whether a node's lines are ordered by their times, instead of keeping their order.
+    trusts_times: bool,
     /// The time of the previous line.
     time: Time,
     end: Time,
@@ -84,6 +87,10 @@ impl FactLogBuilder {
     pub(super) fn new(known_types: &[&'static CustomTypeInfo]) -> Self {
         let known_types = known_types.to_vec();
         Self { payloads: PayloadDecoder { known_types, ..Default::default() }, ..Self::default() }
+    }
+
+    pub(super) fn trusting_times(self) -> Self {
+        Self { trusts_times: true, ..self }
     }
 
     pub(super) fn add_line(&mut self, line: Line<'_>, line_number: usize) -> Result<(), String> {
@@ -137,7 +144,7 @@ impl FactLogBuilder {
     /// Returns a line's time, clamped so that each node's times never decrease.
     fn monotonic_time(&mut self, node: Option<NodeId>, time: Option<Time>) -> Time {
         let time = time.unwrap_or(self.time);
-        let Some(node) = node else { return time };
+        let Some(node) = node.filter(|_| !self.trusts_times) else { return time };
         let last = self.last_times.of(node);
         if time < *last {
             self.step_back = self.step_back.max(Some((last.saturating_since(time), node)));
@@ -275,6 +282,7 @@ impl FactLogBuilder {
     /// Merges the nodes' events by time and builds the log.
     pub(super) fn finish(mut self) -> Result<FactLog, Vec<LineError>> {
         self.signals.sort_by_key(|signal| signal.at);
+        let step_back = self.step_back_warning().map(|reason| StepBack { reason, by_time: None });
         let is_export = self.has_header && self.is_numbered;
         if !is_export && has_unhealed_fault(&self.signals) {
             // Checkers take the first `Healed` for final, as it is in a simulation.
@@ -311,6 +319,7 @@ impl FactLogBuilder {
             event_lines: self.event_lines,
             kept_boots: self.kept_boots,
             ambiguous_boots,
+            step_back,
             clients_only: false,
             has_end: self.has_end,
             is_numbered: self.is_numbered,

@@ -4,13 +4,14 @@
 //!   no `ended` line, and work is still open       ──▶ not exercised
 //!   a boot without replay changes the verdict     ──▶ unknown
 //!   no `healed` line hides a violation            ──▶ unknown
+//!   a node's times go back by over a second       ──▶ unknown, unless violated in both orders
 //!   the witness depends on clocks within the skew ──▶ unknown; without a bound, a warning
 //! ```
 //!
 //! Checkers assume a simulation: one clock, a known end, and nodes that replay their logs. Each
 //! assumption is tested by running the checker again without it, so no checker knows of real logs.
 
-use super::{FactLog, reader::has_unhealed_fault, restarts, skew::SkewTest};
+use super::{FactLog, StepBack, reader::has_unhealed_fault, restarts, skew::SkewTest};
 use crate::{
     base::time::{Duration, Time},
     checkers::{
@@ -45,6 +46,7 @@ impl FactLog {
         let mut results = self.run_to_end(checker, &self.signals);
         self.doubt_restarts(checker, &mut results);
         self.doubt_healing(checker, &mut results);
+        self.doubt_step_back(checker, &mut results);
         results.retain(|result| {
             !self.clients_only || CLIENT_VISIBLE_PROPERTIES.contains(&result.property)
         });
@@ -166,6 +168,20 @@ impl FactLog {
                     boot.at
                 );
                 withdraw(result, Verdict::Unknown(reason));
+            }
+        }
+    }
+
+    /// Withdraws every pass, since the true time of a line may be any, and each violation that
+    /// disappears if the lines are ordered by time.
+    fn doubt_step_back(&self, checker: &mut dyn Checker, results: &mut [CheckResult]) {
+        let Some(StepBack { reason, by_time }) = &self.step_back else { return };
+        let by_time = by_time.as_ref().map(|log| log.results(checker)).unwrap_or_default();
+        for result in results {
+            let other = by_time.iter().find(|it| it.property == result.property);
+            let is_changed = is_violated(result) != other.is_some_and(is_violated);
+            if is_changed || result.verdict == Verdict::Holds {
+                withdraw(result, Verdict::Unknown(reason.clone()));
             }
         }
     }

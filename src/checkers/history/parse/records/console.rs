@@ -22,9 +22,9 @@ pub(super) fn scan(text: &str, visit: &mut Visitor<'_>) -> ControlFlow<()> {
         record.line = line;
         match split(content).map(|(process, rest)| parse_fields(process, rest, &mut record)) {
             Some(Ok(())) => visit(Entry::Record(&record))?,
-            Some(Err(message)) => visit(Entry::Invalid { line, message: &message })?,
+            Some(Err(message)) => visit(Entry::Invalid { line, text: content, message: &message })?,
             None if content.trim().is_empty() => {}
-            None => visit(Entry::Unrelated { line })?,
+            None => visit(Entry::Unrelated { line, text: content })?,
         }
     }
     ControlFlow::Continue(())

@@ -26,9 +26,9 @@ pub(super) fn starts_with_record(text: &str) -> bool {
 }
 
 /// Visits the entries of JSON or EDN text that starts on line `first_line`.
-pub(crate) fn scan_data(text: &str, first_line: usize, visit: &mut Visitor<'_>) -> ControlFlow<()> {
+pub(super) fn scan_data(text: &str, first_line: usize, visit: &mut Visitor<'_>) -> ControlFlow<()> {
     let mut parser = ValueParser { text, offset: 0, line: first_line, syntax: Syntax::Edn };
-    let mut record = Record { line: 0, fields: Vec::with_capacity(8) };
+    let mut record = Record { line: 0, fields: Vec::with_capacity(8), prefix: "" };
     loop {
         parser.syntax = Syntax::Edn;
         let Some(next) = parser.peek() else { return ControlFlow::Continue(()) };
@@ -52,7 +52,7 @@ fn opens_records(text: &str) -> bool {
 fn parse_record<'t>(parser: &mut ValueParser<'t>, record: &mut Record<'t>) -> Result<(), String> {
     let first = parser.rest().as_bytes()[1..].iter().find(|byte| !byte.is_ascii_whitespace());
     parser.syntax = if matches!(first, Some(b':' | b';')) { Syntax::Edn } else { Syntax::Json };
-    record.line = parser.line;
+    (record.line, record.prefix) = (parser.line, "");
     record.fields.clear();
     parser.raw_fields(|name, value| record.fields.push((name, value)))
 }
@@ -66,11 +66,11 @@ fn scan_record<'t>(
     let Err(problem) = parse_record(parser, record) else { return visit(Entry::Record(record)) };
     *parser = before;
     skip_damaged(parser);
-    let message = damage_message(&before.text[before.offset..parser.offset], &problem);
-    visit(Entry::Invalid { line: before.line, message: &message })
+    let text = &before.text[before.offset..parser.offset];
+    visit(Entry::Invalid { line: before.line, text, message: &damage_message(text, &problem) })
 }
 
-fn damage_message(text: &str, problem: &str) -> String {
+pub(super) fn damage_message(text: &str, problem: &str) -> String {
     if text.contains(['“', '”']) {
         "this record cannot be read and has curly quotes: write plain quotes (\")".to_owned()
     } else if text.trim_start_matches(['{', ' ']).starts_with('\'') {
@@ -90,7 +90,7 @@ fn scan_text_line<'t>(
     let text = &rest[..rest.find('\n').unwrap_or(rest.len())];
     parser.offset += text.len();
     if ["//", "/*", "#"].iter().any(|mark| text.starts_with(mark)) {
-        return visit(Entry::Unrelated { line });
+        return visit(Entry::Unrelated { line, text });
     }
     let start = [text.find("{\""), text.find("{:")].into_iter().flatten().min();
     let has_fields = |text: &str| text.contains("\":") || text.contains(" :value ");
@@ -98,17 +98,20 @@ fn scan_text_line<'t>(
         Some(offset) if !has_fields(&text[..offset]) => {
             let mut inner = ValueParser { text, offset, line, syntax: Syntax::Json };
             match parse_record(&mut inner, record) {
-                Ok(()) if inner.peek().is_none() => return visit(Entry::Record(record)),
-                Ok(()) => return visit(Entry::Unrelated { line }),
+                Ok(()) if inner.peek().is_none() => {
+                    record.prefix = &text[..offset];
+                    return visit(Entry::Record(record));
+                }
+                Ok(()) => return visit(Entry::Unrelated { line, text }),
                 Err(problem) => problem,
             }
         }
         _ if has_fields(text) && text.trim_end().trim_end_matches(',').ends_with('}') => {
             "`{` is missing".to_owned()
         }
-        _ => return visit(Entry::Unrelated { line }),
+        _ => return visit(Entry::Unrelated { line, text }),
     };
-    visit(Entry::Invalid { line, message: &damage_message(text, &problem) })
+    visit(Entry::Invalid { line, text, message: &damage_message(text, &problem) })
 }
 
 /// Skips to the next line that could start a record.

@@ -84,6 +84,26 @@ impl<'t> Raw<'t> {
         self.as_text().unwrap_or(self.text.into())
     }
 
+    /// Returns the fields of an object. Any other value has none.
+    pub(super) fn members(self) -> Result<Vec<(Cow<'t, str>, Self)>, String> {
+        let mut members = Vec::new();
+        if self.is_object() {
+            let mut parser = ValueParser::new(self.text, self.syntax);
+            parser.raw_fields(|name, value| members.push((name, value)))?;
+        }
+        Ok(members)
+    }
+
+    /// Returns the items of an array. Any other value has none.
+    pub(super) fn items(self) -> Result<Vec<Self>, String> {
+        let (mut parser, mut items) = (ValueParser::new(self.text, self.syntax), Vec::new());
+        let Some(end) = parser.enter_list() else { return Ok(items) };
+        while !parser.eat(end) {
+            items.push(parser.raw()?);
+        }
+        Ok(items)
+    }
+
     /// Follows `path` into this value, which is that of the field `name`.
     pub(super) fn at_path(self, name: &str, path: &str) -> Option<Self> {
         let rest = path.strip_prefix(name)?;
@@ -191,7 +211,7 @@ impl<'t> ValueParser<'t> {
 
 /// Measures the string at the start of `bytes`, if it ends on its line.
 #[inline]
-fn string_length(bytes: &[u8]) -> Option<usize> {
+pub(super) fn string_length(bytes: &[u8]) -> Option<usize> {
     let mut at = 1;
     loop {
         match bytes.get(at)? {

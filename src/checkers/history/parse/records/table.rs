@@ -71,7 +71,7 @@ pub(super) fn find_header(text: &str, options: &ReadOptions) -> Option<Header> {
 pub(super) fn scan(text: &str, header: Header, visit: &mut Visitor<'_>) -> ControlFlow<()> {
     for (line, title) in (1..).zip(text[..header.offset].lines()) {
         if title.contains(char::is_alphanumeric) {
-            visit(Entry::Unrelated { line })?;
+            visit(Entry::Unrelated { line, text: title })?;
         }
     }
     let text = &text[header.offset..];
@@ -86,11 +86,12 @@ pub(super) fn scan(text: &str, header: Header, visit: &mut Visitor<'_>) -> Contr
         if filled == 0 || row.iter().map(str::trim).eq(&names) {
             continue;
         }
+        let joined = || row.iter().collect::<Vec<_>>().join(",");
         let has_surplus = row.iter().skip(names.len()).any(|cell| !cell.trim().is_empty());
         let is_cut = row.iter().any(|cell| cell.contains('\n')) && row.len() < names.len();
         let is_stack_frame = row.len() < names.len() && row[0].starts_with("  File \"");
         if !is_cut && (row.len() == 1 || row[0].starts_with("# ") || is_stack_frame) {
-            visit(Entry::Unrelated { line })?;
+            visit(Entry::Unrelated { line, text: &joined() })?;
         } else if has_surplus || names.iter().skip(row.len()).any(|name| !name.is_empty()) {
             let message = format!(
                 "the row has {} cells and the header has {}: write every cell, and put those that \
@@ -99,7 +100,7 @@ pub(super) fn scan(text: &str, header: Header, visit: &mut Visitor<'_>) -> Contr
                 names.len(),
                 char::from(header.delimiter).escape_default()
             );
-            visit(Entry::Invalid { line, message: &message })?;
+            visit(Entry::Invalid { line, text: &joined(), message: &message })?;
         } else {
             if header.delimiter == b';' && row.iter().any(has_decimal_comma) {
                 let point =
@@ -108,7 +109,7 @@ pub(super) fn scan(text: &str, header: Header, visit: &mut Visitor<'_>) -> Contr
             }
             let cells = names.iter().zip(&row).filter(|(name, _)| !name.is_empty());
             let fields = cells.filter_map(|(name, cell)| Some((name.into(), parse_cell(cell)?)));
-            visit(Entry::Record(&Record { line, fields: fields.collect() }))?;
+            visit(Entry::Record(&Record { line, fields: fields.collect(), prefix: "" }))?;
         }
     }
     ControlFlow::Continue(())
@@ -129,7 +130,8 @@ fn has_decimal_comma(cell: &str) -> bool {
     parts.is_some_and(|(whole, fraction)| is_digits(whole) && is_digits(fraction))
 }
 
-fn parse_cell(cell: &str) -> Option<Raw<'_>> {
+/// Reads a value without quotes, which is a string unless it is valid JSON.
+pub(super) fn parse_cell(cell: &str) -> Option<Raw<'_>> {
     let json = |text| Some(Raw::new(text, Syntax::Json));
     let cell = cell.trim();
     match cell.trim_start_matches('-').as_bytes() {

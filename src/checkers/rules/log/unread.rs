@@ -1,0 +1,164 @@
+//! Accounts for the lines of a log that were not read as events.
+//!
+//! ```text
+//!   other text · a damaged record · no name field ─┬─ contains an event of the rules ──▶ a doubt
+//!                                                  └─ otherwise ──▶ counted in a warning
+//! ```
+//!
+//! A name counts as a whole word, except as the name of a JSON field.
+
+use crate::checkers::{
+    history::parse::records::{Record, find_word},
+    support::verdicts::pluralize,
+};
+use std::fmt;
+
+/// A file and a 1-based line.
+#[derive(Clone, Copy)]
+pub(super) struct Position<'a>(pub(super) &'a str, pub(super) usize);
+
+impl fmt::Display for Position<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.0, self.1)
+    }
+}
+
+/// The part of a line in which the name of an event is searched.
+pub(super) enum Mention<'r> {
+    Text(&'r str),
+    /// Anywhere in the values of a record, or in the text before it.
+    Record(&'r Record<'r>),
+    /// As a whole value of a record, or in the text before it.
+    Value(&'r Record<'r>),
+}
+
+impl Mention<'_> {
+    fn contains(&self, name: &str) -> bool {
+        let is_in = |text: &str| {
+            let is_key = |after: &str| {
+                after.strip_prefix('"').is_some_and(|it| it.trim_start().starts_with(':'))
+            };
+            find_word(text, name).any(|at| !is_key(&text[at + name.len()..]))
+        };
+        match self {
+            Self::Text(text) => is_in(text),
+            Self::Record(record) => {
+                is_in(record.prefix)
+                    || record.fields.iter().any(|(_, value)| is_in(&value.unquoted()))
+            }
+            Self::Value(record) => {
+                let mut is_found = is_in(record.prefix);
+                _ = record.visit_scalars(&mut String::new(), &mut |_, value| {
+                    is_found |= value.unquoted() == name;
+                });
+                is_found
+            }
+        }
+    }
+}
+
+/// The first line that may be an event, and was not read as one.
+#[derive(Clone, Debug)]
+pub(super) struct Doubt {
+    pub(super) reason: String,
+    /// Whether the line was read as another event, which is right if the log is an export.
+    pub(super) has_other_name: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct UnreadLines {
+    events: Vec<&'static str>,
+    /// One for each of `events`.
+    pub(super) doubts: Vec<Option<Doubt>>,
+    /// The first line whose time was taken from another field, because its own is damaged.
+    pub(super) untimed: Option<String>,
+    /// The number of lines of each kind, and a description of the first.
+    skipped: (u64, String),
+    unnamed: (u64, String),
+}
+
+impl UnreadLines {
+    pub(super) fn new(events: &[&'static str]) -> Self {
+        Self {
+            events: events.to_vec(),
+            doubts: vec![None; events.len()],
+            untimed: None,
+            skipped: (0, String::new()),
+            unnamed: (0, String::new()),
+        }
+    }
+
+    pub(super) fn count(&self) -> u64 {
+        self.skipped.0 + self.unnamed.0
+    }
+
+    pub(super) fn add_skipped(&mut self, at: Position<'_>, mention: &Mention<'_>, reason: &str) {
+        if self.skipped.0 == 0 {
+            self.skipped.1 = format!("{at}: {reason}");
+        }
+        self.skipped.0 += 1;
+        self.doubt(mention, &|name| format!("the skipped line {at} may be an event `{name}`"));
+    }
+
+    /// Adds a record that has no name field.
+    pub(super) fn add_unnamed(&mut self, at: Position<'_>, mention: &Mention<'_>) {
+        if self.unnamed.0 == 0 {
+            self.unnamed.1 = at.to_string();
+        }
+        self.unnamed.0 += 1;
+        self.add_misnamed(at, mention);
+    }
+
+    /// Adds a record whose name field may be the wrong one.
+    pub(super) fn add_misnamed(&mut self, at: Position<'_>, mention: &Mention<'_>) {
+        self.doubt(mention, &|name| {
+            format!("{at} contains `{name}`, but not as its name: --name-field selects the field")
+        });
+    }
+
+    /// Adds a record that has an event in a name field other than the chosen one.
+    pub(super) fn add_hidden(
+        &mut self,
+        event: usize,
+        at: Position<'_>,
+        [chosen, other]: [&str; 2],
+    ) {
+        let name = self.events[event];
+        self.doubts[event].get_or_insert_with(|| Doubt {
+            reason: format!(
+                "{at} has `{name}` in `{other}`, but names are read from `{chosen}`: add \
+                 --name-field {chosen}, or --name-field {other}"
+            ),
+            has_other_name: true,
+        });
+    }
+
+    pub(super) fn add_untimed(&mut self, at: Position<'_>, problem: &str) {
+        self.untimed.get_or_insert_with(|| format!("{at}: {problem}"));
+    }
+
+    fn doubt(&mut self, mention: &Mention<'_>, reason: &dyn Fn(&str) -> String) {
+        for (name, doubt) in self.events.iter().zip(&mut self.doubts) {
+            if doubt.as_ref().is_none_or(|it| it.has_other_name) && mention.contains(name) {
+                *doubt = Some(Doubt { reason: reason(name), has_other_name: false });
+            }
+        }
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if let (count @ 1.., first) = &self.skipped {
+            warnings.push(format!(
+                "skipped {}; the first is {first}",
+                pluralize(*count, "line", "lines")
+            ));
+        }
+        if let (count @ 1.., first) = &self.unnamed {
+            let lines = pluralize(*count, "line has", "lines have");
+            warnings.push(format!(
+                "{lines} no event name; the first is {first}: --name-field selects the field"
+            ));
+        }
+        warnings
+    }
+}

@@ -1,0 +1,322 @@
+//! `judge --rules` reads the usual formats of application logs, and accounts for every line.
+//!
+//! ```text
+//!   events ──written by each logger──▶ one verdict, and the fields that were used
+//!   a line that is not read ──contains an event of a rule?──▶ unknown │ a warning
+//! ```
+
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+use crate::{
+    ci_reports::failures,
+    system::{assert_has, call, folder},
+};
+use serde_json::{Value, json};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+const RULES: &str = r#"Rules({
+    "once": AtMostOnce(event: "charged", per: "order_id"),
+    "ship": LeadsTo(after: "charged", any_of: "shipped", per: "order_id", within: "1min"),
+    "paid": Precedes(first: "charged", then: "shipped", per: "order_id"),
+    "card": Never(event: (name: "charged", where: {"note": IsNot("a \"b\" c=é")})),
+})"#;
+const NOTE: &str = "a \"b\" c=é";
+/// The Unix time of 2026-03-01T12:00:00Z.
+const START: u64 = 1_772_366_400;
+
+/// The seconds since `START`, the name and the order.
+type Event = (u64, &'static str, u64);
+
+/// Order 8 is shipped late.
+const EVENTS: [Event; 5] = [
+    (0, "started", 0),
+    (1, "charged", 7),
+    (2, "charged", 8),
+    (3, "shipped", 7),
+    (302, "shipped", 8),
+];
+
+const CORRECT: [Event; 4] = [EVENTS[0], EVENTS[1], EVENTS[3], (4, "stopped", 0)];
+
+fn date(seconds: u64) -> String {
+    format!("2026-03-01T12:{:02}:{:02}.250Z", seconds / 60, seconds % 60)
+}
+
+fn lines(events: &[Event], line: fn(Event) -> String) -> String {
+    events.iter().map(|event| line(*event) + "\n").collect()
+}
+
+fn plain((at, name, order): Event) -> String {
+    json!({"ts": date(at), "event": name, "order_id": order, "note": NOTE}).to_string()
+}
+
+fn logfmt((at, name, order): Event) -> String {
+    format!("time={} level=INFO msg={name} empty= order_id={order} note={NOTE:?}", date(at))
+}
+
+fn serilog((at, name, order): Event) -> String {
+    json!({"@t": date(at), "@mt": name, "@l": "Warning", "order_id": order, "note": NOTE})
+        .to_string()
+}
+
+/// Every line has other optional columns, and a field that resembles a time.
+fn zap((at, name, order): Event) -> String {
+    let columns = [
+        "INFO",
+        "\u{1b}[34mINFO\u{1b}[0m\tpay/card.go:41",
+        "info\tshop",
+        "WARN\tshop\ta.go:1\tmain.pay",
+    ];
+    let (time, columns) = (date(at).replace('Z', "+0000"), columns[at as usize % 4]);
+    let fields = format!(r#"{{"order_id": {order}, "note": {NOTE:?}, "timestamp": {START}}}"#);
+    format!(
+        "{time}\t{columns}\t{name}{}",
+        if order == 0 { String::new() } else { format!("\t{fields}") }
+    )
+}
+
+fn docker(at: u64, stream: &str, text: &str) -> String {
+    json!({"log": text, "stream": stream, "time": date(at)}).to_string()
+}
+
+/// Docker splits the long line, and a line of the other stream arrives between its parts.
+fn docker_split(event @ (at, ..): Event) -> String {
+    let text =
+        plain(event).replacen('{', &format!("{{\"pad\":\"{}\",", "x".repeat(17_000)), 1) + "\n";
+    let (first, last) = text.split_at(16_384);
+    let other = plain((at, "polled", 0)) + "\n";
+    [docker(at, "stdout", first), docker(at, "stderr", &other), docker(at, "stdout", last)]
+        .join("\n")
+}
+
+fn otlp(events: &[Event]) -> Value {
+    let pair = |key: &str, kind: &str, value: &str| json!({"key": key, "value": {kind: value}});
+    let record = |&(at, name, order): &Event| {
+        let nanos = format!("{}250000000", START + at);
+        json!({
+            "timeUnixNano": if order == 8 { "0" } else { &nanos },
+            "observedTimeUnixNano": if order == 8 { &nanos } else { "1" },
+            "body": {"stringValue": name},
+            "attributes": [pair("order_id", "intValue", &order.to_string()), pair("note", "stringValue", NOTE)],
+        })
+    };
+    json!({"resourceLogs": [{
+        "resource": {"attributes": [pair("service.name", "stringValue", "shop"), pair("note", "stringValue", "")]},
+        "scopeLogs": [{"scope": {"name": "shop"}, "logRecords": events.iter().map(record).collect::<Vec<_>>()}],
+    }]})
+}
+
+/// Returns a log of the events in each form, and how `judge` describes that form.
+fn forms(events: &[Event]) -> Vec<(String, &'static str)> {
+    let lines = |line| lines(events, line);
+    vec![
+        (lines(plain), "JSON: time in `ts`, name in `event`"),
+        (lines(logfmt), "logfmt: time in `time`, name in `msg`"),
+        (lines(|it| format!("web-1  | {}\r", logfmt(it))), "logfmt: time in `time`, name in `msg`"),
+        (lines(serilog), "JSON: time in `@t`, name in `@mt`"),
+        (lines(serilog).replace("@mt", "@m"), "JSON: time in `@t`, name in `@m`"),
+        (lines(zap), "zap console: time in `ts`, name in `msg`"),
+        (
+            lines(|it| {
+                zap(it).replace(
+                    &date(it.0).replace('Z', "+0000"),
+                    &format!("1.{}25e+09", START + it.0 - 1_000_000_000),
+                )
+            }),
+            "zap console: time in `ts`, name in `msg`",
+        ),
+        (
+            lines(|it| docker(999, "stdout", &(plain(it) + "\n"))),
+            "Docker json-file and JSON: time in `ts`, name in `event`",
+        ),
+        (lines(docker_split), "Docker json-file and JSON: time in `ts`, name in `event`"),
+        (
+            lines(|it| {
+                docker(it.0, "stderr", &format!("msg={} order_id={} note={NOTE:?}", it.1, it.2))
+            }),
+            "Docker json-file and logfmt: time in `time`, name in `msg`",
+        ),
+        (
+            events.chunks(2).map(|batch| format!("{}\n", otlp(batch))).collect(),
+            "OTLP JSON: time in `timeUnixNano`, name in `body`, node in `service.name`",
+        ),
+        (format!("{:#}", otlp(events)), "OTLP JSON: time in `timeUnixNano`, name in `body`"),
+    ]
+}
+
+fn home(name: &str) -> PathBuf {
+    let home = folder(name);
+    fs::write(home.join("rules.ron"), RULES).unwrap();
+    home
+}
+
+/// Returns the JSON results for a log, and their verdicts separated by spaces.
+fn judge(home: &Path, log: &str, options: &[&str]) -> (Vec<Value>, String) {
+    fs::write(home.join("app.log"), log).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    command.current_dir(home).args("judge app.log --rules rules.ron -f json".split(' '));
+    let results: Vec<Value> =
+        serde_json::from_slice(&command.args(options).output().unwrap().stdout).unwrap();
+    let verdicts: Vec<&str> =
+        results.iter().map(|it| it["verdict"].as_str().unwrap_or("error")).collect();
+    let verdicts = verdicts.join(" ");
+    (results, verdicts)
+}
+
+#[test]
+fn one_log_gets_one_verdict_in_every_format() {
+    let home = home("log_formats");
+    for (log, description) in forms(&EVENTS) {
+        let (results, verdicts) = judge(&home, &log, &[]);
+        assert_eq!(verdicts, "holds violated holds holds", "{log}\n{results:?}");
+        let sentence = results[1]["witness"]["sentence"].as_str().unwrap();
+        assert_has(sentence, &["order_id 8: charged at 2026-03-01T12:00:02.250Z", "300s later"]);
+        assert_eq!(results[0]["warnings"], json!([]), "{description}");
+        let time = results[0]["files"][0]["time_fields"][0].as_str().unwrap();
+        assert_has(description, &[&format!("time in `{time}`")]);
+        assert_has(
+            &call(&home, 1, "judge app.log --rules rules.ron"),
+            &[&format!("app.log as {description}")],
+        );
+    }
+    let twice = [(1, "charged", 7), (2, "charged", 7), (3, "shipped", 7), (4, "shipped", 9)];
+    for (log, _) in forms(&twice) {
+        assert_eq!(judge(&home, &log, &[]).1, "violated holds violated holds", "{log}");
+    }
+}
+
+#[test]
+fn a_record_of_an_indented_batch_is_cited_by_its_own_line() {
+    let log = format!("{:#}", otlp(&EVENTS));
+    let (results, _) = judge(&home("log_batch"), &log, &[]);
+    let cited = results[1]["witness"]["events"][1].as_u64().unwrap() as usize;
+    let rest: String = log.lines().skip(cited - 1).map(str::trim).collect();
+    assert!(rest.starts_with('{') && rest.matches("\"body\"").count() == 1, "{rest}");
+}
+
+#[test]
+fn an_unread_line_with_an_event_makes_its_rules_unknown_in_every_output() {
+    let (home, good) = (home("log_unread"), lines(&CORRECT, plain));
+    for unread in [
+        "12:00:04 order 7 was charged again",
+        "12:00:04 INFO \u{1b}[1mcharged\u{1b}[0m {\"order_id\":7}",
+        "ts=1772366404 msg=charged order 7",
+        "ts=yesterday msg=charged order_id=7",
+        "msg=charged order_id=7",
+        "2026-03-01T12:00:04Z\tINFO\tcharged\t{\"order_id\": 7} and more",
+        r#"{"ts":1772366404,"action":"charged","order_id":7}"#,
+        r#"{"ts":1772366404,"name":"bob","action":"charged"}"#,
+        r#"{"ts":1772366404,"batch":[{"event":"charged"}]}"#,
+        r#"{"ts":1772366404,"message":"{\"event\":\"charged\"}"}"#,
+        r#"{"ts":1772366404,"event":"payment","msg":"charged","order_id":7}"#,
+        &docker(4, "stdout", "order 7:\ncharged\n"),
+    ] {
+        let (results, verdicts) = judge(&home, &format!("{good}{unread}\n"), &[]);
+        assert_eq!(verdicts, ["unknown"; 4].join(" "), "{unread}");
+        let reason = results[0]["note"].as_str().unwrap();
+        assert_has(reason, &["app.log:5", "`charged`"]);
+        assert_has(
+            &call(&home, 3, "judge app.log --rules rules.ron --junit report.xml"),
+            &[reason],
+        );
+        assert_eq!(failures(&home), [reason; 4]);
+    }
+    let only_some = judge(&home, &format!("{good}order 9 was shipped\n"), &[]).1;
+    assert_eq!(only_some, "holds unknown unknown holds");
+    let damaged = format!("[\n{{\n\"event\": \"charged\",\n\"ts\": ?\n}},\n{good}]");
+    assert_eq!(judge(&home, &damaged, &["--skip-invalid"]).1, ["unknown"; 4].join(" "));
+}
+
+#[test]
+fn any_other_unread_line_is_a_warning_in_every_output() {
+    let home = home("log_warning");
+    let log = lines(&CORRECT, plain) + "the battery is discharged\n{\"charged\":true}\n";
+    let (results, verdicts) = judge(&home, &log, &[]);
+    assert_eq!(
+        (verdicts.as_str(), &results[0]["skipped_lines"]),
+        ("holds holds holds holds", &json!(2))
+    );
+    let warnings =
+        ["skipped 1 line; the first is app.log:5", "no event name; the first is app.log:6"];
+    assert_has(&results[0]["warnings"].to_string(), &warnings);
+    let output = call(&home, 0, "judge app.log --rules rules.ron --junit report.xml -f github");
+    assert_has(&output, &[warnings[0], warnings[1], "::warning file="]);
+    assert_has(&fs::read_to_string(home.join("report.xml")).unwrap(), &warnings);
+    assert_eq!(failures(&home), [""; 0]);
+}
+
+#[test]
+fn the_name_field_is_chosen_for_the_whole_file() {
+    let home = home("log_names");
+    let first = r#"{"time":1772366400000,"msg":"charged","order_id":7}"#;
+    let hidden = r#"{"time":1772366401000,"msg":"charged","event":"payment","order_id":7}"#;
+    let filler = lines(&[(0, "polled", 0); 1000], plain);
+    for (log, fields) in [
+        (format!("{first}\n{hidden}"), json!(["msg"])),
+        (format!("{filler}{hidden}\n{first}"), json!(["msg", "event"])),
+        (
+            format!("{}\nts=1772366401 msg=charged order_id=7", plain(EVENTS[1])),
+            json!(["event", "msg"]),
+        ),
+    ] {
+        let (results, _) = judge(&home, &log, &[]);
+        assert_eq!(results[0]["verdict"], "violated", "{results:?}");
+        assert_eq!(results[0]["files"][0]["name_fields"], fields);
+    }
+    let log = format!("{}\n{hidden}", plain(EVENTS[1]));
+    assert_eq!(judge(&home, &log, &["--name-field", "event"]).0[0]["verdict"], "holds");
+}
+
+#[test]
+fn the_time_field_is_chosen_for_the_whole_file() {
+    let home = home("log_times");
+    let log = |other: [Value; 2]| {
+        let line = |at: u64, name: &str, other: &Value| json!({"ts": START + at, "msg": name, "order_id": 7, "date": "2026-03-01", "timestamp": other});
+        format!("{}\n{}", line(0, "charged", &other[0]), line(300, "shipped", &other[1]))
+    };
+    // A field that never changes, or that some lines lack, is not the time of the lines.
+    for other in [[json!(START - 400), json!(START - 400)], [Value::Null, json!(START + 1)]] {
+        let (results, _) = judge(&home, &log(other), &[]);
+        assert_eq!(results[1]["verdict"], "violated", "{results:?}");
+        assert_has(&results[1]["warnings"].to_string(), &["`ts` and `timestamp` disagree"]);
+    }
+    let ambiguous = log([json!(START), json!(START + 5)]);
+    let (results, _) = judge(&home, &ambiguous, &[]);
+    assert_has(&results[1].to_string(), &["\"unknown\"", "violated only if `ts` is the time"]);
+    assert_eq!(results[2]["verdict"], "holds");
+    assert_eq!(judge(&home, &ambiguous, &["--time-field", "ts"]).0[1]["verdict"], "violated");
+    assert_eq!(judge(&home, &ambiguous, &["--time-field", "timestamp"]).0[1]["verdict"], "holds");
+    // A field that is no time on some lines loses to one that is, and is never used in part.
+    let damaged = ambiguous.replace(&(START + 5).to_string(), "\"soon\"");
+    let (results, _) = judge(&home, &damaged, &[]);
+    assert_eq!(results[1]["verdict"], "violated", "{results:?}");
+    assert_eq!(judge(&home, &log([json!("1/3/26"), json!("1/3/26")]), &[]).1, "error");
+}
+
+#[test]
+fn equal_times_of_a_log_that_is_newest_first_are_reversed() {
+    let home = home("log_newest_first");
+    let paid = |events: &[Event]| {
+        let rows = lines(events, |(at, name, order)| format!("{},{name},{order}", date(at)));
+        let (results, _) = judge(&home, &format!("timestamp,event,order_id\n{rows}"), &[]);
+        assert_eq!(results[2]["files"][0]["newest_first"], true);
+        results[2]["verdict"].as_str().unwrap().to_owned()
+    };
+    let mut events = [
+        (9, "shipped", 9),
+        (7, "charged", 9),
+        (5, "shipped", 8),
+        (5, "charged", 8),
+        (0, "charged", 7),
+    ];
+    assert_eq!(paid(&events), "holds");
+    assert_eq!(paid(&events[2..]), "unknown", "one step back is weak evidence");
+    events.swap(2, 3);
+    assert_eq!(paid(&events), "unknown", "a descending sort may keep the order of equal times");
+    events[2].0 = 6;
+    assert_eq!(paid(&events), "violated");
+}
