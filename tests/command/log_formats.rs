@@ -100,7 +100,7 @@ fn otlp(events: &[Event]) -> Value {
         json!({
             "timeUnixNano": if order == 8 { "0" } else { &nanos },
             "observedTimeUnixNano": if order == 8 { &nanos } else { "1" },
-            "body": {"stringValue": name},
+            "body": {"stringValue": name, "unknown": 1},
             "attributes": [pair("order_id", "intValue", &order.to_string()), pair("note", "stringValue", NOTE)],
         })
     };
@@ -247,6 +247,16 @@ fn any_other_unread_line_is_a_warning_in_every_output() {
     assert_has(&output, &[warnings[0], warnings[1], "::warning file="]);
     assert_has(&fs::read_to_string(home.join("report.xml")).unwrap(), &warnings);
     assert_eq!(failures(&home), [""; 0]);
+}
+
+#[test]
+fn a_name_that_only_contains_an_event_is_a_warning() {
+    let home = home("log_similar");
+    for name in ["CHARGED", "charged.", "order 7 charged"] {
+        let (results, _) = judge(&home, &lines(&[EVENTS[1], (2, name, 7)], plain), &[]);
+        let warning = format!("events called `{name}` do not count as `charged`");
+        assert_eq!(results[0]["warnings"], json!([warning]));
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //! ```
 
 use super::{Log, survey::Direction};
-use crate::checkers::support::verdicts::pluralize;
+use crate::checkers::{history::parse::records::find_word, support::verdicts::pluralize};
 
 /// How one file was read. Each list of fields begins with the file's first choice.
 #[derive(Clone, Debug)]
@@ -86,11 +86,12 @@ impl Log {
                 format!("{name}: the time fields `{used}` and `{other}` disagree, and `{used}` was used; --time-field selects the field")
             }));
         }
-        for event in &self.rules.events {
-            let variant = self.names_seen.iter().find(|it| it.trim().eq_ignore_ascii_case(event));
-            warnings.extend(
-                variant.map(|it| format!("events called `{it}` do not count as `{event}`")),
-            );
+        for event in self.rules.events.iter().filter(|it| !self.declared.contains(**it)) {
+            let word = event.to_lowercase();
+            let has_word = |name: &&String| find_word(&name.to_lowercase(), &word).next().is_some();
+            if let Some(name) = self.names_seen.iter().find(has_word) {
+                warnings.push(format!("events called `{name}` do not count as `{event}`"));
+            }
         }
         warnings.extend(self.times.warning());
         warnings

@@ -21,8 +21,8 @@ const DEPTH_MAX: usize = 16;
 
 /// Returns the list of resources, if the record is a batch.
 pub(super) fn batch<'t>(record: &Record<'t>) -> Option<Raw<'t>> {
-    let (name, resources) = record.fields.first()?;
-    (name == BATCH_FIELD && resources.is_compound()).then_some(*resources)
+    let (_, resources) = record.fields.iter().find(|(name, _)| name == BATCH_FIELD)?;
+    resources.is_compound().then_some(*resources)
 }
 
 /// Returns the source text and the fields of each log record.
@@ -106,7 +106,7 @@ fn add_value<'t>(
     typed: Raw<'t>,
     depth: usize,
 ) -> Result<(), String> {
-    match typed.members()?.pop() {
+    match typed.members()?.into_iter().find(|(kind, _)| kind.ends_with("Value")) {
         Some((kind, map)) if kind == "kvlistValue" && depth > 0 => {
             return add_pairs(fields, prefix, &list(&map.members()?, "values")?, depth - 1);
         }
