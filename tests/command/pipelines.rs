@@ -298,6 +298,7 @@ fn no_name_and_no_title_is_a_command_on_either_stream() {
     let call = |arguments: &[&str], format: &str, is_github: bool| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
         command.current_dir(&home).args(arguments).args(["--format", format]);
+        command.env("GITHUB_WORKSPACE", &home);
         let command = command.env_remove("GITHUB_ACTIONS").env_remove("GITHUB_STEP_SUMMARY");
         let output = command.envs(is_github.then_some(("GITHUB_ACTIONS", "true"))).output();
         let output = output.unwrap();
