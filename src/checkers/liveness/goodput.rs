@@ -19,7 +19,8 @@
 //!
 //! Limits: no signal marks the end of a fault that affects single messages or a disk, so the
 //! scenario must set `outage_until` for those. Operations pending at the end of the run are not
-//! counted. Recovery is not checked if a node is still down at the end of the run.
+//! counted. Recovery is not checked if a node is still down at the end of the run. A protocol that
+//! reports no arrivals has no `goodput.attempts`, unless the scenario sets `attempts`.
 
 use crate::{
     base::{
@@ -27,6 +28,7 @@ use crate::{
         ids::OpId,
         quantity::Probability,
         table::DenseMap,
+        text::source::SyntaxTree,
         time::{Duration, Time},
     },
     checkers::{
@@ -73,9 +75,14 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
             source: BROOKER,
         },
     ],
-    build: |text, named, _| {
+    build: |text, named, catalog| {
         let settings = named.decode(text)?;
-        Ok(Box::new(Goodput { settings, ..Goodput::default() }))
+        let tree = SyntaxTree::parse_part(text, named.arguments);
+        let sets_attempts = tree.is_ok_and(|tree| tree.root.field(text, "attempts").is_some());
+        // A log, or a protocol that declares no requests, may report anything.
+        let has_arrivals = catalog.requests.is_empty() || catalog.words.contains(&Arrived::INFO);
+        let omits_attempts = !sets_attempts && !has_arrivals;
+        Ok(Box::new(Goodput { settings, omits_attempts, ..Goodput::default() }))
     },
 };
 
@@ -110,6 +117,7 @@ crate::settings! {
 #[derive(Clone, Default)]
 struct Goodput {
     settings: Settings,
+    omits_attempts: bool,
     txn_views: TxnTracker,
     /// The time of the last fault or restart.
     last_fault_at: Time,
@@ -120,8 +128,13 @@ struct Goodput {
 }
 
 impl Checker for Goodput {
+    fn configured_properties(&self) -> Option<&'static [PropertyInfo]> {
+        self.omits_attempts.then(|| &ENTRY.properties[..1])
+    }
+
     fn reset(&mut self) {
-        *self = Self { settings: self.settings, ..Self::default() };
+        let Self { settings, omits_attempts, .. } = *self;
+        *self = Self { settings, omits_attempts, ..Self::default() };
     }
 
     fn on_signal(&mut self, signal: &Signal) {
@@ -147,6 +160,9 @@ impl Checker for Goodput {
     }
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
+        if self.omits_attempts {
+            return vec![self.recovers()];
+        }
         let arrived = self.arrivals.values().map(|attempts_seen| u64::from(*attempts_seen)).sum();
         let max = self.arrivals.values().max().copied().unwrap_or(0);
         let note =
@@ -191,7 +207,7 @@ impl Checker for Goodput {
     }
 
     fn explorable(&self) -> &'static [&'static str] {
-        &[ATTEMPTS]
+        if self.omits_attempts { &[] } else { &[ATTEMPTS] }
     }
 
     fn fork(&self) -> Option<Box<dyn Checker>> {
