@@ -13,6 +13,10 @@
 //! and everything before it. Only an entry of the current term advances the commit index (Raft,
 //! section 5.4.2).
 //!
+//! A term is never used twice, even if a disk loses the records of it: a node that has lost records
+//! takes its terms from a new range. Such a loss can cost committed entries, but never makes two
+//! logs differ at one position.
+//!
 //! A monitor outside the group elects the leader, as in PacificA (Lin et al., 2008), because
 //! asynchronous replication and in-sync sets are not majorities.
 //!
@@ -145,13 +149,18 @@ pub(crate) struct Election {
     in_sync: NodeSet,
 }
 
+/// Returns a term above all that a node chose before its latest loss of records.
+fn term_floor(log_losses: u16) -> u32 {
+    u32::from(log_losses) << 16
+}
+
 /// One member of a group.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Replica<E: 'static> {
     log: Log<E>,
-    /// The highest term seen. Durable.
+    /// The highest term seen, and at least that of the last entry. Durable.
     term: u32,
-    /// Entries up to this index are committed. Starts at 0 after a restart.
+    /// Entries up to this index are committed. At most the last index, and 0 after a restart.
     commit: u32,
     /// The leader of `term`, once this follower's log has matched its appends.
     following: Option<NodeId>,
@@ -173,7 +182,7 @@ impl<E> Default for Replica<E> {
     }
 }
 
-impl<E: Clone> Replica<E> {
+impl<E: Clone + PartialEq> Replica<E> {
     pub(crate) fn log(&self) -> &Log<E> {
         &self.log
     }
@@ -209,11 +218,10 @@ impl<E: Clone> Replica<E> {
         ctx: &mut Ctx<'_, P>,
     ) -> Option<Election> {
         let is_first = group.members.iter().next() == Some(ctx.me());
-        let wipes = u32::from(ctx.disk_number());
-        let is_restart = self.term > 0 || wipes > 0;
+        let last_term = self.term.max(term_floor(ctx.log_losses()));
+        let is_restart = last_term > 0;
         if is_first && (group.failover.is_none() || !is_restart) {
-            // A leader with a new disk must not reuse the terms that it has forgotten.
-            return Some(Election { term: self.term.max(wipes << 16) + 1, in_sync: group.members });
+            return Some(Election { term: last_term + 1, in_sync: group.members });
         }
         if is_restart {
             let others = group.members.minus(NodeSet::of(ctx.me()));
@@ -243,13 +251,14 @@ impl<E: Clone> Replica<E> {
         message: Message<E>,
         group: &Group,
         ctx: &mut Ctx<'_, P>,
-    ) -> Option<Election> {
+    ) {
         match message {
             Message::Append { term, .. } if term < self.term => {
                 ctx.send(from, Message::<E>::Stale { term: self.term });
             }
             Message::Append { term, after, entries, commit } => {
                 self.advance_term(term, ctx);
+                assert!(!self.is_leader(), "a term has at most one leader");
                 self.on_append(from, after, entries, commit, ctx);
             }
             Message::Accepted { term, index, commit } if term == self.term => {
@@ -259,14 +268,12 @@ impl<E: Clone> Replica<E> {
                 self.on_rejected(from, index, retry_after, ctx);
             }
             Message::Stale { term } if term > self.term && self.is_leader() => {
+                assert!(group.failover.is_some(), "a fixed leader has the highest term");
                 self.advance_term(term, ctx);
-                let next = Election { term: term + 1, in_sync: group.members };
-                return group.failover.is_none().then_some(next);
             }
             Message::Restarted => self.on_follower_restarted(from, ctx),
             Message::Accepted { .. } | Message::Rejected { .. } | Message::Stale { .. } => {}
         }
-        None
     }
 
     pub(crate) fn on_monitor_message<P: Host<E>>(
@@ -280,9 +287,11 @@ impl<E: Clone> Replica<E> {
             MonitorMessage::Fence { term } if term >= self.term => {
                 self.advance_term(term, ctx);
                 let (last, is_wiped) = (self.log.last(), self.is_wiped(ctx));
-                ctx.send(from, MonitorMessage::Fenced { group: group.id, term, last, is_wiped });
+                let (group, losses) = (group.id, ctx.log_losses());
+                ctx.send(from, MonitorMessage::Fenced { group, term, last, is_wiped, losses });
             }
-            MonitorMessage::Lead { term, in_sync } => {
+            // After a loss of records, the replica cannot tell whether it has led the term.
+            MonitorMessage::Lead { term, in_sync, losses } if losses == ctx.log_losses() => {
                 let is_new = term == self.term && self.log.last().term < term;
                 return is_new.then_some(Election { term, in_sync });
             }
@@ -315,6 +324,7 @@ impl<E: Clone> Replica<E> {
 
     fn force<P: Host<E>>(&mut self, record: Record<E>, ctx: &mut Ctx<'_, P>) {
         self.apply(ctx.force_grouped(P::FORCE, record).into_inner());
+        assert!(self.commit <= self.log.last().index, "only existing entries are committed");
     }
 
     fn on_append<P: Host<E>>(
@@ -336,6 +346,9 @@ impl<E: Clone> Replica<E> {
         let is_known =
             |&(&(term, _), index): &(&(u32, E), u32)| self.log.contains(Position { term, index });
         let known = positions.take_while(is_known).count();
+        let own = self.log.after(after.index).take(known).map(|(_, entry)| entry);
+        let sent = entries[..known].iter().map(|(_, entry)| entry);
+        assert!(own.eq(sent), "a position identifies one entry");
         if known < entries.len() {
             entries.drain(..known);
             self.force(Record::Entries { after: after.index + known as u32, entries }, ctx);

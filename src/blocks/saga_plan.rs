@@ -135,6 +135,13 @@ impl SagaPlan {
     ) -> bool {
         let step = self.steps.iter().find(|step| step.calls().any(|index| index == call.index));
         let step = step.expect("every call belongs to a step");
+        let status = progress.calls[call.index];
+        if call.is_undo {
+            let may_have_effect = matches!(status, CallStatus::Done | CallStatus::Unknown);
+            assert!(may_have_effect, "only a call that may have taken effect is undone");
+        } else {
+            assert_eq!(status, CallStatus::Pending, "a call has one outcome");
+        }
         let fallback = step.fallback.filter(|_| call.index == step.call).map(|(_, after)| after);
         let is_final = match outcome {
             CallStatus::Done => true,

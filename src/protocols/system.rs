@@ -191,7 +191,7 @@ impl Protocol for System {
 
     fn on_boot(&mut self, ctx: &mut Ctx<'_>) {
         match self {
-            Self::Monitor(monitor) => monitor.on_boot(&model(ctx).monitored, ctx),
+            Self::Monitor(monitor) => monitor.on_boot(&model(ctx).monitored, Step::Force, ctx),
             Self::Database(database) => database.on_boot(ctx),
             Self::Broker(broker) => broker.on_boot(ctx),
             Self::Relay(relay) => relay.on_boot(ctx),
@@ -276,6 +276,14 @@ impl Protocol for System {
             Self::Database(database) => database.final_facts(&config.model, facts),
             Self::View(view) => view.final_facts(facts),
             _ => {}
+        }
+    }
+
+    fn stored_data(&self, config: &Config) -> serde_json::Value {
+        match self {
+            Self::Database(database) => database.stored_data(&config.model),
+            Self::View(view) => view.stored_data(),
+            _ => serde_json::Value::Null,
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   during the run   RowCommitted · EventCommitted · Consumed · Exposed · SagaBegan · SagaFinished
+//!     dual writes    EventIntent · WriteAnnounced · WriteFollowed · IntentAbandoned
 //!   at its end       SurvivingEntries · Subscribed · ViewDefined · ViewRow
 //! ```
 //!
@@ -34,6 +35,19 @@ crate::words! {
         commit: Option<CommitId>,
     }
 
+    /// A handler publishes this event directly. Retries and redeliveries of the handler's input
+    /// publish events with the same intent, and one of them can stand in for another.
+    pub(crate) struct EventIntent { id: u64, intent: u64 }
+
+    /// An event with this intent was published before the write that it belongs to.
+    pub(crate) struct WriteAnnounced { intent: u64, name: Symbol, fields: Fields }
+
+    /// A commit made the write that the events with this intent announce.
+    pub(crate) struct WriteFollowed { intent: u64, commit: CommitId }
+
+    /// A handler gave up the second half of a dual write, because it refused or compensated.
+    pub(crate) struct IntentAbandoned { intent: u64 }
+
     /// A service or view has finished with an event: it handled it, refused it, recognized it as a
     /// duplicate or published it as a dead letter.
     pub(crate) struct Consumed { consumer: Symbol, id: u64 }
@@ -65,6 +79,10 @@ crate::words! {
 pub(crate) const FACTS: &[&CustomTypeInfo] = &[
     RowCommitted::INFO,
     EventCommitted::INFO,
+    EventIntent::INFO,
+    WriteAnnounced::INFO,
+    WriteFollowed::INFO,
+    IntentAbandoned::INFO,
     Consumed::INFO,
     Exposed::INFO,
     SagaBegan::INFO,

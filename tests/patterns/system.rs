@@ -8,3 +8,4 @@ mod errors;
 mod generated;
 mod generator;
 mod incidents;
+mod losses;

@@ -46,7 +46,7 @@ pub(super) struct LeaderState {
 #[derive(Clone, Debug, Serialize)]
 struct Follower {
     node: NodeId,
-    /// The next batch starts after this index.
+    /// The next batch starts after this index: `match_index <= send_after <= the last index`.
     send_after: u32,
     /// The follower's durable log is known to match up to this index.
     match_index: u32,
@@ -61,7 +61,7 @@ impl Follower {
     }
 }
 
-impl<E: Clone> Replica<E> {
+impl<E: Clone + PartialEq> Replica<E> {
     /// Begins a term: keeps the log up to index `keep`, and appends the term's first entry.
     pub(crate) fn lead<P: Host<E>>(
         &mut self,
@@ -71,6 +71,7 @@ impl<E: Clone> Replica<E> {
         group: &Group,
         ctx: &mut Ctx<'_, P>,
     ) {
+        assert!(term >= self.term && term > self.log.last().term, "a leader begins a new term");
         self.force(Record::Entries { after: keep, entries: List::from([(term, first)]) }, ctx);
         self.record_catch_up(ctx);
         let me = ctx.me();
@@ -97,7 +98,8 @@ impl<E: Clone> Replica<E> {
 
     /// Appends an entry to the leader's log. Later effects of this node wait until it is durable.
     pub(crate) fn append<P: Host<E>>(&mut self, entry: E, group: &Group, ctx: &mut Ctx<'_, P>) {
-        debug_assert!(self.is_leader(), "only the leader appends");
+        assert!(self.is_leader(), "only the leader appends");
+        assert_eq!(self.log.last().term, self.term, "a leader's log ends in its own term");
         // The record lasts for the whole run, so it takes no larger vector from the pool.
         let entries = List::from(vec![(self.term, entry)]);
         self.force(Record::Entries { after: self.log.last().index, entries }, ctx);
@@ -163,8 +165,9 @@ impl<E: Clone> Replica<E> {
         group: &Group,
         ctx: &mut Ctx<'_, P>,
     ) {
-        let index = index.min(self.log.last().index);
+        let last = self.log.last().index;
         let Some(follower) = self.follower(from) else { return };
+        assert!(index <= last, "a follower accepts only entries that the leader has");
         if index > follower.match_index || commit > follower.known_commit {
             follower.match_index = follower.match_index.max(index);
             follower.known_commit = follower.known_commit.max(commit);
@@ -217,6 +220,7 @@ impl<E: Clone> Replica<E> {
         let Some(follower) = self.follower(node) else { return };
         follower.unanswered.get_or_insert(0);
         let send_after = follower.send_after;
+        assert!(follower.match_index <= send_after, "a matched entry is not sent again");
         let entries = self.log.after(send_after).take(BATCH_MAX);
         let entries = entries.map(|(position, entry)| (position.term, entry.clone())).collect();
         let after = self.log.position(send_after);
@@ -291,6 +295,7 @@ impl<E: Clone> Replica<E> {
                 in_sync.map(|follower| follower.match_index).min().unwrap_or(last)
             }
         };
+        assert!(replicated <= last, "only existing entries are committed");
         if replicated >= leader.term_start {
             self.commit = self.commit.max(replicated);
         }

@@ -88,8 +88,12 @@ impl<E> Log<E> {
         index: u32,
         entries: impl IntoIterator<Item = (u32, E)>,
     ) {
-        self.entries.truncate(index as usize);
+        let index = index as usize;
+        assert!(index <= self.entries.len(), "a log has no gaps");
+        self.entries.truncate(index);
         self.entries.extend(entries);
+        let changed = &self.entries[index.saturating_sub(1)..];
+        assert!(changed.is_sorted_by_key(|(term, _)| *term), "terms never decrease along a log");
     }
 }
 

@@ -14,7 +14,7 @@
 //! and then takes the newest log on offer. A replica that has lost its disk does not count until it
 //! has caught up.
 
-use super::{CommitRule, Group, Position};
+use super::{CommitRule, Group, Position, term_floor};
 use crate::{
     base::{
         debug_text::debug_text,
@@ -30,42 +30,31 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MonitorMessage {
     /// The leader is alive, and proposes this in-sync set.
-    Heartbeat {
-        group: u16,
-        term: u32,
-        sent_at: Time,
-        in_sync: NodeSet,
-        proposal: u32,
-    },
+    Heartbeat { group: u16, term: u32, sent_at: Time, in_sync: NodeSet, proposal: u32 },
     /// Renews the lease from `sent_at`, and confirms the proposal.
-    Granted {
-        term: u32,
-        sent_at: Time,
-        proposal: u32,
-    },
+    Granted { term: u32, sent_at: Time, proposal: u32 },
     /// The receiver's term is older than this one.
-    Deposed {
-        term: u32,
-    },
+    Deposed { term: u32 },
     /// The sender does not lead this term any more.
-    Resigned {
-        group: u16,
-        term: u32,
-    },
+    Resigned { group: u16, term: u32 },
     /// The replica must reject appends from older terms.
-    Fence {
-        term: u32,
-    },
+    Fence { term: u32 },
     /// `is_wiped`: the replica has lost its disk, and has not caught up since.
     Fenced {
         group: u16,
         term: u32,
         last: Position,
         is_wiped: bool,
+        /// How often the replica has lost records. Stays out of the run's hash.
+        #[serde(skip_serializing)]
+        losses: u16,
     },
+    /// The receiver leads the term, unless it has lost records since it was fenced.
     Lead {
         term: u32,
         in_sync: NodeSet,
+        #[serde(skip_serializing)]
+        losses: u16,
     },
 }
 
@@ -111,8 +100,8 @@ impl<P> MonitorHost for P where
 #[derive(Clone, Debug, Serialize)]
 struct Watched {
     state: MonitorRecord,
-    /// The last position of each replica that this election has fenced.
-    fenced: Table<NodeId, Position>,
+    /// The last position and the `losses` of each replica that this election has fenced.
+    fenced: Table<NodeId, (Position, u16)>,
     /// The fenced replicas whose logs may lack entries that they acknowledged.
     wiped: NodeSet,
     /// Whether this election has waited one retry interval.
@@ -146,9 +135,19 @@ impl Monitor {
         self.groups[usize::from(record.group)].state = record;
     }
 
-    pub(crate) fn on_boot<P: MonitorHost>(&mut self, groups: &[Group], ctx: &mut Ctx<'_, P>) {
-        for (watched, group) in self.groups.iter().zip(groups) {
-            if watched.state.is_electing {
+    pub(crate) fn on_boot<P: MonitorHost>(
+        &mut self,
+        groups: &[Group],
+        force: P::Step,
+        ctx: &mut Ctx<'_, P>,
+    ) {
+        let floor = term_floor(ctx.log_losses());
+        for (watched, group) in self.groups.iter_mut().zip(groups) {
+            if watched.state.term < floor {
+                // The monitor may have forgotten the current leader and its term.
+                watched.state.term = floor;
+                watched.start_election(group, force, ctx);
+            } else if watched.state.is_electing {
                 watched.send_fences(group, ctx);
             } else {
                 ctx.set_timer(timeout(group), MonitorTimer::LeaderTimeout(group.id));
@@ -187,10 +186,10 @@ impl Monitor {
             MonitorMessage::Resigned { .. } if is_leader => {
                 watched.start_election(group, force, ctx);
             }
-            MonitorMessage::Fenced { last, is_wiped, .. }
+            MonitorMessage::Fenced { last, is_wiped, losses, .. }
                 if term == state.term && state.is_electing =>
             {
-                watched.fenced.insert(from, last);
+                watched.fenced.insert(from, (last, losses));
                 if is_wiped {
                     watched.wiped.insert(from);
                 }
@@ -229,6 +228,8 @@ impl Watched {
         force: P::Step,
         ctx: &mut Ctx<'_, P>,
     ) {
+        assert!(state.term >= self.state.term, "the monitor's term never decreases");
+        assert!(state.in_sync.contains(state.leader), "the leader is in its own in-sync set");
         self.state = ctx.force_grouped(force, state).into_inner();
     }
 
@@ -282,7 +283,8 @@ impl Watched {
         ctx: &mut Ctx<'_, P>,
     ) -> bool {
         let rank = |node: &NodeId| {
-            (self.fenced.get(node).copied(), *node == self.state.leader, std::cmp::Reverse(*node))
+            let last = self.fenced.get(node).map(|(last, _)| *last);
+            (last, *node == self.state.leader, std::cmp::Reverse(*node))
         };
         let Some(leader) = self.candidates(group).iter().max_by_key(rank) else { return false };
         let is_clean = self.state.in_sync.contains(leader);
@@ -296,7 +298,8 @@ impl Watched {
             in_sync.remove(self.state.leader);
         }
         self.store(MonitorRecord { leader, is_electing: false, in_sync, ..self.state }, force, ctx);
-        ctx.send(leader, MonitorMessage::Lead { term: self.state.term, in_sync });
+        let (_, losses) = *self.fenced.get(&leader).expect("only a fenced replica is elected");
+        ctx.send(leader, MonitorMessage::Lead { term: self.state.term, in_sync, losses });
         ctx.set_timer(timeout(group), MonitorTimer::LeaderTimeout(group.id));
         true
     }

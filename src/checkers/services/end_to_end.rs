@@ -9,6 +9,9 @@
 //! Whether a commit survives is known only at the end, so the checker collects the facts of
 //! `vocabulary::system` and judges them once.
 //!
+//! A handler that runs again for the same input publishes another event with the same intent. Such
+//! a repetition repairs a dual write that was interrupted.
+//!
 //! Limits: a consumer that has finished with an event counts even if its own commit is lost later;
 //! `writes_kept` reports that loss. No property can be explored exhaustively.
 
@@ -41,7 +44,10 @@ use crate::{
         custom::{CustomTypeInfo, FactDecoder},
         signal::Signal,
     },
-    engine::{events::custom::CustomType as _, sim::runner::Catalog},
+    engine::{
+        events::custom::CustomType as _,
+        sim::runner::{Catalog, StopReason},
+    },
     vocabulary::system::{Exposed, RowCommitted, SagaBegan, Subscribed, ViewDefined},
 };
 use observed::{Observed, Survivors};
@@ -73,7 +79,7 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
         },
         PropertyInfo {
             name: NO_ORPHANS,
-            demands: "no published event or external effect stems from a commit that is lost",
+            demands: "no published event or external effect stems from a write that is lost or never made",
             exercised_by: "events and external effects that a commit caused",
             source: SOURCE,
         },
@@ -211,6 +217,7 @@ impl Checker for EndToEnd {
         self.run.timing = Timing::new(self.within, &self.run.faults, finish.end.end);
         let RunState { faults, observed, timing, .. } = &self.run;
         let survivors = &Survivors::of(observed);
+        let is_complete = finish.end.outcome == StopReason::Finished;
         let results = self.selected.iter().map(|&property| {
             let (finding, one, many) = match property {
                 WRITES_KEPT => (
@@ -219,7 +226,7 @@ impl Checker for EndToEnd {
                     "acknowledged writes",
                 ),
                 NO_ORPHANS => (
-                    commits::no_orphans(observed, survivors),
+                    commits::no_orphans(observed, survivors, is_complete.then_some(timing)),
                     "event or external effect caused by a commit",
                     "events and external effects caused by a commit",
                 ),

@@ -167,6 +167,12 @@ impl<'a, P: Protocol> Ctx<'a, P> {
         self.core.storage(self.me).wipes()
     }
 
+    /// Returns how often the node has lost records on which it had acted: by a wipe, or by a crash
+    /// after a false or omitted sync. It stands for a source of ids that never repeats itself.
+    pub(crate) fn log_losses(&mut self) -> u16 {
+        self.core.storage(self.me).log().losses()
+    }
+
     /// Returns the client that invoked an operation.
     pub fn asked_by(&self, op: OpId) -> ClientId {
         self.core.clients.invoking_client(op)

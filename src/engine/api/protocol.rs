@@ -144,8 +144,15 @@ pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
     fn facts(record: &Self::Record, facts: &mut Facts);
 
     /// Reports the node's state at the end of a timed run, if [`Protocol::HAS_FINAL_FACTS`] is set.
-    /// A node that is down reports the state that its log restores.
+    /// A node that is down reports the state that its log restores, or its initial state if it
+    /// never restarts.
     fn final_facts(&self, _config: &Self::Config, _facts: &mut Facts) {}
+
+    /// Returns the data that the node stores, for tests that audit a run without its checkers.
+    #[doc(hidden)]
+    fn stored_data(&self, _config: &Self::Config) -> serde_json::Value {
+        serde_json::Value::Null
+    }
 
     /// Returns a message's topic: a correlation key such as its transaction id. It is part of the
     /// key from which the message's random latency and loss are derived.

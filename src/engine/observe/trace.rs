@@ -67,6 +67,15 @@ use crate::{
 /// - Clients of `primary_replica/late_copies_keep_no_primary_alive` and
 ///   `soft_delete/a_lost_disk_is_filled_from_its_copies` time out sooner. Previously they sent no
 ///   request after the recovery.
+/// - A node of a `System` that has lost synced records reuses no term and no request id. Affects
+///   `system/unforced_commit`, and other runs with such a loss. Previously new entries could take
+///   the positions of lost ones.
+/// - A consumer group with `reset: Latest` has no offset until it commits one. Affects
+///   `system/expired_offsets`. Previously the broker stored one when it granted a partition.
+/// - The `reason` of a handler's failure stays out of its callers and consumers. Affects
+///   `system/booking`.
+/// - A saga repeats a call after the call's own backoff, if it sets one, and a transaction records
+///   every `Publish` that follows it. Affects no shipped scenario.
 pub const ENGINE_EPOCH: u32 = 2;
 
 /// Whether a run is recorded or only hashed.

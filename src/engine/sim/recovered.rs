@@ -1,6 +1,7 @@
 //! The state that a node's log restores, for a boot and for the report at the end of a run.
 //!
 //! A node that is down at the end has no state in memory, so it reports what its log would restore.
+//! One that never restarts counts as wiped.
 
 use super::world::World;
 use crate::{
@@ -26,7 +27,9 @@ impl<P: Protocol> World<P> {
     pub(super) fn report_final_facts(&mut self) {
         let mut facts = Facts::default();
         for node in (0..self.states.len() as u16).map(NodeId) {
-            if self.core.runtime(node).is_down() {
+            if self.core.runtime(node).permanently_down {
+                P::new(&self.config, node).final_facts(&self.config, &mut facts);
+            } else if self.core.runtime(node).is_down() {
                 self.recovered_state(node).final_facts(&self.config, &mut facts);
             } else {
                 self.state(node).final_facts(&self.config, &mut facts);

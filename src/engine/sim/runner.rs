@@ -165,6 +165,11 @@ pub trait Simulation {
     fn look(&self, node: NodeId) -> NodeView;
     /// Returns a snapshot of a node without its log.
     fn glance(&self, node: NodeId) -> NodeView;
+    /// Returns [`Protocol::stored_data`], or null for a node that is down.
+    #[doc(hidden)]
+    fn stored_data(&self, _node: NodeId) -> serde_json::Value {
+        serde_json::Value::Null
+    }
     /// Samples a node's metrics.
     fn gauges(&self, node: NodeId) -> NodeGauges;
     /// Returns the messages in flight, in arrival order.
@@ -608,6 +613,10 @@ impl<P: Protocol> Simulation for World<P> {
     }
     fn glance(&self, node: NodeId) -> NodeView {
         Self::glance(self, node)
+    }
+    fn stored_data(&self, node: NodeId) -> serde_json::Value {
+        let is_up = !self.core.runtimes[usize::from(node.0)].is_down();
+        is_up.then(|| self.state(node).stored_data(&self.config)).into()
     }
     fn gauges(&self, node: NodeId) -> NodeGauges {
         Self::gauges(self, node)

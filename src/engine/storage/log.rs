@@ -45,6 +45,8 @@ pub(crate) struct Log<R> {
     emitted: Lsn,
     /// Whether a failed fsync left a gap in the log, so that `stable` cannot advance.
     has_gap: bool,
+    /// The number of wipes, and of crashes that lost a record on which the node had acted.
+    losses: u16,
     /// Records that a checkpoint or a crash removed, until their slots are freed.
     dropped: Vec<R>,
 }
@@ -71,6 +73,7 @@ impl<R> Log<R> {
             stable: none,
             emitted: none,
             has_gap,
+            losses: 0,
             dropped: Vec::new(),
         }
     }
@@ -79,13 +82,19 @@ impl<R> Log<R> {
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
         (self.base, self.durable, self.stable, self.emitted) = (Lsn(0), Lsn(0), Lsn(0), Lsn(0));
-        self.has_gap = false;
+        (self.has_gap, self.losses) = (false, 0);
     }
 
     /// Empties the log during a run, retaining the records until their slots are freed.
     pub(crate) fn wipe(&mut self) {
+        let losses = self.losses.saturating_add(1);
         self.truncate(0);
         self.clear();
+        self.losses = losses;
+    }
+
+    pub(crate) fn losses(&self) -> u16 {
+        self.losses
     }
 
     fn truncate(&mut self, len: usize) {
@@ -173,6 +182,7 @@ impl<R> Log<R> {
         let kept = if self.has_gap { 0 } else { records.min(tail) };
         let acknowledged = self.durable.0 - self.stable.0;
         self.truncate((self.stable.0 + kept - self.base.0) as usize);
+        self.losses = self.losses.saturating_add((self.emitted > self.end()).into());
         (self.durable, self.stable, self.has_gap) = (self.end(), self.end(), false);
         self.emitted = self.emitted.min(self.end());
         LogCrashCounts {

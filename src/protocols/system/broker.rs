@@ -38,6 +38,7 @@ use crate::{
         rpc::CallId,
     },
     engine::events::facts::Facts,
+    vocabulary::system::WriteAnnounced,
 };
 use groups::{GroupState, ParkedPoll};
 use serde::{Deserialize, Serialize};
@@ -52,6 +53,9 @@ pub(crate) struct Produce {
     pub(super) events: List<Shared<Event>>,
     /// Whether a handler publishes them itself, so that no commit has reported them.
     pub(super) is_direct: bool,
+    /// Whether the handler has yet to make the write that they announce. Only `EndToEnd` uses it.
+    #[serde(skip_serializing)]
+    pub(super) precedes_write: bool,
 }
 
 impl fmt::Debug for Produce {
@@ -186,8 +190,8 @@ impl Broker {
         message: replicated_log::Message<Shared<Entry>>,
         ctx: &mut Ctx<'_>,
     ) {
-        let election = self.topics.replica.on_message(from, message, &self.model(ctx).group, ctx);
-        self.settle(election, ctx);
+        self.topics.replica.on_message(from, message, &self.model(ctx).group, ctx);
+        self.settle(None, ctx);
     }
 
     pub(super) fn on_monitor_message(
@@ -274,7 +278,12 @@ impl Broker {
 fn report(entry: &Entry, facts: &mut Facts) {
     let Entry::Events { batch, .. } = entry else { return };
     for event in batch.events.iter().filter(|event| event.kind != EventKind::SnapshotStart) {
-        event.context.expose(qualified(event.topic, event.name), facts);
+        let name = qualified(event.topic, event.name);
+        event.context.expose(name, facts);
+        if batch.precedes_write {
+            let (intent, fields) = (event.context.intent, event.context.fields.clone());
+            facts.emit_custom(&WriteAnnounced { intent, name, fields });
+        }
     }
     report_acknowledged(batch, facts);
 }

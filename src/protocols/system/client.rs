@@ -24,7 +24,7 @@ use crate::{
 };
 use serde::Serialize;
 
-/// The call ids of one boot, and of one disk.
+/// The call ids of one boot, and between two losses of the boot count.
 const IDS_PER_BOOT: u64 = 1_000_000_000;
 const IDS_PER_DISK: u64 = 100_000 * IDS_PER_BOOT;
 
@@ -61,7 +61,7 @@ impl Route {
         self.nodes.iter().find(|&next| next > node).unwrap_or(self.first())
     }
 
-    fn policy<'a>(self, ctx: &Ctx<'a>) -> &'a rpc::Settings {
+    pub(super) fn policy<'a>(self, ctx: &Ctx<'a>) -> &'a rpc::Settings {
         &model(ctx).policies[usize::from(self.policy)]
     }
 }
@@ -108,7 +108,7 @@ impl<W: Copy> Client<W> {
     /// Starts a new range of ids, so that a response to an earlier boot matches no call.
     pub(super) fn on_boot(&mut self, ctx: &mut Ctx<'_>) {
         self.last_id =
-            u64::from(ctx.disk_number()) * IDS_PER_DISK + u64::from(self.boots) * IDS_PER_BOOT;
+            u64::from(ctx.log_losses()) * IDS_PER_DISK + u64::from(self.boots) * IDS_PER_BOOT;
         self.boots += 1;
         _ = ctx.force_grouped(Step::Force, Record::Booted(self.boots));
     }

@@ -11,6 +11,7 @@
 
 mod architecture;
 mod components;
+mod dual_writes;
 mod events;
 mod feeds;
 mod flow;
@@ -80,6 +81,7 @@ pub(super) fn compile(settings: &mut Settings, context: &mut LoadContext<'_>) ->
     if errors.is_empty() {
         let analysis = flow::analyze(&model, context.calls, root);
         model.declarations.events = analysis.events;
+        model.reads_reason = analysis.reads_reason || !model.programs.is_empty();
         model.declarations.unused_types = unused_facts(&model);
         model.declarations.architecture =
             Some(architecture::describe(&model, context.calls).into());
@@ -99,8 +101,9 @@ pub(super) fn compile(settings: &mut Settings, context: &mut LoadContext<'_>) ->
 /// properties.
 fn unused_facts(model: &Model) -> Vec<&'static CustomTypeInfo> {
     let has_effects = !model.topics.is_empty() || !model.externals.is_empty();
+    let has_outbox = model.feeds.iter().any(|feed| feed.routes.is_some());
     let facts = [
-        (RowCommitted::INFO, model.tables.is_empty()),
+        (RowCommitted::INFO, model.tables.is_empty() && model.sagas.is_empty() && !has_outbox),
         (Subscribed::INFO, model.subscriptions.is_empty()),
         (Exposed::INFO, model.databases.is_empty() || !has_effects),
         (SagaBegan::INFO, model.sagas.is_empty()),

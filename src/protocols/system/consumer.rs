@@ -35,7 +35,7 @@ struct Partition {
     buffer: VecDeque<(u32, Shared<Event>)>,
     /// The offset to fetch next.
     fetched: u32,
-    /// The offset after the last acknowledged event, if any was since the grant.
+    /// The offset to commit: that after the last acknowledged event, or the start of the grant.
     handled: Option<u32>,
     /// The value of `handled` when a commit was last due.
     committable: Option<u32>,
@@ -132,6 +132,15 @@ impl Consumer {
             state.buffer.extend((batch.first..).zip(batch.events.iter().cloned()));
             state.fetched = batch.first + batch.events.len() as u32;
         }
+    }
+
+    /// Makes the start of each new partition the offset to commit. Returns whether there was any.
+    pub(super) fn mark_starts(&mut self, batches: &[Batch]) -> bool {
+        let granted = batches.iter().filter(|batch| batch.is_new);
+        for batch in granted.clone() {
+            self.partitions[usize::from(batch.partition)].handled = Some(batch.first);
+        }
+        granted.count() > 0
     }
 
     /// Drops all positions, because the broker has lost events before them.

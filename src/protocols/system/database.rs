@@ -17,7 +17,7 @@ mod transaction;
 pub(super) use changes::ChangeRequest;
 pub(super) use state::{Entry, SagaRow};
 pub(super) use transaction::{
-    Committed, Op, RowOp, SagaUpdate, Transaction, TransactionKind, run_local,
+    Committed, Intents, Op, RowOp, SagaUpdate, Transaction, TransactionKind, run_local,
 };
 
 use super::{
@@ -26,7 +26,7 @@ use super::{
     model::{Model, Replicated},
     replicated::ReplicatedState,
     settings::DatabaseSettings,
-    values::{Commit, Shared},
+    values::{Commit, Shared, to_json},
 };
 use crate::{
     base::{
@@ -44,6 +44,7 @@ use crate::{
     vocabulary::system::SurvivingEntries,
 };
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use state::{Change, Data};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -111,8 +112,8 @@ impl Database {
         message: replicated_log::Message<Shared<Entry>>,
         ctx: &mut Ctx<'_>,
     ) {
-        let election = self.data.replica.on_message(from, message, &self.model(ctx).group, ctx);
-        self.settle(election, ctx);
+        self.data.replica.on_message(from, message, &self.model(ctx).group, ctx);
+        self.settle(None, ctx);
     }
 
     pub(super) fn on_monitor_message(
@@ -153,8 +154,8 @@ impl Database {
     fn settle(&mut self, election: Option<Election>, ctx: &mut Ctx<'_>) {
         let Replicated { name, group, settings } = self.model(ctx);
         if let Some(election) = election {
-            let (mut keep, mut first) =
-                (self.data.last().index, Entry { at: ctx.now(), changes: Vec::new() });
+            let mut keep = self.data.last().index;
+            let mut first = Entry { at: ctx.now(), changes: Vec::new(), announced: None };
             if let Some(restore) = settings.restore.filter(|_| self.is_restore_due(ctx)) {
                 let log = self.data.replica.log().after(0);
                 keep = log.take_while(|(_, entry)| entry.at <= Time::ZERO + restore.backup).count()
@@ -201,24 +202,34 @@ impl Database {
         Commit { database: self.model(ctx).name, position: Position { term, index: index + 1 } }
     }
 
-    fn append(&mut self, mut changes: Vec<Change>, ctx: &mut Ctx<'_>) {
+    fn append(&mut self, changes: Vec<Change>, ctx: &mut Ctx<'_>) {
+        self.append_announced(changes, None, ctx);
+    }
+
+    fn append_announced(
+        &mut self,
+        mut changes: Vec<Change>,
+        announced: Intents,
+        ctx: &mut Ctx<'_>,
+    ) {
         if !changes.is_empty() {
             changes.shrink_to_fit();
-            let entry = Shared::new(Entry { at: ctx.now(), changes });
+            let entry = Shared::new(Entry { at: ctx.now(), changes, announced });
             self.data.replica.append(entry, &self.model(ctx).group, ctx);
         }
     }
 
-    fn run(&mut self, to: ReplyTo, transaction: Transaction, ctx: &mut Ctx<'_>) {
+    fn run(&mut self, to: ReplyTo, mut transaction: Transaction, ctx: &mut Ctx<'_>) {
         if transaction.kind == TransactionKind::Unrepeatable && !self.executed.insert(to.request())
         {
             return;
         }
-        let next = self.next_commit(ctx);
+        let (next, announced) = (self.next_commit(ctx), transaction.announced.take());
         let (changes, response) =
             transaction::execute(self.data.state(ctx), transaction, to, next, ctx);
         let feeds: List<u16> = changes.iter().filter_map(Change::feed).collect();
-        self.append(changes, ctx);
+        let announced = announced.filter(|_| matches!(response, Response::Committed(_)));
+        self.append_announced(changes, announced, ctx);
         self.data.hold(to, response);
         feeds.iter().for_each(|&feed| self.wake_feed(feed, ctx));
     }
@@ -249,6 +260,18 @@ impl Database {
             ctx,
         );
         self.data.hold(to, Response::Sagas(claimed));
+    }
+
+    /// Lists every stored row version and every start and end of a saga, oldest first.
+    pub(super) fn stored_data(&self, model: &Model) -> serde_json::Value {
+        let changes = self.data.replica.log().after(0).flat_map(|(_, entry)| &entry.changes);
+        let writes: Vec<_> = changes
+            .filter_map(|change| change.named_event(model))
+            .map(|(name, fields)| json!({"name": name.as_str(), "fields": to_json(fields)}))
+            .collect();
+        let Position { term, index } = self.data.last();
+        let is_primary = self.data.replica.is_leader();
+        json!({"is_primary": is_primary, "term": term, "entries": index, "writes": writes})
     }
 
     pub(super) fn final_facts(&self, model: &Model, facts: &mut Facts) {

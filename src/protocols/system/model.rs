@@ -13,7 +13,7 @@ use super::{
     database::Op,
     settings::{
         BrokerSettings, CacheSettings, ConsumerSettings, DatabaseSettings, ExternalSettings,
-        LeaseSettings, OnGap, ServiceSettings, TopicSettings, Trigger,
+        LeaseSettings, OffsetReset, OnGap, ServiceSettings, TopicSettings, Trigger,
     },
     values::Shared,
 };
@@ -78,6 +78,8 @@ pub(super) struct Model {
     /// The `Program` actions, and the user's program if there are any.
     pub(super) programs: Vec<ProgramModel>,
     pub(super) program: Option<Program>,
+    /// Whether anything outside an `on_failure` may read the field `reason`.
+    pub(super) reads_reason: bool,
 }
 
 /// The empty system, which has only its gateway.
@@ -106,6 +108,7 @@ impl Default for Model {
             declarations: Declarations::default(),
             programs: Vec::new(),
             program: None,
+            reads_reason: false,
         }
     }
 }
@@ -184,6 +187,12 @@ pub(super) struct Subscription {
     pub(super) route: Route,
 }
 
+impl Subscription {
+    pub(super) fn resets_to_latest(&self) -> bool {
+        self.group.as_ref().is_some_and(|group| group.reset == OffsetReset::Latest)
+    }
+}
+
 pub(super) struct OperationModel {
     pub(super) nodes: NodeSet,
     pub(super) kind: OperationKind,
@@ -235,11 +244,12 @@ pub(super) enum InstructionKind {
     },
     /// An operation on the handler's own fields.
     Local(Op),
-    /// `follows_commit`: the preceding transaction has recorded that this event is owed.
+    /// `follows_commit`: the event has the fields that the preceding transaction ended with.
     Publish {
         topic: Symbol,
         name: Symbol,
         follows_commit: bool,
+        dual_write: Option<DualWrite>,
         route: Route,
     },
     Call(Callee),
@@ -259,6 +269,16 @@ pub(super) enum InstructionKind {
     Reply,
     /// An index into the model's programs.
     Program(usize),
+}
+
+/// The place of a `Publish` relative to the write that it belongs to.
+#[derive(Clone, Copy)]
+pub(super) enum DualWrite {
+    /// It follows the transaction at this step, which records that the event is owed.
+    After(u16),
+    /// It precedes the handler's first write. If that write happens once per value of a field,
+    /// these are the table or handler that ensures it, and the field.
+    Before(Option<(Symbol, Symbol)>),
 }
 
 /// The names and routes that a handler's code in the user's program may use.

@@ -60,6 +60,7 @@ impl<S: StateMachine<Entry = E>, E: Clone> ReplicatedState<S, E> {
     /// Returns the state after the entry at `index`.
     pub(super) fn state_at(&mut self, index: u32, ctx: &Ctx<'_>) -> &S {
         let log = self.replica.log();
+        assert!(index <= log.last().index, "a state is that of a prefix of the log");
         if self.applied.index > index || !log.contains(self.applied) {
             (self.state, self.applied) = (S::default(), Position::default());
         }
@@ -79,7 +80,10 @@ impl<S: StateMachine<Entry = E>, E: Clone> ReplicatedState<S, E> {
 
     /// Holds a response until the whole log, as it is now, is committed.
     pub(super) fn hold(&mut self, to: ReplyTo, response: Response) {
-        self.held.push_back((self.last().index, to, response));
+        let index = self.last().index;
+        let is_in_order = self.held.back().is_none_or(|(before, ..)| *before <= index);
+        assert!(is_in_order, "a leader's log never shrinks within its term");
+        self.held.push_back((index, to, response));
     }
 
     /// Forgets the previous term's progress.
@@ -110,6 +114,7 @@ impl<S: StateMachine<Entry = E>, E: Clone> ReplicatedState<S, E> {
             return self.held.clear();
         }
         let commit = self.replica.commit();
+        assert!(self.reported <= commit, "a leader's commit index never decreases");
         let entries = self.replica.log().after(self.reported);
         for (position, entry) in entries.take_while(|(position, _)| position.index <= commit) {
             ctx.emit_facts(Some(id_of(&(component, position))), |facts| {

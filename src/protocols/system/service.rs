@@ -10,6 +10,7 @@
 //! events are delivered again, and sagas are resumed from the database.
 
 mod actions;
+mod dual_writes;
 mod events;
 mod program;
 mod sagas;
@@ -21,7 +22,7 @@ use super::{
     messages::{Invocation, ReplyTo, Response, Timer},
     model::{Model, OperationKind, ServiceModel},
     settings::Trigger,
-    values::{Context, Reason, qualified},
+    values::{Context, Reason, id_of, qualified},
 };
 use crate::{
     base::{
@@ -123,7 +124,9 @@ impl Service {
         else {
             unreachable!("requests are routed by the model")
         };
-        self.admit(Task::new(handler, call.context, Origin::Request(to)), ctx);
+        let mut context = call.context;
+        context.intent = id_of(&context.fields);
+        self.admit(Task::new(handler, context, Origin::Request(to)), ctx);
         self.start_tasks(ctx);
     }
 
@@ -142,8 +145,10 @@ impl Service {
 
     /// Gives free workers to the queued handlers, and queued inputs to the user's program.
     fn start_tasks(&mut self, ctx: &mut Ctx<'_>) {
+        let workers = self.model(ctx).settings.workers as usize;
         loop {
-            if self.tasks.len() < self.model(ctx).settings.workers as usize
+            assert!(self.tasks.len() <= workers, "each running handler holds a worker");
+            if self.tasks.len() < workers
                 && let Some(task) = self.queue.pop_front()
             {
                 self.start(task, ctx);
@@ -223,7 +228,9 @@ impl Service {
         };
         let tick = Scalar::Int((ctx.now().as_nanos() / every.as_nanos()) as i64);
         let fields = Fields::from_iter(fields.0.clone()).with("tick".into(), tick);
-        self.admit(Task::new(handler.into(), Context::from(fields), Origin::Timer), ctx);
+        let mut context = Context::from(fields);
+        context.intent = id_of(&(ctx.me(), &context.fields));
+        self.admit(Task::new(handler.into(), context, Origin::Timer), ctx);
         self.schedule_tick(handler, ctx);
     }
 

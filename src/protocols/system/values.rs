@@ -1,11 +1,11 @@
 //! The values that travel between components: contexts, events and reasons for failure.
 //!
 //! ```text
-//!   request's fields ──▶ Context { fields, basis } ──▶ calls · rows · events ──▶ further contexts
+//!   request's fields ──▶ Context { fields, basis, … } ──▶ calls · rows · events ──▶ further contexts
 //! ```
 //!
-//! The basis lists the commits that the work so far has read or written. It exists only for
-//! `EndToEnd`, which reports effects of commits that were lost; no component acts on it.
+//! The basis lists the commits that the work so far has read or written, and the intent tells which
+//! work repeats other work. Both exist only for `EndToEnd`; no component acts on them.
 
 use crate::{
     base::{
@@ -17,7 +17,7 @@ use crate::{
     },
     blocks::replicated_log::Position,
     engine::events::facts::Facts,
-    vocabulary::system::{CommitId, EventCommitted, Exposed},
+    vocabulary::system::{CommitId, EventCommitted, EventIntent, Exposed},
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::{
@@ -34,6 +34,8 @@ pub(super) static REQUEST: LazyLock<Symbol> = LazyLock::new(|| "request".into())
 pub(super) static VERSION: LazyLock<Symbol> = LazyLock::new(|| "version".into());
 /// The field that holds the fencing token of a lease.
 pub(super) static TOKEN: LazyLock<Symbol> = LazyLock::new(|| "token".into());
+/// The field that holds the reason for a failure.
+pub(super) static REASON: LazyLock<Symbol> = LazyLock::new(|| "reason".into());
 
 /// Returns the name `component.member`.
 pub(super) fn qualified(component: Symbol, member: impl Into<Symbol>) -> Symbol {
@@ -129,7 +131,7 @@ impl From<Commit> for CommitId {
 /// The latest commit of each database and term that some work depends on. It is a linked list, so
 /// that the events and rows along a chain of services share it.
 #[derive(Clone, Default, PartialEq, Eq, Deserialize)]
-struct Basis(Option<Arc<(Commit, Self)>>);
+pub(super) struct Basis(Option<Arc<(Commit, Self)>>);
 
 /// The basis does not affect a run, and stays out of its hash.
 impl Serialize for Basis {
@@ -162,7 +164,14 @@ impl Basis {
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Context {
     pub(super) fields: Fields,
-    basis: Basis,
+    pub(super) basis: Basis,
+    /// Identifies the input of a handler. Retries and redeliveries have the same one. In an event,
+    /// it is the input of the handlers that consume it.
+    #[serde(skip_serializing)]
+    pub(super) intent: u64,
+    /// The failure that set the field `reason`, if one did.
+    #[serde(skip_serializing)]
+    failure: Option<Reason>,
 }
 
 impl fmt::Debug for Context {
@@ -173,7 +182,7 @@ impl fmt::Debug for Context {
 
 impl From<Fields> for Context {
     fn from(fields: Fields) -> Self {
-        Self { fields, basis: Basis::default() }
+        Self { fields, ..Self::default() }
     }
 }
 
@@ -198,16 +207,36 @@ impl Context {
             .iter()
             .filter(is_shared)
             .for_each(|(name, value)| self.fields.set(name, value));
-        self.depend_on_all(result);
+        self.depend_on_all(&result.basis);
     }
 
     /// Returns a context with other fields and the same basis.
     pub(super) fn with_fields(&self, fields: Fields) -> Self {
-        Self { fields, basis: self.basis.clone() }
+        Self { fields, ..self.clone() }
     }
 
-    pub(super) fn depend_on_all(&mut self, other: &Self) {
-        other.basis.iter().for_each(|commit| self.depend_on(commit));
+    /// Returns the intent of the event that the `Publish` at `step` sends for this input.
+    pub(super) fn intent_at(&self, step: u16) -> u64 {
+        id_of(&(self.intent, step))
+    }
+
+    /// Sets the field `reason` for the actions of `on_failure`.
+    pub(super) fn set_reason(&mut self, reason: Reason) {
+        self.fields = reason.added_to(self.fields.clone());
+        self.failure = Some(reason);
+    }
+
+    /// Removes the field `reason` if a failure has set it, and no action has replaced it.
+    pub(super) fn clear_reason(&mut self) {
+        if let Some(reason) = self.failure.take()
+            && self.fields.get(*REASON) == Some(Scalar::Text(reason.as_str().into()))
+        {
+            self.fields.remove(*REASON);
+        }
+    }
+
+    pub(super) fn depend_on_all(&mut self, basis: &Basis) {
+        basis.iter().for_each(|commit| self.depend_on(commit));
     }
 
     /// Reports an effect that others can see, as a named event and for `EndToEnd`.
@@ -249,6 +278,16 @@ impl fmt::Debug for Event {
     }
 }
 
+/// Converts fields into a JSON object.
+pub(super) fn to_json(fields: &Fields) -> serde_json::Value {
+    let value = |value| match value {
+        Scalar::Int(number) => serde_json::Value::from(number),
+        Scalar::Bool(truth) => truth.into(),
+        Scalar::Text(text) => text.as_str().into(),
+    };
+    fields.iter().map(|(name, it)| (name.as_str(), value(it))).collect()
+}
+
 impl Event {
     /// Reports that the event is owed to its subscribers.
     pub(super) fn report_committed(&self, commit: Option<Commit>, facts: &mut Facts) {
@@ -261,6 +300,9 @@ impl Event {
             at: self.at.as_nanos(),
             commit: commit.map(Into::into),
         });
+        if self.context.intent != self.id {
+            facts.emit_custom(&EventIntent { id: self.id, intent: self.context.intent });
+        }
     }
 }
 
@@ -297,7 +339,7 @@ impl Reason {
 
     /// Adds the reason to a handler's fields.
     pub(super) fn added_to(self, fields: Fields) -> Fields {
-        fields.with("reason".into(), Scalar::Text(self.as_str().into()))
+        fields.with(*REASON, Scalar::Text(self.as_str().into()))
     }
 
     pub(super) fn as_str(self) -> &'static str {

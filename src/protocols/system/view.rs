@@ -15,7 +15,7 @@ use super::{
     messages::{Record, ReplyTo, Request, Response, Timer},
     model::Model,
     relay::POLL_BACKOFF,
-    values::{Event, EventKind, Reason, Shared, qualified},
+    values::{Event, EventKind, Reason, Shared, qualified, to_json},
 };
 use crate::{
     base::{
@@ -253,6 +253,11 @@ impl View {
                 .map_or(Response::Refused(Reason::NotFound), |found| Response::Done(found.into())),
             ctx,
         );
+    }
+
+    /// Lists the result of each query.
+    pub(super) fn stored_data(&self) -> serde_json::Value {
+        self.store.rows(&self.settings).iter().map(|(_, result)| to_json(result)).collect()
     }
 
     pub(super) fn final_facts(&self, facts: &mut Facts) {

@@ -217,6 +217,10 @@ fn system_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
     first_match! { catalog, value;
         RowCommitted { table, row, .. } => with(format!("acknowledged a write to {table}"), row),
         EventCommitted { topic, name, fields, .. } => with(format!("committed the event {topic}.{name}"), fields),
+        EventIntent { .. } => "paired the event with its handler's input",
+        WriteAnnounced { name, fields, .. } => with(format!("published {name} before its write"), fields),
+        WriteFollowed { .. } => "committed the write that an event had announced",
+        IntentAbandoned { .. } => "gave up the second half of a dual write",
         Exposed { name, fields, .. } => with(format!("carried out {name}"), fields),
         SagaBegan { name, fields, .. } => with(format!("committed the start of {name}"), fields),
         SagaFinished { .. } => "committed the end of the saga",

@@ -3,7 +3,11 @@
 //! A test compares settings that differ in one point, and counts the seeds that fail.
 
 use crate::pattern::{falls, plan};
-use splitbrain::{base::ids::Seed, checkers::Verdict};
+use splitbrain::{
+    base::ids::Seed,
+    checkers::Verdict,
+    engine::observe::trace::{Recording, TraceKind},
+};
 
 /// The number of seeds, of 20, in which a system violates a rule. The rule must be exercised.
 fn violations(system: &str, calls: &str, faults: &str, rule: &str) -> usize {
@@ -262,4 +266,80 @@ fn the_documented_defaults_are_the_real_ones() {
         plan("defaults", &text, &[]).configured.settings()
     });
     assert_eq!(documented, omitted);
+}
+
+#[test]
+fn a_group_that_starts_at_the_latest_event_has_no_offset_until_it_commits() {
+    let skipped = |consumer: &str, crash_at: &str| {
+        let system = format!(
+            r#"brokers: {{"b": (topics: {{"t": ()}})}}, services: {{"app": (handlers: [(on: Request("run"), do: [Publish("t", "E")])]),
+                "worker": (consumer: (commit_interval: "1s", {consumer}), handlers: [(on: Event("t", "E"), do: [Emit("handled")])])}}"#
+        );
+        let calls = r#"(to: "app.run", think: "100ms", from: "2s", operations_max: 2, fields: {"id": Unique})"#;
+        let crash = format!(
+            r#"(id: "crash", when: At("{crash_at}"), do: Crash(node: Node("worker1"), down: "2s"))"#
+        );
+        violations(&system, calls, &crash, r#"LeadsTo(after: "t.E", any_of: "handled", per: "id")"#)
+    };
+    assert_eq!(skipped("reset: Latest", "900ms"), 20);
+    assert_eq!(skipped("reset: Latest", "1500ms"), 0);
+    assert_eq!(skipped("reset: Earliest", "900ms"), 0);
+}
+
+#[test]
+fn a_saga_repeats_a_refused_step_after_its_backoff() {
+    let repeats = |retry: &str| {
+        let text = format!(
+            r#"Scenario(title: "Backoff", protocol: System(databases: {{"db": ()}}, externals: {{"api": (operations: {{"a": (), "b": (refuses: "100%")}})}},
+                services: {{"app": (database: "db", handlers: [(on: Request("run"), do: [Saga(steps: [(call: "api.a", pivot: true), (call: "api.b", calls: ({retry}))])])])}}),
+                workload: Calls([(to: "app.run", operations_max: 1, think: "1ms")]),
+                checks: [Rules({{"it": Sometimes(event: "api.b.refused")}})], run: (for: "10s"))"#
+        );
+        let run = plan("backoff", &text, &[]).runner().run(Seed(1), Recording::Full);
+        run.entries
+            .iter()
+            .filter(|entry| entry.kind == TraceKind::Timer)
+            .filter(|entry| {
+                run.catalog.timers.names()[usize::from(entry.label)] == "RepeatSagaCall"
+            })
+            .count()
+    };
+    assert_eq!(repeats(r#"retry: Fixed("30s")"#), 0);
+    assert_eq!(repeats(r#"retry: Fixed("3s")"#), 3);
+    assert_eq!(repeats(r#"retry: Exponential(base: "500ms", cap: "1min", jitter: None)"#), 4);
+    assert!(repeats("") > 40);
+}
+
+#[test]
+fn the_reason_of_a_failure_stays_out_of_other_handlers_unless_they_read_it() {
+    let has_reason = |event: &str, action: &str| {
+        let system = format!(
+            r#"brokers: {{"b": (topics: {{"t": ()}})}}, services: {{"app": (handlers: [
+                (on: Request("run"), do: [Call(to: "app.check"), Emit("called")]),
+                (on: Request("check"), do: [Require(field: "key", is: Is(0))], on_failure: [Publish("t", "Failed"), Reply]),
+                (on: Event("t", "Failed"), do: [{action} Emit("consumed")])])}}"#
+        );
+        let text = format!(
+            r#"Scenario(title: "Reason", protocol: System({system}), workload: Calls([{CALLS}]), run: (for: "2s"),
+                checks: [Rules({{"it": Never(event: (name: "{event}", where: {{"reason": Is("requirement")}}))}})])"#
+        );
+        falls("rules.it", &plan("reason", &text, &[]).runner().judge(Seed(1)).1)
+    };
+    assert!(has_reason("t.Failed", ""));
+    assert!(!has_reason("called", "") && !has_reason("consumed", ""));
+    assert!(has_reason("consumed", r#"Require(field: "reason", is: Is("requirement")),"#));
+}
+
+#[test]
+fn goodput_checks_attempts_in_a_system_only_if_the_scenario_sets_them() {
+    let verdicts = |check: &str| -> Vec<&str> {
+        let text = format!(
+            r#"Scenario(title: "Goodput", protocol: System({}), workload: Calls([{CALLS}]), checks: [{check}], run: (for: "2s"))"#,
+            counter("", INCREMENT)
+        );
+        let (_, results) = plan("goodput", &text, &[]).runner().judge(Seed(1));
+        results.iter().map(|result| result.verdict.word()).collect()
+    };
+    assert_eq!(verdicts(r#"Goodput(within: "100ms")"#), ["holds"]);
+    assert_eq!(verdicts(r#"Goodput(within: "100ms", attempts: 2)"#), ["holds", "not_exercised"]);
 }

@@ -114,7 +114,7 @@ fn an_event_without_a_subscriber_is_a_warning() {
 }
 
 #[test]
-fn a_dual_write_that_end_to_end_cannot_follow_is_a_warning() {
+fn a_publish_that_is_apart_from_its_write_is_a_warning() {
     let (text, found) = diagnostics(
         "                    Reply,",
         r#"Set({"sent": true}), Publish("orders", "OrderPlaced"),"#,

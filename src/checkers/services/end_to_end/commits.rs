@@ -3,29 +3,43 @@
 //! ```text
 //!   a lost commit ──▶ its acknowledgement                      violates `writes_kept`
 //!                 └─▶ a published event or an external effect  violates `no_orphans`
+//!   no commit ──────▶ the event that announced it              violates `no_orphans`
 //! ```
 
 use super::{
     Finding,
     observed::{Observed, Reported, Survivors},
+    timing::Timing,
 };
 use crate::{
     base::fields::Fields,
-    checkers::support::wording::witness,
-    vocabulary::system::{CommitId, Exposed, RowCommitted},
+    checkers::support::{verdicts::Violation, wording::witness},
+    vocabulary::system::{CommitId, Exposed, RowCommitted, WriteAnnounced},
 };
 use std::collections::BTreeSet;
 
 pub(super) fn writes_kept(observed: &Observed, survivors: &Survivors<'_>) -> Finding {
-    let lost = observed.writes.iter().find(|(_, write)| !survivors.contains(&write.commit));
-    let violation = lost.map(|(signal, RowCommitted { commit, table, row })| {
+    let rows =
+        observed.writes.iter().map(|(signal, it)| (signal, &it.commit, "", it.table, &it.row));
+    let sagas = observed.saga_starts.iter();
+    let sagas =
+        sagas.map(|(signal, it)| (signal, &it.commit, "the start of ", it.name, &it.fields));
+    let stored = observed.events.iter().filter(|(_, it)| !observed.intents.contains_key(&it.id));
+    let events = stored.filter_map(|(signal, it)| {
+        Some((signal, it.commit.as_ref()?, "the outbox event ", it.name, &it.fields))
+    });
+    let others = sagas.chain(events);
+    // Sagas and events mostly commit with a row, and are then not counted again.
+    let checked = if observed.writes.is_empty() { others.clone().count() } else { rows.len() };
+    let lost = rows.chain(others).find(|(_, commit, ..)| !survivors.contains(commit));
+    let violation = lost.map(|(signal, commit, kind, name, fields)| {
         let (database, at) = (commit.database, signal.at);
         let message = format!(
-            "{database} acknowledged {table} ({row}) at {at}, but the surviving log lacks it"
+            "{database} acknowledged {kind}{name} ({fields}) at {at}, but the surviving log lacks it"
         );
         ("lost write", witness(message, &[*signal]))
     });
-    Finding { violation, checked: observed.writes.len() as u64, in_progress: 0 }
+    Finding { violation, checked: checked as u64, in_progress: 0 }
 }
 
 /// Returns the row that a lost commit wrote. For a commit without one, such as a saga's progress,
@@ -47,7 +61,35 @@ fn lost_write<'o>(
     own.or_else(|| observed.writes.iter().rfind(|(_, write)| is_earlier(write)))
 }
 
-pub(super) fn no_orphans(observed: &Observed, survivors: &Survivors<'_>) -> Finding {
+/// `timing` is `None` if the run was cut off, so that no announced write is due.
+pub(super) fn no_orphans(
+    observed: &Observed,
+    survivors: &Survivors<'_>,
+    timing: Option<&Timing>,
+) -> Finding {
+    let writes = observed.announced_writes.iter().filter(|it| survivors.contains(&it.commit));
+    let mut settled = observed.abandoned_intents.clone();
+    settled.extend(writes.map(|write| write.intent));
+    let open = observed.announcements.iter().filter(|(_, it)| !settled.contains(&it.intent));
+    let (overdue, recent): (Vec<_>, Vec<_>) =
+        open.partition(|(signal, _)| timing.is_some_and(|timing| timing.is_due(signal.at)));
+    let unwritten = overdue.first().map(|(signal, WriteAnnounced { name, fields, .. })| {
+        let message = format!(
+            "{name} ({fields}) was published at {} before its handler's write, but no surviving \
+             commit has that write",
+            signal.at
+        );
+        ("event without its write", witness(message, &[*signal]))
+    });
+    let caused = observed.exposed.iter().filter(|(_, exposed)| !exposed.basis.is_empty());
+    Finding {
+        violation: effect_of_lost_commit(observed, survivors).or(unwritten),
+        checked: (caused.count() + observed.announcements.len() - recent.len()) as u64,
+        in_progress: recent.len() as u64,
+    }
+}
+
+fn effect_of_lost_commit(observed: &Observed, survivors: &Survivors<'_>) -> Option<Violation> {
     let is_orphan = |(_, exposed): &&(_, Exposed)| {
         exposed.basis.iter().any(|commit| !survivors.contains(commit))
     };
@@ -65,7 +107,7 @@ pub(super) fn no_orphans(observed: &Observed, survivors: &Survivors<'_>) -> Find
             })
             .unwrap_or(first)
     });
-    let violation = shown.and_then(|(signal, Exposed { name, fields, basis })| {
+    shown.and_then(|(signal, Exposed { name, fields, basis })| {
         let lost = basis.iter().find(|commit| !survivors.contains(commit))?;
         let write = lost_write(observed, survivors, lost, fields);
         let cause = match write {
@@ -83,7 +125,5 @@ pub(super) fn no_orphans(observed: &Observed, survivors: &Survivors<'_>) -> Find
         );
         let cited: Vec<_> = write.map(|(signal, _)| *signal).into_iter().chain([*signal]).collect();
         Some(("orphaned effect", witness(message, &cited)))
-    });
-    let caused = observed.exposed.iter().filter(|(_, exposed)| !exposed.basis.is_empty());
-    Finding { violation, checked: caused.count() as u64, in_progress: 0 }
+    })
 }

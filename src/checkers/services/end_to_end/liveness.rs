@@ -50,11 +50,22 @@ pub(super) fn deliveries(
     timing: &Timing,
 ) -> Finding {
     let mut finding = Finding::default();
+    // The first time at which a consumer finished with any event of an intent.
+    let mut by_intent = BTreeMap::new();
+    for (&(consumer, id), &at) in &observed.consumed {
+        if let Some(&intent) = observed.intents.get(&id) {
+            let first = by_intent.entry((consumer, intent)).or_insert(at);
+            *first = at.min(*first);
+        }
+    }
     for (signal, EventCommitted { id, topic, name, fields, commit, .. }) in &survivors.events {
         let subscriptions = observed.subscriptions.get(topic).into_iter().flatten();
         let matching = subscriptions.filter(|it| it.name.is_none_or(|wanted| wanted == *name));
         for consumer in matching.map(|it| it.consumer).collect::<BTreeSet<_>>() {
-            let consumed = observed.consumed.get(&(consumer, *id)).copied();
+            let consumed = match observed.intents.get(id) {
+                Some(&intent) => by_intent.get(&(consumer, intent)).copied(),
+                None => observed.consumed.get(&(consumer, *id)).copied(),
+            };
             finding.judge(timing, signal, consumed, |consumed| {
                 let outcome = consumed.map_or_else(
                     || format!("had not consumed it by {}", timing.end),

@@ -9,8 +9,9 @@ use crate::{
     base::{fields::Fields, ids::NodeId, symbol::Symbol, time::Time},
     engine::events::{custom::DecodedValue, signal::Signal},
     vocabulary::system::{
-        CommitId, Consumed, EventCommitted, Exposed, RowCommitted, SagaBegan, SagaFinished,
-        Subscribed, SurvivingEntries, ViewDefined, ViewRow,
+        CommitId, Consumed, EventCommitted, EventIntent, Exposed, IntentAbandoned, RowCommitted,
+        SagaBegan, SagaFinished, Subscribed, SurvivingEntries, ViewDefined, ViewRow,
+        WriteAnnounced, WriteFollowed,
     },
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,11 @@ pub(super) type Reported<T> = (Signal, T);
 pub(super) struct Observed {
     pub(super) writes: Vec<Reported<RowCommitted>>,
     pub(super) events: Vec<Reported<EventCommitted>>,
+    /// The intent of each event that a handler publishes directly, by event id.
+    pub(super) intents: BTreeMap<u64, u64>,
+    pub(super) abandoned_intents: BTreeSet<u64>,
+    pub(super) announcements: Vec<Reported<WriteAnnounced>>,
+    pub(super) announced_writes: Vec<WriteFollowed>,
     /// The first time at which a consumer finished with an event, by consumer and event id.
     pub(super) consumed: BTreeMap<(Symbol, u64), Time>,
     pub(super) exposed: Vec<Reported<Exposed>>,
@@ -60,6 +66,14 @@ impl Observed {
             self.saga_starts.push((signal, start));
         } else if let Some(end) = value.decode::<SagaFinished>() {
             self.saga_ends.push((signal, end));
+        } else if let Some(EventIntent { id, intent }) = value.decode() {
+            self.intents.insert(id, intent);
+        } else if let Some(IntentAbandoned { intent }) = value.decode() {
+            self.abandoned_intents.insert(intent);
+        } else if let Some(announcement) = value.decode::<WriteAnnounced>() {
+            self.announcements.push((signal, announcement));
+        } else if let Some(write) = value.decode::<WriteFollowed>() {
+            self.announced_writes.push(write);
         } else if let Some(subscription) = value.decode::<Subscribed>() {
             self.subscriptions.entry(subscription.topic).or_default().insert(subscription);
         } else if let Some(view) = value.decode::<ViewDefined>() {
@@ -77,6 +91,28 @@ pub(super) struct Survivors<'o> {
     logs: BTreeMap<(Symbol, u32), Vec<(u32, u32)>>,
     /// One report of each event that is owed to subscribers, in the order of the run.
     pub(super) events: Vec<&'o Reported<EventCommitted>>,
+}
+
+/// Removes the events that were never published, if their handler has abandoned them or has
+/// published a later one with the same intent.
+fn without_replaced<'o>(
+    mut events: Vec<&'o Reported<EventCommitted>>,
+    observed: &Observed,
+) -> Vec<&'o Reported<EventCommitted>> {
+    let acknowledged = observed.events.iter().filter(|(_, event)| event.commit.is_none());
+    let published: BTreeSet<u64> = acknowledged.map(|(_, event)| event.id).collect();
+    let mut settled = observed.abandoned_intents.clone();
+    events.reverse();
+    events.retain(|(_, EventCommitted { id, .. })| match observed.intents.get(id) {
+        Some(&intent) if published.contains(id) => {
+            settled.insert(intent);
+            true
+        }
+        Some(intent) => !settled.contains(intent),
+        None => true,
+    });
+    events.reverse();
+    events
 }
 
 impl<'o> Survivors<'o> {
@@ -103,7 +139,8 @@ impl<'o> Survivors<'o> {
             };
             survives && seen.insert(event.id)
         });
-        Self { events: events.collect(), ..survivors }
+        let events = without_replaced(events.collect(), observed);
+        Self { events, ..survivors }
     }
 
     pub(super) fn contains(&self, commit: &CommitId) -> bool {

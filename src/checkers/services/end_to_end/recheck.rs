@@ -22,8 +22,9 @@ use crate::{
         signal::Signal,
     },
     vocabulary::system::{
-        CommitId, Consumed, EventCommitted, Exposed, RowCommitted, SagaBegan, SagaFinished,
-        Subscribed, SurvivingEntries, ViewDefined, ViewRow,
+        CommitId, Consumed, EventCommitted, EventIntent, Exposed, IntentAbandoned, RowCommitted,
+        SagaBegan, SagaFinished, Subscribed, SurvivingEntries, ViewDefined, ViewRow,
+        WriteAnnounced, WriteFollowed,
     },
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,12 +42,17 @@ pub(super) fn recheck(
     let run = Run { facts, segments, cited, timing };
     match property {
         WRITES_KEPT => {
-            let is_lost = run.cited().any(|(_, write): (_, RowCommitted)| !run.has(&write.commit));
+            let rows = run.cited().map(|(_, write): (_, RowCommitted)| write.commit);
+            let sagas = run.cited().map(|(_, start): (_, SagaBegan)| start.commit);
+            let events = run.cited().filter_map(|(_, event): (_, EventCommitted)| event.commit);
+            let is_lost = rows.chain(sagas).chain(events).any(|commit| !run.has(&commit));
             ensure(is_lost, "no cited write is lost")
         }
         NO_ORPHANS => {
             let mut causes = run.cited().flat_map(|(_, exposed): (_, Exposed)| exposed.basis);
-            ensure(causes.any(|commit| !run.has(&commit)), "no cited effect has a lost cause")
+            let is_orphan = causes.any(|commit| !run.has(&commit))
+                || run.cited().any(|announcement| run.is_unwritten(&announcement));
+            ensure(is_orphan, "no cited effect has a lost cause")
         }
         EVENTS_DELIVERED => {
             ensure(run.cited().any(|it| run.is_undelivered(&it)), "no cited event is overdue")
@@ -58,6 +64,9 @@ pub(super) fn recheck(
         _ => no_such_property(property),
     }
 }
+
+/// The report of an event, with its place among all such reports.
+type NumberedReport = (usize, Reported<EventCommitted>);
 
 struct Run<'t> {
     facts: Vec<DecodedValue>,
@@ -88,10 +97,50 @@ impl Run<'_> {
     }
 
     /// Returns the report that makes an event owed to its subscribers, among all reports of its id.
-    fn deciding(&self, reports: Vec<Reported<EventCommitted>>) -> Option<Reported<EventCommitted>> {
-        let has_commit = reports.iter().any(|(_, event)| event.commit.is_some());
+    fn deciding(&self, reports: Vec<NumberedReport>) -> Option<NumberedReport> {
+        let has_commit = reports.iter().any(|(_, (_, event))| event.commit.is_some());
         let mut reports = reports.into_iter();
-        reports.find(|(_, it)| it.commit.as_ref().map_or(!has_commit, |commit| self.has(commit)))
+        reports
+            .find(|(_, (_, it))| it.commit.as_ref().map_or(!has_commit, |commit| self.has(commit)))
+    }
+
+    /// Returns one report of each event that is owed to its subscribers.
+    fn owed(&self) -> Vec<Reported<EventCommitted>> {
+        let mut reports: BTreeMap<u64, Vec<_>> = BTreeMap::new();
+        for (order, report) in self.all::<EventCommitted>().enumerate() {
+            reports.entry(report.1.id).or_default().push((order, report));
+        }
+        let intents: BTreeMap<u64, u64> =
+            self.all().map(|(_, EventIntent { id, intent })| (id, intent)).collect();
+        // By intent, the place in the run before which no unpublished event is owed.
+        let mut replaced: BTreeMap<u64, usize> =
+            self.all().map(|(_, IntentAbandoned { intent })| (intent, usize::MAX)).collect();
+        let mut candidates = Vec::new();
+        for (id, reports) in reports {
+            let is_published = reports.iter().any(|(_, (_, event))| event.commit.is_none());
+            let Some((order, report)) = self.deciding(reports) else { continue };
+            let intent = intents.get(&id).copied();
+            if let Some(intent) = intent.filter(|_| is_published) {
+                let before = replaced.entry(intent).or_default();
+                *before = order.max(*before);
+            }
+            candidates.push((order, intent.filter(|_| !is_published), report));
+        }
+        candidates.retain(|(order, unpublished, _)| {
+            unpublished.and_then(|intent| replaced.get(&intent)).is_none_or(|before| order > before)
+        });
+        candidates.into_iter().map(|(.., report)| report).collect()
+    }
+
+    fn is_unwritten(
+        &self,
+        (signal, WriteAnnounced { intent, .. }): &Reported<WriteAnnounced>,
+    ) -> bool {
+        self.timing.is_due(signal.at)
+            && self.all::<IntentAbandoned>().all(|(_, it)| it.intent != *intent)
+            && self
+                .all::<WriteFollowed>()
+                .all(|(_, it)| it.intent != *intent || !self.has(&it.commit))
     }
 
     fn is_overdue(&self, started: Time, mut completions: impl Iterator<Item = Time>) -> bool {
@@ -100,11 +149,14 @@ impl Run<'_> {
 
     fn is_undelivered(&self, cited: &Reported<EventCommitted>) -> bool {
         let (signal, event) = cited;
-        let reports = self.all::<EventCommitted>().filter(|(_, other)| other.id == event.id);
-        self.deciding(reports.collect()).as_ref() == Some(cited)
+        let direct = self.all::<EventIntent>().map(|(_, it)| it).collect::<Vec<_>>();
+        let intent = direct.iter().find(|it| it.id == event.id).map(|it| it.intent);
+        let repetitions = direct.iter().filter(|it| Some(it.intent) == intent).map(|it| it.id);
+        let ids: BTreeSet<u64> = repetitions.chain([event.id]).collect();
+        self.owed().contains(cited)
             && self.all().any(|(_, Subscribed { consumer, topic, name })| {
-                let wanted = Consumed { consumer, id: event.id };
-                let times = self.all::<Consumed>().filter(|(_, it)| *it == wanted);
+                let times = self.all::<Consumed>();
+                let times = times.filter(|(_, it)| it.consumer == consumer && ids.contains(&it.id));
                 topic == event.topic
                     && name.is_none_or(|name| name == event.name)
                     && self.is_overdue(signal.at, times.map(|(signal, _)| signal.at))
@@ -119,13 +171,9 @@ impl Run<'_> {
 
     fn differs(&self, ViewDefined { view, definition }: &ViewDefined) -> bool {
         let Some(definition) = Definition::decode(definition) else { return false };
-        let mut reports: BTreeMap<u64, Vec<_>> = BTreeMap::new();
-        for report in self.all::<EventCommitted>() {
-            reports.entry(report.1.id).or_default().push(report);
-        }
         let consumed = self.all::<Consumed>().filter(|(_, it)| it.consumer == *view);
         let consumed: BTreeSet<u64> = consumed.map(|(_, it)| it.id).collect();
-        let surviving: Vec<_> = reports.into_values().filter_map(|it| self.deciding(it)).collect();
+        let surviving = self.owed();
         let in_flight = surviving
             .iter()
             .filter(|(signal, it)| !self.timing.is_due(signal.at) && !consumed.contains(&it.id));

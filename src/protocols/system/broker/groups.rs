@@ -16,7 +16,6 @@ use super::{
         Ctx,
         messages::{ReplyTo, Response, Timer},
         model::Subscription,
-        settings::OffsetReset,
         values::{Event, Shared, qualified},
     },
     Broker, Entry,
@@ -108,7 +107,7 @@ debug_text!(GroupState {
 
 impl GroupState {
     pub(super) fn is_expired(&self) -> bool {
-        self.0.iter().all(|(_, offset)| offset.is_none())
+        self.0.iter().all(|partition| *partition == (None, None))
     }
 }
 
@@ -311,6 +310,7 @@ impl Broker {
         ctx: &mut Ctx<'_>,
     ) -> bool {
         let has_expired = self.topics.state(ctx).expired_groups.contains(&index);
+        let starts_at_latest = subscription(index, ctx).resets_to_latest();
         let mut state = self.group(index, ctx);
         for ((owner, offset), partition) in state.0.iter_mut().zip(0..) {
             let is_busy = claims
@@ -323,7 +323,11 @@ impl Broker {
                 if offset.map_or(has_expired || batch.first > 0, |offset| offset != batch.first) {
                     report(index, "offset_reset", node, &batch, ctx);
                 }
-                (*owner, *offset) = (Some(node), Some(batch.first));
+                *owner = Some(node);
+                // Only a commit stores the end of a partition. Until then, each owner resets anew.
+                if !starts_at_latest {
+                    *offset = Some(batch.first);
+                }
                 batches.push(batch);
             }
         }
@@ -339,21 +343,21 @@ impl Broker {
         limit: usize,
         ctx: &mut Ctx<'_>,
     ) -> Batch {
-        let Subscription { topic, group, .. } = subscription(index, ctx);
+        let subscription = subscription(index, ctx);
         let expired_before =
             self.model(ctx).settings.retention.map(|age| ctx.now().saturating_sub(age));
         let events = self
             .topics
             .state(ctx)
             .partitions
-            .get(&(*topic, partition))
+            .get(&(subscription.topic, partition))
             .map_or(&[][..], Vec::as_slice);
         let start =
             expired_before.map_or(0, |before| events.partition_point(|(at, _)| *at < before));
         let retained = offset
             .map(|offset| offset as usize)
             .filter(|offset| (start..=events.len()).contains(offset));
-        let is_latest = group.as_ref().is_some_and(|group| group.reset == OffsetReset::Latest);
+        let is_latest = subscription.resets_to_latest();
         let first = retained.unwrap_or(if is_latest { events.len() } else { start });
         let events = events[first..].iter().take(limit).map(|(_, event)| event.clone()).collect();
         Batch { partition, is_new: false, first: first as u32, events }

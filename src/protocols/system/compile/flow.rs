@@ -15,7 +15,7 @@ use super::{
         database::Op,
         model::{Callee, Handler, Instruction, InstructionKind, Model, Named, OperationKind},
         settings::{Assignments, Trigger},
-        values::{REQUEST, TOKEN, VERSION, qualified},
+        values::{REASON, REQUEST, TOKEN, VERSION, qualified},
     },
     Place,
     events::{self, FieldSet},
@@ -40,6 +40,8 @@ pub(super) struct Analysis {
     pub(super) events: Vec<EventSchema>,
     pub(super) errors: Vec<Diagnostic>,
     pub(super) warnings: Vec<Diagnostic>,
+    /// Whether an action or a view needs `reason` outside an `on_failure`.
+    pub(super) reads_reason: bool,
 }
 
 /// A place that fields flow into.
@@ -67,6 +69,7 @@ struct Flow<'a> {
     span: Span,
     /// The table whose row gives an event its version.
     version_of: Option<Symbol>,
+    is_on_failure: bool,
     /// The findings of the latest pass.
     analysis: Analysis,
 }
@@ -80,6 +83,7 @@ pub(super) fn analyze(model: &Model, calls: &[CallSignature], root: Place<'_>) -
         has_changed: false,
         span: root.extent(),
         version_of: None,
+        is_on_failure: false,
         analysis,
     };
     for call in calls {
@@ -161,6 +165,7 @@ impl Flow<'_> {
     }
 
     fn need(&mut self, field: Symbol, purpose: &str, fields: &FieldSet) {
+        self.analysis.reads_reason |= field == *REASON && !self.is_on_failure;
         if !fields.may_have(field) {
             let message = format!("no trigger supplies the field `{field}`, {purpose}");
             let error =
@@ -175,9 +180,11 @@ impl Flow<'_> {
         let mut fields = input.clone();
         handler.actions.iter().for_each(|action| self.run_action(action, &mut fields));
         if !handler.on_failure.is_empty() {
-            fields.add("reason".into());
+            fields.add(*REASON);
         }
+        self.is_on_failure = true;
         handler.on_failure.iter().for_each(|action| self.run_action(action, &mut fields));
+        self.is_on_failure = false;
         handler.dead_letter.iter().for_each(|action| self.run_action(action, &mut input.clone()));
         self.feed(Sink::Handler(handler.name), &fields);
         self.emit(handler.name, "started", "A worker starts the handler.", &input);

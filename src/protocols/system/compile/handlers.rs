@@ -5,7 +5,8 @@
 //!   steps: shop.get.CacheGet · shop.get.Read · shop.get.CacheFill · shop.get.Reply · shop.get.end
 //! ```
 //!
-//! Database actions are compiled in `transactions.rs`, and sagas in `sagas.rs`.
+//! Database actions are compiled in `transactions.rs`, and sagas in `sagas.rs`. `dual_writes.rs`
+//! pairs publications with writes.
 
 use super::{
     super::{
@@ -14,7 +15,7 @@ use super::{
         settings::{Action, CallPolicy, HandlerSettings, ServiceSettings, Trigger},
         values::qualified,
     },
-    Compiler, Place, STORAGE_ATTEMPTS,
+    Compiler, Place, STORAGE_ATTEMPTS, dual_writes,
     transactions::{is_database_action, may_write},
 };
 use crate::{
@@ -185,10 +186,10 @@ impl<'a> Compiler<'a> {
         place: Place<'_>,
         is_certain: bool,
     ) -> Vec<Instruction> {
-        let mut list: Vec<Instruction> = Vec::new();
-        // The last transaction, while nothing since can refuse or change the fields.
-        let mut open_commit = None;
-        // A redelivery repeats a write and its `Publish`, so that no event can be lost between them.
+        let (mut list, mut indexes) = (Vec::new(), Vec::new());
+        // Whether nothing since the last write can refuse or change the fields.
+        let mut is_commit_open = false;
+        // Whether a redelivery is certain to get past the actions so far.
         let (mut has_written, mut is_repeated) = (false, scope.is_redelivered && is_certain);
         for (index, action) in actions.iter().enumerate() {
             let place = place.item(index);
@@ -213,37 +214,32 @@ impl<'a> Compiler<'a> {
                 _ => self.action(action, scope, place),
             };
             let Some(mut kind) = kind else { continue };
-            match (&mut kind, open_commit) {
-                (InstructionKind::Transaction { .. }, _) => {
-                    open_commit = may_write(action).then_some(list.len());
+            match &mut kind {
+                InstructionKind::Transaction { .. } => {
+                    is_commit_open = may_write(action);
                     is_repeated &= succeeds_again(action);
                     has_written |= may_write(action);
                 }
-                (
-                    InstructionKind::Publish { topic, name, follows_commit, .. },
-                    Some(transaction),
-                ) => {
-                    *follows_commit = true;
-                    if !is_repeated {
-                        list[transaction].owe(*topic, *name, step);
+                InstructionKind::Publish { follows_commit, .. } => {
+                    *follows_commit = is_commit_open;
+                    if has_written && !is_commit_open && !is_repeated {
+                        self.warn_of_dual_write(place);
                     }
                 }
-                (InstructionKind::Publish { .. }, None) if has_written && !is_repeated => {
-                    self.warn_of_dual_write(place);
-                }
-                (InstructionKind::Reply, _) => is_repeated = false,
-                _ if keeps_commit_open(action) => {}
-                _ => open_commit = None,
+                InstructionKind::Reply => is_repeated = false,
+                _ => is_commit_open &= keeps_commit_open(action),
             }
+            indexes.push(list.len());
             list.push(Instruction { step, span: place.extent(), kind });
             list.append(&mut nested);
         }
+        dual_writes::pair(&mut list, &indexes, &self.model);
         list
     }
 
     fn warn_of_dual_write(&mut self, place: Place<'_>) {
-        let message = "a crash before this `Publish` loses the event of an earlier write, and `EndToEnd` cannot see that";
-        let help = "use `Outbox` in the transaction, or check it with a `LeadsTo` rule";
+        let message = "a crash before this `Publish` loses the event of an earlier write";
+        let help = "use `Outbox` in the transaction";
         let warning = Diagnostic::warning(Code::BadSetting, place.span(), message);
         self.warnings.push(warning.label("a dual write").help(help));
     }
@@ -320,7 +316,13 @@ impl<'a> Compiler<'a> {
     ) -> Option<InstructionKind> {
         let broker = self.broker_of(topic, place)?;
         let route = self.storage_route(broker, scope.settings.storage_timeout, STORAGE_ATTEMPTS);
-        Some(InstructionKind::Publish { topic, name, follows_commit: false, route })
+        Some(InstructionKind::Publish {
+            topic,
+            name,
+            follows_commit: false,
+            dual_write: None,
+            route,
+        })
     }
 
     /// Returns the index of a single-node component and the route to it.

@@ -11,7 +11,7 @@ use super::{
     super::{
         client::{Pick, Route},
         database::Op,
-        model::{Instruction, InstructionKind},
+        model::InstructionKind,
         settings::{Action, Assignments},
         values::{Shared, VERSION},
     },
@@ -51,16 +51,6 @@ pub(super) fn may_write(action: &Action) -> bool {
             | Outbox(..)
             | Saga { .. }
     )
-}
-
-impl Instruction {
-    /// Makes a transaction record that the `Publish` at `step` is to follow.
-    pub(super) fn owe(&mut self, topic: Symbol, name: Symbol, step: u16) {
-        if let InstructionKind::Transaction { ops, .. } = &mut self.kind {
-            *ops =
-                Shared::new(ops.iter().cloned().chain([Op::Owe { topic, name, step }]).collect());
-        }
-    }
 }
 
 impl<'a> Compiler<'a> {

@@ -10,10 +10,11 @@
 
 use super::super::{
     Ctx,
+    database::Intents,
     messages::Response,
     model::Model,
     replicated::StateMachine,
-    values::{Commit, Context, Event, Shared, qualified},
+    values::{Basis, Commit, Context, Event, Shared, VERSION, qualified},
 };
 use crate::{
     base::{
@@ -25,7 +26,7 @@ use crate::{
     },
     blocks::{replicated_log::Position, rpc::CallId, saga_plan::Progress},
     engine::events::facts::Facts,
-    vocabulary::system::{RowCommitted, SagaBegan, SagaFinished},
+    vocabulary::system::{RowCommitted, SagaBegan, SagaFinished, WriteFollowed},
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, sync::Arc};
@@ -40,6 +41,15 @@ pub(super) struct Row {
     pub(super) is_deleted: bool,
     /// The commit that last wrote it.
     pub(super) position: Position,
+    /// The commits that this write depended on. A read of the row inherits them.
+    #[serde(skip_serializing)]
+    pub(super) basis: Basis,
+}
+
+impl Row {
+    pub(super) fn version(&self) -> i64 {
+        self.fields.get(*VERSION).and_then(Scalar::as_int).expect("a stored row has a version")
+    }
 }
 
 impl fmt::Debug for Row {
@@ -111,6 +121,18 @@ impl Change {
     pub(super) fn feed(&self) -> Option<u16> {
         if let Self::Feed(feed, _) = self { Some(*feed) } else { None }
     }
+
+    /// Returns the event that rules see when a row or a saga's start or end commits.
+    pub(super) fn named_event(&self, model: &Model) -> Option<(Symbol, &Fields)> {
+        let (saga, verb) = match self {
+            Self::Row { event, fields, .. } => return Some((*event, fields)),
+            Self::SagaStarted(saga) => (saga, "started"),
+            Self::SagaEnded { saga, is_completed: true } => (saga, "done"),
+            Self::SagaEnded { saga, is_completed: false } => (saga, "undone"),
+            _ => return None,
+        };
+        Some((qualified(model.sagas[saga.definition].name, verb), &saga.context.fields))
+    }
 }
 
 /// A log entry. The first one of a term has no changes, unless it is a restore.
@@ -118,6 +140,9 @@ impl Change {
 pub(crate) struct Entry {
     pub(super) at: Time,
     pub(super) changes: Vec<Change>,
+    /// The events that announced this transaction.
+    #[serde(skip_serializing)]
+    pub(super) announced: Intents,
 }
 
 /// Lists the written rows and counts the other changes.
@@ -145,10 +170,15 @@ impl fmt::Debug for Entry {
 impl Entry {
     /// Emits the events and facts of a committed entry.
     pub(super) fn report(&self, commit: Commit, model: &Model, facts: &mut Facts) {
+        for &intent in self.announced.iter().flat_map(|intents| intents.iter()) {
+            facts.emit_custom(&WriteFollowed { intent, commit: commit.into() });
+        }
         for change in &self.changes {
+            if let Some((name, fields)) = change.named_event(model) {
+                facts.emit_fields(name, fields);
+            }
             match change {
-                Change::Row { key: (table, _), row, event, fields } => {
-                    facts.emit_fields(*event, fields);
+                Change::Row { key: (table, _), row, .. } => {
                     facts.emit_custom(&RowCommitted {
                         commit: commit.into(),
                         table: *table,
@@ -161,15 +191,9 @@ impl Entry {
                 Change::SagaStarted(saga) => {
                     let SagaRow { id, definition, context, .. } = &**saga;
                     let (name, fields) = (model.sagas[*definition].name, context.fields.clone());
-                    facts.emit_fields(qualified(name, "started"), &fields);
                     facts.emit_custom(&SagaBegan { id: *id, name, fields, commit: commit.into() });
                 }
-                Change::SagaEnded { saga, is_completed } => {
-                    let outcome = if *is_completed { "done" } else { "undone" };
-                    facts.emit_fields(
-                        qualified(model.sagas[saga.definition].name, outcome),
-                        &saga.context.fields,
-                    );
+                Change::SagaEnded { saga, .. } => {
                     facts.emit_custom(&SagaFinished { id: saga.id, commit: commit.into() });
                 }
                 Change::Restored => {
@@ -223,19 +247,36 @@ impl StateMachine for Data {
     fn apply(&mut self, Position { index, .. }: Position, entry: &Entry, _: &Ctx<'_>) {
         for change in &entry.changes {
             match change {
-                Change::Row { key, row, .. } => _ = self.rows.insert(*key, row.clone()),
+                Change::Row { key, row, .. } => {
+                    let before = self.rows.insert(*key, row.clone()).map_or(0, |it| it.version());
+                    assert_eq!(row.version(), before + 1, "a version counts the writes of its row");
+                }
                 Change::Feed(feed, item) => {
                     self.feeds.entry_or_default(*feed).items.push((index, item.clone()));
                 }
                 Change::Owed(_) => {}
-                Change::OnceKey(key, result) => _ = self.once_keys.insert(*key, result.clone()),
-                Change::FencingToken(key, token) => _ = self.fencing_tokens.insert(*key, *token),
-                Change::SagaStarted(saga) | Change::SagaUpdated(saga) => {
-                    _ = self.sagas.insert(saga.id, (**saga).clone());
+                Change::OnceKey(key, result) => {
+                    let before = self.once_keys.insert(*key, result.clone());
+                    assert!(before.is_none(), "a `once_per` key has one result");
                 }
-                Change::SagaEnded { saga, .. } => _ = self.sagas.remove(&saga.id),
+                Change::FencingToken(key, token) => _ = self.fencing_tokens.insert(*key, *token),
+                Change::SagaStarted(saga) => {
+                    let before = self.sagas.insert(saga.id, (**saga).clone());
+                    assert!(before.is_none(), "a saga starts once");
+                }
+                Change::SagaUpdated(saga) => {
+                    let before = self.sagas.insert(saga.id, (**saga).clone());
+                    let before = before.expect("only an open saga is updated");
+                    let is_newer = (saga.epoch, saga.sequence) > (before.epoch, before.sequence);
+                    assert!(is_newer, "a saga's epoch or its progress advances with each update");
+                }
+                Change::SagaEnded { saga, .. } => {
+                    self.sagas.remove(&saga.id).expect("only an open saga ends");
+                }
                 Change::Published(feed, upto) => {
-                    self.feeds.entry_or_default(*feed).published = *upto;
+                    let published = &mut self.feeds.entry_or_default(*feed).published;
+                    assert!((*published + 1..index).contains(upto), "a relay's mark only advances");
+                    *published = *upto;
                 }
                 Change::SlotCreated(feed, node) => {
                     self.feeds.entry_or_default(*feed).slot = Some((*node, index));

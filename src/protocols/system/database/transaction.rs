@@ -10,8 +10,10 @@
 //! Execution changes nothing: it returns the changes for the log. Later operations see the rows that
 //! earlier ones wrote.
 
+mod op;
 mod rows;
 
+pub(crate) use op::Op;
 pub(crate) use rows::RowOp;
 
 use super::{
@@ -33,84 +35,10 @@ use crate::base::{
     time::Time,
 };
 use serde::{Deserialize, Serialize};
-use std::fmt;
+use std::{fmt, sync::Arc};
 
-/// An operation of a transaction. Tables, streams and topics are given by name.
-#[derive(Clone, Serialize)]
-pub(crate) enum Op {
-    Read(Symbol),
-    Insert(Symbol, Assignments),
-    Update(Symbol, Assignments),
-    Upsert(Symbol, Assignments),
-    Delete(Symbol),
-    Add {
-        table: Option<Symbol>,
-        field: Symbol,
-        by: Operand,
-        min: Option<i64>,
-        max: Option<i64>,
-    },
-    Require {
-        table: Option<Symbol>,
-        field: Symbol,
-        is: Condition,
-    },
-    Set(Assignments),
-    /// Bumps a stream's version. An `Outbox` follows it.
-    Append {
-        stream: Symbol,
-        set: Assignments,
-        expected_version: bool,
-    },
-    Outbox {
-        feed: u16,
-        topic: Symbol,
-        name: Symbol,
-    },
-    /// Records that the `Publish` at this step is to follow.
-    Owe {
-        topic: Symbol,
-        name: Symbol,
-        step: u16,
-    },
-    Fence {
-        lease: Symbol,
-        key: Symbol,
-    },
-    /// Only as the first operation.
-    Once {
-        handler: Symbol,
-        field: Symbol,
-        undoes: Option<Symbol>,
-    },
-    StartSaga(usize),
-    /// Replaces the fields for the next operation of a program.
-    Fields(Fields),
-    Row(Symbol, RowOp),
-}
-
-impl fmt::Debug for Op {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (verb, name) = match *self {
-            Self::Read(table) => ("read", table),
-            Self::Insert(table, _) => ("insert", table),
-            Self::Update(table, _) => ("update", table),
-            Self::Upsert(table, _) => ("upsert", table),
-            Self::Delete(table) => ("delete", table),
-            Self::Add { field, .. } => ("add to", field),
-            Self::Require { field, .. } => ("require", field),
-            Self::Append { stream, .. } => ("append", stream),
-            Self::Outbox { name, .. } => ("outbox", name),
-            Self::Owe { name, .. } => ("then publish", name),
-            Self::Fence { lease, .. } => ("fence", lease),
-            Self::Once { field, .. } => ("once per", field),
-            Self::Row(table, ref op) => (op.verb(), table),
-            Self::Fields(_) | Self::Set(_) => return f.write_str("set"),
-            Self::StartSaga(_) => return f.write_str("start saga"),
-        };
-        write!(f, "{verb} {name}")
-    }
-}
+/// The intents of events. Only `EndToEnd` uses them, so they stay out of a run's hash.
+pub(crate) type Intents = Option<Arc<Vec<u64>>>;
 
 /// A request to run operations atomically.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,6 +46,9 @@ pub(crate) struct Transaction {
     pub(crate) ops: Shared<Vec<Op>>,
     pub(crate) context: Context,
     pub(crate) kind: TransactionKind,
+    /// The events that the handler has published in anticipation of this write.
+    #[serde(skip_serializing)]
+    pub(crate) announced: Intents,
 }
 
 impl fmt::Debug for Transaction {
@@ -166,7 +97,9 @@ impl fmt::Debug for Committed {
 impl Committed {
     /// Builds the event that the `Publish` at `step` sends after this commit.
     pub(crate) fn owed_event(&self, topic: Symbol, name: Symbol, step: u16) -> Event {
-        self.event(topic, name, 0x8000 | usize::from(step))
+        let mut event = self.event(topic, name, 0x8000 | usize::from(step));
+        event.context.intent = self.context.intent_at(step);
+        event
     }
 
     /// Builds an event of this commit. It has a version only if the commit wrote a row.
@@ -178,6 +111,7 @@ impl Committed {
         context.depend_on(self.commit);
         // Ids grow within a commit, which is how views order events without a version.
         let id = id_of(&self.commit) << 16 | number as u64;
+        context.intent = id;
         let kind = self.row_change.unwrap_or(EventKind::Change);
         Event { id, topic, name, context, at: self.at, kind }
     }
@@ -223,7 +157,7 @@ fn require(value: Option<Scalar>, condition: Condition, fields: &Fields) -> Resu
 /// Returns the changes to log as `commit`, and the response.
 pub(super) fn execute(
     data: &Data,
-    Transaction { ops, context, kind }: Transaction,
+    Transaction { ops, context, kind, .. }: Transaction,
     by: ReplyTo,
     commit: Commit,
     ctx: &mut Ctx<'_>,
@@ -325,6 +259,7 @@ impl Execution<'_> {
             Op::Read(table) => {
                 let row = self.existing(table)?;
                 self.load(table, &row);
+                self.inherit_basis(table)?;
             }
             Op::Insert(table, ref values) => match self.find(table)? {
                 Some(_) => return Err(Reason::AlreadyExists),
@@ -370,15 +305,19 @@ impl Execution<'_> {
                 let event = Shared::new(self.result.event(topic, name, self.changes.len()));
                 self.changes.push(Change::Feed(feed, FeedItem { event, row: None }));
             }
-            Op::Owe { topic, name, step } if !self.changes.is_empty() => {
-                self.changes
-                    .push(Change::Owed(Shared::new(self.result.owed_event(topic, name, step))));
+            Op::Owe { topic, name, step, is_exact } => {
+                let mut event = self.result.owed_event(topic, name, step);
+                if !is_exact {
+                    event.context.fields.remove(*VERSION);
+                    event.kind = EventKind::Change;
+                }
+                self.changes.push(Change::Owed(Shared::new(event)));
             }
             Op::Fence { lease, key } => self.fence(lease, key)?,
             Op::Fields(ref fields) => self.replace_fields(fields),
             Op::Row(table, ref op) => self.perform_on_row(table, op)?,
             Op::StartSaga(definition) => self.start_saga(definition),
-            Op::Owe { .. } | Op::Once { .. } => {}
+            Op::Once { .. } => {}
         }
         Ok(())
     }
@@ -399,7 +338,7 @@ impl Execution<'_> {
 
     fn find(&mut self, table: Symbol) -> Result<Option<Fields>, Reason> {
         let (key, model) = (self.key(table)?, self.model.table(table));
-        let Some(Row { fields, is_deleted, position }) = self.latest(key).cloned() else {
+        let Some(Row { fields, is_deleted, position, .. }) = self.latest(key).cloned() else {
             let initial = |columns: &Fields| {
                 [(model.key, key.1)]
                     .into_iter()
@@ -411,6 +350,13 @@ impl Execution<'_> {
         };
         self.result.context.depend_on(Commit { position, ..self.result.commit });
         Ok((!is_deleted).then_some(fields))
+    }
+
+    /// Makes a reader depend on the commits that led to a row's last write.
+    fn inherit_basis(&mut self, table: Symbol) -> Result<(), Reason> {
+        let basis = self.latest(self.key(table)?).map(|row| row.basis.clone());
+        self.result.context.depend_on_all(&basis.unwrap_or_default());
+        Ok(())
     }
 
     fn existing(&mut self, table: Symbol) -> Result<Fields, Reason> {
@@ -432,8 +378,7 @@ impl Execution<'_> {
 
     fn write(&mut self, table: Symbol, fields: Fields, verb: &str) -> Result<(), Reason> {
         let key = self.key(table)?;
-        let version =
-            self.latest(key).and_then(|row| row.fields.get(*VERSION)?.as_int()).unwrap_or(0);
+        let version = self.latest(key).map_or(0, Row::version);
         let fields = fields.with(*VERSION, Scalar::Int(version + 1));
         self.load(table, &fields);
         let is_deleted = verb == "deleted";
@@ -452,7 +397,8 @@ impl Execution<'_> {
             self.changes
                 .push(Change::Feed(feed, FeedItem { event: Shared::new(event), row: Some(key) }));
         }
-        let row = Row { fields, is_deleted, position: self.result.commit.position };
+        let (position, basis) = (self.result.commit.position, self.result.context.basis.clone());
+        let row = Row { fields, is_deleted, position, basis };
         let (event, fields) = (qualified(table, verb), self.result.context.fields.clone());
         self.changes.push(Change::Row { key, row, event, fields });
         Ok(())

@@ -11,20 +11,17 @@
 use super::{
     super::{
         Ctx,
-        broker::Produce,
         cache::{CacheCommand, CacheRequest},
         client::{Pick, Route},
-        database::{Committed, Transaction, TransactionKind, run_local},
+        database::{Committed, Intents, Transaction, TransactionKind, run_local},
         lease::{LeaseCommand, LeaseRequest},
         messages::{Invocation, Request, Response, Timer},
         model::{Callee, Handler, Instruction, InstructionKind},
-        values::{
-            Context, Event, EventKind, REQUEST, Reason, Shared, VERSION, id_of, qualified, topic_of,
-        },
+        values::{Context, REQUEST, Reason, Shared, qualified, topic_of},
     },
     Origin, Service, Waiter, emit,
 };
-use crate::base::{fields::Fields, list::List, symbol::Symbol, time::Time};
+use crate::base::{fields::Fields, list::List, time::Time};
 use crate::vocabulary::system::Consumed;
 use serde::Serialize;
 
@@ -46,9 +43,11 @@ pub(super) struct Task {
     pub(super) origin: Option<Origin>,
     pub(super) phase: Phase,
     /// The index of the current action.
-    next: usize,
+    pub(super) next: usize,
     /// The result of the last transaction, if it wrote something.
-    committed: Option<Shared<Committed>>,
+    pub(super) committed: Option<Shared<Committed>>,
+    /// The events that were published before a write that has yet to commit.
+    pub(super) announced: Intents,
     /// The time of the last cache miss.
     missed_at: Option<Time>,
     /// The leases to renew: the lease service, its route, and the fields of the grant.
@@ -72,44 +71,19 @@ impl Task {
             phase: Phase::Actions,
             next: 0,
             committed: None,
+            announced: None,
             missed_at: None,
             leases: List::new(),
             has_effects: false,
         }
     }
 
-    fn instruction<'a>(&self, handler: &'a Handler) -> Option<&'a Instruction> {
-        let list = match self.phase {
+    /// Returns the list of actions that the handler is in.
+    pub(super) fn list<'a>(&self, handler: &'a Handler) -> &'a [Instruction] {
+        match self.phase {
             Phase::Actions => &handler.actions,
             Phase::OnFailure(_) => &handler.on_failure,
             Phase::DeadLetter => &handler.dead_letter,
-        };
-        list.get(self.next)
-    }
-
-    /// Builds the event of a `Publish`. After a transaction it is the one that was recorded as owed.
-    fn event(
-        &self,
-        topic: Symbol,
-        name: Symbol,
-        owed_at: Option<u16>,
-        id: u64,
-        ctx: &mut Ctx<'_>,
-    ) -> Event {
-        if let (Some(committed), Some(step)) = (&self.committed, owed_at) {
-            return committed.owed_event(topic, name, step);
-        }
-        let mut context = self.context.clone();
-        if self.phase != Phase::DeadLetter {
-            context.fields.remove(*VERSION);
-        }
-        Event {
-            id: id_of(&(ctx.me(), id)),
-            topic,
-            name,
-            context,
-            at: ctx.now(),
-            kind: EventKind::Change,
         }
     }
 }
@@ -136,8 +110,9 @@ impl Callee {
 }
 
 impl Service {
-    pub(super) fn start(&mut self, task: Task, ctx: &mut Ctx<'_>) {
+    pub(super) fn start(&mut self, mut task: Task, ctx: &mut Ctx<'_>) {
         if task.phase == Phase::Actions {
+            forget_reason(&mut task.context, ctx);
             emit(
                 qualified(self.model(ctx).handlers[task.handler].name, "started"),
                 &task.context.fields,
@@ -158,7 +133,7 @@ impl Service {
     fn run(&mut self, id: u64, mut task: Task, mut response: Option<Response>, ctx: &mut Ctx<'_>) {
         let handler = &self.model(ctx).handlers[task.handler];
         let outcome = loop {
-            let flow = match (task.instruction(handler), response.take()) {
+            let flow = match (task.list(handler).get(task.next), response.take()) {
                 (None, _) => Flow::Stop(if let Phase::OnFailure(reason) = task.phase {
                     Err(reason)
                 } else {
@@ -169,6 +144,9 @@ impl Service {
                     self.complete(id, &mut task, instruction, response, ctx)
                 }
             };
+            if let Flow::Failed(reason) = flow {
+                task.interrupt_dual_writes(handler, reason, ctx);
+            }
             match (flow, task.phase) {
                 (Flow::Next, _) => task.next += 1,
                 (Flow::Suspended, _) => {
@@ -176,7 +154,7 @@ impl Service {
                     return;
                 }
                 (Flow::Failed(reason), Phase::Actions) => {
-                    task.context.fields = reason.added_to(task.context.fields);
+                    task.context.set_reason(reason);
                     (task.phase, task.next) = (Phase::OnFailure(reason), 0);
                 }
                 (Flow::Failed(later), Phase::OnFailure(first)) => {
@@ -210,7 +188,7 @@ impl Service {
         emit(qualified(self.model(ctx).handlers[task.handler].name, verb), &fields, ctx);
         match origin {
             Origin::Request(to) => to.send(response, ctx),
-            Origin::Event(consumer, delivery, _) if verb == "failed" => {
+            Origin::Event(consumer, delivery, _) if outcome.is_err_and(Reason::is_transient) => {
                 self.postpone(consumer, delivery, ctx);
             }
             Origin::Event(consumer, delivery, id) => {
@@ -290,19 +268,12 @@ impl Service {
                         ops: ops.clone(),
                         context: task.context.clone(),
                         kind,
+                        announced: task.announced.clone(),
                     }),
                 )
             }
-            InstructionKind::Publish { topic, name, follows_commit, route } => {
-                let owed_at = follows_commit.then_some(instruction.step);
-                let event = task.event(topic, name, owed_at, self.client.next_id(), ctx);
-                (
-                    route,
-                    Request::Produce(Produce {
-                        events: List::from([Shared::new(event)]),
-                        is_direct: true,
-                    }),
-                )
+            InstructionKind::Publish { route, .. } => {
+                (route, Request::Produce(task.publish(instruction, self.client.next_id(), ctx)))
             }
             InstructionKind::Call(callee) => {
                 (callee.route, Request::Call(callee.invocation(&task.context)))
@@ -363,12 +334,15 @@ impl Service {
             (_, Response::Committed(committed)) => {
                 task.context = committed.context.clone();
                 committed.sagas.iter().for_each(|saga| self.run_saga(saga.clone(), ctx));
-                task.committed = Some(committed);
+                (task.committed, task.announced) = (Some(committed), None);
             }
             (Kind::Transaction { .. }, Response::Done(context)) => {
                 (task.context, task.committed) = (context, None);
             }
-            (Kind::Call(_), Response::Done(result)) => task.context.absorb(&result),
+            (Kind::Call(_), Response::Done(mut result)) => {
+                forget_reason(&mut result, ctx);
+                task.context.absorb(&result);
+            }
             (Kind::Query(..), Response::Done(mut result)) => {
                 result.fields.remove(*REQUEST);
                 task.context.fields.overlay(&result.fields);
@@ -395,6 +369,13 @@ impl Service {
             _ = self.client.call(Waiter::Ignored, *route, request, topic_of(fields), ctx);
         }
         schedule_renewal(id, task, ctx);
+    }
+}
+
+/// Keeps the `reason` of one handler's failure out of other handlers, unless they need it.
+pub(super) fn forget_reason(context: &mut Context, ctx: &Ctx<'_>) {
+    if !super::super::model(ctx).reads_reason {
+        context.clear_reason();
     }
 }
 

@@ -39,12 +39,21 @@ impl Service {
     pub(super) fn on_polled(&mut self, index: u16, response: Response, ctx: &mut Ctx<'_>) {
         let consumer = &mut self.consumers[usize::from(index)];
         consumer.poll = None;
+        let partitions = consumer.partitions();
         match response {
-            Response::Batches(batches, seen) => consumer.on_batches(&batches, seen),
+            Response::Batches(batches, seen) => {
+                consumer.on_batches(&batches, seen);
+                let subscriptions = &super::super::model(ctx).subscriptions;
+                if subscriptions[usize::from(consumer.subscription)].resets_to_latest()
+                    && consumer.mark_starts(&batches)
+                {
+                    self.schedule_commit(index, ctx);
+                }
+            }
             Response::Truncated => consumer.on_truncated(),
             _ => return ctx.set_timer(POLL_BACKOFF, Timer::Poll(index)),
         }
-        consumer.partitions().for_each(|partition| self.deliver(index, partition, ctx));
+        partitions.for_each(|partition| self.deliver(index, partition, ctx));
         self.poll(index, ctx);
     }
 
@@ -80,9 +89,13 @@ impl Service {
     }
 
     fn advance_offset(&mut self, index: u16, delivery: Delivery, id: u64, ctx: &mut Ctx<'_>) {
+        self.consumers[usize::from(index)].acknowledge(delivery, id);
+        self.schedule_commit(index, ctx);
+    }
+
+    fn schedule_commit(&mut self, index: u16, ctx: &mut Ctx<'_>) {
         let interval = self.model(ctx).settings.consumer.commit_interval;
         let consumer = &mut self.consumers[usize::from(index)];
-        consumer.acknowledge(delivery, id);
         if !std::mem::replace(&mut consumer.is_commit_scheduled, true) {
             ctx.set_timer(interval, Timer::CommitOffsets(index));
         }

@@ -271,7 +271,7 @@ impl Service {
             Response::Committed(commit) => &commit.context,
             _ => return,
         };
-        task.context.depend_on_all(result);
+        task.context.depend_on_all(&result.basis);
         if let RequestKind::Acquire(service, route) = open.kind
             && model(ctx).leases[service].settings.renew
         {

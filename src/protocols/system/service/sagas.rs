@@ -15,18 +15,39 @@ use super::{
         database::{SagaClaim, SagaRow, SagaUpdate, Transaction, TransactionKind},
         messages::{Request, Response, Timer},
         model::SagaModel,
+        settings::CallPolicy,
         values::topic_of,
     },
     Service, Waiter,
+    actions::forget_reason,
 };
 use crate::{
-    base::{fields::Scalar, ids::Topic, list::List, time::Duration},
-    blocks::saga_plan::{CallStatus, Next, SagaCall},
+    base::{fields::Scalar, ids::Topic, list::List, table::Table, time::Duration},
+    blocks::{
+        rpc::{self, Backoff},
+        saga_plan::{CallStatus, Next, SagaCall},
+    },
+    engine::api::context::Delay,
 };
 use serde::Serialize;
 
-/// The pause before a call that must be answered is made again.
+/// The pause before a call that must be answered is made again, unless its policy sets a backoff.
 const REPEAT_AFTER: Duration = Duration::from_millis(200);
+/// The shortest pause. An open circuit breaker fails a call at once, and time must advance.
+const REPEAT_AFTER_MIN: Duration = Duration::from_millis(1);
+
+/// Returns the pause after a call's attempts have failed this often.
+fn pause(policy: &rpc::Settings, failures: u16) -> Delay {
+    match policy.retry.after(failures) {
+        _ if policy.retry == CallPolicy::default().retry => REPEAT_AFTER.into(),
+        Backoff::GiveUp => REPEAT_AFTER.into(),
+        Backoff::Now => REPEAT_AFTER_MIN.into(),
+        Backoff::Later(Delay::Exactly(delay)) => delay.max(REPEAT_AFTER_MIN).into(),
+        Backoff::Later(Delay::Between(min, max)) => {
+            Delay::Between(min.max(REPEAT_AFTER_MIN), max.max(REPEAT_AFTER_MIN))
+        }
+    }
+}
 
 /// A saga that this instance runs.
 #[derive(Clone, Debug, Serialize)]
@@ -34,6 +55,8 @@ pub(super) struct RunningSaga {
     row: SagaRow,
     /// The calls whose outcome is outstanding. Empty while the progress is being stored.
     calls: List<SagaCall>,
+    /// The number of failed attempts of each of these calls that is being repeated, by its index.
+    failures: Table<usize, u16>,
 }
 
 fn definition<'a>(row: &SagaRow, ctx: &Ctx<'a>) -> &'a SagaModel {
@@ -45,7 +68,7 @@ impl Service {
     pub(super) fn run_saga(&mut self, row: SagaRow, ctx: &mut Ctx<'_>) {
         let id = row.id;
         if self.sagas.get(&id).is_none_or(|running| running.row.epoch < row.epoch) {
-            self.sagas.insert(id, RunningSaga { row, calls: List::new() });
+            self.sagas.insert(id, RunningSaga { row, calls: List::new(), failures: Table::new() });
             self.make_calls(id, ctx);
         }
     }
@@ -57,11 +80,12 @@ impl Service {
             return;
         };
         saga.calls = calls.clone();
+        saga.failures.clear();
         calls.iter().for_each(|call| self.send_saga_call(id, call.index, ctx));
     }
 
     pub(super) fn send_saga_call(&mut self, id: u64, index: usize, ctx: &mut Ctx<'_>) {
-        let Some(RunningSaga { row, calls }) = self.sagas.get(&id) else { return };
+        let Some(RunningSaga { row, calls, .. }) = self.sagas.get(&id) else { return };
         let Some(call) = calls.iter().find(|call| call.index == index) else { return };
         let planned = &definition(row, ctx).calls[index];
         let (callee, step) = planned.undo.filter(|_| call.is_undo).unwrap_or(planned.forward);
@@ -90,14 +114,23 @@ impl Service {
         let Some(saga) = self.sagas.get_mut(&id).filter(is_awaited) else { return };
         let outcome = match response {
             Response::Done(result) => {
-                saga.row.context.absorb(result);
+                let mut result = result.clone();
+                forget_reason(&mut result, ctx);
+                saga.row.context.absorb(&result);
                 CallStatus::Done
             }
             Response::Refused(_) => CallStatus::Refused,
             _ => CallStatus::Unknown,
         };
-        if !definition(&saga.row, ctx).plan.record(&mut saga.row.progress, call, outcome) {
-            return ctx.set_timer(REPEAT_AFTER, Timer::RepeatSagaCall(id, call.index as u16));
+        let model = definition(&saga.row, ctx);
+        if !model.plan.record(&mut saga.row.progress, call, outcome) {
+            // A call and its undo have the same policy.
+            let policy = model.calls[call.index].forward.0.route.policy(ctx);
+            let attempts = if outcome == CallStatus::Refused { 1 } else { policy.attempts_max };
+            let failures = saga.failures.entry_or_default(call.index);
+            *failures = failures.saturating_add(attempts);
+            let timer = Timer::RepeatSagaCall(id, call.index as u16);
+            return ctx.set_timer(pause(policy, *failures), timer);
         }
         saga.calls.retain(|open| *open != call);
         if saga.calls.is_empty() {
@@ -121,6 +154,7 @@ impl Service {
             ops: ops.clone(),
             context: row.context.clone(),
             kind,
+            announced: None,
         });
         _ = self.client.call(
             Waiter::SagaProgress(id, row.epoch),

@@ -52,6 +52,7 @@ impl Execution<'_> {
     pub(super) fn perform_on_row(&mut self, table: Symbol, op: &RowOp) -> Result<(), Reason> {
         let (mut row, columns, verb) = match (op, self.find(table)?) {
             (RowOp::Get, row) => {
+                self.inherit_basis(table)?;
                 self.result.context.fields = row.unwrap_or_default();
                 return Ok(());
             }

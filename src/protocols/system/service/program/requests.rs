@@ -151,7 +151,7 @@ impl Decoder<'_> {
 
     fn transaction(&self, ops: Vec<Op>, kind: TransactionKind) -> Request {
         let (ops, context) = (Shared::new(ops), self.context.clone());
-        Request::Transaction(Transaction { ops, context, kind })
+        Request::Transaction(Transaction { ops, context, kind, announced: None })
     }
 
     fn read(&self, effect: &mut Object<'_>) -> Decoded {
@@ -243,9 +243,11 @@ impl Decoder<'_> {
 
     fn publish(&self, effect: &mut Object<'_>, id: u64, at: Time) -> Decoded {
         let (PublishedEvent { topic, name, route }, fields) = self.event(effect)?;
-        let context = self.context_with(fields);
+        let mut context = self.context_with(fields);
+        context.intent = id;
         let event = Event { id, topic, name, context, at, kind: EventKind::Change };
-        let produce = Produce { events: List::from([Shared::new(event)]), is_direct: true };
+        let events = List::from([Shared::new(event)]);
+        let produce = Produce { events, is_direct: true, precedes_write: false };
         Ok((RequestKind::Publish, route, Request::Produce(produce)))
     }
 
