@@ -3,6 +3,7 @@
 //! Its guarantees depend on the architecture that a scenario describes, so the tests run whole
 //! systems.
 
+mod audited;
 mod components;
 mod errors;
 mod generated;

@@ -1,0 +1,58 @@
+//! Compares each verdict of `EndToEnd` with an independent audit, on systems that lose data.
+//!
+//! ```text
+//!   number ──design──▶ Design ──scenario──▶ text ──run─┬─▶ facts ──────────────▶ EndToEnd
+//!                         │                            └─▶ named events, ──┐        ‖
+//!                         └──────────────────────────────  stored data  ───┴──▶ audit
+//! ```
+//!
+//! To add a component, give `design` a variant for it, write its text in `scenario`, and state in
+//! `audit` what it owes. A component with state also needs `Protocol::stored_data`.
+
+mod audit;
+mod design;
+mod outcome;
+mod scenario;
+
+use crate::{
+    amount::amount,
+    pattern::{falls, plan},
+};
+use design::Design;
+use outcome::Outcome;
+use splitbrain::{base::ids::Seed, checkers::Verdict};
+use std::collections::BTreeMap;
+
+#[test]
+fn end_to_end_agrees_with_an_audit_of_the_final_state() {
+    let systems: u64 = amount(40, 300, 2_000);
+    let (mut lossy, mut disagreements) = (0, Vec::new());
+    // For each property, the number of systems in which it holds, and in which it is violated.
+    let mut verdicts = BTreeMap::<&str, [u64; 2]>::new();
+    for number in 1..=systems {
+        let design = Design::random(number);
+        let text = scenario::text(&design);
+        let (results, outcome) = Outcome::of(&plan("audited", &text, &[]), Seed(number));
+        let losses = audit::losses(&design, &outcome);
+        lossy += u64::from(losses.iter().any(|(_, loss)| loss.is_some()));
+        for (property, loss) in losses {
+            let result = results.iter().find(|result| result.property == property);
+            let verdict = result.map(|result| &result.verdict);
+            if falls(property, &results) != loss.is_some()
+                || matches!(verdict, Some(Verdict::Unknown(_)))
+            {
+                disagreements.push(format!(
+                    "system and seed {number}: {property}\nchecker: {verdict:?}\naudit: {loss:?}\n{text}"
+                ));
+            }
+            let counts = verdicts.entry(property).or_default();
+            counts[0] += u64::from(verdict == Some(&Verdict::Holds));
+            counts[1] += u64::from(loss.is_some());
+        }
+    }
+    println!("{lossy} of {systems} systems lose data; [holds, violated]: {verdicts:?}");
+    assert!(disagreements.is_empty(), "{}", disagreements.join("\n\n"));
+    assert!((systems / 10..=systems * 9 / 10).contains(&lossy), "{lossy} of {systems} lose data");
+    let has_both = |counts: &[u64; 2]| counts.iter().all(|count| *count >= systems / 400);
+    assert!(verdicts.values().all(has_both), "{verdicts:?}");
+}

@@ -1,0 +1,189 @@
+//! A naive audit: looks up each acknowledged write, event and effect in the final state.
+//!
+//! ```text
+//!   an acknowledged stamp ──▶ is it stored?  ──▶ did each subscriber finish with its event?
+//!   an effect's stamps    ──▶ are they stored?        a table's last stamps ══ its view's
+//! ```
+//!
+//! It compares field values, and knows nothing of commit positions, event ids or intents.
+
+use super::{
+    design::{Design, Output, Stage},
+    outcome::{Event, Outcome},
+};
+use serde_json::Value;
+use splitbrain::base::time::Time;
+use std::collections::BTreeMap;
+
+/// Work that starts later may still be in progress at the end.
+const CUTOFF: Time = Time::from_millis(4_500);
+
+/// Returns each property of `EndToEnd`, with a description of its first loss.
+pub(super) fn losses(design: &Design, outcome: &Outcome) -> [(&'static str, Option<String>); 5] {
+    let audit = Audit { design, outcome };
+    let first = |check: &dyn Fn(&Stage) -> Option<String>| design.stages.iter().find_map(check);
+    [
+        ("end_to_end.writes_kept", first(&|stage| audit.lost_write(stage))),
+        ("end_to_end.events_delivered", first(&|stage| audit.lost_event(stage))),
+        (
+            "end_to_end.no_orphans",
+            first(&|stage| audit.orphan(stage).or_else(|| audit.event_without_write(stage))),
+        ),
+        ("end_to_end.sagas_end", first(&|stage| audit.open_saga(stage))),
+        ("end_to_end.views_match", first(&|stage| audit.stale_view(stage))),
+    ]
+}
+
+struct Audit<'a> {
+    design: &'a Design,
+    outcome: &'a Outcome,
+}
+
+fn is_due(event: &&Event) -> bool {
+    event.at <= CUTOFF
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+impl Audit<'_> {
+    /// Returns the events whose name has this prefix and one of these endings.
+    fn events(&self, prefix: &str, endings: &[&str]) -> Vec<&Event> {
+        let matches = |Event { name, .. }: &&Event| {
+            name.starts_with(prefix) && endings.iter().any(|ending| name.ends_with(ending))
+        };
+        self.outcome.events.iter().filter(matches).collect()
+    }
+
+    fn named(&self, prefix: &str, stage: &Stage) -> Vec<&Event> {
+        self.events(&format!("{prefix}{}", stage.index), &[""])
+    }
+
+    /// Returns the writes in a stage's database: on the primary, or else on the replica that an
+    /// operator would promote.
+    fn stored(&self, stage: &Stage) -> &[Value] {
+        let prefix = format!("db{}_", stage.database);
+        let replicas = self.outcome.nodes.iter().filter(|(name, _)| name.starts_with(&prefix));
+        let best = replicas.map(|(_, data)| data).max_by_key(|data| {
+            (data["is_primary"].as_bool(), data["term"].as_u64(), data["entries"].as_u64())
+        });
+        best.map_or(&[], |data| items(&data["writes"]))
+    }
+
+    fn is_stored(&self, stage: &Stage, write: &Event) -> bool {
+        let stamp = stage.stamp();
+        let is_same =
+            |it: &Value| it["name"] == write.name && it["fields"][&stamp] == write.fields[&stamp];
+        self.stored(stage).iter().any(is_same)
+    }
+
+    fn acknowledged_writes(&self, stage: &Stage) -> Vec<&Event> {
+        [self.named("table", stage), self.events(&stage.service(), &[".saga.started"])].concat()
+    }
+
+    fn kept_writes(&self, stage: &Stage) -> Vec<&Event> {
+        let mut writes = self.acknowledged_writes(stage);
+        writes.retain(|write| self.is_stored(stage, write));
+        writes
+    }
+
+    fn lost_write(&self, stage: &Stage) -> Option<String> {
+        let lost =
+            self.acknowledged_writes(stage).into_iter().find(|it| !self.is_stored(stage, it));
+        lost.map(|write| format!("not stored: {write:?}"))
+    }
+
+    /// Returns the writes and publications for which a stage owes its subscribers an event.
+    fn owed(&self, stage: &Stage) -> Vec<&Event> {
+        let published = [self.named("topic", stage), self.named("sent", stage)].concat();
+        let mut writes = self.kept_writes(stage);
+        match stage.output {
+            None => Vec::new(),
+            Some(Output::Outbox | Output::Capture | Output::PublishAfter) => writes,
+            Some(Output::PublishFirst) => published,
+            Some(Output::PublishAfterCall) => {
+                let mut refusals = self.named("failed", stage);
+                refusals.retain(|failure| failure.fields["reason"] == "refused");
+                let input = stage.input();
+                writes.retain(|write| find(&refusals, &input, &write.fields[&input]).is_none());
+                [writes, published].concat()
+            }
+        }
+    }
+
+    fn lost_event(&self, stage: &Stage) -> Option<String> {
+        let identity = stage.event_identity();
+        let services = self.design.consumers(stage.index).map(|consumer| {
+            let finished = self.events(&consumer.service(), &[".succeeded", ".refused"]);
+            (consumer.service(), finished, consumer.input())
+        });
+        let view = stage.view.map(|_| {
+            let name = format!("view{}_", stage.index);
+            let finished = self.events(&name, &[".updated", ".ignored"]);
+            (name, finished, identity.clone())
+        });
+        let owed = self.owed(stage);
+        services.chain(view).find_map(|(subscriber, finished, field)| {
+            let mut due = owed.iter().copied().filter(is_due);
+            let lost = due.find(|it| find(&finished, &field, &it.fields[&identity]).is_none())?;
+            Some(format!("{subscriber} got no event for {lost:?}"))
+        })
+    }
+
+    /// Finds a publication or an external effect with a stamp of this stage that is not stored.
+    fn orphan(&self, stage: &Stage) -> Option<String> {
+        let (stamp, kept) = (stage.stamp(), self.kept_writes(stage));
+        let effects = self.design.stages.iter().flat_map(|other| {
+            [self.named("topic", other), self.events("api.", &[&format!("charge{}", other.index)])]
+        });
+        let mut stamped = effects.flatten().filter(|effect| !effect.fields[&stamp].is_null());
+        let orphan =
+            stamped.find(|effect| find(&kept, &stamp, &effect.fields[&stamp]).is_none())?;
+        Some(format!("{stamp} is not stored: {orphan:?}"))
+    }
+
+    fn event_without_write(&self, stage: &Stage) -> Option<String> {
+        stage.write.filter(|_| stage.output == Some(Output::PublishFirst))?;
+        let (identity, kept) = (stage.event_identity(), self.kept_writes(stage));
+        let mut published = self.named("topic", stage).into_iter().filter(is_due);
+        let orphan =
+            published.find(|it| find(&kept, &identity, &it.fields[&identity]).is_none())?;
+        Some(format!("nothing is stored for {orphan:?}"))
+    }
+
+    fn open_saga(&self, stage: &Stage) -> Option<String> {
+        let mut ends = self.events(&stage.service(), &[".saga.done", ".saga.undone"]);
+        ends.retain(|end| self.is_stored(stage, end));
+        let starts = self.events(&stage.service(), &[".saga.started"]).into_iter().filter(is_due);
+        let (stamp, mut kept) = (stage.stamp(), starts.filter(|it| self.is_stored(stage, it)));
+        let open = kept.find(|start| find(&ends, &stamp, &start.fields[&stamp]).is_none())?;
+        Some(format!("no end of {open:?}"))
+    }
+
+    fn stale_view(&self, stage: &Stage) -> Option<String> {
+        stage.view?;
+        let (name, stamp) = (format!("view{}_1", stage.index), stage.stamp());
+        let entry = |row: &Value| (row[stage.key()].as_i64(), row[&stamp].as_i64());
+        let writes = self.kept_writes(stage);
+        let mut table: BTreeMap<_, _> = writes.iter().map(|write| entry(&write.fields)).collect();
+        let node = self.outcome.nodes.iter().find(|(node, _)| *node == name);
+        let mut view: BTreeMap<_, _> =
+            node.into_iter().flat_map(|(_, rows)| items(rows)).map(entry).collect();
+        let seen = self.named("view", stage);
+        for write in writes.into_iter().filter(|write| !is_due(write)) {
+            if find(&seen, &stamp, &write.fields[&stamp]).is_none() {
+                let (key, _) = entry(&write.fields);
+                table.remove(&key);
+                view.remove(&key);
+            }
+        }
+        (table != view).then(|| format!("the table has {table:?}, and {name} has {view:?}"))
+    }
+}
+
+/// Finds an event in which a field has a value.
+fn find<'a>(events: &[&'a Event], field: &str, value: &Value) -> Option<&'a Event> {
+    assert!(!value.is_null(), "the value for `{field}` is missing");
+    events.iter().copied().find(|event| event.fields[field] == *value)
+}

@@ -1,0 +1,318 @@
+//! A random system: a few stages that pass work on, and the faults that hit them.
+//!
+//! ```text
+//!   trigger ──▶ stage: [read] [guard] stamp write output [charge] [call] ──▶ a later stage, a view
+//! ```
+//!
+//! Each run of a stage draws a unique number, its *stamp*, from a lease service that never fails.
+//! It stores the stamp with its write, and passes it on. The audit can therefore tell from the
+//! fields of a row or an event which writes it came from.
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+/// A system. Settings and faults that the audit need not know are in scenario syntax.
+pub(super) struct Design {
+    pub(super) databases: Vec<String>,
+    pub(super) broker: String,
+    pub(super) network: &'static str,
+    pub(super) client_attempts: u32,
+    pub(super) stages: Vec<Stage>,
+    pub(super) omits_syncs: bool,
+    /// The trigger and the action of each fault.
+    pub(super) faults: Vec<String>,
+}
+
+/// A service with one handler. It has its own table, topic and external operation.
+pub(super) struct Stage {
+    pub(super) index: usize,
+    pub(super) trigger: Trigger,
+    pub(super) database: usize,
+    pub(super) write: Option<Write>,
+    pub(super) output: Option<Output>,
+    /// Whether it runs once per input.
+    pub(super) is_once: bool,
+    /// Whether it calls an external API after its output.
+    pub(super) charges: bool,
+    /// Whether it turns each failure into a success.
+    pub(super) ignores_failures: bool,
+    pub(super) instances: u32,
+    pub(super) consumer: &'static str,
+    /// The settings of its connector. Without one, a relay polls its outbox.
+    pub(super) connector: Option<&'static str>,
+    /// The settings of a view of its events.
+    pub(super) view: Option<&'static str>,
+}
+
+/// The input of a stage. The numbers are earlier stages.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Trigger {
+    Request,
+    /// A request that reads this stage's row with the named action.
+    Reading(usize, &'static str),
+    Event(usize),
+    Call(usize),
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Write {
+    Insert,
+    Upsert,
+    /// An upsert of one of two rows that all requests share.
+    Contended,
+    /// A read and a condition, and then an update that makes the condition false.
+    Guarded,
+    Saga,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Output {
+    Outbox,
+    /// A connector captures the table.
+    Capture,
+    PublishAfter,
+    /// An external call, which may refuse, lies between the write and the publication.
+    PublishAfterCall,
+    /// The publication precedes the write, if there is one.
+    PublishFirst,
+}
+
+impl Stage {
+    pub(super) fn service(&self) -> String {
+        format!("service{}_", self.index)
+    }
+
+    pub(super) fn has_table(&self) -> bool {
+        self.write.is_some_and(|write| write != Write::Saga)
+    }
+
+    pub(super) fn key(&self) -> &'static str {
+        if self.write == Some(Write::Contended) { "group" } else { "id" }
+    }
+
+    pub(super) fn stamp(&self) -> String {
+        format!("stamp{}", self.index)
+    }
+
+    /// Returns the field that is equal in all runs for one input.
+    pub(super) fn input(&self) -> String {
+        format!("input{}", self.index)
+    }
+
+    /// Returns the field that is equal in those of its events that stand in for each other.
+    pub(super) fn event_identity(&self) -> String {
+        match (self.output, self.write) {
+            (Some(Output::Outbox | Output::Capture), _) => self.stamp(),
+            (Some(Output::PublishFirst), Some(Write::Insert)) => "id".to_owned(),
+            _ => self.input(),
+        }
+    }
+
+    pub(super) fn event_names(&self) -> &'static [&'static str] {
+        match (self.output, self.write) {
+            (None, _) => &[],
+            (Some(Output::Capture), Some(Write::Insert)) => &["Inserted"],
+            (Some(Output::Capture), Some(Write::Guarded)) => &["Updated"],
+            (Some(Output::Capture), _) => &["Inserted", "Updated"],
+            _ => &["Done"],
+        }
+    }
+}
+
+impl Design {
+    pub(super) fn random(seed: u64) -> Self {
+        let random = &mut Random(ChaCha8Rng::seed_from_u64(seed));
+        let replicas: Vec<u32> = (0..random.between(1, 2)).map(|_| random.between(1, 3)).collect();
+        let broker_replicas = random.pick(&[1, 1, 2, 3]);
+        let mut design = Self {
+            databases: replicas.iter().map(|replicas| random.database(*replicas)).collect(),
+            broker: random.broker(broker_replicas),
+            network: random.pick(&[
+                "",
+                r#"latency: LogUniform("200us", "20ms")"#,
+                r#"loss: "2%", duplication: "2%", replay: "1%""#,
+            ]),
+            client_attempts: random.pick(&[1, 3]),
+            stages: Vec::new(),
+            omits_syncs: random.chance(0.15),
+            faults: Vec::new(),
+        };
+        for _ in 0..random.between(1, 3) {
+            design.stages.push(random.stage(&design.stages, replicas.len()));
+        }
+        // A stage consumes the events that nothing else does.
+        for source in 0..design.stages.len() {
+            let Stage { output, view, .. } = design.stages[source];
+            let has_subscriber = view.is_some() || design.consumers(source).next().is_some();
+            if output.is_some() && !has_subscriber {
+                let stage = random.stage(&design.stages, replicas.len());
+                let (trigger, write, output) = (Trigger::Event(source), None, None);
+                let sink = Stage { is_once: false, connector: None, view: None, ..stage };
+                design.stages.push(Stage { trigger, write, output, ..sink });
+            }
+        }
+        let databases = replicas.iter().enumerate().map(|(index, it)| (format!("db{index}_"), *it));
+        let stores: Vec<_> = databases.chain([("broker".to_owned(), broker_replicas)]).collect();
+        for _ in 0..random.between(0, 3) {
+            let faults = random.faults(&design, &stores);
+            design.faults.extend(faults);
+        }
+        design
+    }
+
+    /// Returns the stages that consume a stage's events.
+    pub(super) fn consumers(&self, source: usize) -> impl Iterator<Item = &Stage> {
+        self.stages.iter().filter(move |stage| stage.trigger == Trigger::Event(source))
+    }
+
+    /// Returns the names of a stage's handlers: one for each name of an event that it consumes.
+    pub(super) fn handler_names(&self, stage: &Stage) -> &'static [&'static str] {
+        match stage.trigger {
+            Trigger::Event(source) => self.stages[source].event_names(),
+            _ => &["run"],
+        }
+    }
+}
+
+struct Random(ChaCha8Rng);
+
+impl Random {
+    fn between(&mut self, min: u32, max: u32) -> u32 {
+        self.0.random_range(min..=max)
+    }
+
+    fn chance(&mut self, probability: f64) -> bool {
+        self.0.random_bool(probability)
+    }
+
+    fn pick<T: Clone>(&mut self, choices: &[T]) -> T {
+        choices[self.0.random_range(0..choices.len())].clone()
+    }
+
+    fn failover(&mut self) -> &'static str {
+        self.pick(&[r#"After("300ms")"#, r#"After("300ms")"#, "Never"])
+    }
+
+    fn database(&mut self, replicas: u32) -> String {
+        let replication = self.pick(&["Asynchronous", "SemiSynchronous", "Synchronous"]);
+        let (failover, backup) = (self.failover(), self.between(100, 900));
+        let restore = format!(r#"restore: (backup: "{backup}ms", at: "{}ms")"#, backup + 300);
+        let other = self.pick(&["", "", "", "slots: Local", r#"degrade_after: "100ms""#, &restore]);
+        let standbys = replicas - 1;
+        format!("standbys: {standbys}, replication: {replication}, failover: {failover}, {other}")
+    }
+
+    fn broker(&mut self, replicas: u32) -> String {
+        let failover = self.failover();
+        let other = self.pick(&[
+            "",
+            "",
+            "acks: Leader",
+            "unclean_election: true, min_in_sync: 1",
+            "idempotent_producers: false",
+            r#"retention: "400ms""#,
+        ]);
+        format!(r#"replicas: {replicas}, failover: {failover}, lag_max: "150ms", {other}"#)
+    }
+
+    fn trigger(&mut self, earlier: &[Stage]) -> Trigger {
+        let mut choices = vec![Trigger::Request];
+        for stage in earlier {
+            if stage.output.is_some() {
+                choices.extend([Trigger::Event(stage.index); 3]);
+            }
+            if stage.has_table() {
+                choices.push(Trigger::Reading(stage.index, self.pick(&["Read", "ReadStandby"])));
+            }
+            let is_calling = earlier.iter().any(|it| it.trigger == Trigger::Call(stage.index));
+            if stage.write.is_some() && !is_calling {
+                choices.extend([Trigger::Call(stage.index); 2]);
+            }
+        }
+        self.pick(&choices)
+    }
+
+    fn stage(&mut self, earlier: &[Stage], databases: usize) -> Stage {
+        use {Output::*, Write::*};
+        let write = self.pick(&[Insert, Insert, Upsert, Contended, Guarded, Saga]);
+        let write = self.chance(0.93).then_some(write);
+        let output = match write {
+            None => PublishFirst,
+            Some(Saga) => self.pick(&[Outbox, PublishAfter, PublishFirst]),
+            Some(_) => self.pick(&[Outbox, Capture, PublishAfter, PublishAfterCall, PublishFirst]),
+        };
+        let output = self.chance(0.85).then_some(output);
+        let has_connector = output == Some(Capture) || output == Some(Outbox) && self.chance(0.5);
+        let connector = self.pick(&["on_gap: Snapshot", "on_gap: Skip", "on_gap: Stop"]);
+        // The table defines the contents of a view if each event has the version of its row.
+        let mirrors_table =
+            write != Some(Saga) && matches!(output, Some(Outbox | Capture | PublishAfter));
+        let view = self.pick(&[
+            "",
+            "ordering: Arrival",
+            "on_snapshot: Rebuild",
+            r#"rebuild_at: "1200ms""#,
+        ]);
+        Stage {
+            index: earlier.len(),
+            trigger: self.trigger(earlier),
+            database: self.0.random_range(0..databases),
+            write,
+            output,
+            is_once: write.is_some() && self.chance(0.4),
+            charges: self.chance(0.4),
+            ignores_failures: self.chance(0.15),
+            instances: self.pick(&[1, 1, 2]),
+            consumer: self.pick(&["", "", "", "reset: Latest", "dead_letters: (after: 2)"]),
+            connector: has_connector.then_some(connector),
+            view: (mirrors_table && self.chance(0.6)).then_some(view),
+        }
+    }
+
+    /// Returns the faults of one incident. `stores` has the name and size of each replica group.
+    fn faults(&mut self, design: &Design, stores: &[(String, u32)]) -> Vec<String> {
+        let (store, replicas) = self.pick(stores);
+        let stage = &design.stages[self.0.random_range(0..design.stages.len())];
+        let (primary, service) = (format!("{store}1"), format!("{}1", stage.service()));
+        let mut nodes = vec![primary.clone(), primary.clone(), service.clone()];
+        nodes.push(format!("{store}{replicas}"));
+        nodes.extend(stage.view.map(|_| format!("view{}_1", stage.index)));
+        nodes.extend(stage.connector.map(|_| format!("connector{}_1", stage.index)));
+        let has_monitor = |settings: &String| settings.contains("After");
+        let mut groups = design.databases.iter().chain([&design.broker]).zip(stores);
+        if groups.any(|(settings, (_, replicas))| *replicas > 1 && has_monitor(settings)) {
+            nodes.push("monitor".to_owned());
+        }
+        let (node, start) = (self.pick(&nodes), self.between(0, 800));
+        let (first, then) = (format!(r#"At("{start}ms")"#), format!(r#"At("{}ms")"#, start + 300));
+        let down = self.pick(&[r#""20ms""#, r#""100ms..900ms""#]);
+        let crash = |node: &str, how: &str| format!(r#"Crash(node: Node("{node}"), down: {how})"#);
+        let fault = |when: &str, action: &str| format!("when: {when}, do: {action}");
+        match self.between(0, 9) {
+            0 => vec![fault(&then, &crash(&node, down))],
+            1 => vec![fault(&then, &crash(&node, r#""forever""#))],
+            2 => vec![fault(&then, &crash(&node, &format!("{down}, disk: Wipe")))],
+            3 => vec![fault(&then, &format!(r#"Pause(node: Node("{node}"), for: "100ms..1s")"#))],
+            4 | 5 => vec![
+                fault(&first, &format!(r#"BadDisk(node: Node("{node}"), how: Lies, for: "1s")"#)),
+                fault(&then, &crash(&node, down)),
+            ],
+            6 if replicas > 1 => {
+                let groups = format!(r#"[Nodes(["{primary}"]), Nodes(["{store}{replicas}"])]"#);
+                let cut = format!(r#"Cut(groups: {groups}, for: "800ms")"#);
+                let down = self.pick(&[r#""900ms""#, r#""forever""#]);
+                vec![fault(&first, &cut), fault(&then, &crash(&primary, down))]
+            }
+            7 => {
+                let node = self.pick(&[service.as_str(), "api1", "api1"]);
+                vec![fault(&first, &crash(node, r#""forever""#))]
+            }
+            _ => {
+                let nth = self.between(1, 12);
+                let when =
+                    format!(r#"Before(event: Deliver("Response"), node: "{service}", nth: {nth})"#);
+                vec![fault(&when, &crash(&service, down))]
+            }
+        }
+    }
+}

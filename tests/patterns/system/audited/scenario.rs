@@ -1,0 +1,167 @@
+//! Writes a design as a scenario.
+//!
+//! ```text
+//!   stage N ──▶ serviceN_ · tableN · topicN · connectorN_ · viewN_ · api.chargeN
+//! ```
+//!
+//! Clients send a few requests in the first second, and faults end after two.
+
+use super::design::{Design, Output, Stage, Trigger, Write};
+
+/// Joins the texts of the stages that have one. `#` stands for the stage's number.
+fn each(design: &Design, part: impl Fn(&Stage) -> Option<String>) -> String {
+    let numbered = |stage: &Stage| Some(part(stage)?.replace('#', &stage.index.to_string()));
+    design.stages.iter().filter_map(numbered).collect()
+}
+
+pub(super) fn text(design: &Design) -> String {
+    let Design { broker, network, client_attempts, .. } = design;
+    let databases: String = (design.databases.iter().enumerate())
+        .map(|(index, settings)| {
+            let tables = each(design, |stage| table(stage).filter(|_| stage.database == index));
+            format!("\n  \"db{index}_\": (tables: {{{tables}}}, {settings}),")
+        })
+        .collect();
+    let topics = each(design, |stage| {
+        stage.output.map(|_| format!(r#""topic#": (partitions: 2, key: "{}"),"#, stage.key()))
+    });
+    let connectors = each(design, connector);
+    let views = each(design, |stage| {
+        let (key, other) = (stage.key(), stage.view?);
+        Some(format!(r#""view#_": (store: KeyValue, from: "topic#", key: "{key}", {other}),"#))
+    });
+    let operations = each(design, |_| Some(r#""charge#": (refuses: "15%"),"#.to_owned()));
+    let services = each(design, |stage| Some(service(design, stage)));
+    let calls = each(design, calls);
+    let faults: String = (design.faults.iter().enumerate())
+        .map(|(index, fault)| format!("\n  (id: \"fault{index}\", {fault}),"))
+        .collect();
+    let ablate = if design.omits_syncs { r#""Force""# } else { "" };
+    format!(
+        r#"Scenario(title: "Audited", protocol: System(
+ databases: {{{databases}}},
+ brokers: {{"broker": (topics: {{{topics}}}, {broker})}},
+ connectors: {{{connectors}}}, views: {{{views}}},
+ externals: {{"api": (operations: {{{operations}}})}}, leases: {{"stamps": (key: "counter", ttl: "1ms")}},
+ services: {{{services}}}),
+ workload: Calls([{calls}]),
+ clients: (timeout: "250ms", retry: Fixed("50ms"), attempts_max: {client_attempts}), network: ({network}),
+ ablate: [{ablate}], budget: Unlimited, faults: [{faults}],
+ checks: [EndToEnd], run: (for: "8s", quiet_tail: "6s"))"#
+    )
+}
+
+fn table(stage: &Stage) -> Option<String> {
+    let initial =
+        if stage.write == Some(Write::Guarded) { r#"initial: {"state": "new"}"# } else { "" };
+    stage.has_table().then(|| format!(r#""table#": (key: "{}", {initial}),"#, stage.key()))
+}
+
+fn connector(stage: &Stage) -> Option<String> {
+    let tables = if stage.output == Some(Output::Capture) { r#""table#": "topic#""# } else { "" };
+    Some(format!(
+        r#""connector#_": (tables: {{{tables}}}, offset_flush: "200ms", {}),"#,
+        stage.connector?
+    ))
+}
+
+fn calls(stage: &Stage) -> Option<String> {
+    let period = match stage.trigger {
+        Trigger::Request => r#"until: "1300ms""#,
+        Trigger::Reading(..) => r#"from: "400ms", until: "1500ms""#,
+        Trigger::Event(_) | Trigger::Call(_) => return None,
+    };
+    let fields = r#"{"id": Sequence, "group": Between(1, 2)}"#;
+    Some(format!(
+        r#"(to: "service#_.run", rate: "6/s", {period}, repeats: "15%", fields: {fields}),"#
+    ))
+}
+
+fn service(design: &Design, stage: &Stage) -> String {
+    let Stage { instances, database, consumer, .. } = stage;
+    let outbox = match (stage.output, stage.connector) {
+        (Some(Output::Outbox), Some(_)) => r#"outbox: Connector("connector#_"),"#,
+        (Some(Output::Outbox), None) => r#"outbox: Polling("50ms"),"#,
+        _ => "",
+    };
+    let once = if stage.is_once { r#"once_per: "input#","# } else { "" };
+    let reply = if stage.ignores_failures { "Reply" } else { "" };
+    let actions = actions(design, stage).join(", ");
+    let handler = |name: &&str| {
+        let trigger = match stage.trigger {
+            Trigger::Event(source) => format!(r#"Event("topic{source}", "{name}")"#),
+            _ => format!(r#"Request("{name}")"#),
+        };
+        format!(
+            "\n   (on: {trigger}, {once} do: [{actions}], on_failure: [Emit(\"failed#\"), {reply}]),"
+        )
+    };
+    let handlers: String = design.handler_names(stage).iter().map(handler).collect();
+    format!(
+        r#"
+  "service#_": (instances: {instances}, database: "db{database}_", {outbox} resume_sagas_after: "900ms",
+   calls: (timeout: "200ms", attempts_max: 2), consumer: (session_timeout: "900ms", redelivery: "200ms", {consumer}), handlers: [{handlers}]),"#
+    )
+}
+
+fn actions(design: &Design, stage: &Stage) -> Vec<String> {
+    let input = match stage.trigger {
+        Trigger::Request | Trigger::Reading(..) => "request".to_owned(),
+        Trigger::Event(source) => design.stages[source].event_identity(),
+        Trigger::Call(source) => design.stages[source].stamp(),
+    };
+    let mut actions = vec![format!(r#"Set({{"input#": "${input}", "counter": #}})"#)];
+    if let Trigger::Reading(source, read) = stage.trigger {
+        actions.push(format!(r#"{read}("table{source}")"#));
+    }
+    let (publish, charge) =
+        (r#"Publish("topic#", "Done"), Emit("sent#")"#, r#"Call(to: "api.charge#")"#);
+    let mut add = |is_included: bool, action: &str| {
+        actions.extend(is_included.then(|| action.to_owned()));
+    };
+    let guard = r#"Read("table#"), Require(field: "state", is: Is("new"))"#;
+    add(stage.write == Some(Write::Guarded), guard);
+    add(stage.output == Some(Output::PublishFirst), publish);
+    if let Some(write) = stage.write {
+        add(true, r#"Acquire("stamps"), Set({"stamp#": "$token"})"#);
+        add(true, &transaction(design, stage, write));
+    }
+    add(stage.output == Some(Output::PublishAfterCall), charge);
+    add(matches!(stage.output, Some(Output::PublishAfter | Output::PublishAfterCall)), publish);
+    add(stage.charges, charge);
+    for callee in design.stages.iter().filter(|it| it.trigger == Trigger::Call(stage.index)) {
+        add(true, &format!(r#"Call(to: "{}.run")"#, callee.service()));
+    }
+    actions
+}
+
+/// Returns the stamps that reach a stage with its input.
+fn inherited_stamps(design: &Design, stage: &Stage) -> Vec<String> {
+    let (source, has_stamp) = match stage.trigger {
+        Trigger::Request => return Vec::new(),
+        Trigger::Reading(source, _) | Trigger::Call(source) => (&design.stages[source], true),
+        Trigger::Event(source) => {
+            let source = &design.stages[source];
+            (source, source.output != Some(Output::PublishFirst))
+        }
+    };
+    inherited_stamps(design, source).into_iter().chain(has_stamp.then(|| source.stamp())).collect()
+}
+
+fn transaction(design: &Design, stage: &Stage, write: Write) -> String {
+    let other_key = if stage.key() == "id" { "group" } else { "id" };
+    let columns = inherited_stamps(design, stage).into_iter();
+    let columns = columns.chain([stage.stamp(), other_key.to_owned()]);
+    let columns: String = columns.map(|column| format!(r#""{column}": "${column}", "#)).collect();
+    let write = match write {
+        Write::Insert => format!(r#"Insert("table#", {{{columns}}})"#),
+        Write::Upsert | Write::Contended => format!(r#"Upsert("table#", {{{columns}}})"#),
+        Write::Guarded => format!(r#"Update("table#", {{{columns}"state": "done"}})"#),
+        Write::Saga => r#"Saga(steps: [(call: "api.charge#"), (call: "api.charge#")])"#.to_owned(),
+    };
+    if stage.output == Some(Output::Outbox) {
+        format!(r#"Transaction([{write}, Outbox("topic#", "Done")])"#)
+    } else {
+        write
+    }
+}
