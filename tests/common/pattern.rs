@@ -29,6 +29,9 @@ use std::{collections::BTreeMap, fs};
 
 /// How many seeds of a swarm are proved.
 pub(crate) const SEEDS: u64 = amount(25, 500, 10_000);
+/// Whether there are enough seeds to compare rates with a bound. The quick amount shows only that
+/// each property and most faults are exercised.
+pub(crate) const CHECKS_RATES: bool = amount(false, true, true);
 /// A step that nobody missed by then bears no load.
 const ABLATED_SEEDS_MAX: u64 = 3_000;
 /// The number of steps of each protocol that are omitted. Some omissions take thousands of seeds.
@@ -120,6 +123,7 @@ impl Held {
     pub(crate) fn assert_exercised(&self, properties: usize, seeds_above: u64) -> &Self {
         println!("exercised {:?}", self.exercised);
         assert_eq!(self.exercised.len(), properties, "{:?}", self.exercised);
+        let seeds_above = if CHECKS_RATES { seeds_above } else { 0 };
         let enough = self.exercised.values().all(|seeds| *seeds > seeds_above);
         assert!(enough, "not all in more than {seeds_above} seeds: {:?}", self.exercised);
         self
@@ -129,7 +133,10 @@ impl Held {
     pub(crate) fn assert_effective(&self, rules: usize, seeds_above: u64) -> &Self {
         println!("effective {:?}", self.effective);
         assert_eq!(self.effective.len(), rules, "{:?}", self.effective);
-        let enough = self.effective.values().all(|seeds| *seeds > seeds_above);
+        let enough = match CHECKS_RATES {
+            true => self.effective.values().all(|seeds| *seeds > seeds_above),
+            false => 2 * self.effective.values().filter(|seeds| **seeds > 0).count() > rules,
+        };
         assert!(enough, "not all in more than {seeds_above} seeds: {:?}", self.effective);
         self
     }
@@ -138,6 +145,8 @@ impl Held {
     pub(crate) fn assert_crashes_inside(&self, handlers_above: u64, forces_above: u64) -> &Self {
         let Self { cut_handlers, during_force, .. } = self;
         println!("{cut_handlers} crashes between two effects, {during_force} during a force");
+        let [handlers_above, forces_above] =
+            if CHECKS_RATES { [handlers_above, forces_above] } else { [0, 0] };
         assert!(*cut_handlers > handlers_above, "{cut_handlers} between two effects");
         assert!(*during_force > forces_above, "{during_force} during a force");
         self

@@ -12,6 +12,7 @@
 //! Comparing recordings instead was rejected: a hash covers the same, and its prefixes name the
 //! first difference.
 
+use crate::amount::amount;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText, time::Time},
     checkers::{CheckResult, Verdict},
@@ -27,32 +28,39 @@ use std::{fmt::Write as _, path::Path};
 
 const GOLDEN: &str = "tests/golden/hashes.txt";
 
-/// Every scenario file, by name: `two_phase_commit/swarm`.
-fn scenarios() -> Vec<(String, Plan)> {
-    let mut plans = Vec::new();
-    gather(Path::new("scenarios"), &mut plans);
-    plans.sort_by(|x, y| x.0.cmp(&y.0));
-    assert!(plans.len() > 10, "the scenarios are there");
-    plans
+/// One in so many scenarios is run. The golden file is always written whole.
+fn stride() -> usize {
+    if std::env::var_os("SPLITBRAIN_BLESS").is_some() { 1 } else { amount(25, 1, 1) }
 }
 
-fn gather(folder: &Path, plans: &mut Vec<(String, Plan)>) {
+/// The scenarios to run, with their names: `two_phase_commit/swarm`.
+fn scenarios() -> Vec<(String, Plan)> {
+    let mut names = Vec::new();
+    gather(Path::new("scenarios"), &mut names);
+    names.sort();
+    assert!(names.len() > 100, "the scenarios are there");
+    names.into_iter().step_by(stride()).map(|name| (name.clone(), plan(&name))).collect()
+}
+
+fn gather(folder: &Path, names: &mut Vec<String>) {
     for entry in std::fs::read_dir(folder).expect("a folder") {
         let path = entry.expect("an entry").path();
         if path.is_dir() && !path.ends_with("studies") {
-            gather(&path, plans);
+            gather(&path, names);
         } else if path.extension().is_some_and(|extension| extension == "ron")
             && !path.ends_with("splitbrain.ron")
         {
             let name = path.with_extension("");
             let name = name.strip_prefix("scenarios").expect("it lies there").to_string_lossy();
-            let name = name.replace('\\', "/");
-            let text = std::fs::read_to_string(&path).expect("a text");
-            let plan = load(&Registry::built_in(), &name, &EditedText::new(text));
-            let plan = plan.unwrap_or_else(|error| panic!("{name}: {:?}", error.mistakes));
-            plans.push((name, plan));
+            names.push(name.replace('\\', "/"));
         }
     }
+}
+
+fn plan(name: &str) -> Plan {
+    let text = std::fs::read_to_string(format!("scenarios/{name}.ron")).expect("a text");
+    let plan = load(&Registry::built_in(), name, &EditedText::new(text));
+    plan.unwrap_or_else(|error| panic!("{name}: {:?}", error.mistakes))
 }
 
 /// All that judgements say but for the words of a pattern, which only a recorded run spells out.
@@ -132,7 +140,7 @@ fn hashes_are_those_of_the_golden_file() {
     let golden = std::fs::read_to_string(GOLDEN).unwrap_or_default();
     let moved: Vec<&str> = hashes.lines().filter(|line| !golden.contains(line)).collect();
     assert!(
-        golden == hashes,
+        if stride() == 1 { golden == hashes } else { moved.is_empty() },
         "these runs are not those of {GOLDEN}; if that is intended, bless them with \
          SPLITBRAIN_BLESS=1:\n{}",
         moved.join("\n")
@@ -151,10 +159,7 @@ impl SignalSink for Memory {
 
 /// The settings of the swarm, whose rules meet a world in every state.
 fn swarm() -> (TypedProtocol<TwoPhaseCommit>, Plan) {
-    let (_, plan) = scenarios()
-        .into_iter()
-        .find(|(name, _)| name == "two_phase_commit/swarm")
-        .expect("the swarm is there");
+    let plan = plan("two_phase_commit/swarm");
     let config: Config = ron::from_str(
         r#"(participants: 3, presume: Mixed, refuse: Chance("5%"), vote_deadline: "40ms",
             resend_interval: "30ms", inquiry_interval: "25ms")"#,
@@ -167,7 +172,7 @@ fn swarm() -> (TypedProtocol<TwoPhaseCommit>, Plan) {
 fn a_world_cloned_half_way_ends_like_its_original() {
     let (protocol, plan) = swarm();
     let mut world = protocol.world(plan.setup.clone());
-    for seed in 1..=20 {
+    for seed in 1..=amount(2, 20, 20) {
         for at in [1, 50, 400, 1_000, 2_500] {
             world.reset(Seed(seed), Recording::HashOnly);
             let mut memory = Memory::default();
@@ -187,7 +192,7 @@ fn a_world_cloned_half_way_ends_like_its_original() {
 fn a_run_in_steps_is_the_run_in_one_go() {
     let (protocol, plan) = swarm();
     let mut world = protocol.world(plan.setup.clone());
-    for seed in 1..=20 {
+    for seed in 1..=amount(2, 20, 20) {
         let expected = in_a_new_world(&plan, seed);
         world.reset(Seed(seed), Recording::HashOnly);
         for step in 0..400 {

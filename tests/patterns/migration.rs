@@ -7,7 +7,7 @@
 //!   small_move.ron ──explore──▶ exhausted, golden counts
 //! ```
 
-use crate::pattern::{Pattern, SEEDS, hold, hold_before};
+use crate::pattern::{CHECKS_RATES, Pattern, SEEDS, hold, hold_before};
 use splitbrain::{
     base::{ids::NodeId, time::Time},
     engine::{
@@ -62,7 +62,10 @@ fn clients_notice_nothing_of_a_move_whichever_node_crashes_in_whichever_phase() 
     for phase in 1..=7 {
         for node in (0..4).map(NodeId) {
             let crashes = struck.crashes.get(&(phase, node)).copied().unwrap_or(0);
-            assert!(crashes > SEEDS / 1_000, "{node} crashes {crashes} times in phase {phase}");
+            assert!(
+                !CHECKS_RATES || crashes > SEEDS / 1_000,
+                "{node} crashes {crashes} times in phase {phase}"
+            );
         }
     }
 }

@@ -15,7 +15,8 @@
 //! thousand seeds of every scenario, which is
 //! (`cargo test --release --test patterns -- --ignored wal_swarm`).
 
-use crate::pattern::{Pattern, SEEDS, falls, hold, is_violated, plan, text};
+use crate::amount::amount;
+use crate::pattern::{Pattern, falls, hold, is_violated, plan, text};
 use splitbrain::{
     base::ids::{NodeId, Seed},
     engine::{
@@ -26,6 +27,8 @@ use splitbrain::{
 };
 use std::collections::BTreeSet;
 
+/// Some faults of these swarms are rare, and the runs are short.
+const SEEDS: u64 = amount(150, 500, 10_000);
 const WAL: Pattern = Pattern { folder: "wal", protocol: "Wal" };
 
 /// The swarm with only those rules of which this says so, and other checks.
