@@ -7,10 +7,11 @@
 //!
 //! Seeded, so that a failure comes back. A parser that hangs never comes back, so somebody else looks at
 //! the clock and says what it hangs at. A few thousand run with all other tests; the million takes
-//! minutes: `cargo test --release --test command -- --ignored --nocapture a_million`.
+//! minutes, and runs in release builds only.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+use crate::amount::amount;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use splitbrain::{
@@ -217,8 +218,8 @@ fn meets(count: usize) {
 }
 
 #[test]
-fn thousands_of_generated_inputs_are_read_or_refused() {
-    meets(8_000);
+fn generated_inputs_are_read_or_refused() {
+    meets(amount(800, 8_000, 8_000));
 }
 
 #[test]

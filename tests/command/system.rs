@@ -80,7 +80,7 @@ fn a_sweep_finds_the_bug_of_the_starter_and_one_line_fixes_it() {
         r#"Call(to: "psp.charge", idempotency_key: "order")"#,
     );
     fs::write(home.join("shop.ron"), fixed).unwrap();
-    let seeds = amount(3, 30, 2_000);
+    let seeds = amount(30, 30, 2_000);
     let held = call(&home, 0, &format!("sweep shop.ron -n {seeds}"));
     assert!(!held.contains("not exercised") && !held.contains("no effect"), "{held}");
     assert_has(&call(&home, 2, "new system shop.ron"), &["shop.ron already exists"]);

@@ -8,6 +8,7 @@
 //! A demonstration that works with one seed only is an accident, so each is run with a few. What
 //! the default seed must show in addition is that every scheduled or triggered rule fires.
 
+use crate::amount::amount;
 use splitbrain::{
     base::{
         ids::Seed,
@@ -50,14 +51,14 @@ fn plan(path: &Path) -> Plan {
 }
 
 #[test]
-fn every_scenario_shows_what_it_says_with_twenty_seeds() {
+fn every_scenario_shows_what_it_says() {
     let files = files();
     assert!(files.len() >= 10, "there are at least ten scenarios");
     let mut otherwise = Vec::new();
     for path in files {
         let plan = plan(&path);
         let mut runner = plan.runner();
-        for seed in 1..=20 {
+        for seed in 1..=amount(1, 20, 20) {
             let (_, judgements) = runner.judge(Seed(seed));
             let met = plan.expectation(&judgements);
             if met != ExpectationResult::Yes {

@@ -11,9 +11,7 @@
 //! Optimized, ten thousand seeds are proved; without optimization a twentieth of them. Each ablated
 //! step is also run against its twin: the same seeds with the step kept, which must be green.
 //!
-//! Budgets, optimized and on one core: a minute for all that is not ignored, five more for ten
-//! thousand seeds of every scenario, which is
-//! (`cargo test --release --test patterns -- --ignored wal_swarm`).
+//! A release build also runs ten thousand seeds of every scenario, which takes five minutes.
 
 use crate::amount::amount;
 use crate::pattern::{Pattern, falls, hold, is_violated, plan, text};

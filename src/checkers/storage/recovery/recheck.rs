@@ -371,7 +371,8 @@ fn verify_invalid_refusal(cited: &[IndexedSignal], signals: &[Signal]) -> Result
         before.retain(
             |signal| !matches!(signal.what, SignalKind::Stated(by, Fact::Recovered(_)) if by != node),
         );
-        return ensure(!had_synced(&before, node, lsn), "the node had synced it");
+        // Records start at LSN 1, so corruption at 0 is never a torn write.
+        return ensure(lsn > 0 && !had_synced(&before, node, lsn), "the node had synced it");
     };
     let serves = matches!(signal.what,
         SignalKind::Stated(by, Fact::Recovered(_) | Fact::Logged { .. } | Fact::Applied(_)) if by == node);
