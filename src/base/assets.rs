@@ -88,7 +88,8 @@ impl Assets {
     }
 }
 
-#[cfg(all(test, live_assets))]
+#[cfg(live_assets)]
+#[cfg(test)]
 mod tests {
     use super::*;
     use std::{fs, path::Path};

@@ -74,6 +74,7 @@ pub(super) fn runs() -> impl Iterator<Item = (PathBuf, Plan, Run)> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn titles_of_charts_say_what_history_and_trace_say() {
     let (mut seen, mut wrong) = (BTreeSet::new(), Vec::new());
     for (path, plan, run) in runs() {
@@ -174,6 +175,7 @@ fn bank_code(run: &Run) -> i32 {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_exported_history_is_judged_like_its_run_or_told_what_can_be() {
     let mut counts = BTreeMap::new();
     let sets = [("checks", "[Linearizable, Idempotency]"), ("expect", "Holds")];

@@ -141,6 +141,7 @@ fn assert_all_violated(
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_property_is_violated_by_some_damage() {
     // The properties of `Rules` are the user's, and `rules.rs` violates each kind.
     let fixed = checkers::all().into_iter().filter(|entry| entry.name != "Rules");
@@ -153,6 +154,7 @@ fn every_property_is_violated_by_some_damage() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_documented_deadline_is_missed_by_a_delay() {
     let has_deadline = |info: &&checkers::PropertyInfo| {
         ["at most `within`", "at the latest `within`"].iter().any(|it| info.demands.contains(it))
@@ -220,6 +222,7 @@ const ALWAYS_DETECTED: &[(&str, &str, Damage, &str, &str)] = &[
 ];
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn damage_is_detected_at_every_node_and_effect() {
     let mut missed = Vec::new();
     for &(scenario, check, damage, label, property) in ALWAYS_DETECTED {

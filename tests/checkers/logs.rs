@@ -167,6 +167,7 @@ fn a_wrong_word_is_told_with_its_line_and_the_word_that_was_meant() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_run_is_judged_again_from_what_its_nodes_did() {
     let mut violated = 0;
     for (path, plan, run) in runs() {

@@ -157,6 +157,7 @@ fn a_choreographed_saga_has_every_complete_history_and_no_other() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn two_choreographed_sagas_interleave_in_every_way_and_no_other() {
     let expected = of_two(&choreographed(2));
     assert_eq!(expected.len(), 4 * 6);

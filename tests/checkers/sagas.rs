@@ -143,11 +143,13 @@ fn compare(deeds: &[Deed], length_max: usize, ends: &[Option<SagaOutcome>]) -> [
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_judge_is_the_definition_on_all_effects_of_three_steps_up_to_six_long() {
     compare(&[Do, Undo], 6, &[None, Some(Compensated)]);
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_judge_is_the_definition_with_bars_and_with_every_end() {
     let broken_by = compare(&[Do, Undo, Bar], 4, &ENDS);
     assert!(broken_by.iter().all(|&count| 0 < count), "a clause is never broken: {broken_by:?}");

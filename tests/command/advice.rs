@@ -54,6 +54,7 @@ const CASES: [Case; 28] = [
 ];
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn advice_that_is_printed_is_accepted_when_it_is_followed() {
     for (command, typed, [before, after]) in CASES {
         let with =

@@ -73,6 +73,7 @@ fn the_flag_and_the_section_are_the_same_run() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_sweep_with_chaos_does_not_depend_on_the_threads() {
     let folder = folder("chaos_threads");
     let sweep =

@@ -372,6 +372,7 @@ fn protocols() -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_starter_of_every_protocol_is_without_mistakes_and_runs_as_expected() {
     let folder = folder("starters");
     for protocol in protocols() {
@@ -389,6 +390,7 @@ fn the_starter_of_every_protocol_is_without_mistakes_and_runs_as_expected() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn each_starter_holds_and_without_one_step_it_fails_and_why_names_the_cure() {
     let folder = folder("starter_fails");
     // The bug of a system is in its architecture: see `system.rs`.
@@ -469,6 +471,7 @@ fn the_rules_that_a_starter_offers_as_comments_are_without_mistakes_too() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_settings_that_explain_prints_can_be_written_into_a_scenario() {
     for protocol in protocols() {
         let page = well(&["explain", &protocol]);
@@ -531,6 +534,7 @@ fn head(arguments: &[&str]) -> (String, Told) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_reader_who_has_seen_enough_ends_it_without_a_panic() {
     for arguments in [
         &["run", "scenarios", "--trace", "--seed", "3"][..],
@@ -549,6 +553,7 @@ fn a_reader_who_has_seen_enough_ends_it_without_a_panic() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_reader_who_leaves_early_changes_neither_the_answer_nor_what_is_kept() {
     let artifacts = folder("left_early").join("finds");
     let out = folder("left_early_out");

@@ -102,6 +102,7 @@ fn starts_fail_solutions_pass_and_typical_wrong_answers_fail() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn an_audit_finds_a_solution_that_fails_a_start_that_passes_and_a_wrong_answer_that_does() {
     let root = folder("audit_of_bad_ones");
     for (path, text) in built_in() {
@@ -209,6 +210,7 @@ fn a_mistake_is_shown_on_its_line() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_wrong_answer_tells_the_story_of_a_seed_that_can_be_run_again() {
     let desk = desk("story");
     replace(&desk.join("12_quorum/availability.ron"), "r: One, w: One", "r: Quorum, w: Quorum");
@@ -238,6 +240,7 @@ fn there_are_three_hints_one_at_a_time() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn watch_judges_again_when_a_file_is_saved_and_ends_when_all_is_solved() {
     let desk = desk("watch");
     let mut ids: Vec<String> = course().exercises.into_iter().map(|one| one.id).collect();
@@ -253,6 +256,7 @@ fn watch_judges_again_when_a_file_is_saved_and_ends_when_all_is_solved() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_grade_counts_parts_and_is_the_same_for_every_salt_that_is_the_same() {
     let desk = desk("grade");
     solve(&desk, "two_phase_blocking");
@@ -320,6 +324,7 @@ fn an_interrupted_grade_has_what_was_graded_and_leaves_the_rest_open() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn an_answer_that_fits_only_the_seeds_one_can_see_gets_no_points() {
     // A course of one exercise with a single visible seed, which a fixed time can hit by luck.
     let root = folder("lucky");

@@ -77,6 +77,7 @@ fn a_program_that_was_just_installed_has_its_scenarios_and_studies() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn run_takes_the_addresses_that_it_prints_and_names_the_next_step() {
     let home = folder("addresses");
     let last = |text: &str| text.lines().last().unwrap().to_owned();

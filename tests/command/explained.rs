@@ -83,6 +83,7 @@ fn every_word_that_a_table_is_made_of_has_a_page() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_label_on_a_screen_has_a_page_with_an_example() {
     let window = "two_phase_commit/coordinator_dies_in_the_window";
     let happy = "two_phase_commit/happy_path";
@@ -155,6 +156,7 @@ fn topics() -> Vec<(String, Vec<String>)> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_word_that_explain_lists_has_a_page() {
     let topics = topics();
     let kinds: Vec<&str> = topics.iter().map(|(kind, _)| kind.as_str()).collect();
@@ -217,6 +219,7 @@ fn assert_told(page: &str, form: SettingsSchema, seen: &mut Vec<&'static str>) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn explain_prints_the_meaning_of_every_setting() {
     let registry = Registry::built_in();
     let described = |protocol: &dyn ProtocolFactory| {
@@ -250,6 +253,7 @@ fn a_word_that_means_nothing_gets_a_suggestion() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_term_without_a_page_is_searched_for_and_the_offered_pages_exist() {
     assert_eq!(well(&["explain", "split", "brain"]), well(&["explain", "split brain"]));
     for (term, command) in [

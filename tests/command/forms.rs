@@ -162,6 +162,7 @@ fn blanks(text: &str) -> Vec<u8> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_kind_of_file_means_the_same_however_it_was_saved() {
     let home = folder("same");
     let typed: [Form; 2] =
@@ -348,6 +349,7 @@ fn answers_that_cannot_be_read_are_kept_and_never_taken_for_none() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn gradescope_gets_its_file_whatever_was_handed_in() {
     let home = folder("gradescope");
     let course = Course::read(&built_in()).map_err(|wrong| wrong.file).unwrap();

@@ -43,6 +43,7 @@ fn files(folder: &Path) -> BTreeSet<String> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn scenarios_of_one_name_have_folders_of_their_own() {
     let out = folder("names");
     let told = call(&["run", "scenarios", "--export", "history", "--out", out.to_str().unwrap()]).1;
@@ -63,6 +64,7 @@ fn histories(folder: &Path) -> usize {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_folder_holds_the_files_of_one_run_and_what_people_put_there() {
     let run = |out: &Path, more: &[&str]| {
         let told = call(&[&["run", "--out", out.to_str().unwrap()], more].concat());
@@ -90,6 +92,7 @@ fn a_folder_holds_the_files_of_one_run_and_what_people_put_there() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn what_failed_is_known_however_its_path_is_typed() {
     let out = folder("failed");
     let broken = ["--set", "ablate=[\"ForceDecision\"]", "-f", "json", "--out"];
@@ -123,6 +126,7 @@ fn what_failed_is_known_however_its_path_is_typed() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn failures_that_were_set_aside_with_the_first_release_still_are() {
     let out = folder("released");
     let arguments = [

@@ -212,6 +212,7 @@ fn it_runs_with_reports_and_holds_under_faults() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn each_of_its_steps_is_missed_when_it_is_left_out() {
     let json = well(&["ablate", "box_office", "-n", "300", "-f", "json"]);
     for (step, property) in
@@ -222,6 +223,7 @@ fn each_of_its_steps_is_missed_when_it_is_left_out() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn its_planted_bug_is_found_shrunk_explained_and_cured() {
     let seed = planted();
     let address = format!("{PLANTED}@{seed}");
@@ -250,6 +252,7 @@ fn its_planted_bug_is_found_in_some_order_and_without_it_there_is_none() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_commands_in_the_book_lead_to_its_bug_and_to_the_cure() {
     let page = fs::read_to_string(root().join("book/src/extending.md")).unwrap();
     let (_, commands) = page.split_once("```sh\n").unwrap();

@@ -161,6 +161,7 @@ fn a_violated_check_is_a_failure_with_its_story_and_its_command() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn equal_sweeps_write_equal_reports_and_a_merge_writes_the_same() {
     let home = folder("merged");
     let fixed = ["sweep", SWARM, "-n", "600", "--vary", "network.loss=0%,5%"];
@@ -194,6 +195,7 @@ fn equal_sweeps_write_equal_reports_and_a_merge_writes_the_same() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_report_is_red_if_and_only_if_the_command_is() {
     let home = folder("red");
     let junit = path(&home, "report.xml");
@@ -291,6 +293,7 @@ fn what_users_wrote_is_no_command_to_github() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn no_name_and_no_title_is_a_command_on_either_stream() {
     let home = folder("obeyed");
     let scenario = path(&home, "::error::c.ron");
@@ -340,6 +343,7 @@ fn no_name_and_no_title_is_a_command_on_either_stream() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_file_that_cannot_be_written_hides_no_failure() {
     let home = folder("beside");
     fs::write(home.join("taken"), "a file, and no folder").unwrap();
@@ -373,6 +377,7 @@ fn settings(home: &Path, text: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_profile_says_what_the_command_line_leaves_open() {
     let home = folder("profile");
     let text = r#"Pipelines(profiles: [
@@ -449,6 +454,7 @@ fn mistakes_in_settings_are_shown_where_they_stand() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_floor_that_is_not_met_is_undecided_and_one_of_nothing_is_a_mistake() {
     let home = folder("floors");
     let sweep =

@@ -67,6 +67,7 @@ fn behaviour_that_is_not_modelled_is_stated_with_the_result() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_shrunk_scenario_keeps_the_link_order_that_overrides_its_preset() {
     let shrunk = format!("{}/presets_shrunk.ron", env!("CARGO_TARGET_TMPDIR"));
     let failing = "tests/command/presets/kafka_2_without_faults.ron@1";

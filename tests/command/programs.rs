@@ -180,6 +180,7 @@ fn a_program_that_does_not_start_is_an_error_in_the_arguments() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_bad_reply_stops_the_sweep_and_names_the_seed() {
     let zero_timer = r#"echo '[{"do":"set_timer","type":"tick","after":0}]'"#;
     let many = r#"yes '{"do":"print","text":""},' | head -n 10001 | tr -d '\n' | sed 's/^/[/; s/,$/]/'; echo"#;

@@ -139,6 +139,7 @@ fn a_hang_shows_where_the_program_is_stuck() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn nondeterminism_is_reported_with_its_first_event() {
     for (fault, run) in [("entropy", "s.ron@1"), ("library", "")] {
         let Some(project) = Project::faulty(fault) else { return };
@@ -228,6 +229,7 @@ fn check_lab(lab: &str, skeleton_fails: &str, ablation: &str) -> Option<Project>
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_lab_on_idempotent_consumers_can_be_solved() {
     let lab = check_lab("idempotent-consumer", "2_lost_messages.ron", "3_crashes.ron -n 8");
     let Some(project) = lab else { return };
@@ -243,6 +245,7 @@ fn the_lab_on_idempotent_consumers_can_be_solved() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_lab_on_quorums_can_be_solved() {
     let lab =
         check_lab("quorum-register", "1_one_client.ron", "3_crashes.ron 2_concurrency.ron -n 20");
@@ -251,6 +254,7 @@ fn the_lab_on_quorums_can_be_solved() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_lab_on_two_phase_commit_can_be_solved() {
     check_lab("two-phase-commit", "1_no_faults.ron", "3_crashes.ron -n 20");
 }

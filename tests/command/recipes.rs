@@ -61,6 +61,7 @@ fn whole(folder: &Path) -> String {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_slurm_array_reports_what_one_machine_would() {
     let home = folder("slurm");
     fs::create_dir(home.join("tools")).unwrap();
@@ -81,6 +82,7 @@ fn a_slurm_array_reports_what_one_machine_would() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn parts_that_were_ended_are_merged_as_far_as_they_came() {
     let home = folder("ended");
     fs::create_dir(home.join("tools")).unwrap();
@@ -110,6 +112,7 @@ fn parts_that_were_ended_are_merged_as_far_as_they_came() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_kubernetes_job_reports_what_one_machine_would() {
     let home = folder("kubernetes");
     // Parts of an earlier run lie beside those of this one, and nobody takes them for its own.
@@ -157,6 +160,7 @@ fn a_kubernetes_job_reports_what_one_machine_would() {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "it waits for another process")]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_kubernetes_part_forwards_sigterm_to_its_sweep() {
     let home = folder("terminated");
     let job = Yaml::deserialize(Deserializer::from_str(&recipe("kubernetes.yml")).next().unwrap());

@@ -158,6 +158,7 @@ fn verdict(run: &Run, property: &str) -> &'static str {
 // The same bits.
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_scenario_replays_to_the_same_bits() {
     let mut files = Vec::new();
     scenarios(&Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"), &mut files);
@@ -295,6 +296,7 @@ fn a_scenario_file_that_changed_since_is_mentioned_and_not_run() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn what_is_no_run_is_refused_with_a_reason() {
     let file = recorded("damaged.run", HELPS, &[]);
     let columns = tampered(&file, "damaged1.run", |value| {
@@ -497,6 +499,7 @@ fn a_crash_is_aimed_at_steps_handlers_and_instants() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_message_that_is_delivered_first_is_what_happens_next() {
     let origin = plan(PARTITION, &[]);
     let was = run(&origin, 1);

@@ -92,6 +92,7 @@ fn interrupted(after: Duration, signal: &str, arguments: &[&str]) -> (Option<i32
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_long_command_ends_soon_and_tells_what_it_has() {
     let (swept, studied, shrunk) = (out("swept"), out("studied"), out("shrunk.ron"));
     let study = "scenarios/studies/abort_by_loss.ron";

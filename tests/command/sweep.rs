@@ -95,6 +95,7 @@ fn an_unoptimized_build_says_once_how_to_get_a_fast_one() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn one_two_and_seven_threads_give_the_same_bytes() {
     for format in ["human", "json", "jsonl"] {
         let with = |threads| {
@@ -179,6 +180,7 @@ fn merge_shows_the_error_of_a_part_whose_scenario_did_not_load() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn parts_of_different_sweeps_are_not_merged() {
     let part = |name: &str, more: &[&str]| {
         let arguments = ["sweep", HAPPY, "-n", "300", "-f", "jsonl"];
@@ -211,6 +213,7 @@ fn parts_of_different_sweeps_are_not_merged() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_part_without_blocks_is_as_good_as_the_others() {
     for part in ["1", "2", "3", "4"] {
         let slice = format!("slice:{part}/4");
@@ -220,6 +223,7 @@ fn a_part_without_blocks_is_as_good_as_the_others() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_part_that_was_damaged_is_refused_with_its_line() {
     let sweep = ["sweep", SWARM, "-n", "300", "-f", "jsonl", "--set", "ablate=[\"HoldLocks\"]"];
     let text = call("damaged", &sweep).stdout;
@@ -343,6 +347,7 @@ fn a_green_sweep_states_its_bound_and_that_it_is_no_proof() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_last_line_reproduces_the_smallest_failing_seed() {
     let told = call("next", &[&["sweep", SWARM, "-n", "300"][..], &BROKEN].concat());
     let last = told.stdout.lines().last().unwrap();
@@ -389,6 +394,7 @@ fn kept(folder: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_find_of_a_grid_is_kept_and_runs_again() {
     let home = fresh("artifacts").join("finds");
     let vary = ["--vary", "protocol.presume=Abort,Nothing", "--artifacts", home.to_str().unwrap()];

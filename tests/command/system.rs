@@ -87,6 +87,7 @@ fn a_sweep_finds_the_bug_of_the_starter_and_one_line_fixes_it() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn why_names_a_setting_of_a_component_and_leaves_handlers_alone() {
     let home = folder("why");
     call(&home, 0, "run failover.ron");
@@ -183,6 +184,7 @@ fn the_page_of_the_checkout_has_every_kind_of_link() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_matrix_leaves_out_the_idle_time_and_explore_refuses() {
     let home = folder("matrix");
     let cells = |run_for: &str| {

@@ -106,6 +106,7 @@ fn a_fault_without_effect_is_reported_once() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn shipped_scenarios_have_no_warnings() {
     assert_eq!(warnings("check", "scenarios", &[]), [""; 0]);
 }
@@ -164,6 +165,7 @@ fn checks_that_fail_on_correct_runs_are_reported() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn no_swarm_exercises_a_check_that_is_reported_as_inapplicable() {
     let with_settings = |name: &str| match name {
         "NoBlocking" | "CopyLag" => format!("{name}(limit: \"1s\")"),

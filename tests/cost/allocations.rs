@@ -80,6 +80,7 @@ fn per_hundred_events(pattern: &str) -> u64 {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn no_swarm_allocates_more_than_it_is_known_to() {
     let (mut worse, mut swarms) = (Vec::new(), 0);
     let folders = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios"))

@@ -45,6 +45,7 @@ fn grows_with_the_work(what: &str, once: Cost, ten_times: Cost) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_longer_run_and_more_clients_cost_what_they_do() {
     let length = |until: &str, end: &str| run(&[("workload.until", until), ("run.for", end)]);
     grows_with_the_work("length", length("3s", "3500ms"), length("30s", "30500ms"));
@@ -53,6 +54,7 @@ fn a_longer_run_and_more_clients_cost_what_they_do() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_protocol_allocates_in_proportion_to_the_length() {
     let folders = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios"))
         .expect("they are shipped");

@@ -36,6 +36,7 @@ fn run_within(megabytes: u64, scenario: &str, sets: &[&str], flags: &[&str]) -> 
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn an_outline_gives_the_same_screen_as_a_full_recording() {
     for scenario in ["two_phase_commit/swarm", "wal/swarm", "raft/swarm"] {
         let mut crashes = 0;
@@ -75,6 +76,7 @@ fn ten_minutes_of_event_sourcing_fit_in_300_megabytes() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn ten_thousand_choreographed_orders_fit_in_300_megabytes() {
     let sets = ["workload.until=255s", "run.for=258s"];
     let output = run_within(300, "saga_choreography/happy_path", &sets, &["--format", "jsonl"]);
@@ -84,6 +86,7 @@ fn ten_thousand_choreographed_orders_fit_in_300_megabytes() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn multiplying_messages_stop_the_run_with_an_explanation() {
     let copies = "faults=[(id: \"copies\", when: EachMessage(chance: \"100%\"), \
                   do: Duplicate(copies: 200))]";

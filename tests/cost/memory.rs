@@ -66,6 +66,7 @@ fn twenty_times_as_long() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_sweep_holds_no_more_for_more_seeds_and_longer_runs() {
     sixteen_times_the_seeds();
     twenty_times_as_long();

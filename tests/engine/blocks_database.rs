@@ -490,6 +490,7 @@ fn nothing_is_lost_torn_or_forgotten_when_nothing_goes_wrong() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn nothing_is_lost_torn_or_forgotten_through_crashes() {
     for config in variants() {
         let mut world = world(config, crashing());

@@ -185,6 +185,7 @@ fn assert_sane(run: &Run) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn time_never_goes_back_and_nothing_runs_on_a_node_that_is_down_or_paused() {
     let plan = swarm();
     let mut runner = plan.runner();

@@ -136,6 +136,7 @@ fn every_family(test: impl Fn(&mut Report, &str, &[u64])) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn words_of_neighbouring_names_are_uniform() {
     every_family(|report, family, words| {
         let mut sorted: Vec<f64> = words.iter().map(|&word| unit(word)).collect();
@@ -151,6 +152,7 @@ fn words_of_neighbouring_names_are_uniform() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_byte_of_a_word_takes_every_value_equally_often() {
     every_family(|report, family, words| {
         for byte in 0..8 {
@@ -164,6 +166,7 @@ fn every_byte_of_a_word_takes_every_value_equally_often() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_bit_of_a_word_is_a_fair_coin() {
     every_family(|report, family, words| {
         for bit in 0..64 {
@@ -175,6 +178,7 @@ fn every_bit_of_a_word_is_a_fair_coin() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn words_of_neighbouring_names_are_independent() {
     every_family(|report, family, words| {
         for lag in 1..=16 {
@@ -193,6 +197,7 @@ fn words_of_neighbouring_names_are_independent() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn triples_of_neighbouring_names_fill_the_cube() {
     every_family(|report, family, words| {
         let mut counts = [0; 512];
@@ -205,6 +210,7 @@ fn triples_of_neighbouring_names_fill_the_cube() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn differences_of_neighbouring_names_are_uniform() {
     every_family(|report, family, words| {
         for (what, combine) in [

@@ -81,6 +81,7 @@ fn a_swarm_is_mixed_and_every_other_scenario_is_measured_by_default() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_mix_is_the_portfolio_and_a_seed_has_the_same_weather_everywhere() {
     let hashes = |weather: &str| {
         let plan = plan(SWARM, &[("weather", weather)]);
@@ -97,6 +98,7 @@ fn the_mix_is_the_portfolio_and_a_seed_has_the_same_weather_everywhere() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn pct_makes_about_two_messages_late_and_moves_no_other() {
     let (mut late, mut same) = (0, 0);
     for seed in 1..=40 {
@@ -130,6 +132,7 @@ fn pos_spreads_latencies_over_decades_and_ends_with_the_healing() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn swizzled_links_hold_messages_and_let_them_go_at_once() {
     let held = (1..=40).filter(|&seed| {
         let mut at_once: BTreeMap<Time, u32> = BTreeMap::new();
@@ -145,6 +148,7 @@ fn swizzled_links_hold_messages_and_let_them_go_at_once() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn two_phase_commit_survives_every_weather() {
     let seeds = amount(30, 300, 3_000);
     for weather in ALONE {
@@ -163,6 +167,7 @@ const CLEAN: [(&str, &str); 2] =
     [("network", r#"(latency: Uniform("1ms", "3ms"))"#), ("faults", "[]")];
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn mixed_weather_alone_finds_what_measured_latencies_never_show() {
     for step in ["StayInDoubt", "WaitToAnswer", "AwaitEveryAck"] {
         let falls = |weather: &str| {

@@ -155,6 +155,7 @@ fn retold(name: &str) -> (String, usize) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_transcript_is_what_its_command_prints() {
     let (mut wrong, mut count) = (Vec::new(), 0);
     for name in files(".md").into_iter().filter(|name| !name.starts_with("reference/")) {
@@ -200,6 +201,7 @@ fn figures() -> Vec<(String, String, String, String)> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_figure_is_what_its_run_draws() {
     let folder = folder("figures");
     let figures = figures();

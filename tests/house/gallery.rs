@@ -623,6 +623,7 @@ fn every_protocol_has_a_run_in_the_gallery() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_face_of_every_protocol_comes_first_and_names_its_violation_and_fault() {
     for (protocol, runs) in RUNS {
         let Shown { scenario, seed, face, .. } = runs[0];
@@ -657,6 +658,7 @@ fn the_face_of_every_protocol_comes_first_and_names_its_violation_and_fault() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_gallery_is_what_is_made_today() {
     let made = gallery();
     let bytes: usize = made.values().map(String::len).sum();

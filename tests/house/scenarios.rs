@@ -79,6 +79,7 @@ fn no_scenario_has_a_setting_or_a_fault_without_effect() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_planned_fault_happens_with_the_default_seed() {
     for path in files() {
         let plan = plan(&path);

@@ -32,6 +32,7 @@ fn broken_with(pattern: &str, sets: &[(&str, &str)]) -> BTreeSet<&'static str> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn who_recognises_a_request_keeps_every_promise() {
     let patterns = [
         "backup_restore",

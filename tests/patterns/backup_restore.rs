@@ -115,6 +115,7 @@ fn recovery_takes_the_downtime_three_messages_and_the_reading_of_the_backup() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_restore_loses_the_transfers_of_half_an_interval_on_average() {
     let lost = r#"[(id: "lost", when: Times(count: (1, 1), within: ("200ms", "400ms")),
         do: Crash(node: Node("s1"), down: "1us", disk: Wipe, cut: Boundary))]"#;
@@ -173,6 +174,7 @@ fn counted(crashes: u16) -> (u32, u32) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn in_every_order_the_restored_ledgers_agree() {
     assert_eq!(counted(0), (145_843, 30));
 }
@@ -184,6 +186,7 @@ fn in_every_order_with_a_crash_the_restored_ledgers_agree() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn without_fifo_or_channel_contents_some_order_restores_ledgers_that_disagree() {
     for (step, property) in
         [("DeliverInOrder", "ledgers."), ("RestoreChannels", "ledgers.in_flight")]

@@ -76,6 +76,7 @@ fn explore(sets: &[(&str, &str)], operations: usize, bounds: [u16; 4]) -> (u32, 
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_small_table_is_exhausted_with_a_crash_and_no_order_of_events_breaks_it() {
     assert_eq!(explore(&[], 1, [0, 0, 0, 0]), (1_601, 3_575, 32));
     assert_eq!(explore(&[], 2, [0, 0, 0, 0]), (68_581, 194_115, 45));
@@ -153,6 +154,7 @@ fn mean(values: &[f64]) -> (f64, f64) {
 /// poll comes evenly between nothing and T after a write is begun; one that comes while the write is
 /// being forced, for f, waits for the disk and sees it. So it takes (T - f)²/2T more on average.
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_lag_equals_the_closed_form() {
     let calm = ("2/s", "500s", r#"run: (for: "505s")"#);
     let milliseconds =
@@ -181,6 +183,7 @@ fn the_lag_equals_the_closed_form() {
 /// Whoever loses the source loses what was under way: writes at rate r, behind by L, are Poisson
 /// with mean and variance rL.
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn changes_lost_with_the_source_are_poisson_of_rate_times_lag() {
     const TRIALS: u64 = 400;
     let polled = r#"capture: Polling(by: Version, every: "100ms"), batch_max: 1000,"#;
@@ -203,6 +206,7 @@ fn changes_lost_with_the_source_are_poisson_of_rate_times_lag() {
 
 /// While nobody reads it, a log grows by what is written: looked at when the reader comes back.
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_log_that_waits_for_its_reader_grows_by_rate_times_outage() {
     const TRIALS: u64 = 50;
     let kept = |down: &str| -> f64 {

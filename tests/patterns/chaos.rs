@@ -90,6 +90,7 @@ fn chaos_finds_nothing_in_a_correct_protocol() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn chaos_catches_rare_omissions_without_written_faults() {
     for (path, step, property) in [
         ("two_phase_commit/swarm", "RestoreLocks", "conservation"),
@@ -161,6 +162,7 @@ fn injections(plan: &Plan, seed: u64) -> Vec<(String, u64, String)> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn omitting_a_step_or_a_kind_leaves_the_other_timed_faults_of_a_seed_unchanged() {
     let crashes = |sets: &[(&str, &str)]| -> Vec<_> {
         let plan = with_chaos("two_phase_commit/swarm", sets);
@@ -209,6 +211,7 @@ fn every_outage_ends_when_the_quiet_tail_begins() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn chaos_stays_within_the_budget() {
     let plan = with_chaos("two_phase_commit/swarm", &[("budget", "AtMost(unavailable: 1)")]);
     let mut crashes = 0;
@@ -258,6 +261,7 @@ fn a_scenario_without_a_quiet_tail_gets_one() {
 
 /// The brokers of these protocols share one sync among queued forces, which can fail too.
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_frozen_chaos_run_repeats_every_delivery_and_crash() {
     let events = |run: &Run| -> Vec<_> {
         let kept = [TraceKind::Deliver, TraceKind::Crash, TraceKind::Pause];

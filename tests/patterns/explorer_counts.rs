@@ -162,6 +162,7 @@ fn commitment_by_reliable_broadcast_has_4284_states_at_depth_19_and_never_blocks
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn forwarding_after_deciding_lets_two_decide_differently() {
     let report = of_size("late_forward_commitment", 3);
     assert!(properties(&report).contains(&"atomic_commit.agreement"), "{:?}", properties(&report));

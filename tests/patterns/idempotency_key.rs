@@ -85,6 +85,7 @@ fn budgets(crashes: u16, firings: u32) -> Budgets {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn small_configurations_are_exhausted_and_no_order_of_events_breaks_them() {
     assert_eq!(explore("small_key", 3, budgets(0, 0)), (10_562, 24_408, 28));
     assert_eq!(explore("small_key", 2, budgets(1, 1)), (29_099, 96_931, 29));
@@ -166,6 +167,7 @@ fn counted(run: &Run) -> [u64; 3] {
 /// of its requests arrive, and without a key each of them is a charge: a share of b is charged twice
 /// or more. With a key none is. Within four standard deviations.
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn sends_deliveries_and_double_charges_equal_their_closed_forms() {
     const RUNS: u64 = 4_000;
     let n = RUNS as f64;

@@ -83,6 +83,7 @@ fn mean(values: &[f64]) -> (f64, f64) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn twenty_clients_make_as_many_calls_as_the_published_simulator_counts() {
     for (pause, published, backoff) in TABLE {
         let (mean, error) = mean(&calls(20, backoff, &normal(), RUNS));
@@ -167,6 +168,7 @@ fn looped(clients: usize, pause: Pause, dice: &mut Dice) -> f64 {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_loop_written_apart_counts_as_many_calls() {
     let mut dice = Dice(7);
     for (clients, (pause, _, backoff)) in TABLE.into_iter().flat_map(|row| [(12, row), (20, row)]) {

@@ -77,6 +77,7 @@ fn nor_of_a_shared_database_that_is_split_by_events() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn without_any_one_step_the_property_that_its_doc_names_falls() {
     MIGRATION.assert_every_step_bears_load(|step| match step {
         "ForcePhase" => "a_phase_is_forgotten",

@@ -85,6 +85,7 @@ fn three_puts_leave_two_siblings_with_dots_and_three_without() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn with_the_same_wrong_clocks_hybrid_ones_lose_nothing_and_others_do() {
     let lost = |clock| {
         let name = "multi_master/skewed_clocks_lose_the_later_write";

@@ -86,6 +86,7 @@ impl Watch {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn sends_and_deliveries_under_loss_equal_their_closed_forms() {
     for (requests, answers) in [(10, 10), (30, 0), (0, 30), (20, 40)] {
         let lost = |id: &str, percent: u32, label: &str| {

@@ -42,6 +42,7 @@ fn stage(step: &str) -> &'static str {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn without_any_one_step_the_property_that_its_doc_names_falls() {
     REPLICAS.assert_every_step_bears_load(stage);
 }

@@ -85,6 +85,7 @@ fn a_writer_and_two_readers_are_exhausted_and_no_order_breaks_the_register() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn without_the_write_back_some_order_shows_the_new_value_and_then_the_old_and_so_does_its_script() {
     // Coordinators apart from replicas: a message of a node to itself cannot be late in time.
     let text = r#"Scenario(
@@ -122,6 +123,7 @@ fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_seed_of_the_inversion_shrinks_to_a_writer_and_two_reads() {
     let registry = Registry::built_in();
     for name in ["inversion_without_write_back", "inversion_with_late_read_repair"] {

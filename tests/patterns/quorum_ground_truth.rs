@@ -326,6 +326,7 @@ fn choose(n: u32, k: u32) -> f64 {
 
 /// Bailis and others, equation 2: p = C(N − W, R) / C(N, R), and p^k beyond k versions.
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn reads_of_random_quorums_are_behind_by_as_many_versions_as_the_closed_form_says() {
     for (n, r, w) in [(3, 1, 1), (3, 1, 2), (5, 2, 2), (5, 1, 3), (4, 2, 1)] {
         let behind = versions_behind(n, r, w);
@@ -398,6 +399,7 @@ fn a_quorum_is_available_as_often_as_the_binomial_sum_says() {
 
 /// The mean of the k-th of N exponential spans is H(N) − H(N − k) times their mean.
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn waiting_for_k_of_n_takes_as_long_as_order_statistics_say() {
     let harmonic = |n: u32| (1..=n).map(|i| 1.0 / f64::from(i)).sum::<f64>();
     for (n, k) in [(3, 1), (3, 2), (3, 3), (5, 2), (5, 4)] {
@@ -436,6 +438,7 @@ fn loses(gap: f64, bound: f64) -> f64 {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_later_write_loses_as_often_as_uniform_offsets_of_coordinators_say() {
     const SEEDS: u64 = 20_000;
     for gap in [0_u32, 20, 50, 100, 150, 199, 200, 250] {
@@ -475,6 +478,7 @@ fn the_later_write_loses_as_often_as_uniform_offsets_of_coordinators_say() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_later_write_loses_as_often_as_uniform_offsets_of_clients_say() {
     let plan = plan(
         r#"Scenario(
@@ -524,6 +528,7 @@ fn held(run: &Run) -> Vec<i64> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn of_k_concurrent_writes_the_last_one_wins_or_all_stay_as_siblings() {
     for k in 2..=5 {
         for (order, kept) in [("CoordinatorClock", 1), ("VersionVectors", k)] {

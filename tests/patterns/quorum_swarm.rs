@@ -69,6 +69,7 @@ fn stage(step: &str) -> &'static str {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn without_any_one_step_the_property_that_its_doc_names_falls() {
     QUORUM.assert_every_step_bears_load(stage);
 }

@@ -54,11 +54,13 @@ fn swarm_for(step: &str) -> &'static str {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn random_faults_find_every_omitted_step() {
     RAFT.assert_every_step_bears_load(swarm_for);
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_omitted_step_shrinks_to_at_most_two_screens() {
     for step in &steps() {
         let swarm = swarm_for(step.name);
@@ -78,6 +80,7 @@ fn every_omitted_step_shrinks_to_at_most_two_screens() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn random_faults_find_a_lease_that_outlasts_the_election_timeout() {
     let plan = RAFT.scenario("swarm_leases", &[("clocks.drift_max", "300000ppm")]);
     let mut runner = plan.runner();
@@ -85,6 +88,7 @@ fn random_faults_find_a_lease_that_outlasts_the_election_timeout() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn no_pair_of_omitted_steps_makes_a_node_panic() {
     let steps = steps();
     for (position, first) in steps.iter().enumerate() {

@@ -73,6 +73,7 @@ fn storms(clients: u32, remedy: (&str, &str)) -> usize {
 
 /// As in `studies/storm_by_load.ron`: the server can do as much as ten of these clients ask for.
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_remedy_but_backoff_ends_a_storm_and_none_adds_capacity() {
     let backoff = r#"Exponential(base: "250ms", cap: "2s", jitter: Full)"#;
     for retry in ["Immediate", backoff] {
@@ -157,6 +158,7 @@ fn waits(work: &str, clients: u32, seeds: u64, seconds: u32) -> Vec<f64> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn clients_wait_as_long_as_queueing_theory_says() {
     let (loads, seeds, seconds): (&[u32], _, _) =
         if cfg!(debug_assertions) { (&[5, 8], 8, 100) } else { (&[5, 6, 7, 8, 9], 40, 1_000) };

@@ -43,6 +43,7 @@ fn stage(step: &str) -> &'static str {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn without_any_one_step_the_property_that_its_doc_names_falls() {
     SAGAS.assert_every_step_bears_load(stage);
 }
@@ -176,6 +177,7 @@ fn messages_equal_the_closed_form() {
 
 /// Where each of n − 1 steps refuses with probability p, a share of (1 − p)^(n − 1) succeeds.
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn successes_equal_the_closed_form() {
     for (n, percent) in [(2, 10), (3, 30), (5, 10), (6, 20)] {
         let text = format!(

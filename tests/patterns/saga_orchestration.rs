@@ -113,6 +113,7 @@ fn messages_equal_the_closed_form() {
 
 /// Where each of n steps refuses with probability p, a share of (1 − p)^n succeeds.
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn successes_equal_the_closed_form() {
     for (n, percent) in [(1, 30), (2, 10), (3, 30), (5, 10), (8, 5)] {
         let text = format!(
@@ -249,6 +250,7 @@ const PESSIMISTIC: &str = r#"[
 ]"#;
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn each_countermeasure_lowers_its_anomaly_and_has_its_price() {
     let parked = r#"(timeout: "20ms", attempts_max: 3)"#;
     let table = [

@@ -84,6 +84,7 @@ fn nothing_that_two_phase_commit_promises_breaks_and_everything_is_put_to_the_te
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn coordinators_and_participants_crash_inside_the_window() {
     let window = r#"(id: "window", when: Before(event: Step("ForceDecision"), nth: 5), do: Crash(node: Actor, down: "300ms"))"#;
     let doubt = r#"(id: "doubt", when: After(event: Step("ForcePromise"), nth: 7), do: Crash(node: Actor, down: "300ms"))"#;
@@ -109,6 +110,7 @@ fn first_fall(step: &StepInfo) -> Option<u64> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn without_any_one_step_the_property_that_its_doc_names_falls() {
     let registry = Registry::built_in();
     let protocol = registry.protocols().find(|protocol| protocol.name() == "TwoPhaseCommit");

@@ -66,6 +66,7 @@ fn collect_unreadable(plan: &Plan, name: &str, events: u64, found: &mut BTreeMap
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn shipped_scenarios_print_no_field_dump_packed_number_or_node_index() {
     let (mut found, mut scenarios) = (BTreeMap::new(), 0);
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");

@@ -57,6 +57,7 @@ fn counts(plan: &Plan, bounds: Bounds) -> (u32, u32) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn no_crash_takes_what_anyone_knows() {
     let budgets = [(1, 0), (1, 1), (2, 0), (2, 1), (1, 2), (2, 2), (3, 2), (3, 3)];
     let counted =

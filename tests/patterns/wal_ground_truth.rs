@@ -64,6 +64,7 @@ fn mean(values: &[f64]) -> f64 {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn group_commit_is_the_renewal_reward_process_that_it_should_be() {
     const WRITES: u32 = if cfg!(debug_assertions) { 200_000 } else { 400_000 };
     let force_ms = 2.0;
@@ -149,6 +150,7 @@ fn a_page_costs_a_seek_and_a_change_in_the_log_costs_none() {
 
 #[test]
 #[expect(clippy::disallowed_types, reason = "this is about wall time")]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_log_of_100_000_changes_is_recovered_well_within_a_second() {
     const CHANGES: u64 = 100_000;
     let workload = format!(

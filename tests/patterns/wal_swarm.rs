@@ -221,6 +221,7 @@ fn unbroken(plan: &Plan, seed: u64) -> Run {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn recovery_may_crash_between_any_two_effects_and_comes_to_the_same() {
     let mut last_before_a_crash = BTreeSet::new();
     // How many boots were cut before they had told what they recovered, and how many after.
@@ -250,6 +251,7 @@ fn recovery_may_crash_between_any_two_effects_and_comes_to_the_same() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn recovery_may_crash_while_it_reads_and_while_it_syncs() {
     let mut last_before_a_crash = BTreeSet::new();
     // The second boot is at 116 ms, the third 5 ms after the crash of the second.

@@ -43,6 +43,7 @@ fn wrong(arguments: &[&str]) -> String {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_step_of_two_phase_commit_is_missed_under_every_presumption_and_the_book_says_so() {
     let vary = "protocol.presume=Nothing,Abort,Commit,Mixed";
     let (code, table, stderr) =
@@ -76,6 +77,7 @@ fn finds(step: &str, property: &str, seeds: u64) -> Vec<u64> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn what_is_counted_is_what_the_seeds_show() {
     let steps = ["--step", "ForceDecision", "--step", "ForceOutcome"];
     let arguments = [&[SWARM, "-n", "60", "--format", "json"][..], &steps].concat();
@@ -104,6 +106,7 @@ fn a_step_that_nobody_misses_fails_the_command() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn another_property_that_falls_does_not_make_a_step_caught() {
     let cases = [
         ("ForcePromise", "durability", "conservation"),
@@ -141,6 +144,7 @@ fn a_scenario_that_is_red_with_every_step_in_place_fails_the_command() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_step_that_a_variant_does_without_is_shown_and_fails_nothing() {
     let abort = ["two_phase_commit", "--set", "protocol.presume=Abort", "-n", "20"];
     let steps = ["--step", "ForceCollecting", "--step", "HoldLocks"];
@@ -153,6 +157,7 @@ fn a_step_that_a_variant_does_without_is_shown_and_fails_nothing() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_protocol_has_two_spellings_and_threads_change_nothing() {
     let rest = ["-n", "40", "--step", "StayInDoubt", "--step", "ForcePromise"];
     let with = |name, jobs| {

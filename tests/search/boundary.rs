@@ -29,6 +29,7 @@ fn vary_ends_with_a_table_of_all_cells() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_plain_sweep_confirms_both_sides_of_a_boundary() {
     for (path, range) in [("protocol.lease", "50ms..2s"), ("faults.pause.do.for", "1ms..600ms")] {
         let search = format!("{SWEEP} --boundary {path}={range}");

@@ -41,6 +41,7 @@ fn failures(text: &str, omitted: Option<&str>, seeds: u64) -> BTreeMap<Fingerpri
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn an_omitted_step_has_few_fingerprints() {
     let registry = Registry::built_in();
     let protocol = registry.protocols().find(|protocol| protocol.name() == "TwoPhaseCommit");
@@ -51,6 +52,7 @@ fn an_omitted_step_has_few_fingerprints() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn one_bug_has_one_fingerprint_per_property_however_many_values_its_witness_lists() {
     let found = failures(include_str!("two_changes_have_one_number.ron"), None, 100);
     let properties: Vec<&str> = found.keys().map(|one| one.property.as_str()).collect();

@@ -117,6 +117,7 @@ fn the_number_of_cells_is_that_of_the_diagram() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn no_single_fault_and_no_sampled_pair_breaks_two_phase_commit() {
     for presume in PRESUMPTIONS {
         let plan = plan(&[("protocol.presume", presume), ("workload.clients", "2")]);
@@ -134,6 +135,7 @@ fn no_single_fault_and_no_sampled_pair_breaks_two_phase_commit() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_missing_step_shows_in_the_matrix() {
     let cases = [
         ("Abort", "ForcePromise", "durability", 2),
@@ -189,6 +191,7 @@ fn no_single_fault_breaks_a_log_and_a_missing_force_shows() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_file_of_a_cell_gives_the_verdict_of_the_cell() {
     let ablate = r#"["ForceDecision"]"#;
     let plans = [
@@ -309,6 +312,7 @@ fn folder(name: &str) -> PathBuf {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_map_tells_the_same_as_its_data() {
     let (code, screen, _) = splitbrain(&["matrix", HAPPY]);
     assert_eq!(code, Some(0), "{screen}");
@@ -332,6 +336,7 @@ fn the_map_tells_the_same_as_its_data() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_planted_bug_exits_with_1_and_the_command_shows_it_again() {
     let folder = folder("planted");
     let file = folder.join("cell.ron").display().to_string();
@@ -352,6 +357,7 @@ fn a_planted_bug_exits_with_1_and_the_command_shows_it_again() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn what_the_scenario_expects_to_fall_may_fall() {
     let ablate = ["--set", "ablate=[\"ResendDecision\"]"];
     let (code, screen, _) = splitbrain(&[&["matrix", HAPPY][..], &ablate].concat());
@@ -404,6 +410,7 @@ fn the_picture_is_an_svg_with_a_square_for_every_place_that_has_a_cell() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn bad_flags_are_refused_with_reasons() {
     let cases: &[(&[&str], &str)] = &[
         (&["matrix"], "SCENARIO"),

@@ -65,6 +65,7 @@ fn swept(plan: &Plan) -> SweepResult {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_sweep_finds_every_planted_bug_and_nothing_in_the_sound_variants() {
     for bug in &BUGS {
         let sound = swept(&swarm(bug.sound, bug.checks));
@@ -209,6 +210,7 @@ fn fails_when_sound(bug: &Bug, mut draft: Draft) -> Vec<Fingerprint> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn failing_seeds_shrink_to_a_few_faults_all_needed_that_the_sound_variant_survives() {
     for bug in &BUGS {
         for (seed, wanted) in failures(bug, 8) {

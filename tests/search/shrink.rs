@@ -107,6 +107,7 @@ fn smaller(draft: &Draft) -> Vec<Draft> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_failure_of_every_ablated_step_shrinks_to_a_handful_and_is_minimal() {
     for step in Step::ALL {
         let plan = without(step.name);
@@ -206,6 +207,7 @@ fn frozen_otherwise(plan: &Plan, seeds: Range<u64>) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_frozen_run_is_the_run() {
     for weather in ["Measured", "Mixed"] {
         let plan = plan(
@@ -341,6 +343,7 @@ fn shrinking_never_makes_more_of_what_is_odd() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_crash_at_an_effect_stays_there_where_nodes_also_tell_themselves() {
     let cut = "siblings_are_kept";
     let plan = shipped().into_iter().find(|plan| plan.name == cut).expect("it is shipped");

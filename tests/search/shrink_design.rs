@@ -142,6 +142,7 @@ fn audit_shipped(first: usize, stride: usize) -> usize {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_sample_of_the_shipped_failures_keeps_its_design() {
     assert!(audit_shipped(3, 10) >= 20);
 }
@@ -214,6 +215,7 @@ fn settings_stay_as_written() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn an_outage_is_not_replaced_by_a_burst_of_requests() {
     let text = shipped_text("retry_storm/the_outage_ends_and_the_storm_stays");
     let registry = Registry::built_in();
@@ -226,6 +228,7 @@ fn an_outage_is_not_replaced_by_a_burst_of_requests() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_backoff_does_not_become_a_computation_that_outlasts_the_lease() {
     let text = r#"Scenario(
         title: "A lock holder is cut off",

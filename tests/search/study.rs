@@ -128,6 +128,7 @@ fn told(study: &str, out: &Path, more: &[&str]) -> (String, BTreeMap<String, Str
 // Equal bytes.
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn one_two_and_seven_threads_give_the_same_bytes() {
     let home = folder("threads");
     let study = small(&home);
@@ -148,6 +149,7 @@ fn one_two_and_seven_threads_give_the_same_bytes() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_study_that_lost_some_cells_and_half_a_line_is_completed_to_the_same_bytes() {
     let home = folder("resumed");
     let study = small(&home);
@@ -168,6 +170,7 @@ fn a_study_that_lost_some_cells_and_half_a_line_is_completed_to_the_same_bytes()
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_kept_cell_is_believed_unless_its_runs_changed_or_a_fresh_start_is_wanted() {
     let home = folder("kept");
     let study = small(&home);
@@ -200,6 +203,7 @@ fn wait_for_cells(child: &mut Child, out: &Path, cells: usize) {
 
 #[cfg(unix)]
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_user_who_interrupts_keeps_what_is_complete_and_goes_on_later() {
     let home = folder("interrupted");
     let study = small(&home);
@@ -269,6 +273,7 @@ fn compared(name: &str, seeds: u64) -> Vec<(String, f64, f64, u64, Unit)> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn lost_messages_abort_as_often_as_the_closed_form_says() {
     let compared = compared("abort_by_loss.ron", 2_000);
     assert_eq!(compared.len(), 28);
@@ -313,6 +318,7 @@ fn assert_fits(name: &str, seeds: u64, count: usize) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn staleness_fades_as_the_closed_form_says() {
     assert_fits("staleness_over_time.ron", 10, 40);
     let study = study("staleness_over_time.ron");
@@ -328,17 +334,20 @@ fn staleness_fades_as_the_closed_form_says() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn waiting_for_k_of_n_replicas_takes_as_long_as_the_closed_form_says() {
     assert_fits("quorum_latency.ron", 40, 12);
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn availability_and_staleness_in_versions_are_those_of_the_closed_forms() {
     assert_fits("quorum_availability.ron", 1_000, 24);
     assert_fits("staleness_in_versions.ron", 10, 21);
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_last_write_loses_the_later_one_as_often_as_clocks_of_either_law_say() {
     assert_fits("lost_to_uniform_clocks.ron", 1_000, 7);
     assert_fits("lost_to_normal_clocks.ron", 1_000, 7);
@@ -356,6 +365,7 @@ fn three_puts_leave_two_siblings_with_dots_and_three_without() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_scan_looks_at_each_deleted_row_too() {
     assert_fits("deleted_rows.ron", 4, 12);
 }
@@ -367,6 +377,7 @@ fn writes_grow_with_the_masters_and_the_way_to_them_stays_as_long_as_it_is() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn an_answer_reads_half_of_the_events_between_two_snapshots() {
     assert_fits("replay_by_snapshots.ron", 3, 4);
 }
@@ -386,6 +397,7 @@ fn a_store_grows_by_all_events_of_each_deposit() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_failover_loses_the_lag_and_reads_grow_with_replicas_as_the_closed_forms_say() {
     assert_fits("replicas_lost_by_lag.ron", 200, 12);
     assert_fits("replicas_throughput.ron", 3, 6);
@@ -397,6 +409,7 @@ fn a_crash_leaves_as_many_rows_apart_as_writes_were_between_two_stores() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn fan_out_and_hedging_change_the_tail_as_the_closed_forms_say() {
     assert_fits("tail_by_fan_out.ron", 8, 5);
     assert_fits("hedged_requests.ron", 20, 10);
@@ -408,6 +421,7 @@ fn column(all: &[CellResult], measure: usize) -> Vec<f64> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_composed_report_is_the_freshest_and_depends_most_on_the_owners() {
     let (cells, all) = measured(&study("one_report.ron"), 2);
     let [latency, stale, load, answered] = [0, 1, 2, 3].map(|measure| column(&all, measure));
@@ -434,6 +448,7 @@ fn only_a_shared_database_spreads_a_crash_or_a_report_to_the_catalog() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn retries_send_and_arrive_as_often_as_the_closed_forms_say() {
     assert_fits("idempotency_retries.ron", 2_000, 48);
 }
@@ -511,6 +526,7 @@ fn a_study_that_differs_from_its_closed_form_fails() {
 // What is shipped.
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_shipped_study_runs_and_its_charts_show_every_cell() {
     for path in shipped() {
         let out = folder("shipped").join(Path::new(&path).file_stem().unwrap());
@@ -555,6 +571,7 @@ fn shows(svg: &str, study: &Study, nth: usize, cells: usize, path: &str) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn folders_of_scenarios_are_run_without_the_studies_in_them() {
     let output = call(&["check", "scenarios"]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
@@ -646,6 +663,7 @@ fn a_scenario_that_is_not_there_and_seeds_beyond_the_last_are_refused() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_study_of_a_scenario_file_equals_the_one_with_the_scenario_inside() {
     let home = folder("file");
     let study = small(&home);

@@ -198,6 +198,7 @@ fn by_hand(
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn what_is_said_of_a_setting_is_what_the_scenario_does_with_it_under_its_seed() {
     let scenarios = [
         include_str!("../../scenarios/two_phase_commit/partition.ron"),

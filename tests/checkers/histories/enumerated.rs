@@ -192,6 +192,7 @@ fn table(enumeration: &Enumeration) -> String {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_small_history_is_judged_as_the_definitions_say_and_breaks_what_it_breaks() {
     let mut told = String::new();
     for kind in ObjectKind::ALL {
@@ -230,6 +231,7 @@ fn legal(kind: ObjectKind, choices: &mut Choices) -> Vec<Transaction> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn legal_histories_with_one_answer_changed_are_judged_as_the_definitions_say() {
     for kind in ObjectKind::ALL {
         let mut choices = Choices(11);

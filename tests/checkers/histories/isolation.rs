@@ -365,6 +365,7 @@ fn some(kind: ObjectKind, choices: &mut Choices) -> Vec<Transaction> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_level_is_judged_as_its_definition_says() {
     for kind in ObjectKind::ALL {
         let (mut choices, mut broken) = (Choices(7), BTreeMap::new());

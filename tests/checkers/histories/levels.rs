@@ -176,6 +176,7 @@ fn short_shapes() -> Vec<Shape> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn all_pairs_of_transactions_agree_with_the_definitions() {
     for kind in ObjectKind::ALL {
         let cases = enumerate(kind, &short_shapes(), 2, &[End::Committed]);
@@ -229,6 +230,7 @@ fn random_case(kind: ObjectKind, choices: &mut Choices) -> Case {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn random_histories_of_up_to_five_transactions_agree_with_the_definitions() {
     for kind in ObjectKind::ALL {
         let mut choices = Choices(41);

@@ -111,6 +111,7 @@ fn anomaly(lines: &[String], level: Level) -> Option<(&'static str, usize)> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_long_log_of_blind_writes_is_ordered() {
     for (keys, lag) in [(10, 0), (2_000, 0), (10, 20), (200, 20)] {
         println!("{keys} keys, lag {lag}");
@@ -121,6 +122,7 @@ fn a_long_log_of_blind_writes_is_ordered() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_write_skew_is_found_in_a_long_log_however_far_apart_its_halves_are() {
     for distance in [1, TRANSACTIONS] {
         let mut lines = Database::log(20, 0);

@@ -17,6 +17,7 @@ use splitbrain::checkers::history::{
 use std::time::Instant;
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_hundred_thousand_calls_on_a_register_with_unique_values_need_no_search() {
     let mut numbers = Numbers(1);
     let load =
@@ -72,6 +73,7 @@ fn histories_full_of_timeouts_are_judged_within_few_configurations() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn hard_histories_are_judged_within_few_configurations() {
     for (model, processes, values, unknown) in [
         (Model::Register, 30, 5, 20),

@@ -171,6 +171,7 @@ fn registers_with_unique_values_are_judged_like_the_definition_says() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn compare_and_set_registers_are_judged_like_the_definition_says() {
     let alphabet = [
         What::Write(1),
@@ -189,6 +190,7 @@ fn compare_and_set_registers_are_judged_like_the_definition_says() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn growing_lists_are_judged_like_the_definition_says() {
     let alphabet = [
         What::Append(1),
@@ -210,6 +212,7 @@ fn growing_lists_are_judged_like_the_definition_says() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn sets_are_judged_like_the_definition_says() {
     let alphabet = [
         What::Add(1),
@@ -230,6 +233,7 @@ fn sets_are_judged_like_the_definition_says() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn queues_are_judged_like_the_definition_says() {
     let dequeue = |seen| What::Dequeue(Some(seen));
     let alphabet =
@@ -241,6 +245,7 @@ fn queues_are_judged_like_the_definition_says() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn stacks_are_judged_like_the_definition_says() {
     let pop = |seen| What::Pop(Some(seen));
     let alphabet = [What::Push(1), What::Push(2), pop(None), pop(Some(1)), pop(Some(2))];
@@ -251,6 +256,7 @@ fn stacks_are_judged_like_the_definition_says() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn locks_are_judged_like_the_definition_says() {
     for calls in 1..=5 {
         let (count, illegal) = compare(Model::Mutex, &[What::Acquire, What::Release], calls);
@@ -319,6 +325,7 @@ fn is_broken(ops: &[Op], guarantee: usize, finding: &PropertyResult) -> bool {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn session_guarantees_of_registers_are_judged_like_the_definition_says() {
     const MONOTONIC_WRITES: usize = 2;
     let alphabet = [
@@ -352,6 +359,7 @@ fn session_guarantees_of_registers_are_judged_like_the_definition_says() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn session_guarantees_of_lists_are_judged_like_the_definition_says() {
     let alphabet = [
         What::Append(0),
@@ -377,6 +385,7 @@ fn session_guarantees_of_lists_are_judged_like_the_definition_says() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn staleness_is_counted_like_the_definition_says() {
     let alphabet = [What::Write(0), What::Read(None), What::Read(Some(1)), What::Read(Some(2))];
     let (mut compared, mut stale, mut future) = (0_u64, 0_u64, 0_u64);

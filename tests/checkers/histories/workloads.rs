@@ -91,6 +91,7 @@ const SCHEDULES: [&[(usize, usize)]; 5] = [
 ];
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_counter_agrees_with_the_sums_of_all_subsets_of_its_adds() {
     let add = |amount: i64, outcome| ("add", json!(amount), outcome, json!(amount));
     let mut operations =

@@ -101,6 +101,7 @@ fn assert_marks_under_salts(name: &str, exercise: &Exercise, salt_count: usize) 
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_solution_of_one_exercise_passes_and_its_wrong_answers_fail_under_20_salts() {
     assert_marks_under_salts("salts", course().find("hello_drop").unwrap(), 20);
 }
@@ -116,6 +117,7 @@ fn every_solution_passes_and_every_wrong_answer_fails_under_every_salt() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_marginal_answer_gets_the_same_result_from_verify_and_under_every_salt() {
     let desk = desk("marginal");
     solve(&desk, "retry_storm");
@@ -135,6 +137,7 @@ fn a_marginal_answer_gets_the_same_result_from_verify_and_under_every_salt() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn solved_files_of_the_releases_are_accepted() {
     let registry = Registry::built_in();
     let catch = |run: &mut dyn FnMut()| -> Result<(), String> {
@@ -192,6 +195,7 @@ fn class_with_broken_submissions(name: &str) -> std::path::PathBuf {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_folder_of_submissions_gives_one_row_each_in_every_format() {
     let root = class_with_broken_submissions("class");
     let files =

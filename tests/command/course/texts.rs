@@ -33,6 +33,7 @@ fn is_below(folder: &Path, name: &str) -> bool {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_command_of_a_task_or_hint_runs_and_every_cited_file_exists() {
     let mut failures = Vec::new();
     for exercise in &course().exercises {
@@ -71,6 +72,7 @@ fn every_command_of_a_task_or_hint_runs_and_every_cited_file_exists() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn solved_files_meet_their_expectations_in_run_and_sweep() {
     let (desk, mut failures) = (desk("solved"), Vec::new());
     for exercise in &course().exercises {
@@ -143,6 +145,7 @@ fn the_values_that_hints_allow_pass() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_sample_breaker_passes_in_place_of_the_budget() {
     let variants = ["150ms", "230ms"].map(|timeout| {
         let budget = ("protocol.front.budget", "Unlimited");

@@ -157,6 +157,7 @@ fn endless_run(time_limit: &str) -> (Server, String) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_run_with_too_many_events_is_refused() {
     let (server, text) = endless_run("1000s");
     for kind in ["run", "inspect", "why"] {

@@ -46,6 +46,7 @@ fn the_checkout_holds_and_needs_its_program() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_rule_finds_the_duplicate_without_durable_deduplication() {
     for variant in ["no_deduplication", "global_deduplication"] {
         let Some(project) = project(variant) else { return };
@@ -55,6 +56,7 @@ fn a_rule_finds_the_duplicate_without_durable_deduplication() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_kind_of_request_returns_its_result() {
     let Some(project) = project("service_bank") else { return };
     project.folder.write("node.py", &fixture("services/bank.py"));
@@ -118,6 +120,7 @@ fn misspelt_names_are_errors_at_load_time() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn an_effect_of_a_lost_commit_is_an_orphan() {
     let Some(project) = project("service_failover") else { return };
     let commit = "async with ctx.db.transaction() as tx: tx.insert('rows', ctx.fields['id'])";

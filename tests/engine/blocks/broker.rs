@@ -371,6 +371,7 @@ fn away(mut setup: RunSetup) -> RunSetup {
 
 /// Sends 1/((1−a)(1−b)) and deliveries 1/(1−b), within four standard errors.
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn sends_and_deliveries_at_least_once_equal_the_closed_form() {
     let config = config(|config| {
         config.producers = 1;
@@ -483,6 +484,7 @@ fn trial(step: &str) -> (Config, RunSetup) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn without_any_one_step_the_property_it_guards_falls() {
     for step in ["ForceAppend", "SingleOut"] {
         let (config, setup) = trial(step);

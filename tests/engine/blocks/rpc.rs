@@ -205,6 +205,7 @@ fn trial(step: &str) -> Config {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn without_any_one_step_of_a_call_the_property_it_guards_falls() {
     for step in ["ForceAccept", "Retry"] {
         let config = trial(step);

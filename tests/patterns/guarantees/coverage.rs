@@ -83,6 +83,7 @@ fn environment_fields() -> Vec<&'static str> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_fault_and_every_choice_is_drawn_for_every_protocol() {
     let mut missing = Vec::new();
     // `System` declares no guarantees, because they depend on the architecture.

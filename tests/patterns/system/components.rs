@@ -47,6 +47,7 @@ fn a_read_outside_the_writing_transaction_loses_updates() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_failover_loses_commits_only_if_replication_is_asynchronous_or_has_degraded() {
     let cut = r#"(id: "cut", when: At("300ms"), do: Cut(groups: [Nodes(["db1"]), Nodes(["db2", "db3"])], for: "2s")),
         (id: "crash", when: At("700ms"), do: Crash(node: Node("db1"), down: "3s"))"#;
@@ -145,6 +146,7 @@ fn calls_above_the_rate_limit_are_rejected() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_failing_event_blocks_its_partition_unless_it_is_dead_lettered() {
     let blocked = |consumer: &str| {
         let system = format!(
@@ -211,6 +213,7 @@ fn end_to_end(system: &str, faults: &str, property: &str) -> usize {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_replica_that_lost_its_disk_does_not_replace_a_complete_one() {
     let wipe = r#"(id: "wipe", when: At("500ms"), do: Crash(node: Node("db1"), down: "10ms", disk: Wipe))"#;
     let lost = |settings| end_to_end(&counter(settings, INCREMENT), wipe, "end_to_end.writes_kept");
@@ -231,6 +234,7 @@ fn consumer(settings: &str, actions: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_redelivery_repairs_a_dual_write_only_if_its_write_succeeds_again() {
     let crash = r#"(id: "crash", when: Before(event: Step("worker.E.Publish"), nth: 3), do: Crash(node: Actor, down: "100ms"))"#;
     let lost = |write| {
@@ -241,6 +245,7 @@ fn a_redelivery_repairs_a_dual_write_only_if_its_write_succeeds_again() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn an_event_that_is_given_up_without_a_dead_letter_topic_is_lost() {
     let lost = |topic| {
         let settings = format!(

@@ -24,6 +24,7 @@ fn systems_with_outboxes_and_once_per_pass_end_to_end_under_faults() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn arbitrary_systems_never_panic_and_repeat_their_hashes() {
     for number in 1..=SYSTEMS {
         let text = generator::arbitrary(number);

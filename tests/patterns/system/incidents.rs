@@ -200,6 +200,7 @@ fn six_kinds_of_view_match_their_event_streams_under_crashes() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn one_setting_repairs_each_smaller_example() {
     for (name, path, value) in [
         ("view_key_value", "protocol.views.price_list.ordering", "Version"),
@@ -224,6 +225,7 @@ fn the_checkout_holds_with_every_rule_exercised() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn asynchronous_replication_charges_for_an_order_that_no_longer_exists() {
     let asynchronous = [("protocol.databases.orders_db.replication", "Asynchronous")];
     let plan = system("checkout", &asynchronous);
@@ -244,6 +246,7 @@ fn asynchronous_replication_charges_for_an_order_that_no_longer_exists() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_small_change_violates_each_safety_rule_of_the_checkout() {
     const NO_REFUND: Override = ("protocol.services.shop.handlers[1].do[0].steps[1].undo", "None");
     const NO_PIVOT: Override = ("protocol.services.shop.handlers[1].do[0].steps[2].pivot", "false");
@@ -268,6 +271,7 @@ fn a_small_change_violates_each_safety_rule_of_the_checkout() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_booking_system_holds_with_every_rule_exercised() {
     hold(&system("booking", &[]), 100).assert_exercised(13, 0);
 }

@@ -159,6 +159,7 @@ fn a_counterexample_is_written_as_a_scenario_that_does_the_same_in_time() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn any_number_of_threads_prints_the_same() {
     for ablate in ["ablate=[]", "ablate=[\"ForceDecision\"]"] {
         let with = |jobs| run(&["--crashes", "1", "--set", ablate, "--jobs", jobs]);

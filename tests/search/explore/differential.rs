@@ -267,16 +267,19 @@ fn every_reading_of_a_clock_is_explored() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_state_of_every_seed_is_explored_presuming_abort() {
     compare("Abort", Presumption::Abort);
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_state_of_every_seed_is_explored_presuming_commit() {
     compare("Commit", Presumption::Commit);
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_state_of_every_seed_is_explored_presuming_nothing() {
     compare("Nothing", Presumption::Nothing);
 }

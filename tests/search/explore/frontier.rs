@@ -51,6 +51,7 @@ fn assert_alike(plan: &Plan, world: &WorldOptions, options: &SearchOptions) -> S
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_small_scenario_has_the_same_report_in_both_searches() {
     let folders = fs::read_dir("scenarios").expect("it is there").flatten();
     let files = folders.filter_map(|folder| fs::read_dir(folder.path()).ok()).flatten().flatten();
@@ -66,6 +67,7 @@ fn every_small_scenario_has_the_same_report_in_both_searches() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_way_to_end_is_reported_alike() {
     let whole = plan("participants: 2", "");
     assert!(assert_alike(&whole, &one_crash(), &SearchOptions::default()).is_exhausted());

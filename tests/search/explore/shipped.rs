@@ -63,6 +63,7 @@ fn broken(text: String, budgets: Budgets, network: Network) -> Option<String> {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_last_write_loses_where_clocks_differ_and_only_there() {
     let broken = |order: &str, also: &str| {
         let text = format!(
@@ -241,6 +242,7 @@ const ABLATIONS: [(&str, &str, usize, &str); 10] = [
 ];
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_step_that_can_fall_without_clocks_falls_with_a_story() {
     for (step, presume, operations, guards) in ABLATIONS {
         // Two transactions at one participant are enough for its locks.

@@ -142,6 +142,7 @@ fn check_shipped_failures(stride: usize) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_claim_about_some_shipped_failures_is_true() {
     check_shipped_failures(25);
 }
@@ -156,6 +157,7 @@ proptest! {
     #![proptest_config(property_tests::seeded(amount(1, 4, 32)))]
 
     #[test]
+    #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
     fn the_threshold_of_a_pause_follows_the_lease_that_the_user_set(
         lease in 60_u64..400,
         workers in 2..5,
@@ -219,6 +221,7 @@ fn a_single_lost_message_is_named() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn it_says_when_no_setting_helps() {
     let (screen, _) = checked_why("two_phase_commit/partition@1 --budget 2000");
     assert!(screen.contains("Found no fix"), "{screen}");
@@ -226,6 +229,7 @@ fn it_says_when_no_setting_helps() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn changes_that_avoid_one_seed_stop_the_work_or_break_a_property_are_no_fixes() {
     let mut reasons = Vec::new();
     for run in
@@ -252,6 +256,7 @@ fn changes_that_avoid_one_seed_stop_the_work_or_break_a_property_are_no_fixes() 
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn faults_that_each_suffice_are_removed_together() {
     let pause = |id| {
         format!(r#"(id: "{id}", when: At("20ms"), do: Pause(node: Node("w1"), for: "600ms"))"#)
@@ -286,6 +291,7 @@ fn a_recording_that_differs_from_its_file_is_repeated_with_diff() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn loss_on_one_link_is_a_cause_and_its_shrunk_run_confirms_no_setting() {
     let (lossy, shrunk) = (scratch("lossy_link.ron"), scratch("lossy_link_shrunk.ron"));
     let scenario = r#"Scenario(
@@ -314,6 +320,7 @@ fn a_spent_budget_is_no_evidence_that_nothing_helps() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_fix_that_exposes_another_violation_is_listed_and_events_are_readable() {
     let file = scratch("lending.ron");
     fs::write(&file, LENDING).unwrap();
