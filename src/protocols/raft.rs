@@ -250,6 +250,7 @@ impl Protocol for Raft {
         } else if self.log.voters().iter().next() == Some(ctx.me()) {
             self.start_election(ctx); // Bootstraps the cluster without waiting for a timeout.
         }
+        self.assert_invariants(ctx.me());
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
@@ -268,6 +269,7 @@ impl Protocol for Raft {
             Message::AppendEntriesReply(reply) => self.on_append_entries_reply(from, reply, ctx),
             Message::InstallSnapshot(request) => self.on_install_snapshot(from, request, ctx),
         }
+        self.assert_invariants(ctx.me());
     }
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
@@ -279,10 +281,12 @@ impl Protocol for Raft {
             Timer::LeaseExpiry(round) => self.requests.expire_lease(round),
             Timer::Reconfigure => self.reconfigure(ctx),
         }
+        self.assert_invariants(ctx.me());
     }
 
     fn on_request(&mut self, op: OpId, operation: Operation, ctx: &mut Ctx<'_>) {
         self.on_client_request(op, operation, ctx);
+        self.assert_invariants(ctx.me());
     }
 
     fn apply(&mut self, record: Logged<Record>) {
@@ -362,11 +366,37 @@ impl Raft {
     }
 
     fn persist_vote(&mut self, term: Term, voted_for: Option<NodeId>, ctx: &mut Ctx<'_>) {
+        assert!(term >= self.current_term, "a node's term never decreases");
         self.apply(ctx.force(Step::PersistVote, Record::Vote { term, voted_for }));
     }
 
     fn is_leader(&self) -> bool {
         matches!(self.role, Role::Leader(_))
+    }
+
+    /// Asserts what holds after every handler, even with omitted steps and disks that lose data.
+    /// Those can truncate committed entries, so `commit_index <= log.last().index` is left to the
+    /// checkers.
+    fn assert_invariants(&self, me: NodeId) {
+        let last = self.log.last();
+        assert!(last.term <= self.current_term, "no entry is from a future term");
+        assert!(self.last_applied == self.commit_index, "entries are applied as they commit");
+        assert!(
+            self.log.last_included().index <= self.last_applied,
+            "only applied entries are compacted"
+        );
+        assert!(self.is_leader() == (self.leader_id == Some(me)), "only a leader names itself");
+        assert!(
+            self.is_leader() || !self.requests.needs_leadership(),
+            "only a leader serves requests"
+        );
+        if matches!(self.role, Role::Candidate { .. } | Role::Leader(_)) {
+            assert!(self.voted_for == Some(me), "a candidate or leader has voted for itself");
+        }
+        if let Role::Leader(leader) = &self.role {
+            assert!(last.term == self.current_term, "a leader's log ends in its own term");
+            leader.followers.values().for_each(|follower| follower.assert_within(last.index));
+        }
     }
 }
 

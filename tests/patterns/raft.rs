@@ -102,6 +102,32 @@ fn no_pair_of_omitted_steps_makes_a_node_panic() {
 }
 
 #[test]
+fn the_invariants_hold_with_any_omitted_steps_and_disks_that_lose_data() {
+    let faults = r#"[
+        (id: "loss", when: EachMessage(chance: "20%"), do: Lose),
+        (id: "restarts", when: EachEffect(chance: "1%"), do: Crash(node: Actor, down: "1ms..20ms")),
+        (id: "wipes", when: Times(count: (0, 3), within: ("0s", "300ms")), do: Crash(node: Any, down: "5ms", disk: Wipe)),
+        (id: "lies", when: Times(count: (0, 3), within: ("0s", "300ms")), do: BadDisk(node: Any, how: Lies, for: "100ms")),
+        (id: "pauses", when: Times(count: (0, 3), within: ("0s", "300ms")), do: Pause(node: Any, for: "5ms..80ms")),
+        (id: "syncs", when: EachForce(chance: "1%"), do: FailForce(node: Actor, down: "5ms")),
+    ]"#;
+    let network = r#"(latency: LogUniform("200us", "8ms"), replay: "10%", replay_after: Uniform("5ms", "100ms"))"#;
+    for trial in 1..=crate::amount::amount(10_u64, 100, 2_000) {
+        // A multiplicative hash spreads the trials over the subsets of steps.
+        let subset = trial.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+        let omitted = steps().into_iter().enumerate().filter(|(bit, _)| subset >> bit & 1 == 1);
+        let ablate = format!("{:?}", omitted.map(|(_, step)| step.name).collect::<Vec<_>>());
+        let snapshots = ("protocol.snapshot_after", if trial % 2 == 0 { "3" } else { "None" });
+        let sets = [("ablate", &*ablate), ("faults", faults), ("network", network), snapshots];
+        let plan = RAFT.scenario("swarm_membership", &sets);
+        let mut runner = plan.runner();
+        for seed in trial * 10..(trial + 1) * 10 {
+            assert_eq!(runner.judge(Seed(seed)).1.len(), 7, "seed {seed} without {ablate}");
+        }
+    }
+}
+
+#[test]
 fn a_retry_of_a_pending_write_is_not_appended_again() {
     let sets = [("disk.force", r#"Fixed("20ms")"#), ("faults", "[]"), ("checks", "[RaftSafety]")];
     let impatient = r#"(server: Leader, timeout: "15ms", attempts_max: 6, retry: Immediate)"#;

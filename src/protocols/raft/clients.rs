@@ -44,6 +44,11 @@ impl PendingRequests {
             || self.deferred.iter().any(|(deferred, _)| *deferred == op)
     }
 
+    /// Returns whether there is a proposal, a read or a lease, which only a leader can have.
+    pub(super) fn needs_leadership(&self) -> bool {
+        !(self.proposed.is_empty() && self.reads.is_empty() && self.leases.is_empty())
+    }
+
     pub(super) fn waiting(&self) -> Option<String> {
         if let Some((op, _)) = self.deferred.first() {
             return Some(format!("a leader that can serve {op}"));

@@ -41,6 +41,7 @@ impl Raft {
     }
 
     pub(super) fn on_election_timeout(&mut self, ctx: &mut Ctx<'_>) {
+        assert!(!self.is_leader(), "a leader has no election timer");
         Self::reset_election_timer(ctx);
         (self.role, self.leader_id) = (Role::Follower, None);
         if !self.may_campaign(ctx.me()) {

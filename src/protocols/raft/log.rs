@@ -110,11 +110,15 @@ impl Log {
 
     /// Removes the entries from `first_index` on, and appends `entries`.
     pub(super) fn replace_from(&mut self, first_index: Index, entries: List<Entry>) {
+        assert!(first_index > self.last_included.index, "a snapshot's entries are never replaced");
+        assert!(first_index <= self.last().index + 1, "a log has no gaps");
         self.entries.truncate((first_index - self.last_included.index - 1) as usize);
         let kept = self.configurations.partition_point(|&(index, _)| index < first_index);
         self.configurations.truncate(kept);
         for (index, entry) in (first_index..).zip(entries) {
+            assert!(entry.term >= self.last().term, "the terms in a log never decrease");
             if let Command::Configure(voters) = entry.command {
+                assert!(!voters.is_empty(), "a configuration has a voter");
                 self.configurations.push((index, voters));
             }
             self.entries.push(entry);

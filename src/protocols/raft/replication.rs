@@ -68,6 +68,13 @@ impl FollowerProgress {
     pub(super) fn new(next_index: Index) -> Self {
         Self { next_index, match_index: 0, round: 0 }
     }
+
+    /// Asserts that both indexes refer to a leader's log that ends at `last_index`. A reordered
+    /// conflict hint can lower `next_index` to `match_index` or below.
+    pub(super) fn assert_within(&self, last_index: Index) {
+        assert!((1..=last_index + 1).contains(&self.next_index), "next_index is in the log");
+        assert!(self.match_index <= last_index, "a follower matches only entries that exist");
+    }
 }
 
 impl LeaderState {
@@ -96,6 +103,7 @@ impl LeaderState {
 impl Raft {
     /// Appends a command to the leader's log and replicates it.
     pub(super) fn propose(&mut self, command: Command, ctx: &mut Ctx<'_>) {
+        assert!(self.is_leader(), "only a leader proposes");
         let entry = Entry { term: self.current_term, command };
         self.persist_entries(self.log.last(), &[entry], ctx);
         self.broadcast_append_entries(ctx);
@@ -282,6 +290,7 @@ impl Raft {
     /// Raises the commit index and applies the newly committed entries.
     fn commit(&mut self, commit_index: Index, ctx: &mut Ctx<'_>) {
         let term = self.log.term_at(commit_index).expect("only stored entries are committed");
+        assert!(commit_index > self.commit_index, "a commit raises the commit index");
         self.commit_index = commit_index;
         emit(&EntryCommitted { index: commit_index, term }, ctx);
         while self.last_applied < self.commit_index {
