@@ -70,6 +70,27 @@ fn every_scenario_shows_what_it_says() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "runs hundreds of scenarios")]
+fn every_scenario_that_is_meant_to_hold_does_so_for_many_seeds() {
+    let mut failures = Vec::new();
+    for path in files() {
+        let plan = plan(&path);
+        if !plan.expect.violations().is_empty() {
+            continue;
+        }
+        let mut runner = plan.runner();
+        // The previous test covers the first 20 seeds.
+        let failure = (21..=crate::amount::amount(21, 22, 1_000)).find_map(|seed| {
+            let result = plan.expectation(&runner.judge(Seed(seed)).1);
+            (result != ExpectationResult::Yes)
+                .then(|| format!("{}@{seed}: {result:?}", path.display()))
+        });
+        failures.extend(failure);
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
 fn no_scenario_has_a_setting_or_a_fault_without_effect() {
     for path in files() {
         let plan = plan(&path);
