@@ -63,7 +63,7 @@ use crate::{
         },
         events::{
             custom::{CustomType as _, CustomTypeInfo},
-            facts::{ComesOf, Fact, Facts},
+            facts::{ComesOf, Fact, Facts, Placement},
             operations::{Answer, Operation},
             request_kinds::RequestKind,
         },
@@ -232,8 +232,9 @@ impl Protocol for MultiMaster {
         Self::default()
     }
 
-    fn declarations(_: &Config) -> Declarations {
+    fn declarations(config: &Config) -> Declarations {
         crate::vocabulary::declare(events::REGISTERS)
+            .with_placement(Placement::full(config.masters))
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

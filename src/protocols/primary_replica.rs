@@ -62,7 +62,7 @@ use crate::{
         },
         events::{
             custom::{CustomType as _, CustomTypeInfo},
-            facts::{Fact, Facts},
+            facts::{Fact, Facts, Placement},
             operations::{Answer, Operation},
             request_kinds::RequestKind,
         },
@@ -70,7 +70,7 @@ use crate::{
     vocabulary::{events, patterns::Leads},
 };
 use failover::Candidacy;
-use log::{Entries, Log, LogEntry, LogPosition, LogSuffix, LogSummary, Term};
+use log::{CatchUp, Entries, Log, LogEntry, LogPosition, LogSuffix, LogSummary, Term};
 use serde::{Deserialize, Serialize};
 use settings::{Failover, Reads};
 
@@ -243,10 +243,11 @@ crate::steps! {
         AwaitReplicas => "takeover.acknowledged",
         /// A retried write is detected by its request id and not applied twice.
         RecogniseRetry => "linearizable",
-        /// After boot, a replica serves no reads until it has caught up with the primary's commit
-        /// index.
+        /// After boot, a replica serves no reads until it has caught up with a commit index that
+        /// the primary had after that boot.
         FillFirst => "staleness.time",
         /// A replica that lags behind a client's session token redirects the client to the primary.
+        /// A primary does not serve a client whose token is from a later term.
         HonourToken => "sessions.monotonic_reads",
         /// A replica truncates entries that the new primary does not have.
         CutTail => "replicas_agree",
@@ -288,6 +289,10 @@ pub struct PrimaryReplica {
     commit_index: Lsn,
     /// Whether the replica has reached the primary's commit index at least once since boot.
     is_caught_up: bool,
+    /// The primary's commit index at some time after this boot. A delayed `Ship` may report a lower
+    /// one, which does not count as catching up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    catch_up_index: Option<Lsn>,
     /// Requests deferred until a primary is known and able to serve.
     deferred: Vec<(OpId, Operation)>,
     leader: LeaderState,
@@ -430,8 +435,9 @@ impl Protocol for PrimaryReplica {
         }
     }
 
-    fn declarations(_: &Config) -> Declarations {
+    fn declarations(config: &Config) -> Declarations {
         crate::vocabulary::declare(events::PRIMARY_REPLICA)
+            .with_placement(Placement::full(config.replicas))
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {
@@ -515,7 +521,7 @@ impl PrimaryReplica {
     /// Serves a request, or defers it until the primary holds a lease and has committed all entries
     /// from earlier terms.
     fn serve(&mut self, op: OpId, operation: Operation, ctx: &mut Ctx<'_>) {
-        if !self.may_serve(ctx) {
+        if !self.may_serve(ctx) || self.is_deposed_by_token(op, ctx) {
             return self.deferred.push((op, operation));
         }
         match operation {
@@ -527,6 +533,14 @@ impl PrimaryReplica {
 
     fn may_serve(&self, ctx: &mut Ctx<'_>) -> bool {
         self.commit_index >= self.leader.term_start && self.has_lease(ctx)
+    }
+
+    /// Returns whether the client has seen a later term. Without a lease, that may be the only sign
+    /// of a failover. The request is redirected once this node hears from the new primary.
+    fn is_deposed_by_token(&self, op: OpId, ctx: &mut Ctx<'_>) -> bool {
+        ctx.config().reads == Reads::Token
+            && LogPosition::term_of_token(ctx.session_token(op)) > self.last_led_term
+            && ctx.step(Step::HonourToken)
     }
 
     fn serve_read(&mut self, op: OpId, key: u32, ctx: &mut Ctx<'_>) {
@@ -628,7 +642,8 @@ impl PrimaryReplica {
         let last = self.log.last();
         if self.synced_term != Some(term) || after > last {
             self.synced_term = None;
-            return ctx.send(from, Message::Join(term, self.log.summary()));
+            let summary = self.log.summary().with_boot(self.catch_up_nonce(ctx));
+            return ctx.send(from, Message::Join(term, summary));
         }
         let new = entries.0.into_iter().skip((last.0 - after.0) as usize).collect::<List<_>>();
         if !new.is_empty() {
@@ -637,9 +652,16 @@ impl PrimaryReplica {
         let last = self.log.last();
         if let Some(committed) = committed {
             self.commit_index = self.commit_index.max(committed.min(last));
-            self.is_caught_up |= last >= committed;
+            self.is_caught_up |= last >= committed && self.catch_up_index <= Some(committed);
         }
         ctx.send(from, Message::Held(term, last));
+    }
+
+    /// Returns the nonce that a `Fill` must echo, while a restarted replica has yet to catch up
+    /// before it serves reads. The network may still hold messages from before the restart.
+    fn catch_up_nonce(&self, ctx: &mut Ctx<'_>) -> Option<u16> {
+        let is_needed = !self.is_caught_up && ctx.config().reads != Reads::Primary;
+        Some(ctx.boot_nonce()).filter(|nonce| is_needed && *nonce > 0)
     }
 
     /// Sends a joining replica the primary's entries after their common prefix.
@@ -651,17 +673,31 @@ impl PrimaryReplica {
         ctx: &mut Ctx<'_>,
     ) {
         if self.role == Role::Leader && term == self.last_led_term {
-            let suffix = self.log.suffix_for(summary, APPEND_ENTRIES_MAX);
+            let mut suffix = self.log.suffix_for(summary, APPEND_ENTRIES_MAX);
+            let index = self.commit_index.max(self.leader.term_start);
+            suffix.catch_up = summary.boot.map(|boot| CatchUp { boot, index });
             ctx.send(from, Message::Fill(term, suffix));
         }
     }
 
-    /// Adopts the primary's suffix, unless the local log has changed since it was computed.
-    fn on_sync_response(&mut self, from: NodeId, term: Term, suffix: LogSuffix, ctx: &mut Ctx<'_>) {
+    /// Adopts the primary's suffix, unless the local log has changed since it was computed or it
+    /// answers a request from an earlier boot.
+    fn on_sync_response(
+        &mut self,
+        from: NodeId,
+        term: Term,
+        mut suffix: LogSuffix,
+        ctx: &mut Ctx<'_>,
+    ) {
+        let catch_up = suffix.catch_up.take();
+        if self.catch_up_nonce(ctx).is_some_and(|own| catch_up.is_none_or(|it| it.boot != own)) {
+            return;
+        }
         let matches_log = suffix.made_for == self.log.position(self.log.last());
         if term == self.term && self.synced_term.is_none() && matches_log {
             self.adopt_suffix(suffix, ctx);
             self.synced_term = Some(term);
+            self.catch_up_index = catch_up.map(|it| it.index);
             ctx.send(from, Message::Held(term, self.log.last()));
         }
     }

@@ -55,7 +55,7 @@ use crate::{
             protocol::{BadSetting, FaultTolerance, LivenessQuorum, Logged, NodeSpec, Protocol},
         },
         events::{
-            facts::Facts,
+            facts::{Facts, Placement},
             operations::{Answer, Operation},
             request_kinds::RequestKind,
         },
@@ -319,8 +319,9 @@ impl Protocol for Quorum {
         Self::default()
     }
 
-    fn declarations(_: &Config) -> Declarations {
+    fn declarations(config: &Config) -> Declarations {
         crate::vocabulary::declare(events::REGISTERS)
+            .with_placement(Placement { nodes: config.replicas(), copies: config.n })
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

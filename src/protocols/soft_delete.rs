@@ -49,7 +49,7 @@ use crate::{
         },
         events::{
             custom::{CustomType as _, CustomTypeInfo},
-            facts::{Fact, Facts, Purged, RefersTo, Restore, Scanned},
+            facts::{Fact, Facts, Placement, Purged, RefersTo, Restore, Scanned},
             operations::{Answer, Operation},
             request_kinds::RequestKind,
         },
@@ -296,8 +296,9 @@ impl Protocol for SoftDelete {
         Self::default()
     }
 
-    fn declarations(_: &Config) -> Declarations {
+    fn declarations(config: &Config) -> Declarations {
         crate::vocabulary::declare(events::SOFT_DELETE)
+            .with_placement(Placement::full(1 + config.copies))
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

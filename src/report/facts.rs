@@ -58,7 +58,10 @@ fn header(catalog: &Catalog, checks: &[&str]) -> String {
     // Rules are judged from the export of events, which has their names.
     let checks: Vec<_> = checks.iter().filter(|check| !check.starts_with("Rules")).collect();
     let roles: Vec<_> = catalog.role_of.iter().map(|&it| catalog.roles[usize::from(it)]).collect();
-    json_object([
+    let placement = catalog.placement.into_iter().flat_map(|it| {
+        [("ring_nodes", it.nodes.to_string()), ("ring_copies", it.copies.to_string())]
+    });
+    let fields = [
         ("format", FORMAT.to_string()),
         ("nodes", json!(catalog.nodes).to_string()),
         ("roles", json!(roles).to_string()),
@@ -66,7 +69,8 @@ fn header(catalog: &Catalog, checks: &[&str]) -> String {
         ("types", write_types(&catalog.words)),
         ("terms", json!(catalog.terms).to_string()),
         ("saga_steps", json!(catalog.saga_steps).to_string()),
-    ])
+    ];
+    json_object(fields.into_iter().chain(placement))
 }
 
 /// Formats the value of a declared type that `signals` begins with, and counts its signals.

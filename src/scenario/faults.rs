@@ -178,7 +178,8 @@ pub enum FaultSpec {
         /// The duration of the slowdown.
         r#for: DurationSpec,
     },
-    /// A node's wall clock jumps forward or backward; its timers are unaffected.
+    /// A node's wall clock jumps forward or backward; its timers are unaffected. If a clock could
+    /// be set below zero, all clocks of the run start that many seconds later.
     JumpClock {
         /// The node whose clock jumps.
         node: TargetNode,

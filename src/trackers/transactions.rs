@@ -16,11 +16,11 @@
 use crate::{
     base::{
         digest::StableHasher,
-        ids::{NodeId, TxnId},
+        ids::{NodeId, NodeSet, TxnId},
         table::DenseMap,
     },
     engine::events::{
-        facts::{Decision, Fact, Vote},
+        facts::{Decision, Fact, LeftFaulty, Vote},
         signal::{Signal, SignalKind},
     },
 };
@@ -168,6 +168,7 @@ pub struct FaultStatus {
     healed: Option<Signal>,
     /// Whether healing skipped a node whose crash is temporary, which a repeated `Healed` signals.
     has_unhealed_crash: bool,
+    left_faulty: NodeSet,
 }
 
 impl FaultStatus {
@@ -179,7 +180,12 @@ impl FaultStatus {
                 let previous = self.healed.replace(*signal);
                 self.has_unhealed_crash |= previous.is_some_and(|first| first.at == signal.at);
             }
-            _ => {}
+            _ => {
+                // A log may have more nodes than a set holds.
+                if let Some(node) = LeftFaulty::node(signal).filter(|node| node.0 < 64) {
+                    self.left_faulty.insert(node);
+                }
+            }
         }
     }
 
@@ -196,6 +202,17 @@ impl FaultStatus {
     /// Returns whether a node that is down now will never restart, so that its data counts as lost.
     pub(crate) fn are_crashes_final(&self) -> bool {
         self.healed.is_some() && !self.has_unhealed_crash
+    }
+
+    /// Returns the nodes that are up but stayed faulty when fault injection ended. They cannot be
+    /// expected to catch up.
+    pub(crate) fn left_faulty(&self) -> NodeSet {
+        self.left_faulty
+    }
+
+    /// Returns whether the node is among [`Self::left_faulty`].
+    pub(crate) fn is_left_faulty(&self, node: NodeId) -> bool {
+        self.left_faulty.iter().any(|faulty| faulty == node)
     }
 
     /// Returns whether faults have ended or never occurred, so that liveness can be checked.

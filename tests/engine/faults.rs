@@ -463,7 +463,7 @@ fn messages_on_a_slow_link_take_so_many_times_as_long() {
 
 #[test]
 fn a_jump_moves_the_wall_clock_and_no_timer() {
-    for (by, shown) in [("+500ms", 521), ("-9ms", 12), ("-1s", 0)] {
+    for (by, shown) in [("+500ms", 521), ("-9ms", 12), ("-1s", 21)] {
         let faults =
             format!(r#"(id: "x", when: At("15ms"), do: JumpClock(node: Node("p1"), by: "{by}"))"#);
         let run = run("", &faults);
@@ -475,6 +475,15 @@ fn a_jump_moves_the_wall_clock_and_no_timer() {
     let run = run("", faults);
     assert_eq!(kinds(&run, TraceKind::Timer).map(millis).collect::<Vec<_>>(), [10.0, 20.0, 30.0]);
     assert_eq!(fired_and_effects(&run), (1, 0), "nobody read the clock that jumped");
+}
+
+#[test]
+fn a_clock_that_is_set_far_back_keeps_running_and_its_distance() {
+    let faults = r#"(id: "x", when: At("15ms"), do: JumpClock(node: Node("p1"), by: "-1h"))"#;
+    let run = run("", faults);
+    for answer in ["11 p1>a Answer(1, 3600011)", "21 p1>a Answer(2, 21)", "31 p1>a Answer(3, 31)"] {
+        assert!(story(&run).contains(&answer.to_owned()), "{answer}: {:#?}", story_of(&run, "p1"));
+    }
 }
 
 // Single messages.

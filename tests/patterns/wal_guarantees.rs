@@ -141,3 +141,26 @@ fn a_standby_whose_disk_stalls_keeps_its_promise_not_to_take_over() {
     let (written, read) = (OpOutcome::Ok(None), OpOutcome::Ok(Some(1)));
     assert_eq!(answered, [Some(written), Some(OpOutcome::NotDone), Some(read)]);
 }
+
+#[test]
+fn a_second_rot_does_not_repair_the_sector() {
+    let text = r#"Scenario(
+        title: "two Rots in one sector",
+        protocol: Wal(acknowledge: Group(window: "0s"), checkpoint: Never, segment_bytes: 65536),
+        network: (latency: Fixed("300us")), disk: (force: Fixed("1ms")),
+        workload: Registers(clients: 4, think: "1ms", keys: 8, until: "400ms"), patience: "50ms",
+        faults: [
+            (id: "rot", when: At("200ms"), do: BadDisk(node: Node("p"), how: Rots(file: "log", sector: 2))),
+            (id: "rot2", when: At("210ms"), do: BadDisk(node: Node("p"), how: Rots(file: "log", sector: 2))),
+            (id: "crash", when: At("220ms"), do: Crash(node: Node("p"), down: "10ms")),
+        ],
+        budget: Unlimited, checks: [Recovery, Linearizable], run: (for: "600ms", quiet_tail: "100ms"),
+    )"#;
+    let verdicts = |sets: &[(&str, &str)]| {
+        let (_, results) = crate::pattern::plan("rot", text, sets).runner().judge(Seed(1));
+        results.iter().map(|result| (result.verdict.word(), result.exercised)).collect::<Vec<_>>()
+    };
+    let once = verdicts(&[("faults.rot2", "None")]);
+    assert_ne!(once, verdicts(&[("faults.rot2", "None"), ("faults.rot", "None")]));
+    assert_eq!(verdicts(&[]), once);
+}

@@ -22,7 +22,7 @@ use crate::{
         time::{Duration, Time},
     },
     checkers::{
-        CheckEntry, CheckResult, Checker, EndOfRun, PropertyInfo, Witness,
+        CheckEntry, CheckResult, Checker, EndOfRun, PropertyInfo, Verdict, Witness,
         history::recheck::{self, RegisterOp},
         support::{
             evidence::{self, ensure},
@@ -144,7 +144,17 @@ impl Checker for Convergence {
         }
         let note =
             pluralize(exercised, "read", "reads") + " compared after writes and faults ended";
-        vec![check_result(CONVERGENCE, violation, exercised, note)]
+        let mut result = check_result(CONVERGENCE, violation, exercised, note);
+        // A history does not say which replica served a read.
+        if let (Verdict::Violated(_), Some(node)) =
+            (&result.verdict, self.faults.left_faulty().iter().next())
+        {
+            let node = self.catalog.node(node);
+            result.verdict = Verdict::Unknown(format!(
+                "reads differ, but {node} was never repaired: let all faults end before the quiet tail"
+            ));
+        }
+        vec![result]
     }
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {

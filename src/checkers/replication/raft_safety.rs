@@ -12,7 +12,8 @@
 //!
 //! Limits: the check trusts the events. Only a leader's commit index defines what is committed; a
 //! follower that commits a wrong entry violates state machine safety when it applies it. A leader's
-//! deletion shows only at its next append, and an entry that a node skips is not noticed.
+//! deletion shows only at its next append. A restarted node may resume from a snapshot, so the first
+//! entry that it applies can have any index.
 
 use crate::{
     base::{digest::StableHasher, ids::NodeId, order::Order as _, table::Table},
@@ -84,7 +85,8 @@ const PROPERTIES: [PropertyInfo; 5] = [
     ),
     info(
         Property::StateMachineSafety,
-        "no two nodes apply different entries at the same index",
+        "no two nodes apply different entries at the same index; a node skips no entry, and \
+         applies each command as it was appended",
         "several `raft.applied` events for one index",
     ),
 ];
@@ -129,6 +131,9 @@ struct State {
     commits: Table<Term, Report>,
     /// The first entry that was applied at each index.
     applied: Table<u64, (CommandId, Report)>,
+    /// The index that each node's state machine has reached, and the event that shows it. Absent
+    /// while that is unknown, as after a restart.
+    positions: Table<NodeId, (u64, Report)>,
     exercised: [u64; 5],
     violations: [Option<Witness>; 5],
     /// The reason why the events are not enough for a verdict.
@@ -160,6 +165,10 @@ impl RaftSafety {
     fn on_appended(&mut self, prev_term: Term, command: CommandId, appended: Report) {
         let entry = appended.entry;
         self.require_step_down(appended);
+        if entry.index == 1 {
+            // The node has no snapshot, so its state machine starts empty.
+            self.state.positions.or_insert_with(appended.node, || (0, appended));
+        }
         if let Some((term, last)) = self.state.leaders.get_mut(&appended.node) {
             let (term, last) = (*term, std::mem::replace(last, appended));
             let is_append = entry.index > last.entry.index;
@@ -251,6 +260,42 @@ impl RaftSafety {
     }
 
     fn on_applied(&mut self, command: CommandId, applied: Report) {
+        self.check_same_entry(command, applied);
+        self.check_command_unchanged(command, applied);
+        self.check_none_skipped(applied);
+    }
+
+    fn check_command_unchanged(&mut self, command: CommandId, applied: Report) {
+        // Without log matching, an entry may have been appended with several commands.
+        if self.state.violations[Property::LogMatching as usize].is_none()
+            && let Some(appended) = self.state.entries.get(applied.entry)
+            && appended.command != command
+        {
+            self.violate(Property::StateMachineSafety, [appended.report, applied], |[a, b]| {
+                format!("{a} appended {} with one command, but {b} applied another", applied.entry)
+            });
+        }
+    }
+
+    fn check_none_skipped(&mut self, applied: Report) {
+        let index = applied.entry.index;
+        let previous = self.state.positions.insert(applied.node, (index, applied));
+        let Some((reached, previous)) = previous.filter(|(reached, _)| reached + 1 < index) else {
+            return;
+        };
+        let skip =
+            |node: &str| format!("{node} applied index {index} but skipped index {}", reached + 1);
+        if self.reader.reports_snapshots() {
+            self.violate(Property::StateMachineSafety, [previous, applied], |[node, _]| skip(node));
+        } else {
+            let skip = skip(self.catalog.node(applied.node));
+            self.state.gaps[Property::StateMachineSafety as usize].get_or_insert_with(|| {
+                format!("{skip}: if a snapshot covered it, emit `raft.snapshot_installed`")
+            });
+        }
+    }
+
+    fn check_same_entry(&mut self, command: CommandId, applied: Report) {
         let EntryId { index, term } = applied.entry;
         let Some(&(first_command, first)) = self.state.applied.get(&index) else {
             self.state.applied.insert(index, (command, applied));
@@ -280,14 +325,23 @@ impl RaftSafety {
     ) {
         self.state.exercised[property as usize] += 1;
         if !holds {
-            self.state.violations[property as usize].get_or_insert_with(|| {
-                let sentence = message(cited.map(|report| self.catalog.node(report.node)));
-                let mut events = cited.map(|report| report.event);
-                events.order();
-                let citations = events.map(|event| self.reader.cite(event)).to_vec();
-                Witness { sentence, citations }
-            });
+            self.violate(property, cited, message);
         }
+    }
+
+    fn violate(
+        &mut self,
+        property: Property,
+        cited: [Report; 2],
+        message: impl FnOnce([&str; 2]) -> String,
+    ) {
+        self.state.violations[property as usize].get_or_insert_with(|| {
+            let sentence = message(cited.map(|report| self.catalog.node(report.node)));
+            let mut events = cited.map(|report| report.event);
+            events.order();
+            let citations = events.map(|event| self.reader.cite(event)).to_vec();
+            Witness { sentence, citations }
+        });
     }
 }
 
@@ -302,7 +356,14 @@ impl Checker for RaftSafety {
         let report = |entry| Report { node, entry, event };
         match decoded {
             RaftEvent::Elected { term, last } => self.on_elected(term, report(last)),
-            RaftEvent::StoppedLeading => _ = self.state.leaders.remove(&node),
+            RaftEvent::SteppedDown => _ = self.state.leaders.remove(&node),
+            RaftEvent::Crashed => {
+                self.state.leaders.remove(&node);
+                self.state.positions.remove(&node);
+            }
+            RaftEvent::SnapshotInstalled { entry } => {
+                self.state.positions.insert(node, (entry.index, report(entry)));
+            }
             RaftEvent::Appended { entry, prev_term, command } => {
                 self.on_appended(prev_term, command, report(entry));
             }
@@ -343,6 +404,7 @@ impl Checker for RaftSafety {
     }
 
     fn fold(&self, hasher: &mut StableHasher) {
+        // `positions` is left out: each node's own state includes its applied index.
         let State { entries, elections, leaders, commits, applied, violations, .. } = &self.state;
         entries.fold(hasher);
         hasher.words(

@@ -19,10 +19,12 @@
 //! A write may disappear if a delete of its register was concurrent or later. An empty register
 //! holds 0, so it retains a write of 0.
 //!
-//! Limits: a replica that never reported a register is not compared. A crashed node is not compared,
-//! and retains its values unless it is down for good. A stored value is attributed to its latest
-//! write. A node that stays partitioned after faults end cannot converge, so use this check only
-//! where every replica is reachable.
+//! A register's replicas are the nodes on which the protocol places it, and any others that have
+//! reported it. Those that are down, or that the quiet tail did not repair, are not compared.
+//!
+//! Limits: without a declared placement, a replica that never reported a register is not compared.
+//! A crashed node retains its values unless it is down for good. A stored value is attributed to
+//! its latest write.
 //!
 //! This file is long because both checks and their rechecks read the same register histories.
 
@@ -213,7 +215,7 @@ impl Checker for ReplicaStateChecker {
         let cited = resolve_citations(witness, signals)?;
         match (property, self.checked) {
             (AGREE, ReplicaProperty::Agreement) => {
-                verify_disagreement(&cited, signals, &self.grace)
+                verify_disagreement(&cited, signals, &self.grace, &self.catalog)
             }
             (KEEP, ReplicaProperty::Retention) => verify_lost_write(&cited, signals),
             _ => evidence::no_such_property(property),
@@ -238,27 +240,33 @@ impl ReplicaStateChecker {
     }
 
     fn check_agreement(&self, finish: &EndOfRun<'_>) -> CheckResult {
-        let mut first: Table<u32, (NodeId, &Replica)> = Table::new();
-        let (mut compared, mut violation) = (Table::new(), None);
-        for (node, replica) in self.nodes.iter().filter(|(_, replica)| !replica.down) {
-            let is_due = |key: &&u32| {
-                self.grace.is_zero()
-                    || replica.last_changed_at(**key).is_some_and(|at| self.grace.is_due(at))
-            };
-            for &key in replica.registers.keys().filter(is_due) {
-                let Some(&(other, other_replica)) = first.get(&key) else {
-                    first.insert(key, (node, replica));
-                    continue;
-                };
-                compared.insert(key, ());
-                if other_replica.values(key) != replica.values(key) && violation.is_none() {
-                    violation =
-                        Some(self.disagreement(key, [(other, other_replica), (node, replica)]));
-                }
+        let healthy = || {
+            let nodes = self.nodes.iter();
+            nodes.filter(|(node, replica)| !replica.down && !self.faults.is_left_faulty(*node))
+        };
+        // A register that only a faulty node has reported is empty on all others, and proves nothing.
+        let mut keys: List<u32> =
+            healthy().flat_map(|(_, replica)| replica.registers.keys().copied()).collect();
+        keys.sort_unstable();
+        keys.dedup();
+        let (mut compared, mut violation) = (0, None);
+        for &key in &keys {
+            let mut replicas = healthy().filter(|(node, replica)| {
+                (replica.registers.contains_key(&key) || is_home(&self.catalog, *node, key))
+                    && self.grace.is_due(replica.last_changed_at(key))
+            });
+            let Some(first) = replicas.next() else { continue };
+            let mut others = replicas.peekable();
+            compared += u64::from(others.peek().is_some());
+            if violation.is_none() {
+                let other = others.find(|(_, other)| !first.1.agrees_with(other, key));
+                violation = other.map(|other| self.disagreement(key, [first, other]));
             }
         }
-        let compared = compared.len() as u64;
-        let note = pluralize(compared, "key", "keys") + " compared across replicas";
+        let mut note = pluralize(compared, "key", "keys") + " compared across replicas";
+        for node in self.faults.left_faulty().iter() {
+            note = note + ", without the unrepaired " + self.catalog.node(node);
+        }
         liveness_result(AGREE, (&self.faults, finish), violation, (compared, note))
     }
 
@@ -379,13 +387,22 @@ impl ReplicaStateChecker {
 }
 
 impl Replica {
-    /// Returns the time of the register's last change or the node's last restart, if the node ever
-    /// had the register.
-    fn last_changed_at(&self, key: u32) -> Option<Time> {
-        let stored = self.registers.get(&key)?;
+    /// Returns the time of the register's last change or the node's last restart.
+    fn last_changed_at(&self, key: u32) -> Time {
+        let stored = self.registers.get(&key).into_iter().flatten();
         let emptied = self.emptied.get(&key).into_iter().chain(self.booted.as_ref());
-        let signals = stored.iter().map(|(_, signal)| signal).chain(emptied);
-        signals.map(|signal| signal.at).max()
+        let signals = stored.map(|(_, signal)| signal).chain(emptied);
+        signals.map(|signal| signal.at).max().unwrap_or(Time::ZERO)
+    }
+
+    /// A register that was neither written nor deleted holds 0, like one that was rolled back.
+    fn agrees_with(&self, other: &Self, key: u32) -> bool {
+        let (ours, theirs) = (self.values(key), other.values(key));
+        match (&ours[..], &theirs[..]) {
+            ([], [0]) => !self.emptied.contains_key(&key),
+            ([0], []) => !other.emptied.contains_key(&key),
+            _ => ours == theirs,
+        }
     }
 
     fn values(&self, key: u32) -> List<i64> {
@@ -394,6 +411,10 @@ impl Replica {
         values.sort_unstable();
         values
     }
+}
+
+fn is_home(catalog: &Catalog, node: NodeId, key: u32) -> bool {
+    catalog.placement.is_some_and(|placement| placement.is_home(node, key))
 }
 
 // Witness recheck.
@@ -419,6 +440,7 @@ fn verify_disagreement(
     cited: &[IndexedSignal],
     signals: &[Signal],
     grace: &GracePeriod,
+    catalog: &Catalog,
 ) -> Result<(), String> {
     ensure(evidence::faults_ended(signals), "faults were never over")?;
     let mut nodes: Vec<NodeId> =
@@ -433,9 +455,9 @@ fn verify_disagreement(
     });
     let Some(key) = key else { return Err("no register is cited".to_owned()) };
     for node in [*one, *other] {
-        ensure(evidence::is_up(signals, node), "a node is down")?;
+        ensure(evidence::is_healthy(signals, node), "a node is down or faulty")?;
         let ever = signals.iter().any(|signal| reports_register(&signal.what, node, key));
-        ensure(ever, "a node never spoke of the register")?;
+        ensure(ever || is_home(catalog, node, key), "a node is not a replica of the register")?;
         let changes = |what: &SignalKind| match *what {
             SignalKind::Replayed(at, Fact::Holds { key: of, .. } | Fact::Lacks { key: of }) => {
                 at == node && of == key

@@ -15,8 +15,7 @@
 //! legitimately miss a write that its replica had not yet received.
 //!
 //! Limits: values should be unique, since a value that is written again counts as new. A replica
-//! that stays partitioned after faults end retains deleted values, so use this check only where
-//! every replica is reachable.
+//! that is down at the end, or that the quiet tail did not repair, may retain deleted values.
 
 use crate::{
     base::{
@@ -180,7 +179,7 @@ impl Checker for NoResurrection {
             ensure(self.grace.is_due(at), "it has time")?;
             let before = evidence::final_values(&signals[..deletion], node, key);
             ensure(before.iter().any(|(_, before)| *before == value), "it was not held before")?;
-            ensure(evidence::is_up(signals, by), "its holder is down")?;
+            ensure(evidence::is_healthy(signals, by), "its holder is down or faulty")?;
             let in_the_end = evidence::final_values(signals, by, key);
             ensure(in_the_end.contains(&(position, value)), "it is not held in the end")?;
             ensure(
@@ -210,7 +209,10 @@ impl NoResurrection {
         &self,
         &(key, value, deletion): &(u32, i64, Signal),
     ) -> Option<Witness> {
-        let mut stored = self.registers.live_registers().filter(|(_, of, _)| *of == key);
+        let mut stored = self
+            .registers
+            .live_registers()
+            .filter(|(node, of, _)| *of == key && !self.faults.is_left_faulty(*node));
         let (holder, stored) = stored.find_map(|(node, _, stored)| {
             let (_, signal) = stored.iter().find(|(other_value, _)| *other_value == value)?;
             Some((node, *signal))

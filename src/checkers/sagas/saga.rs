@@ -36,7 +36,8 @@
 //!
 //! Limits: the check does not know which accounts a step should change, so errors that cancel out
 //! go undetected. Forward steps are not checked against their dependencies until something is
-//! undone. A node that is down at the end has no obligations, and its earlier facts still count.
+//! undone. A node that is down at the end has no obligations, and its steps still count. If it is
+//! down for good, its balances are lost, including the changes of completed sagas.
 
 mod recheck;
 mod results;
@@ -134,7 +135,7 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
         PropertyInfo {
             name: BALANCE,
             demands: "a compensated saga leaves every balance unchanged, and a completed one \
-                      preserves their total",
+                      preserves their total and changed none on a node that is permanently down",
             exercised_by: "sagas that changed balances and ended, in a run whose faults ended",
             source: "Gray & Reuter 1993, Transaction Processing, section 1.2",
         },
@@ -162,8 +163,8 @@ struct Saga {
     /// The grace period within which a saga must end.
     grace: GracePeriod,
     faults: FaultStatus,
-    /// Whether each node is currently crashed.
-    down: ByNode<bool>,
+    /// The crash of each node that is currently down.
+    down: ByNode<Option<Signal>>,
     sagas: Table<u64, SagaState>,
     /// The first violation of each property in [`SAFETY`].
     violations: [Option<SafetyViolation>; SAFETY.len()],
@@ -211,7 +212,7 @@ fn outcome_name(end: SagaOutcome) -> &'static str {
 impl Checker for Saga {
     fn reset(&mut self) {
         self.faults = FaultStatus::default();
-        self.down.iter_mut().for_each(|down| *down = false);
+        self.down.iter_mut().for_each(|down| *down = None);
         self.sagas.clear();
         self.violations = [None; SAFETY.len()];
         self.exercised = [0; SAFETY.len()];
@@ -236,9 +237,9 @@ impl Checker for Saga {
                 let Some(saga) = saga_of(fact) else { return };
                 self.sagas.entry_or_default(saga).replay_fact(node, fact, signal);
             }
-            SignalKind::Crashed(node) => *self.down.of(node) = true,
+            SignalKind::Crashed(node) => *self.down.of(node) = Some(*signal),
             SignalKind::Booted(node) => {
-                *self.down.of(node) = false;
+                *self.down.of(node) = None;
                 self.sagas.values_mut().for_each(|state| state.mark_lost(node));
             }
             SignalKind::Ended(op, OpOutcome::Ok(_)) => {

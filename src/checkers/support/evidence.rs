@@ -20,7 +20,7 @@ use crate::{
     engine::{
         events::{
             custom::{CustomType, DecodedValue, FactDecoder, ValueRole},
-            facts::{Decision, Fact},
+            facts::{Decision, Fact, LeftFaulty},
             signal::{Signal, SignalKind},
         },
         sim::runner::Catalog,
@@ -195,8 +195,9 @@ pub fn facts_since_restart(
     })
 }
 
-/// Resolves the citations and validates them with `check`. One event can produce identical
-/// `Signal`s, for example during replay, so the witness is valid if any matching assignment passes.
+/// Resolves the citations and validates them with `check`. One event can produce several
+/// `Signal`s with the same citation, for example during replay, so the witness is valid if any
+/// matching assignment passes.
 pub(crate) fn verify_any_match(
     witness: &Witness,
     signals: &[Signal],
@@ -212,7 +213,7 @@ pub(crate) fn verify_any_match(
 }
 
 /// Returns whether the remaining citations can be given distinct `Signal`s that pass `is_valid`.
-/// The last of several identical `Signal`s is usually the intended one, so it is tried first.
+/// The last of several matching `Signal`s is usually the intended one, so it is tried first.
 fn has_valid_assignment(
     assigned: &mut Vec<IndexedSignal>,
     rest: &[IndexedSignal],
@@ -220,11 +221,14 @@ fn has_valid_assignment(
     is_valid: &dyn Fn(&[IndexedSignal]) -> bool,
 ) -> bool {
     let Some((&(first, signal), rest)) = rest.split_first() else { return is_valid(assigned) };
-    (first..signals.len()).rev().filter(|at| signals[*at] == signal).any(|at| {
-        if assigned.contains(&(at, signal)) {
+    let citation = cite(&signal);
+    let matches =
+        |at: &usize| signals[*at].event == signal.event && cite(&signals[*at]) == citation;
+    (first..signals.len()).rev().filter(matches).any(|at| {
+        if assigned.iter().any(|(taken, _)| *taken == at) {
             return false;
         }
-        assigned.push((at, signal));
+        assigned.push((at, signals[at]));
         let has = has_valid_assignment(assigned, rest, signals, is_valid);
         assigned.pop();
         has
@@ -284,6 +288,11 @@ pub(crate) fn are_crashes_final(signals: &[Signal]) -> bool {
 /// Returns whether the node is down for good.
 pub(crate) fn is_gone(signals: &[Signal], node: NodeId) -> bool {
     !is_up(signals, node) && are_crashes_final(signals)
+}
+
+/// Returns whether the node is up and was not left faulty when fault injection ended.
+pub(crate) fn is_healthy(signals: &[Signal], node: NodeId) -> bool {
+    is_up(signals, node) && !signals.iter().any(|signal| LeftFaulty::node(signal) == Some(node))
 }
 
 /// Returns the nodes that have not crashed permanently, sorted.

@@ -16,8 +16,9 @@
 //! An audit by clients would not identify the cause, and would sample only one instant.
 //!
 //! Limits: each key lives on one node. The check does not suit workloads with deposits or
-//! withdrawals. A node that is down at the end counts with its state before the crash. A node that
-//! truncates its log must emit the truncated facts again.
+//! withdrawals. A node that is down for good has lost its values; one that may still restart
+//! counts with its state before the crash. A node that truncates its log must emit the truncated
+//! facts again.
 
 mod recheck;
 
@@ -32,7 +33,9 @@ use crate::{
         CheckEntry, CheckResult, Checker, EndOfRun, NoSettings, PropertyInfo, Witness,
         support::{
             evidence::{self, ensure, resolve_citations},
-            verdicts::{ByNode, Violation, and_count, check_result, classified, signal_order},
+            verdicts::{
+                ByNode, FaultStatus, Violation, and_count, check_result, classified, signal_order,
+            },
             wording::witness,
         },
     },
@@ -53,7 +56,8 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
     name: "Conservation",
     properties: &[PropertyInfo {
         name: CONSERVATION,
-        demands: "no commit changes the total of all values",
+        demands: "the total of all values is constant: no commit changes it, and no node with \
+                  values is permanently down",
         exercised_by: "committed transactions that change values",
         source: "Gray & Reuter 1993, Transaction Processing, section 1.2",
     }],
@@ -66,6 +70,7 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
 #[derive(Clone)]
 struct TotalBalanceChecker {
     catalog: Arc<Catalog>,
+    faults: FaultStatus,
     nodes: ByNode<NodeWrites>,
     /// The first staged write of each key.
     first_writes: Table<u32, StagedWrite>,
@@ -77,6 +82,8 @@ struct TotalBalanceChecker {
 /// One node's staged writes, in log order.
 #[derive(Clone, Default)]
 struct NodeWrites {
+    /// The crash, while the node is down.
+    crashed: Option<Signal>,
     pending: Vec<StagedWrite>,
     applied: Vec<StagedWrite>,
 }
@@ -93,7 +100,9 @@ struct StagedWrite {
 
 impl Checker for TotalBalanceChecker {
     fn reset(&mut self) {
+        self.faults = FaultStatus::default();
         for writes in self.nodes.iter_mut() {
+            writes.crashed = None;
             writes.pending.clear();
             writes.applied.clear();
         }
@@ -103,6 +112,7 @@ impl Checker for TotalBalanceChecker {
     }
 
     fn on_signal(&mut self, signal: &Signal) {
+        self.faults.on_signal(signal);
         match signal.what {
             SignalKind::Stated(node, fact) => {
                 if let Fact::Decided(txn, Decision::Commit) = fact {
@@ -111,8 +121,10 @@ impl Checker for TotalBalanceChecker {
                 self.apply_fact(node, fact, signal);
             }
             SignalKind::Replayed(node, fact) => self.apply_fact(node, fact, signal),
+            SignalKind::Crashed(node) => self.nodes.of(node).crashed = Some(*signal),
             SignalKind::Booted(node) => {
                 let writes = self.nodes.of(node);
+                writes.crashed = None;
                 writes.pending.clear();
                 writes.applied.clear();
             }
@@ -156,6 +168,9 @@ impl Checker for TotalBalanceChecker {
 
     fn fold(&self, fold: &mut StableHasher) {
         for (node, writes) in self.nodes.iter() {
+            if self.final_crash(node).is_some() {
+                fold.words([0, u64::from(node.0)]);
+            }
             for (kind, list) in [(1, &writes.pending), (2, &writes.applied)] {
                 fold.words([kind, u64::from(node.0), list.len() as u64]);
                 for write in list {
@@ -184,6 +199,7 @@ impl TotalBalanceChecker {
     fn new(catalog: &Arc<Catalog>) -> Self {
         Self {
             catalog: Arc::clone(catalog),
+            faults: FaultStatus::default(),
             nodes: ByNode::default(),
             first_writes: Table::new(),
             committed: DenseMap::new(),
@@ -199,7 +215,7 @@ impl TotalBalanceChecker {
                 self.nodes.of(node).pending.push(write);
             }
             Fact::Decided(txn, decision) => {
-                let NodeWrites { pending, applied } = self.nodes.of(node);
+                let NodeWrites { pending, applied, .. } = self.nodes.of(node);
                 if decision == Decision::Commit {
                     applied.extend(pending.iter().filter(|write| write.txn == txn));
                 }
@@ -232,7 +248,24 @@ impl TotalBalanceChecker {
                 self.first_writes.get(&chain[0].key).map_or(0, |write| i128::from(write.before));
             i128::from(chain[chain.len() - 1].after) - first
         };
-        (before, before + self.writes_by_key().map(change).sum::<i128>())
+        let lost: i128 = self.lost_values().map(|(.., value)| i128::from(value)).sum();
+        (before, before + self.writes_by_key().map(change).sum::<i128>() - lost)
+    }
+
+    /// Returns the node's crash if it is down for good.
+    fn final_crash(&self, node: NodeId) -> Option<Signal> {
+        self.nodes.get(node)?.crashed.filter(|_| self.faults.are_crashes_final())
+    }
+
+    /// Iterates over the keys of the nodes that are down for good: the first write of each, the
+    /// crash, and its last value.
+    fn lost_values(&self) -> impl Iterator<Item = (&StagedWrite, Signal, i64)> {
+        self.first_writes.values().filter_map(|first| {
+            let crash = self.final_crash(first.node)?;
+            let end = self.applied.partition_point(|write| write.key <= first.key);
+            let last = self.applied[..end].last().filter(|write| write.key == first.key);
+            Some((first, crash, last.map_or(first.before, |write| write.after)))
+        })
     }
 
     // Witness construction.
@@ -240,6 +273,13 @@ impl TotalBalanceChecker {
     fn violation(&self, before: i128, after: i128) -> Violation {
         let change = after - before;
         let total = format!("the sum of all values went from {before} to {after} ({change:+})");
+        if let Some((first, crash, _)) = self.lost_values().find(|(.., value)| *value != 0) {
+            let on_node = self.lost_values().filter(|(write, ..)| write.node == first.node);
+            let lost: i128 = on_node.map(|(.., value)| i128::from(value)).sum();
+            let node = self.catalog.node(first.node);
+            let message = format!("{total}: {node}, which held {lost}, is permanently down");
+            return ("lost node", witness(message, &[first.signal, crash]));
+        }
         if let Some((txn, net_change)) = self.unbalanced_txn() {
             let writes = self.applied.iter().filter(|write| write.txn == txn);
             let cited: Vec<Signal> = writes.map(|write| write.signal).collect();
@@ -322,6 +362,18 @@ mod tests {
         legal(CONSERVATION, &trace(&[write]));
         illegal(CONSERVATION, &trace(&[as_replay(commit(P1, 1))]));
         illegal(CONSERVATION, &trace(&[]));
+    }
+
+    #[test]
+    fn values_are_lost_with_a_node_that_is_down_for_good() {
+        let committed = transfer([commit(P1, 1), commit(P2, 1)]);
+        let trace = |last: &[SignalKind]| [&committed[..], last].concat();
+        legal(CONSERVATION, &trace(&[crash(P1)]));
+        legal(CONSERVATION, &trace(&[crash(C), HEALED]));
+        assert_eq!(
+            illegal(CONSERVATION, &trace(&[crash(P1), HEALED])),
+            "the sum of all values went from 150 to 60 (-90): p1, which held 90, is permanently down"
+        );
     }
 
     /// Builds two transfers from key 1 to key 2 on one node. The second sees `read` in key 1.

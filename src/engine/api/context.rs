@@ -153,12 +153,25 @@ impl<'a, P: Protocol> Ctx<'a, P> {
         self.config
     }
 
-    /// Reads the node's wall clock, which may be skewed, drift or jump backwards.
+    /// Reads the node's wall clock, which may be skewed, drift or jump backwards. It starts near
+    /// zero, or later if it could otherwise be set back below zero.
     pub fn now(&mut self) -> Time {
         if self.core.capture.is_some() {
             return self.core.read_bounded_clock(self.me);
         }
         self.core.read_clock(self.me)
+    }
+
+    /// Returns the reading of an exact wall clock at the start of the run. A time that a scenario
+    /// states must be added to it before it is compared with [`Ctx::now`].
+    pub(crate) fn clock_origin(&self) -> Time {
+        if self.core.capture.is_some() { Time::ZERO } else { self.core.clock_origin }
+    }
+
+    /// Returns a number that identifies the node's current boot, as a random boot id would. It is
+    /// zero at the first boot. Model checking merges states across boots, so there it is always zero.
+    pub(crate) fn boot_nonce(&mut self) -> u16 {
+        if self.core.capture.is_some() { 0 } else { self.core.runtime(self.me).incarnation }
     }
 
     /// Returns the generation of the node's disk: 0 at first, incremented by each wipe. All durable

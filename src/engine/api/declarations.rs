@@ -21,6 +21,7 @@ use crate::{
         events::{
             custom::{CustomTypeInfo, CustomValue},
             derived::DerivedEvent,
+            facts::Placement,
             named::EventSchema,
         },
         sim::runner::Catalog,
@@ -55,6 +56,8 @@ pub struct Declarations {
     pub(crate) runs_program: bool,
     /// The components of a user's system.
     pub(crate) architecture: Option<Arc<Architecture>>,
+    /// The nodes that must store each register, if the protocol replicates registers.
+    pub(crate) placement: Option<Placement>,
 }
 
 impl Declarations {
@@ -63,6 +66,11 @@ impl Declarations {
     pub fn with_event(mut self, event: EventSchema) -> Self {
         self.events.push(event);
         self
+    }
+
+    #[must_use]
+    pub(crate) fn with_placement(self, placement: Placement) -> Self {
+        Self { placement: Some(placement), ..self }
     }
 }
 

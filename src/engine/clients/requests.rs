@@ -214,7 +214,8 @@ impl Core {
             return self.invocation_order_time(op);
         }
         let Some(entry) = self.clients.history().get(op) else { return self.now() };
-        self.client_clock(self.catalog.client_end(entry.client)).read(entry.invoked_at)
+        self.client_clock(self.catalog.client_end(entry.client))
+            .read(entry.invoked_at, self.clock_origin)
     }
 
     /// Returns a client's clock, scripted or random.

@@ -13,7 +13,11 @@
 //! Limits: only facts from records are replayed after a crash. Those from `Ctx::emit`,
 //! `Ctx::emit_event` and `Protocol::final_facts` are reported once.
 
-use crate::base::ids::{NodeSet, TxnId};
+use super::{
+    custom::CustomType as _,
+    signal::{Signal, SignalKind},
+};
+use crate::base::ids::{NodeId, NodeSet, TxnId};
 use crate::base::list::List;
 
 /// The outcome of a transaction.
@@ -169,10 +173,46 @@ pub enum Fact {
     },
 }
 
+/// The nodes that must report each register: a ring of the first `nodes` nodes.
+/// Key `k` belongs on `copies` consecutive nodes, starting at node `k mod nodes`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Placement {
+    pub(crate) nodes: u16,
+    pub(crate) copies: u16,
+}
+
+impl Placement {
+    /// Places every register on each of the first `nodes` nodes.
+    pub(crate) fn full(nodes: u16) -> Self {
+        Self { nodes, copies: nodes }
+    }
+
+    /// Returns whether `node` must store the register.
+    pub(crate) fn is_home(self, node: NodeId, key: u32) -> bool {
+        let (node, nodes) = (u32::from(node.0), u32::from(self.nodes));
+        node < nodes && (node + nodes - key % nodes) % nodes < self.copies.into()
+    }
+}
+
+impl LeftFaulty {
+    /// Returns the node that a checker event reports as left faulty, if any.
+    pub(crate) fn node(signal: &Signal) -> Option<NodeId> {
+        match signal.what {
+            SignalKind::Stated(node, Fact::Own { kind, .. }) if kind == Self::INFO.kind => {
+                Some(node)
+            }
+            _ => None,
+        }
+    }
+}
+
 crate::words! {
     /// Identifies, in `changes`, the exact set of updates that produced the register value in the
     /// preceding checker event.
     pub struct ComesOf { changes: u64 }
+
+    /// The quiet tail did not repair this node: it is up, but partitioned, paused, slow or stalled.
+    pub(crate) struct LeftFaulty {}
 
     /// A row has a foreign key to another row, which must exist as long as it does.
     pub struct RefersTo { row: u32, to: u32 }

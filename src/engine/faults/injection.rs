@@ -30,7 +30,11 @@ use crate::{
         time::{Duration, Time},
     },
     engine::{
-        events::signal::SignalKind,
+        events::{
+            custom::{CustomType as _, ValueRole},
+            facts::LeftFaulty,
+            signal::SignalKind,
+        },
         network::{ActivePartition, Endpoint, LossReason},
         observe::trace::TraceKind,
         sim::{
@@ -693,7 +697,25 @@ impl Core {
             self.runtime(node).slowdown = None;
             self.repair_disk(node);
         }
+        for node in (0..self.runtimes.len() as u16).map(NodeId) {
+            if !healed.contains(node) && self.is_up_but_faulty(node) {
+                for fact in (LeftFaulty {}).say().facts(ValueRole::States) {
+                    self.signal(self.cause, SignalKind::Stated(node, fact));
+                }
+            }
+        }
         healed.iter().filter(|&node| self.runtime(node).is_down()).collect()
+    }
+
+    fn is_up_but_faulty(&self, node: NodeId) -> bool {
+        let runtime = &self.runtimes[usize::from(node.0)];
+        let is_blocked = |from, to| self.network.partition_between(from, to).is_some();
+        let mut peers = (0..self.runtimes.len() as u16).map(Endpoint);
+        !runtime.is_down()
+            && (runtime.status & PAUSED != 0
+                || runtime.slowdown.is_some()
+                || runtime.storage.stalled_until(self.now()).is_some()
+                || peers.any(|peer| is_blocked(node.into(), peer) || is_blocked(peer, node.into())))
     }
 }
 

@@ -18,6 +18,7 @@ use crate::{
     base::{
         draws::{DrawKey, Draws, Purpose, below, name_hash},
         ids::{EventId, NodeId, NodeSet},
+        list::List,
         quantity::Probability,
         queue::EventClass,
         sampler::Distribution,
@@ -199,8 +200,8 @@ impl Core {
         self.signal(self.observer.trace().latest(), SignalKind::Healed);
     }
 
-    /// Chooses the fault kinds that this seed enables (swarm testing), and schedules the timed
-    /// fault rules.
+    /// Chooses the fault kinds that this seed enables (swarm testing), schedules the timed fault
+    /// rules, and chooses a clock origin that leaves room for their clock jumps.
     pub(crate) fn schedule_rules(&mut self) {
         let (setup, draws) = (Arc::clone(&self.setup), self.random.draws());
         let enables = |class| setup.swarm == Swarm::Off || swarm_enables(draws, class);
@@ -208,17 +209,22 @@ impl Core {
             !rule.when.is_random() || enables(rule.what.class())
         });
         self.network.select_link_faults(enables("loss"), enables("duplication"));
+        let mut jumps = List::new();
         for (rule, definition) in (0..).zip(&setup.rules) {
             if !self.faults.is_enabled(rule) {
                 continue;
             }
             let parts = [self.faults.id_hash(rule), name_hash("when"), 0, 0];
             let key = self.random.key(Purpose::Faults, parts);
-            for_each_firing_time(&definition.when, key, &mut |at| {
+            let is_jump = matches!(definition.what, FaultAction::JumpClock { .. });
+            let is_timed = for_each_firing_time(&definition.when, key, &mut |at| {
                 self.faults.count_opportunity(rule);
                 self.schedule_event(at, EventClass::Fault, Event::Inject(rule));
+                jumps.extend(is_jump.then_some((at, rule)));
             });
+            jumps.extend((is_jump && !is_timed).then_some((Time::ZERO, rule)));
         }
+        self.choose_clock_origin(&mut jumps);
     }
 
     /// Randomly chooses the nodes to repair for the final fault-free period.
@@ -278,8 +284,13 @@ fn draw_effects_before_crash(chance: Probability, key: DrawKey, first: u32) -> O
     (0..EFFECTS_MAX).find(|effect| chance.happens(key.word(first + effect / 8, effect % 8)))
 }
 
-/// Calls `schedule` with each time at which a timed fault rule fires.
-fn for_each_firing_time(condition: &FaultCondition, key: DrawKey, schedule: &mut dyn FnMut(Time)) {
+/// Calls `schedule` with each time at which a timed fault rule fires. Returns false if the rule
+/// fires on events instead.
+fn for_each_firing_time(
+    condition: &FaultCondition,
+    key: DrawKey,
+    schedule: &mut dyn FnMut(Time),
+) -> bool {
     match condition {
         FaultCondition::At(at) => schedule(*at),
         FaultCondition::Times { count, within } => {
@@ -298,13 +309,14 @@ fn for_each_firing_time(condition: &FaultCondition, key: DrawKey, schedule: &mut
             for firing in 0..10_000 {
                 at += interval.sample(key.word(firing, 0));
                 if at > within.1 {
-                    return;
+                    break;
                 }
                 schedule(at);
             }
         }
-        _ => {}
+        _ => return false,
     }
+    true
 }
 
 /// Returns whether swarm testing enables a fault class for this seed.

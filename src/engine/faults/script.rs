@@ -227,6 +227,10 @@ impl Script {
         get(&self.clocks, &endpoint).copied()
     }
 
+    pub(crate) fn has_clocks(&self) -> bool {
+        !self.clocks.is_empty()
+    }
+
     pub(super) fn healed_nodes(&self) -> Option<NodeSet> {
         self.healed_nodes
     }

@@ -130,8 +130,7 @@ impl<P: Protocol> World<P> {
     pub fn gauges(&self, node: NodeId) -> NodeGauges {
         let index = usize::from(node.0);
         let (runtime, now) = (&self.core.runtimes[index], self.core.now());
-        let reading = runtime.clock.read(now).as_nanos();
-        let ahead = i128::from(reading) - i128::from(now.as_nanos());
+        let ahead = runtime.clock.since_origin(now) - i128::from(now.as_nanos());
         let ahead = i64::try_from(ahead).unwrap_or(if ahead < 0 { i64::MIN } else { i64::MAX });
         let breakers = if runtime.is_down() { Vec::new() } else { self.states[index].breakers() };
         NodeGauges {

@@ -76,6 +76,16 @@ use crate::{
 ///   `system/booking`.
 /// - A saga repeats a call after the call's own backoff, if it sets one, and a transaction records
 ///   every `Publish` that follows it. Affects no shipped scenario.
+/// - If skew or a jump could take a wall clock below zero, all clocks of the run start later.
+///   Affects the runs that read such a clock: scenarios with `offset_max` or a large backward
+///   `JumpClock` in `backup_restore`, `cqrs`, `event_sourcing`, `idempotency_key`, `multi_master`,
+///   `outbox`, `primary_replica` and `wal`. Previously the clock stopped at zero.
+/// - A second `Rots` of a sector corrupts another byte. Previously it repaired the first.
+/// - A restarted replica that serves reads sends a boot nonce when it joins, and a primary defers a
+///   client whose session token is from a later term. Affects `primary_replica` scenarios with
+///   `reads: AnyReplica` or `Token`. Previously both could serve stale reads.
+/// - `two_phase_commit/cooperative_termination_helps` has one transaction. Previously a concurrent
+///   one blocked in some seeds.
 pub const ENGINE_EPOCH: u32 = 2;
 
 /// Whether a run is recorded or only hashed.

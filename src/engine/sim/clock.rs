@@ -1,18 +1,39 @@
 //! Per-node clocks with offset, drift and jumps.
 //!
 //! ```text
-//!   wall(t) = t + offset + drift·t + jumps          timers: a monotonic clock, drift only
+//!   wall(t) = origin + t + offset + drift·t + jumps     timers: a monotonic clock, drift only
 //! ```
 //!
 //! Offset and drift are drawn per node, keyed by its name. Jumps are faults and move only the wall
 //! clock, as an operator or a time daemon would. Nodes cannot read true time, which would hide the
 //! bugs of protocols that order events by timestamp.
+//!
+//! A reading cannot be negative, and a clock that stopped at zero would hide skew and never reach a
+//! timeout. All clocks of a run therefore share an *origin*: the smallest number of seconds that
+//! keeps every reading above zero. In most runs it is zero.
+//!
+//! Limits: the origin is at most [`ORIGIN_MAX`].
 
-use crate::base::{
-    draws::{Draws, Purpose},
-    quantity::{Offset, PartsPerMillion},
-    time::{Duration, Time},
+use super::core::Core;
+use crate::{
+    base::{
+        draws::{Draws, Purpose},
+        ids::NodeId,
+        order::Order as _,
+        quantity::{Offset, PartsPerMillion},
+        time::{Duration, Time},
+    },
+    engine::{
+        faults::{FaultAction, FaultCondition, FaultTarget},
+        network::Endpoint,
+    },
 };
+
+/// A century, which leaves most of the range of [`Time`] for the run and for forward jumps.
+const ORIGIN_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
+
+/// The number of firings that the origin allows for a rule that is drawn at each event.
+const RANDOM_FIRINGS_MAX: i128 = 1 << 16;
 
 /// The distribution of clock offset and drift across nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -73,10 +94,16 @@ impl Clock {
         (Offset::from_nanos(self.offset), self.drift)
     }
 
-    /// Returns the clock's reading at true time `now`.
-    pub(crate) fn read(&self, now: Time) -> Time {
+    /// Returns the clock's reading at true time `now`, in a run with this origin.
+    pub(crate) fn read(&self, now: Time, origin: Time) -> Time {
         let drifted = self.drift.scale(now.saturating_since(Time::ZERO));
-        Offset::from_nanos(self.offset).shift(Time::from_nanos(drifted.as_nanos()))
+        Offset::from_nanos(self.offset).shift(origin.checked_add(drifted).unwrap_or(Time::MAX))
+    }
+
+    /// Returns the signed nanoseconds from the origin to the clock's reading at true time `now`.
+    pub(crate) fn since_origin(&self, now: Time) -> i128 {
+        let drifted = self.drift.scale(now.saturating_since(Time::ZERO));
+        i128::from(drifted.as_nanos()) + i128::from(self.offset)
     }
 
     /// Steps the clock forward or back.
@@ -97,6 +124,48 @@ impl Clock {
         }
         let nanos = (u128::from(local.as_nanos()) * 1_000_000).div_ceil(factor);
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
+    }
+}
+
+impl Core {
+    /// Chooses the run's clock origin. `jumps` has the earliest time and the rule of each clock
+    /// jump that can occur, with one entry for a rule that fires on events.
+    pub(crate) fn choose_clock_origin(&mut self, jumps: &mut [(Time, u16)]) {
+        jumps.order_by_key(|jump| *jump);
+        let nodes = self.runtimes.len() as u16;
+        let mut lowest = 0;
+        for (node, runtime) in (0..).map(NodeId).zip(&self.runtimes) {
+            lowest = lowest.min(runtime.clock.since_origin(Time::ZERO));
+            let mut set_back = 0;
+            for &(at, rule) in &*jumps {
+                set_back += self.set_back_max(rule, node);
+                lowest = lowest.min(runtime.clock.since_origin(at) - set_back);
+            }
+        }
+        if !self.setup.client_offset_max.is_zero() || self.setup.script.has_clocks() {
+            for client in (nodes..nodes + self.setup.workload.clients()).map(Endpoint) {
+                lowest = lowest.min(self.client_clock(client).since_origin(Time::ZERO));
+            }
+        }
+        let nanos = lowest.unsigned_abs().min(ORIGIN_MAX.as_nanos().into()) as u64;
+        self.clock_origin = Time::from_secs(nanos.div_ceil(1_000_000_000));
+    }
+
+    /// Returns the nanoseconds by which one entry of `jumps` can set a node's clock back.
+    fn set_back_max(&self, rule: u16, node: NodeId) -> i128 {
+        let rule = &self.setup.rules[usize::from(rule)];
+        let FaultAction::JumpClock { node: target, by } = &rule.what else { return 0 };
+        let firings = match (target, &rule.when) {
+            (FaultTarget::OneOf(nodes), _) if !nodes.contains(&node) => 0,
+            (
+                _,
+                FaultCondition::EachMessage { .. }
+                | FaultCondition::EachForce { .. }
+                | FaultCondition::EachEffect { .. },
+            ) => RANDOM_FIRINGS_MAX,
+            _ => 1,
+        };
+        firings * -i128::from(by.as_nanos().min(0))
     }
 }
 
@@ -149,7 +218,7 @@ mod tests {
     fn a_jump_moves_the_wall_clock_and_no_timer() {
         let mut clock = Clock::default();
         clock.jump(Offset::from_nanos(-500), 0);
-        assert_eq!(clock.read(Time::from_nanos(2_000)), Time::from_nanos(1_500));
+        assert_eq!(clock.read(Time::from_nanos(2_000), Time::ZERO), Time::from_nanos(1_500));
         assert_eq!(clock.true_duration(Duration::from_nanos(70)), Duration::from_nanos(70));
     }
 
@@ -157,6 +226,6 @@ mod tests {
     fn a_fast_clock_waits_less_true_time() {
         let clock = Clock { offset: 0, drift: PartsPerMillion::new(250_000), jumped_by: None };
         assert_eq!(clock.true_duration(Duration::from_secs(5)), Duration::from_secs(4));
-        assert_eq!(clock.read(Time::from_secs(4)), Time::from_secs(5));
+        assert_eq!(clock.read(Time::from_secs(4), Time::ZERO), Time::from_secs(5));
     }
 }

@@ -74,6 +74,8 @@ pub(crate) struct Core<S: ?Sized = dyn Payloads> {
     pub(crate) capture: Option<Box<EffectCapture>>,
     /// The event being handled, which is the cause of any event scheduled or traced now.
     pub(crate) cause: EventId,
+    /// The reading of an exact wall clock at the start of the run; see `clock.rs`.
+    pub(crate) clock_origin: Time,
     /// Whether sends may take the fast path: no script, recording or capture inspects them.
     is_unobserved: bool,
     /// See [`Protocol::TIMERS_SCANNED_MAX`].
@@ -113,6 +115,7 @@ impl<P: Protocol> Core<PayloadStore<P>> {
             interruption: Interruption::default(),
             capture: None,
             cause: EventId(0),
+            clock_origin: Time::ZERO,
             is_unobserved: false,
             timers_scanned_max: P::TIMERS_SCANNED_MAX,
             setup,

@@ -587,9 +587,9 @@ impl Core {
     }
 
     pub(crate) fn read_clock(&mut self, node: NodeId) -> Time {
-        let now = self.now();
+        let (now, origin) = (self.now(), self.clock_origin);
         let runtime = self.runtime(node);
-        let reading = runtime.clock.read(now);
+        let reading = runtime.clock.read(now, origin);
         if let Some(rule) = runtime.clock.jumped_by.take() {
             self.count_fault_effect(rule);
         }

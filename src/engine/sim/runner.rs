@@ -41,6 +41,7 @@ use crate::{
         events::{
             custom::{CALL_KIND, CustomTypeInfo, CustomValue},
             derived::DerivedEvent,
+            facts::Placement,
             format::DynamicValue,
             named::{EVENT, EventSchema},
             operations::HistoryEntry,
@@ -257,6 +258,8 @@ pub struct Catalog {
     pub(crate) runs_program: bool,
     /// The components of a user's system.
     pub(crate) architecture: Option<Arc<Architecture>>,
+    /// The nodes that must store each register, if that is known.
+    pub(crate) placement: Option<Placement>,
     /// The events that are computed from the protocol's facts.
     pub(crate) derived: &'static [DerivedEvent],
     /// The names of saga steps in those events, by index.
@@ -291,6 +294,7 @@ impl Catalog {
             events: Vec::new(),
             runs_program: false,
             architecture: None,
+            placement: None,
             derived: &[],
             saga_steps: Vec::new(),
             terms: "",
@@ -353,6 +357,7 @@ impl Catalog {
             events: declared.events,
             runs_program: declared.runs_program,
             architecture: declared.architecture,
+            placement: declared.placement,
             derived: declared.derived,
             saga_steps: declared.saga_steps,
             terms: declared.terms,

@@ -122,7 +122,7 @@ struct File {
     drive_cache: Vec<SectorBatch>,
     written: WriteSeq,
     synced: WriteSeq,
-    /// Bit rot that no read has encountered yet.
+    /// The bit rot that this file has suffered. A later write may have repaired it.
     #[serde(skip)]
     bit_flips: Vec<BitFlip>,
 }
@@ -132,7 +132,8 @@ struct File {
 struct BitFlip {
     at: u32,
     byte: u8,
-    rule: u16,
+    /// `None` once a read has encountered the corrupted byte.
+    rule: Option<u16>,
 }
 
 /// A modification of the directory.
@@ -294,14 +295,11 @@ impl Disk {
     /// Returns the fault rules whose bit rot a read of this range encounters for the first time.
     pub(super) fn expose_bit_flips(&mut self, file: FileId, range: Range<u32>) -> Vec<u16> {
         let Some(file) = self.files.get_mut(&file) else { return Vec::new() };
-        let (cached, mut exposed) = (&file.cached, Vec::new());
-        file.bit_flips.retain(|flip| {
-            let is_exposed =
-                range.contains(&flip.at) && cached.get(flip.at as usize) == Some(&flip.byte);
-            exposed.extend(is_exposed.then_some(flip.rule));
-            !is_exposed
+        let cached = &file.cached;
+        let exposed = file.bit_flips.iter_mut().filter(|flip| {
+            range.contains(&flip.at) && cached.get(flip.at as usize) == Some(&flip.byte)
         });
-        exposed
+        exposed.filter_map(|flip| flip.rule.take()).collect()
     }
 
     /// Creates an empty file, replacing any file of that name.
@@ -580,6 +578,7 @@ impl Disk {
     }
 
     /// Permanently flips a bit in the `nth` stable sector. Reads see it after the next crash.
+    /// Bytes that have already rotted are skipped, because a second flip would repair them.
     pub(super) fn flip_bit(&mut self, stem: Option<&str>, mut nth: u32, rule: u16) {
         let found = self.stable_sectors_by_file(stem).find_map(|(file, sectors)| {
             if nth < sectors {
@@ -591,9 +590,13 @@ impl Disk {
         let Some(file) = found.and_then(|found| self.files.get_mut(&found)) else { return };
         let start = nth as usize * SECTOR_BYTES;
         let length = (file.stable.len() - start).min(SECTOR_BYTES);
-        let at = start + (nth as usize * 37 + 11) % length;
+        let has_rotted = |at: usize| {
+            file.bit_flips.iter().any(|flip| flip.at as usize == at && flip.byte == file.stable[at])
+        };
+        let mut offsets = (0..length).map(|skip| start + (nth as usize * 37 + 11 + skip) % length);
+        let Some(at) = offsets.find(|at| !has_rotted(*at)) else { return };
         file.stable[at] ^= 0x10;
-        file.bit_flips.push(BitFlip { at: at as u32, byte: file.stable[at], rule });
+        file.bit_flips.push(BitFlip { at: at as u32, byte: file.stable[at], rule: Some(rule) });
     }
 }
 

@@ -93,7 +93,8 @@ impl EventSourcing {
         } else if let Some(BalanceAt { account, version }) = ctx.custom_request(op) {
             Some((account, AccountRequest::Balance(Some(version.unsigned_abs()))))
         } else if let Some(BalanceAsOf { account, millis }) = ctx.custom_request(op) {
-            Some((account, AccountRequest::BalanceAsOf(Millis(millis))))
+            let origin = ctx.clock_origin().as_nanos() / 1_000_000;
+            Some((account, AccountRequest::BalanceAsOf(Millis(millis.saturating_add(origin)))))
         } else {
             Command::from_request(op, operation, ctx)
                 .map(|(account, it)| (account, AccountRequest::Command(it)))

@@ -53,7 +53,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |_| true,
             Exception::with(
                 &[DOWN_FOREVER],
-                &["durability", "progress"],
+                &["durability", "conservation", "progress"],
                 "The store and the lock service are not replicated.",
                 &["locking/a_node_never_returns@1"],
             ),

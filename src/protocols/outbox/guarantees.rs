@@ -222,20 +222,6 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             },
         ),
         (
-            |config| config.takeover_after.is_some(),
-            Exception {
-                breaks: &["publication.no_loss"],
-                settings: "takeover_after: …",
-                faults: &[
-                    r#"JumpClock with down: "forever""#,
-                    r#"offset_max with down: "forever""#,
-                ],
-                why: "A clock that is set back before its origin stays at zero, so the takeover \
-                      timeout of a crashed relay never expires.",
-                shown: ViolationEvidence::By(&["outbox/a_clock_set_back_stops_the_takeover@1"]),
-            },
-        ),
-        (
             |config| config.broker.has_dead_letters(),
             Exception {
                 breaks: &["publication.no_loss"],

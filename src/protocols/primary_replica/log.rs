@@ -52,6 +52,10 @@ impl LogPosition {
     pub(super) fn token(self) -> u64 {
         u64::from(self.0.0) << 32 | u64::from(self.1.0)
     }
+
+    pub(super) fn term_of_token(token: u64) -> Term {
+        Term((token >> 32) as u32)
+    }
 }
 
 /// A write in the log, with the id of its request.
@@ -99,11 +103,22 @@ debug_text!(TermStart {
 pub struct LogSummary {
     terms: Vec<TermStart>,
     last: Lsn,
+    /// The boot nonce of a restarted replica that asks how far it must catch up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) boot: Option<u16>,
 }
 
 debug_text!(LogSummary {
-    Self { terms, last } => "last {last:?}, {terms:?}";
+    Self { terms, last, boot } => "last {last:?}, {terms:?}{}",
+        boot.map_or_else(String::new, |boot| format!(", boot {boot}"));
 });
+
+/// The commit index that a replica must reach, in the boot with this nonce, before it serves reads.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct CatchUp {
+    pub(super) boot: u16,
+    pub(super) index: Lsn,
+}
 
 /// The entries and terms that replace everything after the common prefix of two logs.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,11 +129,15 @@ pub struct LogSuffix {
     pub(super) after: Lsn,
     pub(super) entries: Entries,
     terms: Vec<TermStart>,
+    /// The response to a summary with a boot nonce. It is not logged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) catch_up: Option<CatchUp>,
 }
 
 debug_text!(LogSuffix {
-    Self { made_for, after, entries, terms } =>
-        "(after {after:?}, entries {entries:?}, {terms:?}, for a log that ends at {made_for:?})";
+    Self { made_for, after, entries, terms, catch_up } =>
+        "(after {after:?}, entries {entries:?}, {terms:?}, for a log that ends at {made_for:?}{})",
+        catch_up.map_or_else(String::new, |it| format!(", boot {} must reach {:?}", it.boot, it.index));
 });
 
 /// The log of one node.
@@ -150,6 +169,10 @@ impl Default for Log {
 }
 
 impl LogSummary {
+    pub(super) fn with_boot(self, boot: Option<u16>) -> Self {
+        Self { boot, ..self }
+    }
+
     fn position(&self) -> LogPosition {
         LogPosition(self.terms.last().map_or(Term(0), |start| start.term), self.last)
     }
@@ -183,7 +206,7 @@ impl Log {
 
     pub(super) fn summary(&self) -> LogSummary {
         let reached = self.terms.iter().filter(|start| start.after <= self.last());
-        LogSummary { terms: reached.copied().collect(), last: self.last() }
+        LogSummary { terms: reached.copied().collect(), last: self.last(), boot: None }
     }
 
     /// Returns the value of `key` as of `upto`, and the position of its write.
@@ -219,7 +242,7 @@ impl Log {
         let ours = self.summary();
         let after = ours.common_prefix_end(theirs);
         let entries = self.entries_after(after, limit);
-        LogSuffix { made_for: theirs.position(), after, entries, terms: ours.terms }
+        LogSuffix { made_for: theirs.position(), after, entries, terms: ours.terms, catch_up: None }
     }
 
     /// Whether applying `suffix` would change this log.

@@ -75,7 +75,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |_| true,
             Exception::with(
                 &[DOWN_FOREVER],
-                &["saga.termination", "progress"],
+                &["saga.termination", "saga.balance", "progress"],
                 "A saga needs the broker and each of its services, and none is replicated.",
                 &["saga_choreography/a_node_never_returns@1"],
             ),

@@ -106,9 +106,9 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |_| true,
             Exception::with(
                 &[DOWN_FOREVER],
-                &["saga.termination", "progress"],
+                &["saga.termination", "saga.balance", "progress"],
                 "No node is replicated, so a saga cannot finish without the orchestrator and each \
-                 service that it calls.",
+                 service that it calls, and a service's balances are lost with it.",
                 &["saga_orchestration/a_node_never_returns@1"],
             ),
         ),

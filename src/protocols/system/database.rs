@@ -97,8 +97,10 @@ impl Database {
 
     pub(super) fn on_boot(&mut self, ctx: &mut Ctx<'_>) {
         let model = self.model(ctx);
-        if let Some(wait) =
-            model.settings.restore.and_then(|it| (Time::ZERO + it.at).checked_since(ctx.now()))
+        if let Some(wait) = model
+            .settings
+            .restore
+            .and_then(|it| (ctx.clock_origin() + it.at).checked_since(ctx.now()))
         {
             ctx.set_timer(wait, Timer::Restore);
         }
@@ -145,8 +147,11 @@ impl Database {
     }
 
     fn is_restore_due(&mut self, ctx: &mut Ctx<'_>) -> bool {
-        let is_time =
-            self.model(ctx).settings.restore.is_some_and(|it| Time::ZERO + it.at <= ctx.now());
+        let is_time = self
+            .model(ctx)
+            .settings
+            .restore
+            .is_some_and(|it| ctx.clock_origin() + it.at <= ctx.now());
         is_time && !self.data.state(ctx).is_restored
     }
 
@@ -158,8 +163,9 @@ impl Database {
             let mut first = Entry { at: ctx.now(), changes: Vec::new(), announced: None };
             if let Some(restore) = settings.restore.filter(|_| self.is_restore_due(ctx)) {
                 let log = self.data.replica.log().after(0);
-                keep = log.take_while(|(_, entry)| entry.at <= Time::ZERO + restore.backup).count()
-                    as u32;
+                keep = log
+                    .take_while(|(_, entry)| entry.at <= ctx.clock_origin() + restore.backup)
+                    .count() as u32;
                 first.changes.push(Change::Restored);
             }
             self.leader_since = first.at;

@@ -214,8 +214,8 @@ impl Service {
             return;
         };
         let now = ctx.now();
-        let wait = every - Duration::from_nanos(now.as_nanos() % every.as_nanos());
-        if until.is_none_or(|until| now + wait <= Time::ZERO + until) {
+        let wait = every - ticks_at(now, every, ctx).1;
+        if until.is_none_or(|until| now + wait <= ctx.clock_origin() + until) {
             ctx.set_timer(wait, Timer::Tick(handler));
         }
     }
@@ -226,7 +226,7 @@ impl Service {
         else {
             return;
         };
-        let tick = Scalar::Int((ctx.now().as_nanos() / every.as_nanos()) as i64);
+        let tick = Scalar::Int(ticks_at(ctx.now(), *every, ctx).0);
         let fields = Fields::from_iter(fields.0.clone()).with("tick".into(), tick);
         let mut context = Context::from(fields);
         context.intent = id_of(&(ctx.me(), &context.fields));
@@ -250,4 +250,12 @@ impl Service {
     pub(super) fn breakers(&self) -> Vec<(NodeId, CircuitState)> {
         self.client.breakers()
     }
+}
+
+/// Returns the number of a periodic timer's latest tick, and the time since. Tick 0 is at the clock
+/// origin, so a clock that is behind it has negative ticks.
+fn ticks_at(now: Time, every: Duration, ctx: &Ctx<'_>) -> (i64, Duration) {
+    let elapsed = i128::from(now.as_nanos()) - i128::from(ctx.clock_origin().as_nanos());
+    let every = i128::from(every.as_nanos());
+    (elapsed.div_euclid(every) as i64, Duration::from_nanos(elapsed.rem_euclid(every) as u64))
 }

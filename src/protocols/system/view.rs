@@ -24,7 +24,6 @@ use crate::{
         ids::{NodeId, Topic},
         symbol::Symbol,
         table::Table,
-        time::Time,
     },
     blocks::{
         replicated_log::Position,
@@ -151,7 +150,7 @@ impl View {
         self.client.on_boot(ctx);
         self.store.refresh();
         if let Some(at) = self.settings.rebuild_at.filter(|_| !self.is_rebuilt) {
-            let wait = (Time::ZERO + at).saturating_since(ctx.now());
+            let wait = (ctx.clock_origin() + at).saturating_since(ctx.now());
             ctx.set_timer(wait, Timer::Rebuild);
         }
         self.poll_all(ctx);

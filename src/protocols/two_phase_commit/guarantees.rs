@@ -61,7 +61,7 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |_| true,
             Exception::with(
                 &[DOWN_FOREVER],
-                &["durability", "forgetting", "progress"],
+                &["durability", "conservation", "forgetting", "progress"],
                 "No node is replicated: its commits are lost with it, and its transactions never finish.",
                 &["two_phase_commit/a_node_never_returns@1"],
             ),

@@ -205,7 +205,9 @@ fn fixes_are_derived_from_the_settings() {
 #[test]
 fn a_cited_event_has_the_time_that_its_witness_states() {
     // The commit is traced at 501ms, and its fsync ends at 502ms.
-    let screen = stdout("splitbrain why a_clock_set_back_stops_the_takeover@1 --budget 1");
+    let screen = stdout(
+        "splitbrain why a_clock_set_back_stops_the_takeover@1 --set protocol.takeover_after=10s --budget 1",
+    );
     assert!(screen.contains(" 502ms  orders  committed event 1 "), "{screen}");
     assert!(screen.contains("(key 0, commit 1) at 502ms"), "{screen}");
 }

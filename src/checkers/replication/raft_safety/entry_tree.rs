@@ -43,6 +43,10 @@ impl EntryTree {
         None
     }
 
+    pub(super) fn get(&self, entry: EntryId) -> Option<KnownEntry> {
+        self.0.get(&entry).copied()
+    }
+
     /// Returns whether the log that ends in `last` contains `entry`.
     ///
     /// # Errors

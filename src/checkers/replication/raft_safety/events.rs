@@ -8,8 +8,14 @@ use crate::{
     base::{digest::StableHasher, ids::NodeId},
     checkers::Citation,
     checkers::rules::{EventIndex, EventTypes, Events as _, Field, Recorder, Value},
-    engine::{events::signal::Signal, sim::runner::Catalog},
-    vocabulary::raft::{APPENDED, APPLIED, COMMITTED, ELECTED, EVENTS, STEPPED_DOWN},
+    engine::{
+        events::{custom::CustomType as _, signal::Signal},
+        sim::runner::Catalog,
+    },
+    vocabulary::raft::{
+        APPENDED, APPLIED, COMMITTED, ELECTED, EVENTS, SNAPSHOT_INSTALLED, STEPPED_DOWN,
+        SnapshotInstalled,
+    },
 };
 use std::{fmt, sync::Arc};
 
@@ -32,33 +38,24 @@ impl fmt::Display for EntryId {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RaftEvent {
-    Elected {
-        term: Term,
-        last: EntryId,
-    },
-    /// The node stepped down or crashed.
-    StoppedLeading,
-    Appended {
-        entry: EntryId,
-        prev_term: Term,
-        command: CommandId,
-    },
-    Committed {
-        entry: EntryId,
-    },
-    Applied {
-        entry: EntryId,
-        command: CommandId,
-    },
+    Elected { term: Term, last: EntryId },
+    SteppedDown,
+    Crashed,
+    Appended { entry: EntryId, prev_term: Term, command: CommandId },
+    Committed { entry: EntryId },
+    Applied { entry: EntryId, command: CommandId },
+    SnapshotInstalled { entry: EntryId },
 }
 
-const SELECTED: [&str; 6] = [APPENDED, APPLIED, COMMITTED, ELECTED, STEPPED_DOWN, "node.crashed"];
+const SELECTED: [&str; 7] =
+    [APPENDED, APPLIED, COMMITTED, ELECTED, STEPPED_DOWN, SNAPSHOT_INSTALLED, "node.crashed"];
 const FIELDS: [&str; 6] = ["index", "term", "prev_term", "command", "last_index", "last_term"];
 
 #[derive(Clone)]
 pub(super) struct EventReader {
     recorder: Recorder,
     fields: [Field; FIELDS.len()],
+    reports_snapshots: bool,
     /// Describes the first event that breaks the documented format.
     malformed: Option<String>,
 }
@@ -68,7 +65,16 @@ impl EventReader {
         // The catalog of an exported log has the built-in protocol's facts, but not their names.
         let types = EventTypes::of(catalog).with_derived(EVENTS);
         let recorder = Recorder::selecting(Arc::new(types), &SELECTED);
-        Self { recorder, fields: FIELDS.map(Field::named), malformed: None }
+        let reports_snapshots =
+            catalog.words.iter().any(|info| info.kind == SnapshotInstalled::INFO.kind)
+                || catalog.events.iter().any(|event| event.name == SNAPSHOT_INSTALLED);
+        Self { recorder, fields: FIELDS.map(Field::named), reports_snapshots, malformed: None }
+    }
+
+    /// Returns whether the implementation declares `raft.snapshot_installed`. If not, a gap between
+    /// applied entries may be an unreported snapshot.
+    pub(super) fn reports_snapshots(&self) -> bool {
+        self.reports_snapshots
     }
 
     pub(super) fn clear(&mut self) {
@@ -89,7 +95,12 @@ impl EventReader {
             Ok(RaftEvent::Appended { entry, .. }) => format!("appended {entry}"),
             Ok(RaftEvent::Committed { entry }) => format!("committed {entry}"),
             Ok(RaftEvent::Applied { entry, .. }) => format!("applied {entry}"),
-            Ok(RaftEvent::StoppedLeading) | Err(_) => "stopped leading".to_owned(),
+            Ok(RaftEvent::SnapshotInstalled { entry }) => {
+                format!("installed a snapshot up to {entry}")
+            }
+            Ok(RaftEvent::SteppedDown | RaftEvent::Crashed) | Err(_) => {
+                "stopped leading".to_owned()
+            }
         };
         Citation { says, ..self.recorder.cite(event) }
     }
@@ -142,7 +153,9 @@ impl EventReader {
                 let last = EntryId { term: number(last_term, 0)?, index: number(last_index, 0)? };
                 RaftEvent::Elected { term: number(term, 0)?, last }
             }
-            _ => RaftEvent::StoppedLeading,
+            SNAPSHOT_INSTALLED => RaftEvent::SnapshotInstalled { entry: entry()? },
+            STEPPED_DOWN => RaftEvent::SteppedDown,
+            _ => RaftEvent::Crashed,
         })
     }
 }

@@ -45,6 +45,9 @@ impl AllEvents {
         use RaftEvent::{Appended, Applied, Committed, Elected};
         let is = |other: Property| NAMES[other as usize] == property;
         let ((one_node, one), (other_node, other)) = (self.0[first], self.0[second]);
+        if is(Property::StateMachineSafety) && self.skips(first, second) {
+            return true;
+        }
         match (one, other) {
             (Elected { term: a, .. }, Elected { term: b, .. }) => {
                 is(Property::ElectionSafety) && a == b && one_node != other_node
@@ -69,8 +72,31 @@ impl AllEvents {
             (Applied { entry: a, .. }, Applied { entry: b, .. }) => {
                 is(Property::StateMachineSafety) && a.index == b.index && one != other
             }
+            (Appended { entry: a, command: logged, .. }, Applied { entry: b, command }) => {
+                is(Property::StateMachineSafety) && a == b && logged != command
+            }
             _ => false,
         }
+    }
+
+    /// Returns whether the second event applies an entry that does not follow the state machine's
+    /// position at the first, with nothing in between that could have moved it.
+    fn skips(&self, first: usize, second: usize) -> bool {
+        use RaftEvent::{Appended, Applied, Crashed, SnapshotInstalled};
+        let ((node, one), (other_node, Applied { entry: next, .. })) =
+            (self.0[first], self.0[second])
+        else {
+            return false;
+        };
+        let reached = match one {
+            Applied { entry, .. } | SnapshotInstalled { entry } => entry.index,
+            Appended { entry, .. } if entry.index == 1 => 0,
+            _ => return false,
+        };
+        let has_moved = self.0[first + 1..second].iter().any(|&(at, event)| {
+            at == node && matches!(event, Applied { .. } | SnapshotInstalled { .. } | Crashed)
+        });
+        node == other_node && !has_moved && reached + 1 < next.index
     }
 
     /// Returns the position and term of the election under which an event's node still leads.
@@ -79,7 +105,7 @@ impl AllEvents {
         let mut earlier = self.0[..position].iter().enumerate().rev();
         earlier.find_map(|(at, &(other, event))| match event {
             RaftEvent::Elected { term, .. } if other == node => Some(Some((at, term))),
-            RaftEvent::StoppedLeading if other == node => Some(None),
+            RaftEvent::SteppedDown | RaftEvent::Crashed if other == node => Some(None),
             _ => None,
         })?
     }

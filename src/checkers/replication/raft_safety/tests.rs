@@ -141,6 +141,31 @@ fn nodes_apply_the_same_entry_at_an_index() {
 }
 
 #[test]
+fn a_node_applies_the_command_that_was_appended() {
+    let with = |command| {
+        let applies = [P1, P2].map(|node| applied(node, (1, 1), command)).concat();
+        verdict(STATE_MACHINE, &[appended(P1, (1, 1), 0, "a"), applies])
+    };
+    assert_eq!(with("a"), "holds");
+    assert_eq!(with("b"), "p1 appended entry 1 (term 1) with one command, but p1 applied another");
+}
+
+#[test]
+fn only_a_snapshot_or_a_restart_explains_a_skipped_entry() {
+    let with = |between: Event| {
+        let first = [P1, P2].map(|node| applied(node, (1, 1), "a")).concat();
+        verdict(STATE_MACHINE, &[first, between, applied(P2, (3, 1), "c")])
+    };
+    let snapshot = [("index", 2.into()), ("term", 1.into())];
+    assert_eq!(with(applied(P2, (2, 1), "b")), "holds");
+    assert_eq!(with(event(P2, "raft.snapshot_installed", &snapshot)), "holds");
+    assert_eq!(with(vec![crash(P2), boot(P2)]), "holds");
+    assert!(with(applied(P1, (2, 1), "b")).starts_with("p2 applied index 3 but skipped index 2: "));
+    let first_skipped = [appended(P1, (1, 1), 0, "a"), applied(P1, (2, 1), "b")];
+    assert!(verdict(STATE_MACHINE, &first_skipped).contains("skipped index 1"));
+}
+
+#[test]
 fn incomplete_events_give_no_verdict_and_name_the_fix() {
     let unreported = [fork(), committed(P1, (2, 1)), elected(P2, 3, (4, 2))];
     assert!(verdict(COMPLETENESS, &unreported).starts_with("the log of p2 has entry 4 (term 2)"));

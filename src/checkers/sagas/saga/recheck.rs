@@ -267,6 +267,9 @@ fn matches_outcome(surviving: &[Fact], signals: &[Signal], saga: u64, end: SagaO
 
 pub(super) fn balance(cited: &[IndexedSignal], signals: &[Signal]) -> RecheckResult {
     ensure(evidence::faults_ended(signals), "faults were never over")?;
+    if cited.iter().any(|(_, signal)| matches!(signal.what, SignalKind::Crashed(_))) {
+        return lost_balance(cited, signals);
+    }
     let facts = facts(cited)?;
     let surviving = surviving_facts(signals);
     let saga = facts.iter().find_map(|fact| match fact {
@@ -303,4 +306,22 @@ pub(super) fn balance(cited: &[IndexedSignal], signals: &[Signal]) -> RecheckRes
             ensure(is_unbalanced, "nothing is left")
         }
     }
+}
+
+/// Verifies that a completed saga changed a balance on a node that is down for good.
+fn lost_balance(cited: &[IndexedSignal], signals: &[Signal]) -> RecheckResult {
+    let change = cited.iter().find_map(|(_, signal)| match signal.what {
+        SignalKind::Stated(node, Fact::Moves { saga, .. })
+        | SignalKind::Replayed(node, Fact::Moves { saga, .. }) => Some((node, saga)),
+        _ => None,
+    });
+    let Some((node, saga)) = change else { return Err("no move is cited".to_owned()) };
+    let (crashes, others): (Vec<IndexedSignal>, Vec<IndexedSignal>) =
+        cited.iter().partition(|(_, signal)| signal.what == SignalKind::Crashed(node));
+    ensure(
+        crashes.len() == 1 && evidence::is_gone(signals, node),
+        "the node is not down for good",
+    )?;
+    let completed = Fact::SagaEnded(saga, SagaOutcome::Done);
+    ensure(facts(&others)?.contains(&completed), "the saga's completion is not cited")
 }

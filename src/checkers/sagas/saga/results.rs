@@ -39,7 +39,7 @@ use crate::{
 
 impl Saga {
     fn is_up(&self, node: NodeId) -> bool {
-        !self.down.get(node).copied().unwrap_or_default()
+        self.down.get(node).is_none_or(Option::is_none)
     }
 
     /// Returns the result for a safety property, from the violations recorded during the run.
@@ -236,13 +236,30 @@ impl Saga {
             };
             exercised += u64::from(is_checked);
             if is_checked && violation.is_none() {
-                violation = balance_violation(&self.catalog, *saga, state);
+                violation = balance_violation(&self.catalog, *saga, state)
+                    .or_else(|| self.lost_balance(*saga, state));
             }
         }
         let note = pluralize(exercised, "saga", "sagas") + &format!(", net balance change {total}");
         classified(violation, |witness| {
             liveness_result(BALANCE, (&self.faults, finish), witness, (exercised, note))
         })
+    }
+
+    /// Returns a witness if a completed saga changed a balance on a node that is down for good.
+    fn lost_balance(&self, saga: u64, state: &SagaState) -> Option<Violation> {
+        let (_, ended) = state.end().filter(|(end, _)| *end == SagaOutcome::Done)?;
+        let mut changes = state.balance_changes.iter().filter(|_| self.faults.are_crashes_final());
+        let (change, crash) = changes.find_map(|one| Some((one, (*self.down.get(one.node)?)?)))?;
+        let message = format!(
+            "saga {saga} ended as completed at {}, but its change of {} by {:+} is lost: {} is \
+             permanently down",
+            ended.at,
+            describe_balance(&self.catalog, change.account),
+            change.delta,
+            self.catalog.node(change.node)
+        );
+        Some(("lost node", witness(message, &[change.signal, ended, crash])))
     }
 }
 

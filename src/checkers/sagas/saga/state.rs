@@ -68,7 +68,7 @@ pub(super) enum EffectKind {
 /// A saga's change to an account balance.
 #[derive(Clone, Copy)]
 pub(super) struct BalanceChange {
-    node: NodeId,
+    pub(super) node: NodeId,
     pub(super) account: u32,
     pub(super) delta: i64,
     pub(super) signal: Signal,

@@ -3,7 +3,8 @@
 //!
 //! ```text
 //!   all signals ──applied writes of each node──▶ initial and final totals, which must differ
-//!   cited writes ──▶ all applied writes of an unbalanced transaction, or a lost update
+//!   cited writes ──▶ all applied writes of an unbalanced transaction, a lost update, or a
+//!                    write and the final crash of its node
 //! ```
 //!
 //! The checker moves writes between lists, while the recheck searches for the decision after each
@@ -42,12 +43,25 @@ pub(super) fn totals(signals: &[Signal]) -> (i128, i128) {
             }
         }
     }
+    for node in evidence::nodes(signals).into_iter().filter(|it| evidence::is_gone(signals, *it)) {
+        for (.., fact) in evidence::emitted_facts(signals).filter(|(_, at, _)| *at == node) {
+            if let Fact::Stages { key, .. } = fact {
+                last.remove(&key);
+            }
+        }
+    }
     let sum = |values: &Table<u32, i64>| values.values().map(|&value| i128::from(value)).sum();
     (sum(&first), sum(&last))
 }
 
 /// Verifies that the cited writes explain a difference in the totals.
 pub(super) fn verify_cause(cited: &[IndexedSignal], signals: &[Signal]) -> Result<(), String> {
+    if let [(_, write), (_, Signal { what: SignalKind::Crashed(node), .. })] = cited {
+        let is_write =
+            matches!(write.what, SignalKind::Stated(at, Fact::Stages { .. }) if at == *node);
+        ensure(is_write, "the crashed node did not stage the cited write")?;
+        return ensure(evidence::is_gone(signals, *node), "the node is not down for good");
+    }
     let mut writes = Vec::new();
     for (_, signal) in cited {
         let (SignalKind::Stated(node, fact) | SignalKind::Replayed(node, fact)) = signal.what

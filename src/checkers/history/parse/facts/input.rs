@@ -28,7 +28,7 @@ use std::{
     ops::ControlFlow,
 };
 
-const ROLES: [Role; 21] = [
+const ROLES: [Role; 23] = [
     Role::time("time", TIME_FIELDS),
     Role::new("node", NODE_FIELDS),
     Role::new("number", &[]),
@@ -50,6 +50,8 @@ const ROLES: [Role; 21] = [
     Role::new("types", &[]),
     Role::new("terms", &[]),
     Role::new("saga_steps", &[]),
+    Role::new("ring_nodes", &[]),
+    Role::new("ring_copies", &[]),
 ];
 
 /// The fields that make a line an event which checkers read.

@@ -10,6 +10,7 @@ use super::{hints, payload::variant};
 use crate::{
     base::{text::diagnostic::suggest, time::Time},
     checkers::history::parse::records::{Number, RawValue},
+    engine::events::facts::Placement,
 };
 
 /// The fields that carry a line's content.
@@ -76,6 +77,8 @@ pub(super) struct Header<'t> {
     /// The wording of an exported run; see `Catalog::terms`.
     pub(super) terms: Option<String>,
     pub(super) saga_steps: Vec<String>,
+    /// The placement of registers on `nodes`.
+    pub(super) placement: Option<Placement>,
 }
 
 /// Looks up and parses a field of a record.
@@ -163,8 +166,17 @@ impl<'t> Header<'t> {
             Some(RawValue::Number(Number::Small(format))) => Some(format),
             _ => None,
         };
+        let count = |name| match get(name)? {
+            None => Ok(None),
+            Some(RawValue::Number(Number::Small(count @ 1..=0xffff))) => Ok(Some(count as u16)),
+            Some(other) => Err(format!("`{name}` is a number of nodes such as 3, not {other}")),
+        };
+        let copies = count("ring_copies")?;
+        let placement =
+            count("ring_nodes")?.map(|nodes| Placement { nodes, copies: copies.unwrap_or(nodes) });
         Ok(Some(Self {
             format,
+            placement,
             nodes: nodes.unwrap_or_default(),
             roles: texts("roles")?.unwrap_or_default(),
             checks: checks.unwrap_or_default(),

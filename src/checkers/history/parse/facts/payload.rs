@@ -24,7 +24,7 @@ use crate::{
     checkers::history::parse::records::{Number, RawValue},
     engine::events::{
         custom::{CustomField as _, CustomType as _, CustomTypeInfo, CustomValue, FieldType},
-        facts::Fact,
+        facts::{Fact, LeftFaulty},
         named::EVENT,
         operations::Operation,
     },
@@ -37,8 +37,8 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value as Json;
 
 /// The types that the engine emits for any protocol.
-pub(crate) const ENGINE_TYPES: [&CustomTypeInfo; 2] =
-    [&CustomTypeInfo { name: "NamedEvent", ..*EVENT }, RefusedAfterSilence::INFO];
+pub(crate) const ENGINE_TYPES: [&CustomTypeInfo; 3] =
+    [&CustomTypeInfo { name: "NamedEvent", ..*EVENT }, RefusedAfterSilence::INFO, LeftFaulty::INFO];
 
 /// An [`OrderRequest`] as a log writes it.
 #[derive(Serialize, Deserialize)]

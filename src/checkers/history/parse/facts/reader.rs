@@ -25,7 +25,7 @@ use crate::{
     engine::{
         events::{
             custom::{CustomTypeInfo, CustomValue, ValueRole},
-            facts::Fact,
+            facts::{Fact, Placement},
             operations::{OpOutcome, Operation},
             signal::{Signal, SignalKind},
         },
@@ -58,6 +58,7 @@ pub(super) struct FactLogBuilder {
     roles: Table<NodeId, &'static str>,
     terms: &'static str,
     saga_steps: Vec<String>,
+    placement: Option<Placement>,
     /// The invocation time of each operation.
     invoked_at: Table<OpId, Time>,
     waiting: Vec<(NodeId, String)>,
@@ -177,6 +178,7 @@ impl FactLogBuilder {
             self.roles.extend(header.roles.get(index).map(|role| (node, intern(role))));
         }
         self.payloads.types.extend(header.types.as_ref().map_or(Ok(Vec::new()), read_types)?);
+        self.placement = header.placement.or(self.placement);
         if let Some(terms) = &header.terms {
             (self.terms, self.saga_steps) = (intern(terms), header.saga_steps);
         }
@@ -330,6 +332,7 @@ impl FactLogBuilder {
     fn catalog(&self) -> Catalog {
         let names: Vec<&str> = self.payloads.nodes.iter().map(String::as_str).collect();
         let mut catalog = Catalog::named(&names);
+        catalog.placement = self.placement;
         catalog.words.clone_from(&self.payloads.types);
         (catalog.terms, catalog.saga_steps) = (self.terms, self.saga_steps.clone());
         if self.roles.len() == names.len() && !names.is_empty() {
