@@ -34,6 +34,8 @@ jobs:
     runs-on: ${{ matrix.runner }}
     env:
       NAME: splitbrain-${{ matrix.target }}
+      # These binaries are built once and run often, so they get the slower build.
+      CARGO_PROFILE_RELEASE_LTO: thin
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v6

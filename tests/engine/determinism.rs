@@ -8,7 +8,7 @@
 //!
 //! Two runs in one process find what a run leaves behind; the golden file finds what differs
 //! between profiles, machines and versions. A change of behaviour changes it: look at what moved,
-//! then bless it with `SPLITBRAIN_BLESS=1 cargo test --test engine`.
+//! then bless it with `SPLITBRAIN_BLESS=1 cargo test --profile full --test engine`.
 //! Comparing recordings instead was rejected: a hash covers the same, and its prefixes name the
 //! first difference.
 

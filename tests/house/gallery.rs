@@ -4,7 +4,7 @@
 //!   scenarios, studies ──▶ pages, charts with their tables, an index ──equal?──▶ reports/gallery/
 //! ```
 //!
-//! `SPLITBRAIN_BLESS=1 cargo test --test house gallery` regenerates it; review the pictures afterwards.
+//! `SPLITBRAIN_BLESS=1 cargo test --profile full --test house gallery` regenerates it; review the pictures afterwards.
 //! An unexplained change is a bug in the engine or in a chart. A file that is not generated also fails.
 
 use splitbrain::{
