@@ -102,6 +102,12 @@ pub trait Checker: Send {
         None
     }
 
+    /// Returns the unmet obligations of a property with deadlines. Called after [`Self::finish`].
+    #[doc(hidden)]
+    fn unmet_obligations(&self, _property: &str) -> Option<UnmetObligations> {
+        None
+    }
+
     /// Returns the liveness properties. Ending a run too early can violate them, so the shrinker
     /// must leave such a run enough time. Defaults to none.
     #[doc(alias = "liveness")]
@@ -127,6 +133,26 @@ pub trait Checker: Send {
     fn broken(&mut self) -> Vec<&'static str> {
         Vec::new()
     }
+}
+
+/// The obligations of one property that a run did not meet in time.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct UnmetObligations {
+    /// The first and the last obligation that missed its deadline.
+    pub(crate) missed: Option<[MissedDeadline; 2]>,
+    /// The number of obligations that were open at the end of the run, and not yet due.
+    pub(crate) open: u64,
+    /// The time at which the oldest of those arose.
+    pub(crate) open_since: Option<Time>,
+    /// Whether the deadline of any obligation, met or not, lay within the run.
+    pub(crate) could_fail: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MissedDeadline {
+    pub(crate) arose_at: Time,
+    pub(crate) due_at: Time,
 }
 
 /// The end-of-run information passed to [`Checker::finish`].

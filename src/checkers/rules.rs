@@ -14,6 +14,7 @@
 //!
 //! Limits: the events that the rules mention are kept until the run ends.
 
+mod deadlines;
 mod event_types;
 pub(crate) mod log;
 
@@ -29,6 +30,7 @@ mod validate;
 mod value;
 
 pub(crate) use self::{
+    deadlines::{LENGTHEN, RECENT_DIVISOR},
     event_types::{EventType, EventTypes},
     model::{EventIndex, Events, Field, RuleSet},
     parse::parse_file,
@@ -38,6 +40,7 @@ pub(crate) use self::{
 };
 
 use self::{
+    deadlines::Deadlines,
     model::{Kind, Rule},
     monitor::Monitor,
     results::Ending,
@@ -50,7 +53,7 @@ use crate::{
         time::Time,
     },
     checkers::{
-        CheckEntry, CheckResult, Checker, EndOfRun, PropertyInfo, Witness,
+        CheckEntry, CheckResult, Checker, EndOfRun, PropertyInfo, UnmetObligations, Witness,
         support::{evidence::no_such_property, verdicts::FaultStatus},
     },
     engine::{
@@ -82,9 +85,14 @@ pub(crate) fn stands_for(registered: &str, property: &str) -> bool {
     registered == property || registered == PLACEHOLDER && property.starts_with(PREFIX)
 }
 
+/// Returns whether a property is one of a scenario's rules.
+pub(crate) fn is_rule(property: &str) -> bool {
+    property.starts_with(PREFIX)
+}
+
 /// Returns whether a property is a `Sometimes` rule, which one seed of a sweep must reach.
 pub(crate) fn is_reachability(property: &PropertyInfo) -> bool {
-    property.name.starts_with(PREFIX) && property.exercised_by == Kind::Sometimes.exercised_by()
+    is_rule(property.name) && property.exercised_by == Kind::Sometimes.exercised_by()
 }
 
 /// Returns the time from which a run is free of faults, or `None` if they never ended.
@@ -117,6 +125,7 @@ fn build(
         events: Recorder::selecting(types, &rules.events),
         monitor: Monitor::new(Arc::new(rules)),
         faults: FaultStatus::default(),
+        ended_at: Time::ZERO,
     }))
 }
 
@@ -128,6 +137,7 @@ struct Rules {
     events: Recorder,
     monitor: Monitor,
     faults: FaultStatus,
+    ended_at: Time,
 }
 
 impl Checker for Rules {
@@ -146,8 +156,9 @@ impl Checker for Rules {
 
     fn finish(&mut self, finish: &EndOfRun<'_>) -> Vec<CheckResult> {
         let is_cut_off = finish.end.outcome == StopReason::LimitReached;
+        self.ended_at = if is_cut_off { finish.end.quiet_at } else { finish.end.end };
         let ending = Ending {
-            at: if is_cut_off { finish.end.quiet_at } else { finish.end.end },
+            at: self.ended_at,
             faults_end: faults_end(&self.faults),
             is_cut_off,
             is_idle: self.events.is_idle(),
@@ -171,6 +182,13 @@ impl Checker for Rules {
         let ids: Vec<_> =
             signals.iter().filter_map(|signal| Some(events.feed(signal)?.0)).collect();
         recheck::recheck(rule, witness, &events, &ids, faults_end(&faults))
+    }
+
+    fn unmet_obligations(&self, property: &str) -> Option<UnmetObligations> {
+        let mut rules = self.monitor.rules().rules.iter().zip(&self.monitor.states);
+        let (rule, state) = rules.find(|(rule, _)| rule.property == property)?;
+        let deadlines = Deadlines::of(rule.kind, self.ended_at, faults_end(&self.faults))?;
+        Some(deadlines.unmet(&state.obligations, &self.events))
     }
 
     fn configured_properties(&self) -> Option<&'static [PropertyInfo]> {

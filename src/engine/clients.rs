@@ -26,9 +26,9 @@ use crate::base::{
     draws::{DrawKey, Draws, Purpose, below, name_hash},
     ids::{ClientId, NodeId, OpId},
     text::diagnostic::Diagnostic,
-    time::Duration,
+    time::{Duration, Time},
 };
-use std::fmt::Debug;
+use std::{fmt::Debug, ops::Range};
 
 #[doc(hidden)]
 #[deprecated]
@@ -60,6 +60,18 @@ pub trait Workload: Debug + Send + Sync {
     /// Returns the time at which one client stops, if it is earlier than [`Workload::until`].
     fn client_until(&self, _client: ClientId) -> Option<Duration> {
         None
+    }
+
+    /// Returns whether a client invokes operations in the final fault-free period, which begins at
+    /// `tail_start`. By default only the requests of an explicit list are sent there.
+    fn sends_in_quiet_tail(&self, _client: ClientId, _tail_start: Duration) -> bool {
+        !self.listed().is_empty()
+    }
+
+    /// Returns the groups of clients that share a schedule, in the order of the scenario.
+    #[doc(hidden)]
+    fn streams(&self) -> Vec<RequestStream> {
+        Vec::new()
     }
 
     /// Returns the operations that the workload calls by name.
@@ -99,6 +111,28 @@ pub trait Workload: Debug + Send + Sync {
 
     /// Returns a client's operation number `draw.nth()` and the timing of the next one.
     fn next(&self, draw: &mut OperationRng<'_>) -> ClientRequest;
+}
+
+/// The schedule that a scenario gives to a group of clients.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct RequestStream {
+    pub(crate) clients: Range<u16>,
+    pub(crate) from: Duration,
+    pub(crate) until: Option<Duration>,
+    /// The number of operations per client, if the scenario sets one.
+    pub(crate) operations: Option<u64>,
+}
+
+/// A client whose next operation was not sent, because the final fault-free period had begun.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct StoppedClient {
+    pub(crate) client: ClientId,
+    /// The time at which that operation was due.
+    pub(crate) at: Time,
+    /// The number of operations that the client had invoked.
+    pub(crate) invocations: u64,
 }
 
 /// Computes an operation id, assigning ids to clients round-robin.

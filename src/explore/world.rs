@@ -291,7 +291,7 @@ impl WorldModel {
         let payloads = custom_requests(&plan.setup, options.seed, &asked);
         untimed.learn(&payloads);
         let checkers = match options.checks {
-            Checks::Explorable => plan.checkers(),
+            Checks::Explorable => plan.applicable_checkers(),
             Checks::Off => Vec::new(),
         };
         let explorable: Vec<_> = checkers.iter().flat_map(|one| one.explorable()).collect();

@@ -71,10 +71,17 @@ pub(super) const RUN_TERMS: &[Term] = &[
     ),
     term(
         &["unknown", "undecided", "inconclusive"],
-        "For a property: the checker could not decide, usually because its search grew too large; \
-         the exit code is 3. For a request: the client timed out, so the request may or may not \
-         have taken effect.",
+        "For a property: the run cannot decide it, for example because a deadline lies after its \
+         end, a request was not sent, or a search grew too large; the exit code is 3. For a \
+         request: the client timed out, so the request may or may not have taken effect.",
         "requests  494 sent by clients: 19 succeeded, 3 failed, 472 timed out (outcome unknown)",
+    ),
+    term(
+        &["warning", "gap", "gaps"],
+        "Something that the scenario asks for and the run did not do, such as requests that were \
+         not sent. A warning does not change the exit code. A gap that could change a verdict \
+         makes that property unknown instead.",
+        "warning   33 of 100 seeds did not exercise rules.once",
     ),
     term(
         &["exercised"],

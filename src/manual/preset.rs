@@ -10,7 +10,10 @@
 //! whether a result applies to the real system.
 
 use super::{names_match, wrap};
-use crate::scenario::presets::{self, Preset, PresetValue};
+use crate::{
+    base::text::sanitize::sanitize,
+    scenario::presets::{self, Preset, PresetValue, components::Omission},
+};
 
 /// Returns the `explain` text of the preset called `topic`.
 pub(super) fn page(topic: &str) -> Option<String> {
@@ -37,6 +40,15 @@ pub(crate) fn footer(preset: &Preset) -> String {
     let left_out = wrap(left_out, "          ");
     let sources = format!("run `splitbrain explain {name}` to see where its values are documented");
     format!("preset    {system}\nleft out  {}\nsources   {sources}\n", left_out.trim_start())
+}
+
+/// Formats the footer of a run of a `System`: what its components leave out.
+pub(crate) fn omissions_footer(omissions: &[Omission]) -> String {
+    let paragraph = |(nth, omission): (usize, &Omission)| {
+        let text = wrap(&sanitize(&omission.to_string()), "          ");
+        format!("{:10}{}\n", if nth == 0 { "left out" } else { "" }, text.trim_start())
+    };
+    omissions.iter().enumerate().map(paragraph).collect()
 }
 
 /// Formats the list of presets at the end of a protocol's `explain` page.

@@ -14,7 +14,10 @@ use crate::{
     base::{ids::EventId, table::Table},
     checkers::{CheckResult, Verdict},
     engine::observe::{counters::MessageCounts, trace::ENGINE_EPOCH},
-    scenario::run::{RuleReport, Run},
+    scenario::{
+        accounting::Account,
+        run::{RuleReport, Run},
+    },
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -34,6 +37,15 @@ pub fn run_line(run: &Run, scenario: &str, verdict: &str, expected: &str) -> Str
     serde_json::to_string(&line).expect("the run object serializes to JSON")
 }
 
+/// Returns the `run` object with the fields `gaps` and `left_out`.
+pub(crate) fn accounted_run<'a>(
+    run: &'a Run,
+    [scenario, verdict, expected]: [&'a str; 3],
+    account: &'a Account,
+) -> impl Serialize + 'a {
+    RunJson { account: Some(account), ..run_json(run, scenario, verdict, expected) }
+}
+
 #[derive(Serialize)]
 struct RunJson<'a> {
     schema: &'static str,
@@ -48,6 +60,8 @@ struct RunJson<'a> {
     trace_hash: String,
     epoch: u32,
     simulated_ns: u64,
+    #[serde(flatten)]
+    account: Option<&'a Account>,
 }
 
 #[derive(Serialize)]
@@ -153,6 +167,7 @@ fn run_json<'a>(
         trace_hash: format!("{:032x}", run.hash),
         epoch: ENGINE_EPOCH,
         simulated_ns: simulated_until(run).as_nanos(),
+        account: None,
     }
 }
 

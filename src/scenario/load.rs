@@ -12,6 +12,7 @@
 //! This file is long because every field of a scenario passes through it once.
 
 use super::{
+    accounting::{self, CheckGaps},
     chaos, missing_program,
     model::{Budget, Clients, Clocks, Disk, Order, Scenario},
     plan::{ConfiguredCheck, Plan, count_fault_free_messages},
@@ -20,7 +21,6 @@ use super::{
     resolve::{Resolver, compile, fixed},
     rules_file,
     supported_requests::unsupported_request_errors,
-    warnings,
     write::Draft,
 };
 use crate::{
@@ -122,6 +122,7 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
                 let is_built_in = registry.is_built_in(&plan.protocol);
                 chaos::install(&mut plan, &settings, is_built_in);
             }
+            accounting::after_loading(registry, &mut plan, &tree.root);
             edited.name_flags(&mut plan.warnings);
             Ok(plan)
         }
@@ -146,7 +147,9 @@ pub(super) fn load_with_draft(
     let mut loader = Loader { registry, text, root, draft: Some(draft), errors: Vec::new() };
     let empty_span = crate::base::text::source::Span { start: 0, end: 0 };
     let scenario = loader.collect_errors(decode_parsed(text, root, empty_span));
-    loader.plan(name, scenario).filter(|_| loader.errors.is_empty())
+    let mut plan = loader.plan(name, scenario).filter(|_| loader.errors.is_empty())?;
+    accounting::after_loading(registry, &mut plan, root);
+    Some(plan)
 }
 
 struct Loader<'a> {
@@ -267,7 +270,8 @@ impl Loader<'_> {
         if !self.errors.is_empty() || self.draft.is_some() {
             return Vec::new();
         }
-        warnings::warnings(self.registry, (self.text, self.root), scenario, protocol, heal_at)
+        let source = (self.text, self.root);
+        accounting::ineffective_settings(self.registry, source, scenario, protocol, heal_at)
     }
 
     /// Returns whether the latency model needs the message count of a fault-free run. Chaos takes
@@ -451,7 +455,8 @@ impl Loader<'_> {
             }
             let (name, properties, build) =
                 (entry.name, configured.unwrap_or(entry.properties), entry.build);
-            uses.push(ConfiguredCheck { name, properties, build, node: node.clone() });
+            let (node, gaps) = (node.clone(), CheckGaps::default());
+            uses.push(ConfiguredCheck { name, properties, build, node, gaps });
         }
         uses
     }

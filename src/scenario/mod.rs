@@ -23,13 +23,12 @@ pub mod script;
 
 pub mod load;
 
+pub(crate) mod accounting;
 mod applicability;
 pub(crate) mod chaos;
 mod resolve;
 pub(crate) mod rules_file;
-pub(crate) mod run_warnings;
 pub(crate) mod supported_requests;
-mod warnings;
 
 pub mod write;
 
@@ -38,6 +37,7 @@ pub(crate) mod candidate;
 pub mod plan;
 
 mod exceptions;
+mod expectation;
 
 pub mod run;
 

@@ -643,6 +643,8 @@ crate::settings! {
         /// node that crashed `"forever"` stays down, and data loss and clock jumps are not undone.
         /// No further faults are injected, including those scheduled for later. The message loss
         /// set in `network` continues. Without this setting or chaos, nothing is repaired.
+        /// Clients stop when it begins, unless they start in it or their workload has
+        /// `in_quiet_tail: Continue`. Listed requests are always sent.
         #[serde(default)]
         pub quiet_tail: Option<Duration>,
     }

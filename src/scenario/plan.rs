@@ -8,8 +8,9 @@
 //! run meets the scenario's expectation, so all commands agree.
 
 use super::{
+    accounting::{self, CheckGaps, FinishedRun},
     custom_history::expand_citations,
-    model::{Expect, OTHERS, Sweep},
+    model::{Expect, Sweep},
     run::{PANIC, RuleReport, Run},
 };
 use crate::{
@@ -18,16 +19,16 @@ use crate::{
         text::{
             decode::decode_named,
             diagnostic::Diagnostic,
-            plural::join_with_and,
             source::{Span, SyntaxNode},
         },
         time::Time,
     },
     checkers::{
-        BuildCheck, CheckResult, Checker, EndOfRun, PropertyInfo, Verdict,
+        BuildCheck, CheckResult, Checker, EndOfRun, PropertyInfo, UnmetObligations, Verdict,
         support::verdicts::assert_valid_witness,
     },
     engine::{
+        clients::RequestStream,
         events::signal::Signal,
         faults::Swarm,
         observe::trace::Recording,
@@ -81,12 +82,17 @@ pub struct ConfiguredCheck {
     pub properties: &'static [PropertyInfo],
     pub(super) build: BuildCheck,
     pub(super) node: SyntaxNode,
+    pub(super) gaps: CheckGaps,
 }
 
 impl ConfiguredCheck {
     /// Returns the check's span in [`Plan::text`].
     pub fn span(&self) -> Span {
         self.node.span
+    }
+
+    pub(super) fn covers(&self, property: &str) -> bool {
+        self.properties.iter().any(|known| known.name == property)
     }
 }
 
@@ -105,9 +111,11 @@ impl Plan {
     /// step.
     pub fn runner_of(&self, setup: Arc<RunSetup>) -> Runner<'_> {
         let simulation = self.configured.simulation(setup.clone());
-        let checks =
-            CheckerSet { checkers: self.checkers(), signals: None, signals_max: usize::MAX };
-        Runner { plan: self, setup, simulation, checks }
+        let mut checkers = self.checkers();
+        checkers.extend(accounting::strict_checkers(self));
+        let checks = CheckerSet { checkers, signals: None, signals_max: usize::MAX };
+        let streams = setup.workload.streams();
+        Runner { plan: self, setup, simulation, checks, streams, seed: Seed(0) }
     }
 
     /// Creates fresh checkers, in scenario order.
@@ -179,83 +187,15 @@ pub enum ExpectationResult {
     Undecided(String),
 }
 
-impl Expect {
-    /// The properties that are expected to be violated.
-    pub fn violations(&self) -> Vec<&str> {
-        match self {
-            Self::Holds => Vec::new(),
-            Self::Violates(property) => vec![property],
-            Self::ViolatesAll(properties) => {
-                properties.iter().map(String::as_str).filter(|name| *name != OTHERS).collect()
-            }
-        }
-    }
-
-    /// Whether properties that are not named may be violated as well.
-    pub fn allows_others(&self) -> bool {
-        matches!(self, Self::ViolatesAll(properties) if properties.iter().any(|one| one == OTHERS))
-    }
-
-    /// Whether this property may be violated.
-    pub fn allows(&self, property: &str) -> bool {
-        self.allows_others() || self.violations().contains(&property)
-    }
-
-    /// Describes the expectation, such as `holds` or `violates no_blocking`.
-    pub fn describe(&self) -> String {
-        let others = if self.allows_others() { ", perhaps others" } else { "" };
-        match self.violations().as_slice() {
-            [] => "holds".to_owned(),
-            properties => format!("violates {}{others}", properties.join(", ")),
-        }
-    }
-
-    /// Describes a met expectation: `a violation of no_blocking, as the scenario specifies`.
-    pub(crate) fn describe_met(&self) -> String {
-        let others = if self.allows_others() { " (others are allowed)" } else { "" };
-        format!("{}{others}, as the scenario specifies", self.outcome())
-    }
-
-    /// Describes an unmet expectation: `the scenario expects no violation, but REASON`.
-    pub(crate) fn describe_unmet(&self, reason: &str) -> String {
-        format!("the scenario expects {}, but {reason}", self.outcome())
-    }
-
-    /// Names the expected outcome: `no violation` or `a violation of no_blocking`.
-    pub(crate) fn outcome(&self) -> String {
-        match self.violations().as_slice() {
-            [] => "no violation".to_owned(),
-            [property] => format!("a violation of {property}"),
-            properties => format!("violations of {}", join_with_and(properties)),
-        }
-    }
-
-    /// Names every unexpected and every missing violation, or returns `None` if there are none.
-    fn mismatch(&self, violated: &[&str]) -> Option<String> {
-        let expected = self.violations();
-        let unexpected: Vec<&str> = violated.iter().copied().filter(|p| !self.allows(p)).collect();
-        let missing: Vec<&str> =
-            expected.iter().copied().filter(|p| !violated.contains(p)).collect();
-        let clause = |properties: &[&str], state: &str| {
-            let verb = if properties.len() == 1 { "is" } else { "are" };
-            (!properties.is_empty())
-                .then(|| format!("{} {verb} {state}", join_with_and(properties)))
-        };
-        let is_additional = !expected.is_empty() && missing.is_empty();
-        let state = if is_additional { "also violated" } else { "violated" };
-        match (clause(&missing, "not violated"), clause(&unexpected, state)) {
-            (Some(missing), Some(unexpected)) => Some(format!("{missing}; {unexpected} instead")),
-            (missing, unexpected) => missing.or(unexpected),
-        }
-    }
-}
-
 /// A simulation and its checkers, reusable across seeds.
 pub struct Runner<'p> {
     plan: &'p Plan,
     setup: Arc<RunSetup>,
     simulation: Box<dyn Simulation>,
     checks: CheckerSet,
+    streams: Vec<RequestStream>,
+    /// The seed of the latest run.
+    seed: Seed,
 }
 
 /// The result of a run without a recorded trace.
@@ -273,6 +213,7 @@ pub struct CheckedRun {
 type RunOutput = (RunSummary, Vec<(NodeId, String)>, Vec<CheckResult>);
 
 struct CheckerSet {
+    /// One for each check of the plan, followed by those of [`accounting::strict_checkers`].
     checkers: Vec<Box<dyn Checker>>,
     /// All checker events, if they are being recorded.
     signals: Option<Vec<Signal>>,
@@ -445,16 +386,35 @@ impl Runner<'_> {
         checks.checkers.iter_mut().for_each(|checker| checker.reset());
         checks.signals = (recording == Recording::Full).then(Vec::new);
         checks.signals_max = usize::MAX;
+        self.seed = seed;
         self.simulation.reset(seed, recording);
     }
 
     fn finish(&mut self, end: RunSummary) -> RunOutput {
-        let checks = &mut self.checks;
+        let (checkers, strict) = self.checks.checkers.split_at_mut(self.plan.checks.len());
         let waiting = self.simulation.waiting();
         let finish = EndOfRun { end: &end, waiting: &waiting, history: self.simulation.history() };
-        let results =
-            checks.checkers.iter_mut().flat_map(|checker| checker.finish(&finish)).collect();
+        let results_of = |checkers: &mut [Box<dyn Checker>]| -> Vec<CheckResult> {
+            checkers.iter_mut().flat_map(|checker| checker.finish(&finish)).collect()
+        };
+        let (mut results, strict_results) = (results_of(checkers), results_of(strict));
+        let run = FinishedRun {
+            plan: self.plan,
+            setup: &self.setup,
+            seed: self.seed,
+            end: &end,
+            checkers,
+            strict_results: &strict_results,
+            streams: &self.streams,
+            stopped: self.simulation.stopped_clients(),
+        };
+        accounting::after_run(&run, &mut results);
         (end, waiting, results)
+    }
+
+    /// Returns the obligations of a property that the latest run did not meet.
+    pub(super) fn unmet_obligations(&self, property: &str) -> Option<UnmetObligations> {
+        self.checks.checkers.iter().find_map(|checker| checker.unmet_obligations(property))
     }
 
     /// Stops unrecorded runs after `events_max` events.
@@ -470,9 +430,7 @@ impl Runner<'_> {
     fn recheck(&self, results: &[CheckResult], signals: &[Signal]) {
         for CheckResult { property, verdict, .. } in results {
             let Verdict::Violated(witness) = verdict else { continue };
-            let covers =
-                |check: &ConfiguredCheck| check.properties.iter().any(|p| p.name == *property);
-            let index = self.plan.checks.iter().position(covers);
+            let index = self.plan.checks.iter().position(|check| check.covers(property));
             let index = index.expect("a checker reports only its own properties");
             assert_valid_witness(self.checks.checkers[index].as_ref(), property, witness, signals);
         }
@@ -489,31 +447,5 @@ impl Runner<'_> {
                 counts,
             })
             .collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_unmet_expectation_names_every_difference() {
-        let (one, both) = (["p".to_owned(), OTHERS.to_owned()], ["p".to_owned(), "q".to_owned()]);
-        let only_p = || Expect::Violates("p".to_owned());
-        for (expect, violated, sentence) in [
-            (Expect::Holds, &["a", "b", "c"][..], "no violation, but a, b and c are violated"),
-            (only_p(), &["p", "a"], "a violation of p, but a is also violated"),
-            (only_p(), &["a"], "a violation of p, but p is not violated; a is violated instead"),
-            (Expect::ViolatesAll(one.to_vec()), &["a"], "a violation of p, but p is not violated"),
-            (
-                Expect::ViolatesAll(both.to_vec()),
-                &["p"],
-                "violations of p and q, but q is not violated",
-            ),
-        ] {
-            let reason = expect.mismatch(violated).expect("the expectation is not met");
-            assert_eq!(expect.describe_unmet(&reason), format!("the scenario expects {sentence}"));
-        }
-        assert_eq!(only_p().mismatch(&["p"]), None);
     }
 }

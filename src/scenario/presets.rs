@@ -16,6 +16,7 @@
 //! protocol does not model.
 
 mod brokers;
+pub(crate) mod components;
 mod databases;
 mod services;
 mod stores;

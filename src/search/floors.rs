@@ -21,6 +21,9 @@ use std::{fmt, str::FromStr};
 #[deprecated]
 pub use super::compat::floors::*;
 
+/// The suffix of a floor that counts the injections of a fault rule, with or without an effect.
+const INJECTED: &str = ":injected";
+
 /// The minimum number of seeds that must exercise a property or fault rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
@@ -57,11 +60,21 @@ impl SeedThreshold {
 }
 
 impl CoverageFloor {
-    /// Returns the floors that a scenario implies: one seed must reach each `Sometimes` rule.
+    /// Returns the floors that a scenario implies. One seed must reach each `Sometimes` rule and, if
+    /// all properties are to hold, inject each scheduled or triggered fault.
     pub(crate) fn implied_by(plan: &Plan) -> Vec<Self> {
         let properties = plan.checks.iter().flat_map(|check| check.properties);
         let names = properties.filter(|it| is_reachability(it)).map(|it| it.name.to_owned());
-        names.map(|name| Self { of: Some(name), least: SeedThreshold::Seeds(1) }).collect()
+        let must_hold = plan.expect.violations().is_empty();
+        let faults = plan.setup.written_rules().iter();
+        let faults = faults.filter(|rule| must_hold && !rule.when.is_random());
+        let required = names.chain(faults.map(|rule| format!("{}{INJECTED}", rule.id)));
+        required.map(|name| Self { of: Some(name), least: SeedThreshold::Seeds(1) }).collect()
+    }
+
+    /// Returns the id of the fault rule, if this floor counts its injections.
+    pub(super) fn injected_fault(&self) -> Option<&str> {
+        self.of.as_deref()?.strip_suffix(INJECTED)
     }
 
     /// Returns how many seeds exercised the named property or fault rule, or `None` if it is

@@ -45,6 +45,8 @@ pub mod lines;
 pub mod merge;
 pub mod summary;
 
+pub(crate) mod coverage;
+
 // Systematic experiments.
 pub mod ablate;
 pub(crate) mod boundary;

@@ -4,15 +4,17 @@
 //!   title               seeds
 //!   checks     property   held, violated, exercised
 //!   failures   fingerprint   count with interval; below it, the smallest seed and its witness
-//!   faults · repeated · expected · bound
+//!   faults · repeated · expected · bound · unknown · warning · left out
 //!   next       the command that reproduces the first failure named under `expected`
 //! ```
 //!
-//! The summary depends only on the header and the statistics, so a merged sweep looks the same as
-//! one from a single machine. It is plain text without colours or wall-clock times.
+//! The summary depends only on the header, the statistics and the scenario, so a merged sweep looks
+//! the same as one from a single machine.
+//! It is plain text without colours or wall-clock times.
 
 use super::{
     confidence::{Interval, percent, upper_bound, wilson},
+    coverage::{self, Bound},
     fingerprint::Fingerprint,
     quarantine::KnownFailure,
     sweep::{SweepHeader, SweepResult, SweepStopReason},
@@ -23,7 +25,10 @@ use crate::base::order::Order as _;
 use crate::{
     base::text::{plural::plural, sanitize::sanitize},
     engine::faults::{chaos::Chaos, fault_name},
-    scenario::plan::NO_CHECKS_TEXT,
+    scenario::{
+        accounting::{Account, GapKind, Severity},
+        plan::NO_CHECKS_TEXT,
+    },
 };
 use serde_json::{Value, json};
 use std::{cell::RefCell, fmt::Write as _};
@@ -58,6 +63,15 @@ pub(crate) fn program_flags() -> String {
 
 /// Formats the summary of a sweep for a terminal.
 pub fn render_text(header: &SweepHeader, result: &SweepResult) -> String {
+    render_accounted(header, result, &coverage::of_statistics(header, &result.tally))
+}
+
+/// Like [`render_text`], with the gaps and omissions that the scenario itself reveals.
+pub(crate) fn render_accounted(
+    header: &SweepHeader,
+    result: &SweepResult,
+    account: &Account,
+) -> String {
     let mut writer = SummaryWriter { header, result, out: String::new() };
     writer.title();
     writer.checks();
@@ -65,7 +79,8 @@ pub fn render_text(header: &SweepHeader, result: &SweepResult) -> String {
     writer.faults();
     writer.determinism();
     writer.expectation();
-    writer.next_command();
+    writer.account(account);
+    writer.next_command(account);
     writer.out
 }
 
@@ -221,6 +236,7 @@ impl SummaryWriter<'_> {
             _ = write!(description, "unknown in {}; ", plural(unknown, "seed"));
         }
         _ = match exercised {
+            0 if unknown > 0 => write!(description, "decided in none"),
             0 => write!(description, "no event could have violated it"),
             _ => write!(
                 description,
@@ -332,14 +348,7 @@ impl SummaryWriter<'_> {
             );
         }
         if stats.seeds > 0 && stats.failing == 0 {
-            let bound = percent(upper_bound(stats.seeds));
-            let seeds = plural(stats.seeds, "seed");
-            let (failure, fail) = match header.expect.is_empty() {
-                true => ("failure", "fail"),
-                false => ("unexpected failure", "fail unexpectedly"),
-            };
-            self.line("bound", &format!("no {failure} in {seeds}; this is not a proof"));
-            self.line("", &format!("with 95 % confidence, at most {bound} of all seeds {fail}"));
+            self.bound();
         }
         if let Some(why) = describe_stop_reason(self.result.ending) {
             let (done, all) = (stats.seeds, header.seeds.count());
@@ -347,9 +356,42 @@ impl SummaryWriter<'_> {
         }
     }
 
+    fn bound(&mut self) {
+        let (failure, fail) = match self.header.expect.is_empty() {
+            true => ("failure", "fail"),
+            false => ("unexpected failure", "fail unexpectedly"),
+        };
+        let seeds = plural(self.result.tally.seeds, "seed");
+        self.line("bound", &format!("no {failure} in {seeds}; this is not a proof"));
+        self.paragraph("", "", &Bound::of(self.header, &self.result.tally).describe(fail));
+    }
+
+    /// Writes the gaps that no other line or diagnostic shows, and what the model leaves out.
+    fn account(&mut self, account: &Account) {
+        for gap in &account.gaps {
+            match (gap.seed, gap.severity) {
+                (Some(seed), Severity::Inconclusive) => {
+                    self.paragraph("unknown", "", &format!("seed {seed}: {}", gap.describe()));
+                }
+                (Some(seed), _) => {
+                    self.paragraph("warning", "", &format!("seed {seed}: {}", gap.describe()));
+                }
+                (None, _) if gap.kind == GapKind::Seeds => {
+                    self.paragraph("warning", "", &gap.describe());
+                }
+                (None, _) => {}
+            }
+        }
+        for (nth, omission) in account.left_out.iter().enumerate() {
+            self.paragraph(if nth == 0 { "left out" } else { "" }, "", &omission.to_string());
+        }
+    }
+
     /// Writes the suggested next command, unwrapped so that it can be copied.
-    fn next_command(&mut self) {
-        let command = match illustrating_seed(self.header, &self.result.tally) {
+    fn next_command(&mut self, account: &Account) {
+        let unknown = account.gaps.iter().filter(|gap| gap.severity == Severity::Inconclusive);
+        let unknown = || unknown.filter_map(|gap| gap.seed).min();
+        let command = match illustrating_seed(self.header, &self.result.tally).or_else(unknown) {
             Some(seed) => reproduce_command(self.header, seed),
             None if matches!(verdict(self.header, self.result), SweepVerdict::Undecided(_)) => {
                 self.undecided()
@@ -386,6 +428,15 @@ fn verdict_label(counts: PropertyStats) -> &'static str {
 
 /// Returns the summary of a sweep as a JSON object.
 pub fn to_json(header: &SweepHeader, result: &SweepResult) -> Value {
+    accounted_json(header, result, &coverage::of_statistics(header, &result.tally))
+}
+
+/// Like [`to_json`], with the gaps and omissions that the scenario itself reveals.
+pub(crate) fn accounted_json(
+    header: &SweepHeader,
+    result: &SweepResult,
+    account: &Account,
+) -> Value {
     let stats = &result.tally;
     let verdict = verdict(header, result);
     let failures: Vec<Value> = failure_groups(header, result)
@@ -405,7 +456,9 @@ pub fn to_json(header: &SweepHeader, result: &SweepResult) -> Value {
             })
         })
         .collect();
-    let bound = (stats.failing == 0).then(|| upper_bound(stats.seeds));
+    let bound = (stats.failing == 0).then(|| Bound::of(header, stats));
+    let bounds = coverage::decided_seeds(header, stats).filter(|_| bound.is_some());
+    let bounds = bounds.map(|(name, seeds)| (name.to_owned(), json!(upper_bound(seeds))));
     json!({
         "schema": "splitbrain.event/1",
         "type": "sweep",
@@ -415,7 +468,10 @@ pub fn to_json(header: &SweepHeader, result: &SweepResult) -> Value {
         "why": verdict.why(),
         "counts": stats,
         "failures": failures,
-        "failing_share_max": bound,
+        "failing_share_max": bound.map(Bound::share),
+        "failing_share_max_by_property": Value::Object(bounds.collect()),
+        "gaps": account.gaps,
+        "left_out": account.left_out,
         "note": bound.map(|_| "95 % upper bound; this is not a proof"),
     })
 }

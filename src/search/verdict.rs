@@ -116,8 +116,8 @@ pub fn verdict(header: &SweepHeader, result: &SweepResult) -> SweepVerdict {
     if result.ending == SweepStopReason::Interrupted {
         return SweepVerdict::Undecided("it was stopped before all seeds were run".to_owned());
     }
-    let untested = describe_low_coverage(header, stats).filter(|_| !is_slice);
-    untested.map_or(SweepVerdict::AsExpected, SweepVerdict::Undecided)
+    let untested = describe_low_coverage(header, stats).or_else(|| uninjected_fault(header, stats));
+    untested.filter(|_| !is_slice).map_or(SweepVerdict::AsExpected, SweepVerdict::Undecided)
 }
 
 /// Returns the smallest seed that shows the failure which the verdict names first. If the verdict
@@ -239,6 +239,20 @@ fn describe_low_coverage(header: &SweepHeader, stats: &SweepStats) -> Option<Str
             )
         })
     })
+}
+
+/// Describes the first scheduled or triggered fault that no seed injected. A floor that names the
+/// fault itself overrides this requirement.
+fn uninjected_fault(header: &SweepHeader, stats: &SweepStats) -> Option<String> {
+    let has_own_floor = |id: &str| header.floors.iter().any(|it| it.of.as_deref() == Some(id));
+    let mut required = header.floors.iter().filter_map(CoverageFloor::injected_fault);
+    let id = required.find(|id| {
+        stats.rules.get(*id).is_some_and(|rule| rule.fired == 0) && !has_own_floor(id)
+    })?;
+    Some(format!(
+        "the fault `{id}` was injected in none of {}: this sweep proves nothing about it",
+        plural(stats.seeds, "seed")
+    ))
 }
 
 #[cfg(test)]

@@ -9,7 +9,10 @@
 
 use super::{
     WorkloadEntry,
-    pacing::{OPERATIONS_MAX, OperationGenerator, PacingSettings, paced_workload, unique_value},
+    pacing::{
+        InQuietTail, OPERATIONS_MAX, OperationGenerator, PacingSettings, paced_workload,
+        unique_value,
+    },
 };
 use crate::{
     base::{
@@ -49,6 +52,9 @@ crate::settings! {
         /// The time at which clients stop issuing requests.
         #[serde(default)]
         until: Option<Duration>,
+        /// Whether clients that start before the quiet tail continue in it.
+        #[serde(default)]
+        in_quiet_tail: InQuietTail,
     }
 }
 
@@ -67,9 +73,18 @@ fn build(text: &str, named: &NamedValue<'_>) -> Result<Arc<dyn Workload>, Vec<Di
 
 impl From<&Appends> for PacingSettings {
     fn from(settings: &Appends) -> Self {
-        let Appends { clients, rate, from, until, .. } = *settings;
+        let Appends { clients, rate, from, until, in_quiet_tail, .. } = *settings;
         let operations_max = OPERATIONS_MAX;
-        Self { clients, rate: Some(rate), think: None, operations_max, from, until }
+        Self {
+            clients,
+            rate: Some(rate),
+            think: None,
+            operations_max,
+            is_counted: false,
+            from,
+            until,
+            in_quiet_tail,
+        }
     }
 }
 

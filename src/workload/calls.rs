@@ -12,7 +12,7 @@
 
 use super::{
     WorkloadEntry,
-    pacing::{OPERATIONS_BOUNDS, OPERATIONS_MAX, Pacing},
+    pacing::{InQuietTail, OPERATIONS_BOUNDS, OPERATIONS_MAX, Pacing},
 };
 use crate::{
     base::{
@@ -30,7 +30,10 @@ use crate::{
     },
     engine::{
         api::declarations::CallSignature,
-        clients::{ClientRequest, NextTiming, OperationRng, RequestTarget, Workload, operation_id},
+        clients::{
+            ClientRequest, NextTiming, OperationRng, RequestStream, RequestTarget, Workload,
+            operation_id,
+        },
         events::{
             custom::{CustomType as _, CustomValue},
             request_kinds::RequestKind,
@@ -82,6 +85,9 @@ crate::settings! {
         /// The time at which the clients stop calling.
         #[serde(default)]
         until: Option<Duration>,
+        /// Whether clients that start before the quiet tail continue in it.
+        #[serde(default)]
+        in_quiet_tail: InQuietTail,
     }
 
     /// The source of a field's values.
@@ -236,6 +242,21 @@ impl Workload for Calls {
 
     fn client_until(&self, client: ClientId) -> Option<Duration> {
         self.stream(client).settings.until
+    }
+
+    fn sends_in_quiet_tail(&self, client: ClientId, tail_start: Duration) -> bool {
+        let settings = &self.stream(client).settings;
+        settings.in_quiet_tail.sends(settings.from, tail_start)
+    }
+
+    fn streams(&self) -> Vec<RequestStream> {
+        let schedule = |PacedStream { settings, first_client, .. }: &PacedStream| RequestStream {
+            clients: *first_client..first_client + settings.clients,
+            from: settings.from,
+            until: settings.until,
+            operations: settings.operations_max,
+        };
+        self.streams.iter().map(schedule).collect()
     }
 
     fn asks(&self) -> Vec<RequestKind> {

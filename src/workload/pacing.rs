@@ -15,6 +15,7 @@
 
 use crate::{
     base::{
+        ids::ClientId,
         quantity::Rate,
         sampler::{Distribution, Sampler},
         settings::Bounds,
@@ -25,7 +26,9 @@ use crate::{
         time::Duration,
     },
     engine::{
-        clients::{ClientRequest, NextTiming, OperationRng, RequestTarget, Workload},
+        clients::{
+            ClientRequest, NextTiming, OperationRng, RequestStream, RequestTarget, Workload,
+        },
         events::{operations::Operation, request_kinds::RequestKind},
     },
 };
@@ -57,6 +60,26 @@ pub(super) trait OperationGenerator: Debug + Send + Sync {
     }
 }
 
+crate::settings! {
+    /// What clients do when the quiet tail begins. Clients that start in the quiet tail always send
+    /// their requests.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
+    pub(super) enum InQuietTail {
+        /// They stop, so that the system can finish its work before the final checks.
+        #[default]
+        Stop,
+        /// They continue until `until`.
+        Continue,
+    }
+}
+
+impl InQuietTail {
+    /// Returns whether a client that starts at `from` sends requests in the quiet tail.
+    pub(super) fn sends(self, from: Duration, tail_start: Duration) -> bool {
+        self == Self::Continue || tail_start <= from
+    }
+}
+
 /// The client count and request timing settings that several workloads share.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PacingSettings {
@@ -64,8 +87,11 @@ pub(super) struct PacingSettings {
     pub(super) rate: Option<Rate>,
     pub(super) think: Option<Duration>,
     pub(super) operations_max: u64,
+    /// Whether the scenario sets `operations_max`.
+    pub(super) is_counted: bool,
     pub(super) from: Duration,
     pub(super) until: Option<Duration>,
+    pub(super) in_quiet_tail: InQuietTail,
 }
 
 /// Declares a paced workload's settings struct: the common fields, plus its own with their
@@ -98,6 +124,9 @@ macro_rules! paced {
                 from: crate::base::time::Duration = crate::base::time::Duration::ZERO,
                 /// The time at which clients stop issuing requests.
                 until: Option<crate::base::time::Duration> = None,
+                /// Whether clients that start before the quiet tail continue in it.
+                in_quiet_tail: crate::workload::pacing::InQuietTail =
+                    crate::workload::pacing::InQuietTail::Stop,
             }
         }
 
@@ -111,6 +140,8 @@ macro_rules! paced {
                     operations_max: settings.operations_max.unwrap_or(most),
                     from: settings.from,
                     until: settings.until,
+                    is_counted: settings.operations_max.is_some(),
+                    in_quiet_tail: settings.in_quiet_tail,
                 }
             }
         }
@@ -208,6 +239,16 @@ impl Workload for PacedWorkload {
 
     fn until(&self) -> Option<Duration> {
         self.settings.until
+    }
+
+    fn sends_in_quiet_tail(&self, _: ClientId, tail_start: Duration) -> bool {
+        self.settings.in_quiet_tail.sends(self.settings.from, tail_start)
+    }
+
+    fn streams(&self) -> Vec<RequestStream> {
+        let PacingSettings { clients, from, until, operations_max, is_counted, .. } = self.settings;
+        let operations = is_counted.then_some(operations_max);
+        vec![RequestStream { clients: 0..clients, from, until, operations }]
     }
 
     fn asks(&self) -> Vec<RequestKind> {

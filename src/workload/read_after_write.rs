@@ -15,9 +15,10 @@
 //! Source: Bailis, Venkataraman, Franklin, Hellerstein & Stoica (2012). Limits: 60,000 clients with
 //! a million operations each.
 
-use super::WorkloadEntry;
+use super::{WorkloadEntry, pacing::InQuietTail};
 use crate::{
     base::{
+        ids::ClientId,
         settings::Bounds,
         text::{
             decode::NamedValue,
@@ -26,7 +27,9 @@ use crate::{
         time::Duration,
     },
     engine::{
-        clients::{ClientRequest, NextTiming, OperationRng, RequestTarget, Workload},
+        clients::{
+            ClientRequest, NextTiming, OperationRng, RequestStream, RequestTarget, Workload,
+        },
         events::{operations::Operation, request_kinds::RequestKind},
     },
 };
@@ -59,6 +62,8 @@ crate::settings! {
         rounds: Option<u64> => Bounds::from(1),
         /// The time at which clients stop issuing requests.
         until: Option<Duration>,
+        /// Whether clients continue in the quiet tail.
+        in_quiet_tail: InQuietTail,
     }
 }
 
@@ -71,6 +76,7 @@ impl Default for ReadAfterWrite {
             writes: 1,
             rounds: None,
             until: None,
+            in_quiet_tail: InQuietTail::Stop,
         }
     }
 }
@@ -101,6 +107,16 @@ impl Workload for ReadAfterWrite {
 
     fn until(&self) -> Option<Duration> {
         self.until
+    }
+
+    fn sends_in_quiet_tail(&self, _: ClientId, tail_start: Duration) -> bool {
+        self.in_quiet_tail.sends(Duration::ZERO, tail_start)
+    }
+
+    fn streams(&self) -> Vec<RequestStream> {
+        let operations = self.rounds.map(|rounds| rounds * self.round_length());
+        let (from, until) = (Duration::ZERO, self.until);
+        vec![RequestStream { clients: 0..self.clients, from, until, operations }]
     }
 
     fn asks(&self) -> Vec<RequestKind> {

@@ -7,6 +7,7 @@
 //!   outside                               ──▶ the same from a crate that only uses the library
 //! ```
 
+mod accounting;
 mod advice;
 #[path = "../common/amount.rs"]
 mod amount;

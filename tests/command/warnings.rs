@@ -11,7 +11,8 @@
 
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
-    checkers::Verdict,
+    checkers::{EndOfRun, Verdict},
+    engine::observe::trace::Recording,
     scenario::{load::load, plan::Plan, registry::Registry},
 };
 use std::{
@@ -144,7 +145,7 @@ const FALSE_ALARMS: [(&str, &str); 13] = [
 ];
 
 #[test]
-fn checks_that_fail_on_correct_runs_are_reported() {
+fn checks_that_would_fail_on_correct_runs_are_reported_and_inconclusive() {
     for (protocol, check) in FALSE_ALARMS {
         let workload = match protocol {
             "Services" => "Shoppers",
@@ -160,7 +161,8 @@ fn checks_that_fail_on_correct_runs_are_reported() {
         let plan = load_with(&text, &[]);
         assert!(plan.warnings.iter().any(|one| one.span.of(&plan.text) == check), "{text}");
         let results = plan.runner().judge(Seed(1)).1;
-        assert!(results.iter().any(|one| matches!(one.verdict, Verdict::Violated(_))), "{text}");
+        assert!(results.iter().any(|one| matches!(one.verdict, Verdict::Unknown(_))), "{text}");
+        assert!(!results.iter().any(|one| matches!(one.verdict, Verdict::Violated(_))), "{text}");
     }
 }
 
@@ -192,7 +194,15 @@ fn no_swarm_exercises_a_check_that_is_reported_as_inapplicable() {
         // Raft does not report the values that it stores, so this check holds without testing it.
         reported.retain(|check| plan.protocol != "Raft" || *check != "ConcurrentWrites");
         assert!(reported.len() > 10, "{}: {reported:?}", plan.protocol);
-        for result in with(reported.join(", ")).runner().judge(Seed(1)).1 {
+        // The runner withholds the verdicts of these checks, so this asks the checkers directly.
+        let plan = with(reported.join(", "));
+        let run = plan.runner().run(Seed(1), Recording::Full);
+        let end = EndOfRun { end: &run.end, waiting: &run.waiting, history: &run.history };
+        let results = plan.checkers().into_iter().flat_map(|mut checker| {
+            run.signals.iter().for_each(|signal| checker.on_signal(signal));
+            checker.finish(&end)
+        });
+        for result in results {
             assert_eq!(result.verdict, Verdict::NotExercised, "{}: {result:?}", plan.protocol);
         }
     }
@@ -221,7 +231,7 @@ fn a_fault_that_is_reported_as_inapplicable_has_no_effect() {
             let when = r#"Times(count: (30, 30), within: ("1ms", "500ms"))"#;
             let faults = format!(r#"[(id: "x", when: {when}, do: {fault})]"#);
             let plan = load_with(&text, &[("faults", &faults)]);
-            if !plan.warnings.is_empty() {
+            if plan.warnings.iter().any(|one| one.span.of(&plan.text) == fault) {
                 let mut runner = plan.runner();
                 runner.judge(Seed(1));
                 let counts = &runner.rules()[0].counts;

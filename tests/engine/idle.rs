@@ -35,7 +35,9 @@ fn warned(protocol: &str, fields: &str) -> Vec<String> {
     let plan = load(&registry, "t", &EditedText::new(&text));
     let plan = plan.unwrap_or_else(|error| panic!("{protocol} {fields}: {:#?}", error.mistakes));
     assert!(plan.warnings.iter().all(|warning| warning.severity == Severity::Warning));
-    let tokens = plan.warnings.iter().map(|warning| warning.span.of(&text).to_owned());
+    // The example workloads outlast this short run.
+    let settings = plan.warnings.iter().filter(|warning| warning.label != "not reached");
+    let tokens = settings.map(|warning| warning.span.of(&text).to_owned());
     tokens.collect()
 }
 

@@ -29,7 +29,7 @@ pub(crate) use self::{
 pub(crate) use crate::checkers::history::parse::records::TIME_FIELDS;
 
 use self::{file::FileReader, layout::Layout, store::Store, unread::UnreadLines};
-use super::{model::RuleSet, monitor::Monitor, parse_file, results::Ending};
+use super::{deadlines::Deadlines, model::RuleSet, monitor::Monitor, parse_file, results::Ending};
 use crate::{
     base::{
         table::Set,
@@ -37,7 +37,7 @@ use crate::{
         time::Time,
     },
     checkers::{
-        CheckResult,
+        CheckResult, Verdict,
         history::parse::{
             events::LineError,
             records::{self, Entry, Format, LogDecoder, Origin, ReadOptions, TimeParser},
@@ -76,6 +76,8 @@ pub(crate) struct Log {
     rival_fields: Option<[String; 2]>,
     faults_end: Option<Time>,
     is_cut_off: bool,
+    /// Whether the log is the export of a simulation.
+    is_export: bool,
     is_idle: bool,
 }
 
@@ -120,6 +122,7 @@ impl Log {
             rival_fields: None,
             faults_end: Some(Time::ZERO),
             is_cut_off: false,
+            is_export: false,
             is_idle: true,
         }
     }
@@ -211,7 +214,24 @@ impl Log {
             is_declared: &|name| self.declared.contains(name),
             names_seen: &names_seen,
         };
-        monitor.results(store, &ending)
+        let mut results = monitor.results(store, &ending);
+        if self.is_export && !self.is_cut_off {
+            self.doubt_open_obligations(&monitor, &mut results);
+        }
+        results
+    }
+
+    /// Gives an export the verdict of its run if a deadline lies after the end.
+    fn doubt_open_obligations(&self, monitor: &Monitor, results: &mut [CheckResult]) {
+        for ((rule, state), result) in self.rules.rules.iter().zip(&monitor.states).zip(results) {
+            if matches!(result.verdict, Verdict::Holds | Verdict::NotExercised)
+                && let Some(deadlines) = Deadlines::of(rule.kind, self.end, self.faults_end)
+                && let Some(reason) =
+                    deadlines.unmet(&state.obligations, &self.store).undecided(self.end)
+            {
+                result.verdict = Verdict::Unknown(reason);
+            }
+        }
     }
 }
 

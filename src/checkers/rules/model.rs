@@ -135,35 +135,74 @@ pub(super) struct Literal {
     pub(super) value: Value<'static>,
     /// Set if it is written as a number, which also equals a text such as `"19.90"`.
     pub(super) number: Option<Decimal>,
+    /// Set if it is written as a field. The text itself still matches, since logs can contain it.
+    pub(super) reference: Option<Reference>,
     pub(super) span: Span,
 }
 
-impl Test {
-    /// Returns whether a value passes, or `None` if the test needs a number and gets none.
-    pub(super) fn accepts(&self, value: &Value<'_>) -> Option<bool> {
-        self.accepts_logged(value, || false)
+/// A value written as `"$field"` or `"-$field"`, which stands for that field of the same event.
+#[derive(Debug)]
+pub(super) struct Reference {
+    pub(super) field: Field,
+    pub(super) is_negated: bool,
+}
+
+impl Reference {
+    fn equals(&self, value: &Value<'_>, other: &Value<'_>) -> bool {
+        match (value.plain_number(), other.plain_number()) {
+            (Some(a), Some(b)) if self.is_negated => a.checked_add(b) == Some(Decimal::default()),
+            _ => !self.is_negated && value == other,
+        }
+    }
+}
+
+impl Selector {
+    /// Returns each value with a reference: its filter and text, and the field that it refers to.
+    pub(super) fn references(&self) -> impl Iterator<Item = ((&Filter, &Literal), &Field)> {
+        self.filters.iter().flat_map(|filter| {
+            let values = match &filter.test {
+                Test::Among { values, .. } => values.as_slice(),
+                Test::Range(..) => &[],
+            };
+            values.iter().filter_map(move |it| Some(((filter, it), &it.reference.as_ref()?.field)))
+        })
     }
 
-    /// Like [`Self::accepts`], but a logged number also equals a text such as `"19.90"`.
-    pub(super) fn accepts_logged(
+    /// Returns the fields that the filters read.
+    pub(super) fn fields(&self) -> impl Iterator<Item = &Field> {
+        let filtered = self.filters.iter().map(|filter| &filter.field);
+        filtered.chain(self.references().map(|(_, field)| field))
+    }
+}
+
+impl Filter {
+    /// Returns whether an event whose field has this value passes, or `None` if the test needs a
+    /// number and gets none. A logged number also equals a text such as `"19.90"`.
+    pub(super) fn accepts(
         &self,
         value: &Value<'_>,
-        is_number: impl Fn() -> bool,
+        events: &(impl Events + ?Sized),
+        event: EventIndex,
     ) -> Option<bool> {
-        match self {
-            Self::Among { values, is_negated } => {
-                let equals = |literal: &Literal| match (value, &literal.value, literal.number) {
-                    (Value::Text(_), _, Some(number)) => value.plain_number() == Some(number),
-                    (_, Value::Text(_), None) if *value != literal.value => {
-                        let number = literal.value.plain_number();
-                        number.is_some() && number == value.number() && is_number()
-                    }
-                    _ => *value == literal.value,
-                };
-                Some(values.iter().any(equals) != *is_negated)
+        let (values, is_negated) = match &self.test {
+            Test::Among { values, is_negated } => (values, *is_negated),
+            Test::Range(low, high) => return Some((*low, *high).contains(&value.number()?)),
+        };
+        let equals = |literal: &Literal| match (value, &literal.value, literal.number) {
+            (Value::Text(_), _, Some(number)) => value.plain_number() == Some(number),
+            (_, Value::Text(_), None) if *value != literal.value => {
+                let number = literal.value.plain_number();
+                number.is_some()
+                    && number == value.number()
+                    && events.is_logged_number(event, &self.field)
             }
-            Self::Range(low, high) => Some((*low, *high).contains(&value.number()?)),
-        }
+            _ => *value == literal.value,
+        };
+        let equals_field = |reference: &Reference| {
+            events.field(event, &reference.field).is_some_and(|it| reference.equals(value, &it))
+        };
+        let matches = |it: &Literal| equals(it) || it.reference.as_ref().is_some_and(equals_field);
+        Some(values.iter().any(matches) != is_negated)
     }
 }
 

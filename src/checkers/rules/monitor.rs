@@ -71,6 +71,8 @@ pub(super) struct Coverage {
     pub(super) tested: u64,
     /// The filters whose field some event had, as a mask of [`filter_bit`].
     pub(super) present: u64,
+    /// The references whose field, or whose own text, some event had, as such a mask.
+    pub(super) resolved: u64,
 }
 
 pub(super) fn filter_bit(index: usize) -> u64 {
@@ -224,13 +226,18 @@ impl RuleState {
                 continue;
             };
             self.coverage[position].present |= filter_bit(index);
-            let is_number = || events.is_logged_number(event, &filter.field);
-            match filter.test.accepts_logged(&value, is_number) {
+            match filter.accepts(&value, events, event) {
                 Some(accepts) => passes &= accepts,
                 None => not_numeric = Some(filter.field),
             }
         }
         is_complete.then_some(())?;
+        for (index, ((filter, literal), field)) in selector.references().enumerate() {
+            let is_text = || events.field(event, &filter.field).as_ref() == Some(&literal.value);
+            if events.field(event, field).is_some() || is_text() {
+                self.coverage[position].resolved |= filter_bit(index);
+            }
+        }
         match not_numeric.filter(|_| passes) {
             Some(field) => self.report(event, field, Problem::NotNumeric).or(Some(false)),
             None => Some(passes),

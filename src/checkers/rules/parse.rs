@@ -9,7 +9,7 @@
 
 use super::{
     PREFIX,
-    model::{Field, Filter, Kind, Literal, Rule, RuleSet, Selector, Test},
+    model::{Field, Filter, Kind, Literal, Reference, Rule, RuleSet, Selector, Test},
     syntax::{FILTERS, KINDS, SELECTOR},
     value::{Decimal, Value},
 };
@@ -339,7 +339,11 @@ impl Parser<'_> {
             }
             _ => (Value::from_text(self.string(node)?), None),
         };
-        Some(Literal { value, number, span: node.span })
+        let reference = match &value {
+            Value::Text(text) => reference(text, node.span),
+            Value::Int(_) | Value::Bool(_) => None,
+        };
+        Some(Literal { value, number, reference, span: node.span })
     }
 
     fn number(&mut self, node: &SyntaxNode) -> Option<Decimal> {
@@ -355,6 +359,13 @@ impl Parser<'_> {
             )
         })
     }
+}
+
+/// Reads `$field` or `-$field`. A text such as `$5` names no field.
+fn reference(text: &str, span: Span) -> Option<Reference> {
+    let name = text.strip_prefix('-').unwrap_or(text).strip_prefix('$')?;
+    name.starts_with(|first: char| first.is_alphabetic() || first == '_')
+        .then(|| Reference { field: Field::new(name, span), is_negated: text.starts_with('-') })
 }
 
 /// Returns the items of a list, or the node itself.

@@ -56,7 +56,7 @@ impl Definition<'_> {
             selector.name == self.events.name(event)
                 && selector.filters.iter().all(|filter| {
                     let value = self.events.field(event, &filter.field);
-                    value.and_then(|value| filter.test.accepts(&value)) == Some(true)
+                    value.and_then(|value| filter.accepts(&value, self.events, event)) == Some(true)
                 })
         })
     }

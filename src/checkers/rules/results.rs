@@ -10,6 +10,7 @@
 //! an unseen name that looks like a typo of a seen one.
 
 use super::{
+    deadlines::{Deadlines, Status},
     event_types::NODE,
     model::{EventIndex, Events, Field, Kind, Rule, Selector, with_details},
     monitor::{Coverage, Monitor, Obligation, Problem, RuleState, filter_bit},
@@ -83,7 +84,7 @@ impl Evaluation<'_> {
     fn result(&self) -> CheckResult {
         let Self { rule, state, .. } = self;
         let (witness, mut exercised, mut note) = match rule.kind {
-            Kind::LeadsTo { within, after_faults } => self.obligations(within, after_faults),
+            Kind::LeadsTo { .. } => self.obligations(),
             Kind::TotalsEqual => {
                 (self.unequal_totals(), state.occasions, self.counted("event", "events"))
             }
@@ -115,6 +116,12 @@ impl Evaluation<'_> {
         }
         if witness.is_none() && self.has_misspelt_name() {
             exercised = 0;
+        }
+        if witness.is_none()
+            && let Some((selector, field)) = self.unresolved_reference()
+        {
+            exercised = 0;
+            note += &format!("; no `{}` event has `{}` to compare with", selector.name, field.name);
         }
         self.explain_gaps(&mut note, exercised == 0 && witness.is_none());
         check_result(rule.property, witness, exercised, note)
@@ -151,6 +158,16 @@ impl Evaluation<'_> {
         unseen.any(|(selector, _)| {
             let seen = (self.ending.names_seen)();
             seen.iter().any(|other| !self.is_mentioned(other) && is_typo(selector.name, other))
+        })
+    }
+
+    /// Returns a field that a filter refers to with `$`, although no selected event had it.
+    fn unresolved_reference(&self) -> Option<(&Selector, &Field)> {
+        self.selectors().filter(|(_, seen)| seen.tested > 0).find_map(|(selector, seen)| {
+            let mut references = selector.references().enumerate();
+            let (_, (_, field)) =
+                references.find(|(index, _)| seen.resolved & filter_bit(*index) == 0)?;
+            Some((selector, field))
         })
     }
 
@@ -233,9 +250,7 @@ impl Evaluation<'_> {
         let name = self.events.name(event);
         let selectors = self.rule.selectors.iter().filter(|selector| selector.name == name);
         let mut fields: Vec<&Field> = Vec::new();
-        for field in
-            selectors.flat_map(|it| &it.filters).map(|it| &it.field).chain(&self.rule.field)
-        {
+        for field in selectors.flat_map(Selector::fields).chain(&self.rule.field) {
             if fields.iter().all(|known| known.symbol != field.symbol) {
                 fields.push(field);
             }
@@ -306,31 +321,19 @@ impl Evaluation<'_> {
         Some(self.witness(&sentence, key.last))
     }
 
-    fn obligations(&self, within: Option<Duration>, after_faults: bool) -> Outcome {
-        let (events, ending) = (self.events, self.ending);
+    fn obligations(&self) -> Outcome {
+        let deadlines = Deadlines::of(self.rule.kind, self.ending.at, self.ending.faults_end);
+        let deadlines = deadlines.expect("only `LeadsTo` has obligations");
         let (mut witness, mut open) = (None, 0);
         for obligation in &self.state.obligations {
-            let triggered = events.time(obligation.trigger);
-            let start = match after_faults {
-                true => ending.faults_end.map(|faults_end| faults_end.max(triggered)),
-                false => Some(triggered),
-            };
-            let deadline =
-                start.and_then(|start| within.map_or(Some(ending.at), |it| start.checked_add(it)));
-            let is_missed = match (obligation.response, deadline) {
-                (Some(response), Some(deadline)) => {
-                    within.is_some() && deadline < events.time(response)
+            match deadlines.status(obligation, self.events) {
+                Status::Missed { .. } if witness.is_none() => {
+                    let triggered = self.events.time(obligation.trigger);
+                    let faults_end = deadlines.counts_from.filter(|start| triggered < *start);
+                    witness = Some(self.missed(obligation, deadlines.within, faults_end));
                 }
-                (Some(_), None) => false,
-                (None, Some(deadline)) if deadline <= ending.at => true,
-                (None, _) => {
-                    open += 1;
-                    false
-                }
-            };
-            if is_missed && witness.is_none() {
-                let faults_end = start.filter(|start| triggered < *start);
-                witness = Some(self.missed(obligation, within, faults_end));
+                Status::Met | Status::Missed { .. } => {}
+                Status::Open => open += 1,
             }
         }
         let due = self.state.obligations.len() as u64 - open;

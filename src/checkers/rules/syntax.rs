@@ -155,7 +155,11 @@ pub(super) const SELECTOR: &[FieldSchema] = &[
 ];
 
 pub(super) const FILTERS: &[VariantSchema] = &[
-    filter("Is", "Equal to this value.", &[Scalar::form]),
+    filter(
+        "Is",
+        "Equal to this value. `\"$field\"` is another field of the same event.",
+        &[Scalar::form],
+    ),
     filter("IsNot", "Different from this value.", &[Scalar::form]),
     filter("OneOf", "Equal to one of these values.", &[Vec::<Scalar>::form]),
     filter("NoneOf", "Different from all of these values.", &[Vec::<Scalar>::form]),

@@ -243,9 +243,9 @@ fn each_filter_selects_its_values() {
     ] {
         let text = format!(r#"{{"r": Never(event: (name: "a", where: {{"x": {filter}}}))}}"#);
         let rules = parse_file(&text).unwrap();
-        let test = &rules.rules[0].selectors[0].filters[0].test;
+        let (test, events) = (&rules.rules[0].selectors[0].filters[0], Sequence(Vec::new()));
         let passing: Vec<i64> =
-            (1..=3).filter(|it| test.accepts(&Value::Int(*it)).unwrap()).collect();
+            (1..=3).filter(|it| test.accepts(&Value::Int(*it), &events, 0).unwrap()).collect();
         assert_eq!(passing, expected, "{filter}");
     }
 }

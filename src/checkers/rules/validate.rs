@@ -9,7 +9,7 @@
 
 use super::{
     event_types::{EventType, EventTypes},
-    model::{Field, Rule, RuleSet, Selector, Test},
+    model::{Field, Reference, Rule, RuleSet, Selector, Test},
     value::Value,
 };
 use crate::base::order::Order as _;
@@ -69,7 +69,8 @@ fn validate_fields(
         else {
             continue;
         };
-        for literal in values {
+        let is_field = |it: &Reference| event.fields.iter().any(|known| known == it.field.name);
+        for literal in values.iter().filter(|it| !it.reference.as_ref().is_some_and(is_field)) {
             if !choices.iter().any(|choice| Value::from_text(choice.as_str()) == literal.value) {
                 let value = literal.value.to_string();
                 let message = format!("the field `{name}` of `{}` is never `{value}`", event.name);

@@ -7,7 +7,6 @@
 //! A scheduled or triggered rule that never fires tests nothing. Only a run can detect this, so
 //! `check` also runs the default seed, which is cheap.
 
-use super::run::never_fired;
 use crate::{
     base::{ids::Seed, text::plural::plural},
     cli::{
@@ -18,7 +17,7 @@ use crate::{
             threads::is_interrupted,
         },
     },
-    scenario::run_warnings::run_warnings,
+    scenario::accounting::Untested,
 };
 use std::path::{Path, PathBuf};
 
@@ -76,10 +75,9 @@ pub(crate) fn check(environment: &Environment<'_>, arguments: &Arguments) -> Cod
                 continue;
             }
         };
-        let rules = runner.rules();
-        let warnings = run_warnings(&file.plan, &rules, runner.simulation().history(), &results);
+        let Untested { warnings, unfired } = Untested::of(&file.plan, &runner, &results);
         environment.print_warnings(&path, &file.plan, &warnings);
-        for message in never_fired(&file.plan, &rules) {
+        for message in unfired {
             failed += 1;
             environment.eprint(&format!("error[SB0501]: {path}: {message}\n"));
         }

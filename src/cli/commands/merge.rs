@@ -19,10 +19,13 @@ use crate::{
                 render_failing_seed,
             },
             file_io,
+            panics::catch_panic,
             summary::{Summary, variant_name},
         },
     },
+    scenario::{accounting::Account, plan::Plan},
     search::{
+        coverage::{self, UnknownBlocks},
         lines::{SweepLine, block_lines},
         merge::{MergedFiles, MergedSweep, merge_files},
     },
@@ -71,12 +74,14 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
         for missing in &sweep.missing {
             environment.eprint(&format!("note: {}: {missing}\n", sweep.head.scenario));
         }
-        print_result(environment, &sweep.head, &sweep.swept, &mut objects);
+        let plan = reload_plan(environment, &sweep.head);
+        let account = account(plan.as_ref(), sweep);
+        print_result(environment, (&sweep.head, &sweep.swept), &account, &mut objects);
         let sweep_code = verdict_code(&sweep.head, &sweep.swept);
         summary.add_sweep(&sweep.head, &sweep.swept, sweep_code);
         code = code.most_severe(sweep_code);
         if arguments.junit.is_some() || environment.annotates {
-            suites.push(ci_suite(environment, sweep));
+            suites.push(ci_suite(plan.as_ref(), sweep).with_account(&account));
         }
     }
     for name in unreached {
@@ -94,16 +99,20 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
     code
 }
 
+/// Accounts for a merged sweep. Without its scenario, only the statistics are available.
+fn account(plan: Option<&Plan>, MergedSweep { head, swept, blocks, .. }: &MergedSweep) -> Account {
+    let Some(plan) = plan else { return coverage::of_statistics(head, &swept.tally) };
+    let mut unknown = UnknownBlocks::default();
+    blocks.iter().for_each(|(block, tally)| unknown.add(*block, tally));
+    coverage::of_sweep(plan, (head, swept), &unknown, &|work| catch_panic(work))
+}
+
 /// Builds the CI test suite of a merged sweep. Includes traces if the local scenario file is
 /// unchanged.
-fn ci_suite(
-    environment: &Environment<'_>,
-    MergedSweep { head, swept, .. }: &MergedSweep,
-) -> CiSuite {
-    let plan = reload_plan(environment, head);
-    let lines = |property: &str| plan.as_ref().map_or(1, |plan| line_of(plan, property));
+fn ci_suite(plan: Option<&Plan>, MergedSweep { head, swept, .. }: &MergedSweep) -> CiSuite {
+    let lines = |property: &str| plan.map_or(1, |plan| line_of(plan, property));
     let render_seed =
-        |seed| plan.as_ref().map_or_else(String::new, |plan| render_failing_seed(plan, head, seed));
+        |seed| plan.map_or_else(String::new, |plan| render_failing_seed(plan, head, seed));
     CiSuite::from_sweep(head, swept, &lines, &render_seed, &ArtifactFolders::new())
 }
 

@@ -39,13 +39,8 @@ use crate::{
             threads::is_interrupted,
         },
     },
-    engine::{
-        api::program::FAILURE_PREFIX,
-        faults::FaultCondition,
-        observe::trace::ENGINE_EPOCH,
-        sim::{runner::StopReason, setup::RunSetup},
-    },
-    manual::preset::footer,
+    engine::{api::program::FAILURE_PREFIX, observe::trace::ENGINE_EPOCH, sim::runner::StopReason},
+    manual::preset::{footer, omissions_footer},
     report::{
         charts::{self, Chart},
         event_format::EventFormatter,
@@ -57,11 +52,11 @@ use crate::{
         timeline::{TimelineOptions, complete_timeline},
     },
     scenario::{
+        accounting::{Account, Untested},
         custom_history::without_citation_text,
         plan::{ExpectationResult, NO_CHECKS_TEXT, Plan, Runner, is_unexercised},
         presets,
-        run::{RuleReport, Run},
-        run_warnings::run_warnings,
+        run::Run,
     },
     search::{
         divergence::summarize_events,
@@ -303,6 +298,9 @@ impl ScenarioRunner<'_> {
             self.environment.eprint(&format!("error: {}@{seed}: {difference}\n", plan.name));
             return self.report_divergence(difference, suite, results);
         }
+        let untested = self.untested(&runner, &run);
+        let mut account = self.account(&run);
+        account.add_untested(plan, &untested);
         let met = plan.expectation(&run.judgements);
         results.reason = expectation(plan, &met).text;
         let mut code = self.exit_code(&runner, &run, &met);
@@ -324,21 +322,20 @@ impl ScenarioRunner<'_> {
         // Print the result even if the report files could not be written.
         let (reports, error) =
             reports.map_or_else(|error| (Vec::new(), Some(error)), |r| (r, None));
-        self.print_result(&run, &met, reports, &mut results.objects);
+        self.print_result((&run, &account), &met, reports, &mut results.objects);
         if let Some(error) = error {
             code = code.or_secondary(self.environment.usage_error(&error));
         }
-        self.warn_about_untested_faults(&run);
+        let path = self.file.path.display().to_string();
+        self.environment.print_warnings(&path, plan, &untested.warnings);
         suite.add_results(&run, &met, &self.reproduce());
-        let unfired = never_fired(plan, &run.rules).into_iter();
-        for message in unfired.filter(|_| self.arguments.until.is_none()) {
-            let path = self.file.path.display();
+        for message in untested.unfired {
             self.environment.eprint(&format!("error[SB0501]: {path}: {message}\n"));
             code = code.most_severe(Code::Usage);
             results.reason.clone_from(&message);
             suite.add_failure("faults", message, String::new(), self.reproduce());
         }
-        results.suites.push(suite.build());
+        results.suites.push(suite.build().with_account(&account));
         code
     }
 
@@ -354,13 +351,22 @@ impl ScenarioRunner<'_> {
         Code::Diverged
     }
 
-    /// Warns about faults that the run did not test, unless it was cut short.
-    fn warn_about_untested_faults(&self, run: &Run) {
-        if self.arguments.until.is_none() && run.end.outcome == StopReason::Finished {
-            let LoadedScenario { path, plan } = self.file;
-            let warnings = run_warnings(plan, &run.rules, &run.history, &run.judgements);
-            self.environment.print_warnings(&path.display().to_string(), plan, &warnings);
+    fn account(&self, run: &Run) -> Account {
+        let mut account = Account::of(&self.file.plan);
+        account.add_results(&run.judgements);
+        account
+    }
+
+    /// Returns what the run left untested, unless it was cut short.
+    fn untested(&self, runner: &Runner<'_>, run: &Run) -> Untested {
+        let mut untested = match self.arguments.until {
+            Some(_) => Untested::default(),
+            None => Untested::of(&self.file.plan, runner, &run.judgements),
+        };
+        if run.end.outcome != StopReason::Finished {
+            untested.warnings.clear();
         }
+        untested
     }
 
     fn exit_code(&self, runner: &Runner<'_>, run: &Run, met: &ExpectationResult) -> Code {
@@ -383,7 +389,7 @@ impl ScenarioRunner<'_> {
         let Ok(run) = catch_panic(|| runner.stopped(self.seed)) else { return Code::Interrupted };
         self.environment.eprint(&format!("{}\n", interrupted_message(&run)));
         let met = self.file.plan.expectation(&run.judgements);
-        self.print_result(&run, &met, Vec::new(), &mut results.objects);
+        self.print_result((&run, &self.account(&run)), &met, Vec::new(), &mut results.objects);
         Code::Interrupted
     }
 
@@ -414,7 +420,12 @@ impl ScenarioRunner<'_> {
             Format::Human => &without_traceback(run),
             Format::Json | Format::Jsonl => run,
         };
-        self.print_result(shown, &met, reports.clone().unwrap_or_default(), objects);
+        self.print_result(
+            (shown, &self.account(run)),
+            &met,
+            reports.clone().unwrap_or_default(),
+            objects,
+        );
         if self.arguments.record.is_some() {
             self.environment.eprint("note: a run that panics is not recorded; `shrink` saves it\n");
         }
@@ -426,7 +437,7 @@ impl ScenarioRunner<'_> {
 
     fn print_result(
         &self,
-        run: &Run,
+        (run, account): (&Run, &Account),
         met: &ExpectationResult,
         reports: Vec<String>,
         objects: &mut Vec<serde_json::Value>,
@@ -449,18 +460,19 @@ impl ScenarioRunner<'_> {
                 };
                 let address = self.address();
                 self.environment.print(&screen_at(&address, run, &surroundings, Colour::Always));
-                if let Some(preset) = presets::of(&self.file.plan.text) {
-                    self.environment.print(&footer(preset));
-                }
+                self.environment.print(&match presets::of(&self.file.plan.text) {
+                    Some(preset) => footer(preset),
+                    None => omissions_footer(&account.left_out),
+                });
             }
             Format::Json | Format::Jsonl => {
                 let path = self.file.path.display().to_string();
-                let verdict = verdict(run);
+                let object = json::accounted_run(run, [&path, verdict(run), &expected], account);
                 if self.environment.format == Format::Jsonl {
-                    let line = json::run_line(run, &path, verdict, &expected);
+                    let line = serde_json::to_string(&object).expect("a run serializes to JSON");
                     self.environment.print(&format!("{line}\n"));
                 } else {
-                    objects.push(json::run_object(run, &path, verdict, &expected));
+                    objects.push(serde_json::to_value(object).expect("a run serializes to JSON"));
                 }
             }
         }
@@ -578,28 +590,6 @@ pub(crate) fn interrupted_message(run: &Run) -> String {
         run.seed,
         events = plural(events, "event")
     )
-}
-
-/// Returns an error message for each scheduled or triggered fault rule that never fired.
-pub(crate) fn never_fired(plan: &Plan, rules: &[RuleReport]) -> Vec<String> {
-    let RunSetup { rules: written, heal_at, .. } = plan.setup.as_ref();
-    let why = |when: &FaultCondition| match (when, heal_at) {
-        (FaultCondition::At(at), Some(tail)) if tail < at => format!(
-            "it is scheduled for {at}, but no faults are injected in the quiet tail, which \
-             begins at {tail}: schedule it earlier, or shorten `run.quiet_tail`"
-        ),
-        (_, Some(tail)) => {
-            format!("its trigger did not occur before the quiet tail, which begins at {tail}")
-        }
-        (_, None) => "its trigger did not occur".to_owned(),
-    };
-    let unfired =
-        rules.iter().zip(written).filter(|(rule, _)| !rule.random && rule.counts.fired == 0);
-    unfired
-        .map(|(rule, written)| {
-            format!("the rule `{}` never fired: {}", rule.id, why(&written.when))
-        })
-        .collect()
 }
 
 /// Verifies determinism by rerunning without recording, in the same simulation and in a fresh one.

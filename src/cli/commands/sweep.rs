@@ -35,7 +35,9 @@ use crate::{
             threads::{Deadline, INTERRUPTED, ThreadPool, thread_count},
         },
     },
+    scenario::accounting::Account,
     search::{
+        coverage::{self, UnknownBlocks},
         floors::CoverageFloor,
         lines::{SweepLine, block_lines},
         quarantine::Day,
@@ -283,11 +285,11 @@ impl SweepSession<'_> {
         for (index, case) in cases.iter().enumerate() {
             let later = || cases[index + 1..].iter().map(|case| variant_name(&case.head));
             let followed_by: Vec<String> = if index == 0 { later().collect() } else { Vec::new() };
-            let swept = self.sweep(case, cases.len() - index, &followed_by);
+            let (swept, account) = self.sweep(case, cases.len() - index, &followed_by);
             if index > 0 && self.environment.format == Format::Human {
                 self.environment.print("\n");
             }
-            print_result(self.environment, &case.head, &swept, &mut objects);
+            print_result(self.environment, (&case.head, &swept), &account, &mut objects);
             if case.head.slice == Slice::WHOLE {
                 failed_seeds.record(&case.head, &swept.failed);
             }
@@ -303,7 +305,8 @@ impl SweepSession<'_> {
             {
                 code = code.or_secondary(self.environment.usage_error(&error));
             }
-            suites.extend(self.ci_suite(case, &swept, &artifacts));
+            let suite = self.ci_suite(case, &swept, &artifacts);
+            suites.extend(suite.map(|suite| suite.with_account(&account)));
             if self.threads.halt_reason() == WorkerStopReason::Interrupted {
                 code = code.most_severe(Code::Interrupted);
                 later().for_each(|name| summary.add(name, Code::Interrupted, "not started".into()));
@@ -350,7 +353,7 @@ impl SweepSession<'_> {
         ScenarioVariant { file, head }: &ScenarioVariant,
         remaining: usize,
         followed_by: &[String],
-    ) -> SweepResult {
+    ) -> (SweepResult, Account) {
         let threads =
             ThreadPool { deadline: self.threads.split_deadline(remaining), ..self.threads };
         let is_jsonl = self.environment.format == Format::Jsonl;
@@ -359,9 +362,10 @@ impl SweepSession<'_> {
             self.environment.print(&header.write_followed_by(followed_by));
         }
         let mut progress = Progress::new(self.environment, head);
-        let mut blocks = 0;
+        let (mut blocks, mut unknown) = (0, UnknownBlocks::default());
         let mut on_block = |block: u64, tally: &SweepStats| {
             blocks += 1;
+            unknown.add(block, tally);
             if is_jsonl {
                 self.environment.print(&block_lines(block, tally));
             }
@@ -380,7 +384,8 @@ impl SweepSession<'_> {
         if is_jsonl {
             self.environment.print(&end_line(&swept, blocks));
         }
-        swept
+        let account = coverage::of_sweep(&file.plan, (head, &swept), &unknown, order.catch);
+        (swept, account)
     }
 }
 
@@ -392,13 +397,13 @@ pub(crate) fn end_line(swept: &SweepResult, blocks: u64) -> String {
 /// Prints a sweep's result or, with `--format json`, collects it for a single document.
 pub(crate) fn print_result(
     environment: &Environment<'_>,
-    head: &SweepHeader,
-    swept: &SweepResult,
+    (head, swept): (&SweepHeader, &SweepResult),
+    account: &Account,
     objects: &mut Vec<serde_json::Value>,
 ) {
     match environment.format {
-        Format::Human => environment.print(&summary::render_text(head, swept)),
-        Format::Json => objects.push(summary::to_json(head, swept)),
+        Format::Human => environment.print(&summary::render_accounted(head, swept, account)),
+        Format::Json => objects.push(summary::accounted_json(head, swept, account)),
         Format::Jsonl => {}
     }
 }

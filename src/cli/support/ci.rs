@@ -26,7 +26,10 @@ use crate::{
         table::Table,
         text::{diagnostic::position, plural::plural},
     },
-    scenario::plan::Plan,
+    scenario::{
+        accounting::{Account, GapKind, Severity},
+        plan::Plan,
+    },
     search::{
         fingerprint::Fingerprint,
         floors::CoverageFloor,
@@ -151,6 +154,25 @@ impl CiSuite {
         };
         suite.add_expectation_case(&verdict);
         suite
+    }
+
+    /// Adds the warnings and omissions, and the reason for each property that a sweep left unknown.
+    pub(crate) fn with_account(mut self, account: &Account) -> Self {
+        for gap in &account.gaps {
+            let case = self.cases.iter_mut().find(|case| Some(&case.name) == gap.property.as_ref());
+            match (gap.severity, gap.seed, case.map(|case| &mut case.outcome)) {
+                // A property that was not exercised has a skipped case.
+                (Severity::Warning, ..) if gap.kind != GapKind::Property => {
+                    self.warnings.push(gap.describe())
+                }
+                (_, Some(seed), Some(CiOutcome::Undecided(why))) => {
+                    *why += &format!("; seed {seed}: {}", gap.message);
+                }
+                _ => {}
+            }
+        }
+        self.warnings.extend(account.left_out.iter().map(|it| format!("left out: {it}")));
+        self
     }
 
     /// Adds a case if the sweep did not meet its expectation and no existing case shows that.

@@ -58,10 +58,16 @@ impl Core {
         }
     }
 
+    fn sends_in_quiet_tail(&self, client: ClientId) -> bool {
+        let tail_start = self.setup.heal_at.unwrap_or(self.now()).saturating_since(Time::ZERO);
+        self.setup.script.continues_clients
+            || self.setup.workload.sends_in_quiet_tail(client, tail_start)
+    }
+
     /// Invokes a client's next operation.
     pub(crate) fn invoke(&mut self, client: ClientId) {
-        if self.faults.is_healed() {
-            return;
+        if self.faults.is_healed() && !self.sends_in_quiet_tail(client) {
+            return self.clients.stop(client, self.now());
         }
         let workload = &self.setup.workload;
         let nth = self.clients.count_invocation(client);

@@ -8,7 +8,7 @@
 //! Invariants: every invocation has one history entry, an operation completes once, and only a
 //! pending operation has retry state.
 
-use super::{NextTiming, retry_policy::RetryState};
+use super::{NextTiming, StoppedClient, retry_policy::RetryState};
 use crate::{
     base::{
         ids::{ClientId, NodeId, OpId},
@@ -45,6 +45,8 @@ pub(crate) struct ClientState {
     custom_requests: Table<OpId, CustomValue>,
     /// The retry state of each pending operation. Empty under the default client policy.
     retries: Table<OpId, RetryState>,
+    /// In the order in which they stopped.
+    stopped: Vec<StoppedClient>,
 }
 
 impl ClientState {
@@ -54,6 +56,7 @@ impl ClientState {
             history: History::default(),
             custom_requests: Table::new(),
             retries: Table::new(),
+            stopped: Vec::new(),
         }
     }
 
@@ -62,6 +65,16 @@ impl ClientState {
         self.history.clear();
         self.custom_requests.clear();
         self.retries.clear();
+        self.stopped.clear();
+    }
+
+    pub(super) fn stop(&mut self, client: ClientId, at: Time) {
+        let invocations = self.session(client).invocations;
+        self.stopped.push(StoppedClient { client, at, invocations });
+    }
+
+    pub(crate) fn stopped(&self) -> &[StoppedClient] {
+        &self.stopped
     }
 
     #[inline]

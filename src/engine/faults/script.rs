@@ -36,6 +36,8 @@ pub struct Script {
     pub(crate) mode: ScriptMode,
     /// The rules that each seed draws. They are kept here because `RunSetup` cannot gain a field.
     pub(crate) chaos: Option<std::sync::Arc<super::chaos::Chaos>>,
+    /// Lets every client continue in the quiet tail, to find out what stopping them has changed.
+    pub(crate) continues_clients: bool,
 }
 
 /// Options that change how a replay script is interpreted while a failing run is minimized. A

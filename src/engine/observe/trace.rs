@@ -86,6 +86,9 @@ use crate::{
 ///   `reads: AnyReplica` or `Token`. Previously both could serve stale reads.
 /// - `two_phase_commit/cooperative_termination_helps` has one transaction. Previously a concurrent
 ///   one blocked in some seeds.
+/// - Listed requests in the quiet tail, and those of clients that start there, are sent. Previously
+///   they were dropped. The reader of `system/stale_cache` and `system/stale_cache_repaired` continues
+///   in the quiet tail; previously it stopped before the rule's deadline.
 pub const ENGINE_EPOCH: u32 = 2;
 
 /// Whether a run is recorded or only hashed.

@@ -38,6 +38,7 @@ use crate::{
                 UnusedSetting,
             },
         },
+        clients::StoppedClient,
         events::{
             custom::{CALL_KIND, CustomTypeInfo, CustomValue},
             derived::DerivedEvent,
@@ -190,6 +191,11 @@ pub trait Simulation {
     fn in_flight(&self, role: usize, label: usize) -> u64;
     /// Returns the history of client operations.
     fn history(&self) -> &[HistoryEntry];
+    /// Returns the clients that the quiet tail has stopped, in the order in which they stopped.
+    #[doc(hidden)]
+    fn stopped_clients(&self) -> &[StoppedClient] {
+        &[]
+    }
     /// Returns the decision log; empty unless the run is recorded.
     fn decisions(&self) -> &[RandomDecision];
     /// Returns the statistics of each fault rule.
@@ -646,6 +652,9 @@ impl<P: Protocol> Simulation for World<P> {
     }
     fn history(&self) -> &[HistoryEntry] {
         self.core.clients.history().entries()
+    }
+    fn stopped_clients(&self) -> &[StoppedClient] {
+        self.core.clients.stopped()
     }
     fn decisions(&self) -> &[RandomDecision] {
         self.core.observer.decisions()

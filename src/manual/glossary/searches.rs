@@ -11,8 +11,9 @@ use super::{Term, term};
 pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
     term(
         &["bound", "confidence", "interval", "95 % interval"],
-        "A 95 % upper bound on the share of all seeds that fail, given that none of the tested \
-         seeds did. More seeds lower the bound, but it never reaches zero: a sweep is not a \
+        "A 95 % upper bound on the share of seeds that fail, given that none of the tested seeds \
+         did. It counts only the seeds that exercised a property, and is given for the property \
+         with the fewest. More seeds lower the bound, but it never reaches zero: a sweep is not a \
          proof.",
         "bound     no failure in 200 seeds; this is not a proof",
     ),
@@ -69,7 +70,7 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
     term(
         &["left out"],
         "The parts of the scenario that the command ignores, such as latencies in `explore`. For \
-         a preset: the behaviour of the real system that is not modelled.",
+         a preset or a component: the behaviour of the real system that is not modelled.",
         "left out   all latencies",
     ),
     term(

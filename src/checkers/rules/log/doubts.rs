@@ -52,7 +52,9 @@ impl Log {
             named.filter_map(|(event, _)| self.store.field(event, field))
         };
         let misspelt = |literal: &Literal| {
-            let Value::Text(written) = &literal.value else { return None };
+            let (Value::Text(written), None) = (&literal.value, &literal.reference) else {
+                return None;
+            };
             if literal.value.number().is_some() || logged().any(|it| it == literal.value) {
                 return None;
             }

@@ -276,6 +276,7 @@ impl<'l> FileReader<'l> {
         self.log.faults_end = faults_end.parse().ok().map(Time::from_nanos);
         self.faults_end.clear();
         self.survey.is_export = true;
+        self.log.is_export = true;
         (self.log.is_cut_off, self.log.is_idle) = (ending == "cut_off", ending == "idle");
     }
 
@@ -318,9 +319,8 @@ impl<'l> FileReader<'l> {
         let event = store.entries.len() as u32 - 1;
         let entry = store.entries[event as usize];
         for (index, rule) in rules.rules.iter().enumerate() {
-            let passes = |Filter { field, test, .. }: &Filter| {
-                let is_number = || store.is_logged_number(event, field);
-                store.field(event, field).and_then(|it| test.accepts_logged(&it, is_number))
+            let passes = |filter: &Filter| {
+                store.field(event, &filter.field).and_then(|it| filter.accepts(&it, &*store, event))
                     == Some(true)
             };
             let mut named = rule.selectors.iter().filter(|it| it.name_index == entry.name as usize);

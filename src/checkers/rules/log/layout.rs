@@ -95,7 +95,7 @@ impl Layout {
         let mut kept = vec![vec![(Symbol::new(NODE), NODE_SLOT)]; rules.events.len()];
         for rule in &rules.rules {
             for selector in &rule.selectors {
-                let filtered = selector.filters.iter().map(|filter| &filter.field);
+                let filtered = selector.fields();
                 let kept = &mut kept[selector.name_index];
                 for field in rule.per.iter().chain(filtered).chain(&rule.field) {
                     if kept.iter().any(|(name, _)| *name == field.symbol) {

@@ -43,7 +43,9 @@ impl ScenarioRunner<'_> {
         }
         if matches!(met, ExpectationResult::Undecided(_)) {
             let is_unexercised = |one: &&CheckResult| one.verdict == Verdict::NotExercised;
+            let is_unknown = |one: &CheckResult| matches!(one.verdict, Verdict::Unknown(_));
             let untested = run.judgements.iter().find(is_unexercised);
+            let untested = untested.filter(|_| !run.judgements.iter().any(is_unknown));
             let topic = untested.map_or("unknown", |one| one.property);
             return format!("splitbrain explain {topic}");
         }

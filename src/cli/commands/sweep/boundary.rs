@@ -27,7 +27,7 @@ use crate::{
     scenario::model::Expect,
     search::{
         boundary::{Boundary, find_boundaries},
-        confidence::{percent, upper_bound},
+        coverage::Bound,
         floors::CoverageFloor,
         scale::Scale,
         summary::{program_flags, reproduce_command, smallest_failing_seed, to_json},
@@ -142,8 +142,8 @@ impl Cell {
     }
 
     /// Returns the 95 % upper bound on the failure rate, if the sweep passed.
-    fn bound(&self) -> Option<f64> {
-        (self.code == Code::AsExpected).then(|| upper_bound(self.swept.tally.seeds))
+    fn bound(&self) -> Option<Bound<'_>> {
+        (self.code == Code::AsExpected).then(|| Bound::of(&self.head, &self.swept.tally))
     }
 }
 
@@ -259,10 +259,7 @@ impl Search<'_> {
         let (cell, value) = (self.cell(value), self.range.scale.format(value));
         let fail = if cell.head.known.is_empty() { "fail" } else { "fail outside the quarantine" };
         match cell.bound() {
-            Some(bound) => format!(
-                "at {value}, with 95 % confidence at most {} of all seeds {fail}; this is not a proof",
-                percent(bound)
-            ),
+            Some(bound) => format!("at {value}, {}; this is not a proof", bound.describe(fail)),
             None => {
                 let verdict = verdict(&cell.head, &cell.swept);
                 format!("none at {value}: {}", verdict.why().unwrap_or_default())
@@ -281,7 +278,7 @@ impl Search<'_> {
     fn json(&self, found: Option<&[Boundary]>) -> Value {
         let format = |value: u64| self.range.scale.format(value);
         let boundary = |&Boundary { failing, passing }: &Boundary| {
-            let bound = self.cell(passing).bound();
+            let bound = self.cell(passing).bound().map(Bound::share);
             json!({ "failing": format(failing), "passing": format(passing), "failing_share_max": bound })
         };
         let cell = |(value, cell): (&u64, &Cell)| {

@@ -12,7 +12,8 @@ use crate::{
     scenario::plan::NO_CHECKS_TEXT,
     scenario::{chaos, rules_file},
     search::{
-        confidence::{percent, upper_bound, wilson},
+        confidence::{percent, wilson},
+        coverage::Bound,
         seeds::Seeds,
         summary::{failure_groups, override_flag, program_flags, reproduce_command, shell_quote},
         sweep::{SweepHeader, SweepResult},
@@ -53,10 +54,9 @@ pub(super) fn page_case(head: &SweepHeader, swept: &SweepResult) -> SweepCase {
     let verdict = verdict(head, swept);
     let mut notes = Vec::new();
     if tally.failing == 0 && tally.seeds > 0 {
-        let bound = percent(upper_bound(tally.seeds));
+        let bound = Bound::of(head, tally).describe("fail unexpectedly");
         notes.push(format!(
-            "no unexpected failure in {}: with 95 % confidence at most {bound} of all seeds \
-             fail unexpectedly; this is not a proof",
+            "no unexpected failure in {}: {bound}; this is not a proof",
             plural(tally.seeds, "seed")
         ));
     }

@@ -9,7 +9,8 @@
 //! Variants are rows and not a matrix, so that any number of axes and scenarios fits.
 
 use crate::search::{
-    confidence::{percent, upper_bound},
+    confidence::percent,
+    coverage::Bound,
     sweep::{SweepHeader, SweepResult},
 };
 
@@ -38,7 +39,7 @@ impl SweepTable {
         let counts: Vec<String> =
             counts.map(|(name, seeds)| format!("{name} in {seeds}")).collect();
         let violated = match counts[..] {
-            [] => format!("none (at most {})", percent(upper_bound(stats.seeds))),
+            [] => format!("none (at most {})", percent(Bound::of(head, stats).share())),
             _ => counts.join(", "),
         };
         self.rows.push(Row {

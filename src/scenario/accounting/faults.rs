@@ -1,15 +1,15 @@
-//! Warnings that only a run reveals: a fault was injected, but the run did not test it.
+//! Accounts for the faults that a run did not inject or did not test.
 //!
 //! ```text
+//!   the rule never fired ──────────────────────────────────────▶ error[SB0501]
 //!   the rule fired, and changed nothing ─────────────────────┐
 //!   the rule fired, and all clients waited from then on ─────┴─▶ warning[SB0501] at the fault
 //! ```
 //!
-//! They qualify a pass, so a run with a violation gets none. Random rules are exempt, because many
-//! of their seeds miss by design; `sweep` reports how many do. A fault after the workload's `until`
-//! is deliberate: it tests recovery.
+//! The warnings qualify a pass, so a run with a violation gets none. Random rules are exempt,
+//! because many of their seeds miss by design; `sweep` reports how many do. A fault after the
+//! workload's `until` is deliberate: it tests recovery.
 
-use super::{plan::Plan, run::RuleReport};
 use crate::{
     base::{
         table::Table,
@@ -23,15 +23,39 @@ use crate::{
     engine::{
         events::operations::{HistoryEntry, OpOutcome},
         faults::FaultCondition,
+        sim::setup::RunSetup,
     },
+    scenario::{plan::Plan, run::RuleReport},
 };
 
 /// Clients count as stalled if they wait for at least this fraction (1/n) of the workload. Shorter
 /// waits are normal for the last operations.
 const STALL_DIVISOR: u64 = 10;
 
+/// Returns an error message for each scheduled or triggered fault rule that never fired.
+pub(crate) fn never_fired(plan: &Plan, rules: &[RuleReport]) -> Vec<String> {
+    let RunSetup { rules: written, heal_at, .. } = plan.setup.as_ref();
+    let why = |when: &FaultCondition| match (when, heal_at) {
+        (FaultCondition::At(at), Some(tail)) if tail < at => format!(
+            "it is scheduled for {at}, but no faults are injected in the quiet tail, which \
+             begins at {tail}: schedule it earlier, or shorten `run.quiet_tail`"
+        ),
+        (_, Some(tail)) => {
+            format!("its trigger did not occur before the quiet tail, which begins at {tail}")
+        }
+        (_, None) => "its trigger did not occur".to_owned(),
+    };
+    let unfired =
+        rules.iter().zip(written).filter(|(rule, _)| !rule.random && rule.counts.fired == 0);
+    unfired
+        .map(|(rule, written)| {
+            format!("the rule `{}` never fired: {}", rule.id, why(&written.when))
+        })
+        .collect()
+}
+
 /// Returns warnings about the scheduled and triggered faults that a passing run did not test.
-pub(crate) fn run_warnings(
+pub(super) fn untested(
     plan: &Plan,
     rules: &[RuleReport],
     history: &[HistoryEntry],

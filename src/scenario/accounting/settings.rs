@@ -1,19 +1,18 @@
-//! Warnings for settings, faults and checks that have no effect. They are accepted for backward
+//! Warnings for settings and faults that have no effect. They are accepted for backward
 //! compatibility.
 //!
 //! ```text
 //!   protocol.broker.unread: Drop, and all events are kept ─┐
 //!   clients.timeout, and no second request ────────────────┼─▶ warning[SB0309] at the setting
 //!   a crash `At` an instant of the quiet tail ─────────────┼─▶ warning[SB0306] at the instant
-//!   a check or fault that does not apply to the protocol ──┴─▶ warning[SB0401] at its name
+//!   a fault that does not apply to the protocol ───────────┴─▶ warning[SB0401] at its name
 //! ```
 //!
 //! Only values written in the file are reported, never those from defaults or presets. Invalid
-//! values are errors and are reported where they are parsed. Limits: problems that only a run
-//! reveals are in `run_warnings`.
+//! values are errors and are reported where they are parsed.
 
-use super::{
-    applicability::{applies_to, has_raw_files, immunity},
+use crate::scenario::{
+    applicability::{has_raw_files, immunity},
     faults::FaultSpec,
     model::{Clients, Fault, Scenario, TargetNode, TriggerSpec},
     registry::Registry,
@@ -41,8 +40,8 @@ struct WarningCollector<'a> {
     warnings: Vec<Diagnostic>,
 }
 
-/// Returns warnings for the settings, faults and checks that have no effect.
-pub(super) fn warnings(
+/// Returns warnings for the settings and faults that have no effect.
+pub(in crate::scenario) fn ineffective_settings(
     registry: &Registry,
     (text, root): (&str, &SyntaxNode),
     scenario: &Scenario,
@@ -67,10 +66,6 @@ pub(super) fn warnings(
             collector.check_quiet_tail(fault, &format!("faults[{index}].when"), heal_at);
         }
     }
-    if let Some(name) = built_in {
-        let checks = root.field(text, "checks").map_or(&[][..], SyntaxNode::items);
-        checks.iter().for_each(|check| collector.check_exercisable(registry, name, check));
-    }
     collector.warnings
 }
 
@@ -82,19 +77,6 @@ impl WarningCollector<'_> {
         let message = format!("`{name}` has no effect here: {reason}");
         let warning = Diagnostic::warning(Code::BadSetting, node.span, message);
         self.warnings.push(warning.label("no effect"));
-    }
-
-    /// Warns about a built-in check that does not apply to a built-in protocol.
-    fn check_exercisable(&mut self, registry: &Registry, protocol: &str, check: &SyntaxNode) {
-        let Some(name) = check.name(self.text) else { return };
-        if !registry.is_built_in(name) || applies_to(protocol, name) {
-            return;
-        }
-        let message = format!("the check `{name}` does not apply to {protocol}");
-        let help =
-            format!("remove it; `splitbrain explain {protocol}` lists the guarantees to check");
-        let warning = Diagnostic::warning(Code::NotApplicable, check.span, message);
-        self.warnings.push(warning.label("its verdict means nothing here").help(help));
     }
 
     /// Warns about a fault, or an option of a fault, that cannot affect a built-in protocol.

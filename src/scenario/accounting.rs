@@ -1,0 +1,275 @@
+//! Compares what a scenario asks for with what happened, so that a pass covers the whole file.
+//!
+//! ```text
+//!   after loading   settings · requests · checks ──▶ Plan::warnings, and the CheckGaps of each check
+//!   after a run     requests · deadlines · checks ─▶ a verdict that a gap could change is unknown
+//!   for output      those, with faults and seeds ──▶ Account ──▶ text · JSON · JUnit
+//! ```
+//!
+//! A gap that could change a verdict makes that property inconclusive, with the reason. Any other
+//! gap is a warning. Verdicts are corrected inside the runner, so every command sees the same ones.
+//!
+//! A scenario that expects a violation claims no pass. There, a property that would otherwise hold
+//! is reported as not exercised, which keeps a shrunk run conclusive although it ends early.
+//!
+//! Limits: `judge` accounts for the lines of a log where it reads them.
+
+mod checks;
+mod deadlines;
+mod faults;
+mod requests;
+mod settings;
+
+pub(super) use self::{deadlines::strict_checkers, settings::ineffective_settings};
+
+use super::{
+    plan::{Plan, Runner},
+    presets::components::{Omission, omissions},
+    registry::Registry,
+};
+use crate::{
+    base::{
+        ids::Seed,
+        text::{
+            diagnostic::{Code, Diagnostic, position},
+            plural::plural,
+            source::SyntaxNode,
+        },
+    },
+    checkers::{CheckResult, Checker, Verdict},
+    engine::{
+        clients::{RequestStream, StoppedClient},
+        sim::{
+            runner::{RunSummary, StopReason},
+            setup::RunSetup,
+        },
+    },
+};
+use serde::{Serialize, Serializer};
+
+/// A sweep warns about a property that less than this percentage of its seeds exercised.
+const EXERCISED_PERCENT_MIN: u64 = 90;
+
+/// The gaps of one check that are known after loading.
+#[derive(Default)]
+pub(super) struct CheckGaps {
+    /// The reason that none of its verdicts means anything for this protocol.
+    inapplicable: Option<String>,
+    /// The reason that some requests of the workload are never sent.
+    unsent: Option<String>,
+    /// Set if the run can end before the check's deadline.
+    late_deadline: Option<deadlines::LateDeadline>,
+}
+
+/// Adds the warnings of a loaded plan, and records the gaps of its checks. `root` is its syntax.
+pub(super) fn after_loading(registry: &Registry, plan: &mut Plan, root: &SyntaxNode) {
+    requests::after_loading(plan, root);
+    checks::after_loading(registry, plan);
+    deadlines::after_loading(registry, plan);
+}
+
+/// A run whose checkers have finished.
+pub(super) struct FinishedRun<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) setup: &'a RunSetup,
+    pub(super) seed: Seed,
+    pub(super) end: &'a RunSummary,
+    /// One for each check of the plan.
+    pub(super) checkers: &'a [Box<dyn Checker>],
+    /// The results of the [`strict_checkers`].
+    pub(super) strict_results: &'a [CheckResult],
+    pub(super) streams: &'a [RequestStream],
+    pub(super) stopped: &'a [StoppedClient],
+}
+
+/// Withdraws each verdict that a gap could change. A run without gaps allocates nothing here.
+pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
+    checks::after_run(run.plan, results);
+    if run.end.outcome == StopReason::Finished {
+        deadlines::after_run(run, results);
+        requests::after_run(run, results);
+    }
+}
+
+fn is_violated(result: &CheckResult) -> bool {
+    matches!(result.verdict, Verdict::Violated(_))
+}
+
+/// Returns whether a result would let the run pass.
+fn is_passing(result: &CheckResult) -> bool {
+    matches!(result.verdict, Verdict::Holds | Verdict::NotExercised)
+}
+
+/// Replaces a passing verdict that a gap could change.
+fn withhold_pass(plan: &Plan, result: &mut CheckResult, reason: String) {
+    match plan.expect.violations().is_empty() {
+        true => result.verdict = Verdict::Unknown(reason),
+        false => mark_unexercised(result, reason),
+    }
+}
+
+fn mark_unexercised(result: &mut CheckResult, reason: String) {
+    (result.verdict, result.exercised, result.note) = (Verdict::NotExercised, 0, reason);
+}
+
+/// The faults and requests that one run did not reach.
+#[derive(Default)]
+pub(crate) struct Untested {
+    pub(crate) warnings: Vec<Diagnostic>,
+    /// An error message for each scheduled or triggered fault that was never injected.
+    pub(crate) unfired: Vec<String>,
+}
+
+impl Untested {
+    /// Examines the latest run of `runner`, which gave `results`.
+    pub(crate) fn of(plan: &Plan, runner: &Runner<'_>, results: &[CheckResult]) -> Self {
+        let (rules, simulation) = (runner.rules(), runner.simulation());
+        let mut warnings = faults::untested(plan, &rules, simulation.history(), results);
+        warnings.extend(requests::cut_short(plan, simulation));
+        Self { warnings, unfired: faults::never_fired(plan, &rules) }
+    }
+}
+
+/// The gaps of a run or a sweep, and the behaviour of real products that its model lacks.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Account {
+    pub(crate) gaps: Vec<Gap>,
+    pub(crate) left_out: Vec<Omission>,
+}
+
+/// A difference between what a scenario asks for and what happened.
+#[derive(Debug, Serialize)]
+pub(crate) struct Gap {
+    pub(crate) severity: Severity,
+    pub(crate) kind: GapKind,
+    pub(crate) property: Option<String>,
+    /// In a sweep, a seed that shows the gap.
+    #[serde(serialize_with = "seed_as_text")]
+    pub(crate) seed: Option<u64>,
+    code: Option<&'static str>,
+    line: Option<usize>,
+    pub(crate) message: String,
+    help: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Severity {
+    Warning,
+    Inconclusive,
+    Error,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum GapKind {
+    /// A diagnostic at a position in the file.
+    Scenario,
+    /// A property that is unknown or was not exercised.
+    Property,
+    /// A fault that was not injected, or had no effect in a whole sweep.
+    Fault,
+    /// A property that many seeds of a sweep did not exercise.
+    Seeds,
+}
+
+#[expect(clippy::ref_option, reason = "serde passes a reference")]
+fn seed_as_text<S: Serializer>(seed: &Option<u64>, serializer: S) -> Result<S::Ok, S::Error> {
+    seed.map(|seed| seed.to_string()).serialize(serializer)
+}
+
+impl Gap {
+    fn new(severity: Severity, kind: GapKind, property: Option<&str>, message: String) -> Self {
+        let (property, help) = (property.map(str::to_owned), Vec::new());
+        Self { severity, kind, property, seed: None, code: None, line: None, message, help }
+    }
+
+    fn of(plan: &Plan, warning: &Diagnostic) -> Self {
+        Self {
+            code: Some(warning.code.as_str()),
+            line: Some(position(&plan.text, warning.span.start).0),
+            help: warning.help.clone(),
+            ..Self::new(Severity::Warning, GapKind::Scenario, None, warning.message.clone())
+        }
+    }
+
+    /// Returns the message with its property and its help, as one line.
+    pub(crate) fn describe(&self) -> String {
+        let text = match &self.property {
+            Some(property) if self.kind == GapKind::Property => {
+                format!("{property}: {}", self.message)
+            }
+            _ => self.message.clone(),
+        };
+        self.help.iter().fold(text, |text, help| format!("{text}; {help}"))
+    }
+}
+
+impl Account {
+    /// Returns what is known before a run.
+    pub(crate) fn of(plan: &Plan) -> Self {
+        let gaps = plan.warnings.iter().map(|warning| Gap::of(plan, warning)).collect();
+        Self { gaps, left_out: omissions(&plan.text) }
+    }
+
+    /// Adds the properties that a run left unknown or did not exercise.
+    pub(crate) fn add_results(&mut self, results: &[CheckResult]) {
+        for CheckResult { property, verdict, note, .. } in results {
+            let (severity, message) = match verdict {
+                Verdict::Unknown(reason) => (Severity::Inconclusive, reason.clone()),
+                Verdict::NotExercised => (Severity::Warning, format!("not exercised: {note}")),
+                Verdict::Holds | Verdict::Violated(_) => continue,
+            };
+            self.gaps.push(Gap::new(severity, GapKind::Property, Some(property), message));
+        }
+    }
+
+    pub(crate) fn add_untested(&mut self, plan: &Plan, untested: &Untested) {
+        self.gaps.extend(untested.warnings.iter().map(|warning| Gap::of(plan, warning)));
+        self.gaps.extend(untested.unfired.iter().map(|message| Gap {
+            code: Some(Code::NeverFired.as_str()),
+            ..Gap::new(Severity::Error, GapKind::Fault, None, message.clone())
+        }));
+    }
+
+    /// Runs one seed of a sweep, if the quiet tail can stop counted requests, and adds those.
+    pub(crate) fn add_stopped_requests(&mut self, plan: &Plan, seed: Seed) {
+        let is_counted = |stream: &RequestStream| stream.operations.is_some();
+        if plan.setup.heal_at.is_some() && plan.setup.workload.streams().iter().any(is_counted) {
+            let mut runner = plan.runner();
+            runner.judge(seed);
+            let warnings = requests::cut_short(plan, runner.simulation());
+            let gap = |warning| Gap { seed: Some(seed.0), ..Gap::of(plan, warning) };
+            self.gaps.extend(warnings.iter().map(gap));
+        }
+    }
+
+    /// Adds a property that is unknown in `seeds` seeds, with one of them and its reason if known.
+    pub(crate) fn add_unknown(
+        &mut self,
+        property: &str,
+        seeds: u64,
+        example: Option<(u64, String)>,
+    ) {
+        let (seed, reason) = example.unzip();
+        let message = reason.unwrap_or_else(|| format!("unknown in {}", plural(seeds, "seed")));
+        let gap = Gap::new(Severity::Inconclusive, GapKind::Property, Some(property), message);
+        self.gaps.push(Gap { seed, ..gap });
+    }
+
+    /// Adds a warning if too few of a sweep's seeds exercised a property that is to hold.
+    pub(crate) fn add_coverage(&mut self, property: &str, exercised: u64, seeds: u64) {
+        if u128::from(exercised) * 100 < u128::from(seeds) * u128::from(EXERCISED_PERCENT_MIN) {
+            let (missed, all) = (seeds - exercised, plural(seeds, "seed"));
+            let message = format!("{missed} of {all} did not exercise {property}");
+            self.gaps.push(Gap::new(Severity::Warning, GapKind::Seeds, Some(property), message));
+        }
+    }
+
+    /// Adds a fault that had no effect in any seed of a sweep.
+    pub(crate) fn add_idle_fault(&mut self, id: &str, injections: u64) {
+        let outcome = if injections == 0 { "was injected" } else { "had an effect" };
+        let message = format!("the fault `{id}` {outcome} in no seed");
+        self.gaps.push(Gap::new(Severity::Warning, GapKind::Fault, None, message));
+    }
+}

@@ -1,0 +1,69 @@
+//! Accounts for checks that the protocol cannot exercise.
+//!
+//! ```text
+//!   checks: [Publication], protocol: Cdc ───▶ warning[SB0401]; it neither holds nor is violated
+//!   Goodput(attempts: 3), protocol: System ─▶ warning[SB0401]; goodput.attempts is not exercised
+//! ```
+//!
+//! A check that does not apply sees only some of the facts that it needs. It still runs, so that
+//! what looks like a violation makes the run inconclusive instead of letting it pass.
+
+use super::mark_unexercised;
+use crate::{
+    base::text::diagnostic::{Code, Diagnostic},
+    checkers::{CheckResult, Checker, Verdict},
+    engine::events::custom::CustomType as _,
+    scenario::{applicability::applies_to, plan::Plan, registry::Registry},
+    vocabulary::patterns::Arrived,
+};
+
+pub(super) fn after_loading(registry: &Registry, plan: &mut Plan) {
+    let Plan { protocol, text, catalog, checks, warnings, .. } = plan;
+    if !registry.is_built_in(protocol) {
+        return;
+    }
+    for check in checks.iter_mut().filter(|check| registry.is_built_in(check.name)) {
+        if !applies_to(protocol, check.name) {
+            let message = format!("the check `{}` does not apply to {protocol}", check.name);
+            let help =
+                format!("remove it; `splitbrain explain {protocol}` lists the guarantees to check");
+            let warning = Diagnostic::warning(Code::NotApplicable, check.span(), message.clone());
+            warnings.push(warning.label("it has no verdict here").help(help));
+            check.gaps.inapplicable = Some(message);
+        } else if check.name == "Goodput" && !catalog.words.contains(&Arrived::INFO) {
+            let reason = format!("{protocol} does not report the attempts of an operation");
+            let setting = check.node.field(text, "attempts");
+            warnings.extend(setting.map(|setting| {
+                let message = format!("`attempts` cannot be checked: {reason}");
+                let warning = Diagnostic::warning(Code::NotApplicable, setting.span, message);
+                warning.label("never exercised").help("remove it")
+            }));
+        }
+    }
+}
+
+pub(super) fn after_run(plan: &Plan, results: &mut [CheckResult]) {
+    for check in &plan.checks {
+        if let Some(reason) = &check.gaps.inapplicable {
+            for result in results.iter_mut().filter(|result| check.covers(result.property)) {
+                match result.verdict {
+                    Verdict::Violated(_) | Verdict::Unknown(_) => {
+                        result.verdict = Verdict::Unknown(reason.clone());
+                        (result.exercised, result.note) = (0, reason.clone());
+                    }
+                    Verdict::Holds | Verdict::NotExercised => {
+                        mark_unexercised(result, reason.clone());
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl Plan {
+    /// Creates the checkers of the checks that apply to the protocol.
+    pub(crate) fn applicable_checkers(&self) -> Vec<Box<dyn Checker>> {
+        let all = self.checkers().into_iter().zip(&self.checks);
+        all.filter(|(_, check)| check.gaps.inapplicable.is_none()).map(|(it, _)| it).collect()
+    }
+}

@@ -1,0 +1,200 @@
+//! Accounts for the requests that a workload asks for and a run does not send.
+//!
+//! ```text
+//!   `from` or `at` after the end ────────────▶ warning; no property holds
+//!   `until` in the quiet tail or after it ───▶ warning
+//!   the quiet tail stops clients ──▶ the seed again, with clients that continue ──▶ same verdict?
+//! ```
+//!
+//! No static rule can tell whether a request that was not sent would have met an obligation or
+//! revealed a loss. The second run can: draws are keyed by name, so it equals the first until a
+//! client stops. It is needed only if a deadline was missed after that, or if the quiet tail stopped
+//! a stream before its first request or before its `operations_max`.
+
+use super::{FinishedRun, is_passing, is_violated, withhold_pass};
+use crate::{
+    base::{
+        ids::ClientId,
+        text::{
+            diagnostic::{Code, Diagnostic},
+            plural::plural,
+            source::{Span, SyntaxNode, SyntaxTree},
+        },
+        time::Time,
+    },
+    checkers::{CheckResult, Verdict, rules::is_reachability},
+    engine::{
+        clients::{RequestStream, StoppedClient},
+        sim::{cancel::RunCancelled, runner::Simulation, setup::RunSetup},
+    },
+    scenario::plan::{Plan, Runner},
+};
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
+    sync::Arc,
+};
+
+const CONTINUE: &str = "add `in_quiet_tail: Continue` to these clients' settings";
+
+pub(super) fn after_loading(plan: &mut Plan, root: &SyntaxNode) {
+    let setup = Arc::clone(&plan.setup);
+    let span = |index, field| span_of(&plan.text, root, index, field);
+    let (mut unsent, mut warnings) = (Vec::new(), Vec::new());
+    let last = setup.until.min(setup.end);
+    let listed = setup.workload.listed();
+    let sent = listed.partition_point(|(at, _)| Time::ZERO + *at < last);
+    if let Some((at, _)) = listed.get(sent) {
+        let count = plural((listed.len() - sent) as u64, "request");
+        let message = format!("the workload ends at {last}, before its last {count} from {at} on");
+        unsent.push((span(sent, "at"), message));
+    }
+    for (index, stream) in setup.workload.streams().iter().enumerate() {
+        let (from, until) = (Time::ZERO + stream.from, stream.until.map(|it| Time::ZERO + it));
+        if last <= from && until != Some(from) {
+            let message = format!("the workload ends at {last}, before clients start at {from}");
+            unsent.push((span(index, "from"), message));
+        } else if let Some(until) = until {
+            warnings.extend(unreached_until(&setup, stream, until, span(index, "until")));
+        }
+    }
+    for check in &mut plan.checks {
+        check.gaps.unsent = unsent.first().map(|(_, reason)| format!("{reason}: lengthen the run"));
+    }
+    plan.warnings.extend(unsent.into_iter().map(|(span, message)| {
+        let warning = Diagnostic::warning(Code::BadSetting, span, message).label("never sent");
+        warning.help("schedule the requests earlier, or lengthen `run.for`")
+    }));
+    plan.warnings.extend(warnings);
+}
+
+/// Returns the position of a field of a workload's stream or listed request.
+fn span_of(text: &str, root: &SyntaxNode, index: usize, field: &str) -> Span {
+    let workload = root.field(text, "workload").unwrap_or(root);
+    let entry = workload.items().first().and_then(|list| list.items().get(index));
+    let entry = entry.unwrap_or(workload);
+    entry.field(text, field).map_or(entry.anchor(), |node| node.span)
+}
+
+/// Warns if a stream's clients stop before its `until`.
+fn unreached_until(
+    setup: &RunSetup,
+    stream: &RequestStream,
+    until: Time,
+    span: Span,
+) -> Option<Diagnostic> {
+    let stops_at = |tail: &Time| {
+        let client = ClientId(stream.clients.start);
+        !setup.workload.sends_in_quiet_tail(client, tail.saturating_since(Time::ZERO))
+    };
+    let (stop, cause, help) = match setup.heal_at.filter(stops_at) {
+        Some(tail) => (tail, "the quiet tail begins", CONTINUE),
+        None => (setup.end, "the run ends", "lengthen `run.for`"),
+    };
+    (stop < until).then(|| {
+        let message = format!("`until` is {until}, but clients stop at {stop}, when {cause}");
+        let warning = Diagnostic::warning(Code::BadSetting, span, message).label("not reached");
+        warning.help(format!("{help}, or write `until: \"{stop}\"`"))
+    })
+}
+
+/// Returns whether the quiet tail stopped a stream before its first request or before its count.
+fn is_cut_short(stream: &RequestStream, stopped: &[StoppedClient]) -> bool {
+    let mut own = stopped.iter().filter(|it| stream.clients.contains(&it.client.0));
+    match stream.operations {
+        Some(_) => own.next().is_some(),
+        None => own.filter(|it| it.invocations == 0).count() == stream.clients.len(),
+    }
+}
+
+/// Warns about each stream that the quiet tail cut short, unless loading has warned about it.
+pub(super) fn cut_short(plan: &Plan, simulation: &dyn Simulation) -> Vec<Diagnostic> {
+    let mut warnings = Vec::new();
+    for (index, stream) in plan.setup.workload.streams().iter().enumerate() {
+        if stream.until.is_some() || !is_cut_short(stream, simulation.stopped_clients()) {
+            continue;
+        }
+        let Ok(tree) = SyntaxTree::parse(&plan.text) else { break };
+        let history = simulation.history().iter();
+        let sent = history.filter(|entry| stream.clients.contains(&entry.client.0)).count();
+        let progress = stream.operations.map_or("before their first request".to_owned(), |each| {
+            let all = plural(each * stream.clients.len() as u64, "request");
+            format!("after {sent} of their {all}")
+        });
+        let span = span_of(&plan.text, &tree.root, index, "operations_max");
+        let message = format!("the quiet tail stops these clients {progress}");
+        let warning = Diagnostic::warning(Code::NeverFired, span, message).label("not all sent");
+        warnings.push(warning.help(format!("{CONTINUE}, or start them earlier")));
+    }
+    warnings
+}
+
+pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
+    if let Some(stopped) = run.stopped.first() {
+        excuse_missed_deadlines(run, stopped.at, results);
+    }
+    if results.iter().any(is_violated) {
+        return;
+    }
+    for check in &run.plan.checks {
+        let Some(reason) = &check.gaps.unsent else { continue };
+        for property in check.properties.iter().filter(|it| !is_reachability(it)) {
+            let holds = |it: &&mut CheckResult| it.verdict == Verdict::Holds;
+            let result = results.iter_mut().find(|it| it.property == property.name).filter(holds);
+            result.into_iter().for_each(|result| withhold_pass(run.plan, result, reason.clone()));
+        }
+    }
+    if !run.stopped.is_empty() && run.streams.iter().any(|it| is_cut_short(it, run.stopped)) {
+        doubt_passes(run, results);
+    }
+}
+
+/// Withdraws each violation whose obligations are all met if the clients continue.
+fn excuse_missed_deadlines(run: &FinishedRun<'_>, stopped_at: Time, results: &mut [CheckResult]) {
+    for result in results.iter_mut().filter(|result| is_violated(result)) {
+        let missed = run.unmet_obligations(result.property).and_then(|unmet| unmet.missed);
+        let Some([first, last]) = missed.filter(|[first, _]| stopped_at <= first.due_at) else {
+            continue;
+        };
+        let Some((again, _)) = rerun_with_clients(run, last.due_at) else { continue };
+        let missed_again = again.unmet_obligations(result.property).and_then(|unmet| unmet.missed);
+        if missed_again.is_none_or(|[earliest, _]| last.arose_at < earliest.arose_at) {
+            let reason = format!(
+                "an obligation from {} is met only if clients continue in the quiet tail: add \
+                 `in_quiet_tail: Continue` to their settings",
+                first.arose_at.as_seconds_text(3)
+            );
+            result.note.clone_from(&reason);
+            result.verdict = Verdict::Unknown(reason);
+        }
+    }
+}
+
+/// Withdraws the pass of each safety property that is violated if the clients continue. Liveness
+/// is exempt, because those clients leave work unfinished at the end.
+fn doubt_passes(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
+    let Some((_, continued)) = rerun_with_clients(run, Time::MAX) else { return };
+    for (result, continued) in results.iter_mut().zip(&continued) {
+        let is_liveness = run.checkers.iter().any(|it| it.eventual().contains(&result.property));
+        if is_passing(result) && is_violated(continued) && !is_liveness {
+            let reason = "it is violated if clients continue in the quiet tail: add \
+                          `in_quiet_tail: Continue` to their settings";
+            withhold_pass(run.plan, result, reason.to_owned());
+        }
+    }
+}
+
+/// Runs the seed again with clients that continue in the quiet tail, at most until `until`.
+/// Returns `None` if that run panics, which the scenario's own run does not.
+fn rerun_with_clients<'p>(
+    run: &FinishedRun<'p>,
+    until: Time,
+) -> Option<(Runner<'p>, Vec<CheckResult>)> {
+    let mut setup = RunSetup { until: until.min(run.setup.until), ..run.setup.clone() };
+    setup.script.continues_clients = true;
+    let mut runner = run.plan.runner_of(Arc::new(setup));
+    match catch_unwind(AssertUnwindSafe(|| runner.judge(run.seed))) {
+        Ok((_, results)) => Some((runner, results)),
+        Err(payload) if payload.is::<RunCancelled>() => resume_unwind(payload),
+        Err(_) => None,
+    }
+}

@@ -1,0 +1,148 @@
+//! What the components of a `System` leave out of the products that they stand for.
+//!
+//! ```text
+//!   databases: {"db": (preset: PostgreSql)} ──▶ left out  PostgreSQL (db): Transactions are …
+//!   caches: {"redis": (…)} ───────────────────▶           Cache (redis): It restarts empty. …
+//! ```
+//!
+//! A model that is kinder than its product can pass a broken design, so each difference is printed
+//! with the verdict. A component without presets is listed if its usual product differs in that way.
+//! The book's page on components has the sources.
+
+use crate::base::text::source::{SyntaxKind, SyntaxNode, SyntaxTree};
+use serde::Serialize;
+use std::fmt;
+
+/// The behaviour of a real product that a scenario's model lacks.
+#[derive(Debug, Serialize)]
+pub(crate) struct Omission {
+    product: &'static str,
+    /// The names of the components that it concerns. Empty for the preset of a fixed protocol.
+    components: Vec<String>,
+    text: &'static str,
+}
+
+impl fmt::Display for Omission {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.components.as_slice() {
+            [] => write!(f, "{}: {}", self.product, self.text),
+            names => write!(f, "{} ({}): {}", self.product, names.join(", "), self.text),
+        }
+    }
+}
+
+struct Difference {
+    /// The setting of `System` that lists the components.
+    section: &'static str,
+    /// Receives the scenario's text and the settings of one component.
+    applies: fn(&str, &SyntaxNode) -> bool,
+    product: &'static str,
+    text: &'static str,
+}
+
+const DIFFERENCES: &[Difference] = &[
+    Difference {
+        section: "databases",
+        applies: has_preset,
+        product: "PostgreSQL",
+        text: "Transactions run one at a time here, so READ COMMITTED's lost updates and deadlocks \
+               cannot occur. In PostgreSQL, a retry or a connector can see a commit that no standby \
+               has, and a version column starts again after a deletion. Only here does a statement \
+               time out (`storage_timeout`), and a restarted standby need its primary.",
+    },
+    Difference {
+        section: "brokers",
+        applies: has_preset,
+        product: "Kafka broker",
+        text: "Kafka acknowledges before it syncs, so a power failure can lose events; here replicas \
+               sync first.",
+    },
+    Difference {
+        section: "brokers",
+        applies: |_, _| true,
+        product: "Consumers",
+        text: "A consumer here finishes and commits its event before a rebalance, and always detects \
+               log truncation. Real clients can repeat or skip events instead.",
+    },
+    Difference {
+        section: "services",
+        applies: |text, service| {
+            service.field(text, "consumer").is_some_and(|consumer| has_preset(text, consumer))
+        },
+        product: "Kafka consumer",
+        text: "There is no max.poll.interval.ms, after which another member gets the event while its \
+               handler runs on. An event whose handler fails is redelivered; Kafka commits and loses \
+               it. Offsets are committed only after the handler; librdkafka's auto-commit does not \
+               wait.",
+    },
+    Difference {
+        section: "connectors",
+        applies: has_preset,
+        product: "Debezium",
+        text: "Logical decoding can publish a commit that no standby has and a failover loses; here \
+               it waits. With the default REPLICA IDENTITY a deletion carries only the key; here it \
+               carries the row. There is no initial snapshot.",
+    },
+    Difference {
+        section: "caches",
+        applies: |_, _| true,
+        product: "Cache",
+        text: "It restarts empty. Redis restarts from its last snapshot, so an invalidated entry can \
+               return.",
+    },
+    Difference {
+        section: "leases",
+        applies: |_, _| true,
+        product: "Lease service",
+        text: "Its grants are durable. Redis restarts from its last snapshot, so it can grant a lock \
+               twice and repeat a token.",
+    },
+    Difference {
+        section: "externals",
+        applies: |text, external| {
+            let operations = entries(external.field(text, "operations"));
+            is_set(text, external, "idempotency_keys") && operations.len() > 1
+        },
+        product: "External API",
+        text: "Each operation has its own idempotency keys. Stripe rejects a key that another \
+               operation has used, such as a charge's key on its refund.",
+    },
+];
+
+fn is_set(text: &str, settings: &SyntaxNode, field: &str) -> bool {
+    settings.field(text, field).is_some_and(|value| value.text(text) != "None")
+}
+
+fn has_preset(text: &str, settings: &SyntaxNode) -> bool {
+    is_set(text, settings, super::FIELD)
+}
+
+fn entries(map: Option<&SyntaxNode>) -> &[(SyntaxNode, SyntaxNode)] {
+    match map.map(|map| &map.kind) {
+        Some(SyntaxKind::Map(entries)) => entries,
+        _ => &[],
+    }
+}
+
+/// Returns what a scenario's preset, or the components of its `System`, leave out.
+pub(crate) fn omissions(text: &str) -> Vec<Omission> {
+    if let Some(preset) = super::of(text) {
+        let components = Vec::new();
+        return vec![Omission { product: preset.system, components, text: preset.left_out }];
+    }
+    let Ok(tree) = SyntaxTree::parse(text) else { return Vec::new() };
+    let protocol = tree.root.field(text, "protocol");
+    let Some(system) = protocol.filter(|it| it.name(text) == Some("System")) else {
+        return Vec::new();
+    };
+    let omission = |difference: &Difference| {
+        let all = entries(system.field(text, difference.section)).iter();
+        let concerned = all.filter(|(_, settings)| (difference.applies)(text, settings));
+        let components: Vec<String> = concerned
+            .map(|(name, _)| name.string(text).unwrap_or(name.text(text)).into())
+            .collect();
+        let Difference { product, text, .. } = *difference;
+        (!components.is_empty()).then_some(Omission { product, components, text })
+    };
+    DIFFERENCES.iter().filter_map(omission).collect()
+}

@@ -1,0 +1,153 @@
+//! What the seeds of a sweep have covered: the bound on the failure rate, and the gaps.
+//!
+//! ```text
+//!   100 seeds, 67 exercised p ──▶ at most 4.4 % of the seeds that exercise p fail; a warning
+//!   p is unknown in block 3 ────▶ rerun that block up to the first such seed ──▶ its reason
+//! ```
+//!
+//! A seed that did not exercise a property could not have violated it, so it is no evidence. The
+//! statistics hold no reasons, because their format is fixed and any seed can be rerun.
+
+use super::{
+    block::PanicCatcher,
+    confidence::{percent, upper_bound},
+    floors::SeedThreshold,
+    sweep::{SweepHeader, SweepResult, SweepStopReason},
+    sweep_stats::SweepStats,
+};
+use crate::{
+    base::table::Table,
+    checkers::{Verdict, rules::is_rule},
+    engine::faults::chaos::Chaos,
+    scenario::{accounting::Account, plan::Plan},
+};
+
+/// The 95 % upper bound on the failure rate of a sweep's least exercised property.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Bound<'h> {
+    seeds: u64,
+    /// `None` if every seed exercised every property.
+    property: Option<&'h str>,
+}
+
+impl<'h> Bound<'h> {
+    pub(crate) fn of(header: &'h SweepHeader, stats: &SweepStats) -> Self {
+        match decided_seeds(header, stats).min_by_key(|(_, seeds)| *seeds) {
+            Some((name, seeds)) if seeds < stats.seeds => Self { seeds, property: Some(name) },
+            _ => Self { seeds: stats.seeds, property: None },
+        }
+    }
+
+    pub(crate) fn share(self) -> f64 {
+        upper_bound(self.seeds)
+    }
+
+    /// Describes the bound. `fail` is the verb, such as `fail unexpectedly`.
+    pub(crate) fn describe(self, fail: &str) -> String {
+        let seeds = match self.property {
+            None => "all seeds".to_owned(),
+            Some(name) if self.seeds == 0 => {
+                return format!("no seed decided {name}, so it has no bound");
+            }
+            Some(name) => format!("the seeds that exercise {name}"),
+        };
+        format!("with 95 % confidence, at most {} of {seeds} {fail}", percent(self.share()))
+    }
+}
+
+/// Returns each property that is to hold, with the number of seeds that exercised and decided it.
+pub(super) fn decided_seeds<'h>(
+    header: &'h SweepHeader,
+    stats: &SweepStats,
+) -> impl Iterator<Item = (&'h str, u64)> {
+    let expect = header.expectation();
+    header.properties.iter().filter_map(move |name| {
+        let counts = stats.properties.get(name).copied().unwrap_or_default();
+        let has_floor = |seeds| {
+            let mut floors = header.floors.iter().filter(|floor| floor.of.as_ref() == Some(name));
+            floors.any(|floor| floor.least == SeedThreshold::Seeds(seeds))
+        };
+        // A `Sometimes` rule, which has this floor, cannot fail.
+        let is_reachability = is_rule(name) && has_floor(1);
+        let is_optional = counts.exercised == 0 && (has_floor(0) || !header.expect.is_empty());
+        let is_claimed = !expect.allows(name) && !is_reachability && !is_optional;
+        is_claimed.then_some((name.as_str(), counts.exercised.saturating_sub(counts.unknown)))
+    })
+}
+
+/// For each property, the first block in which it is unknown.
+#[derive(Default)]
+pub(crate) struct UnknownBlocks(Table<String, u64>);
+
+impl UnknownBlocks {
+    /// Records a block. Blocks must arrive in order.
+    pub(crate) fn add(&mut self, block: u64, stats: &SweepStats) {
+        for (name, _) in stats.properties.iter().filter(|(_, counts)| counts.unknown > 0) {
+            if self.0.get(name).is_none() {
+                self.0.insert(name.clone(), block);
+            }
+        }
+    }
+}
+
+/// Accounts for a sweep whose scenario is not at hand.
+pub(crate) fn of_statistics(header: &SweepHeader, stats: &SweepStats) -> Account {
+    let mut account = Account::default();
+    add_statistics(&mut account, header, stats, &|_| None);
+    account
+}
+
+/// Accounts for a sweep. It reruns a few seeds, unless the sweep was interrupted.
+pub(crate) fn of_sweep(
+    plan: &Plan,
+    (header, result): (&SweepHeader, &SweepResult),
+    unknown: &UnknownBlocks,
+    catch: &PanicCatcher,
+) -> Account {
+    let mut account = Account::of(plan);
+    let may_rerun = result.ending != SweepStopReason::Interrupted && result.tally.seeds > 0;
+    if let Some(first) = header.seeds.block(0).next().filter(|_| may_rerun) {
+        // The sweep has reported any panic.
+        _ = catch(&mut || account.add_stopped_requests(plan, first));
+    }
+    let example = |property: &String| {
+        let block = *unknown.0.get(property).filter(|_| may_rerun)?;
+        header.seeds.block(block).find_map(|seed| {
+            let mut results = Vec::new();
+            catch(&mut || results = plan.runner().judge(seed).1).ok()?;
+            match results.into_iter().find(|it| it.property == property)?.verdict {
+                Verdict::Unknown(reason) => Some((seed.0, reason)),
+                _ => None,
+            }
+        })
+    };
+    add_statistics(&mut account, header, &result.tally, &example);
+    account
+}
+
+/// Returns a seed in which a property is unknown, with the reason.
+type FindExample<'a> = &'a dyn Fn(&String) -> Option<(u64, String)>;
+
+fn add_statistics(
+    account: &mut Account,
+    header: &SweepHeader,
+    stats: &SweepStats,
+    example: FindExample<'_>,
+) {
+    let counts_of = |name: &str| stats.properties.get(name).copied().unwrap_or_default();
+    for name in header.properties.iter().filter(|name| counts_of(name).unknown > 0) {
+        account.add_unknown(name, counts_of(name).unknown, example(name));
+    }
+    let decided = decided_seeds(header, stats).filter(|(name, _)| counts_of(name).unknown == 0);
+    let weakest = decided.min_by_key(|(_, seeds)| *seeds);
+    if let Some((name, seeds)) = weakest.filter(|_| header.expect.is_empty() && stats.failing == 0)
+    {
+        account.add_coverage(name, seeds, stats.seeds);
+    }
+    for (id, _) in &header.rules {
+        let counts = stats.rules.get(id).copied().unwrap_or_default();
+        if counts.effects == 0 && (counts.fired > 0 || !Chaos::is_rule_id(id)) {
+            account.add_idle_fault(id, counts.fired);
+        }
+    }
+}

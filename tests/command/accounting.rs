@@ -1,0 +1,398 @@
+//! A pass covers everything that the scenario asks for.
+//!
+//! ```text
+//!   requests · deadlines · rules · checks · faults · seeds ──▶ unknown with a reason, or a warning
+//!   presets and components of System ────────────────────────▶ left out
+//! ```
+//!
+//! Each gap has a counterpart without it, which gets a definite verdict.
+
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+use serde_json::Value;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+/// `place` stores nothing, which an audit reveals.
+const AUDIT: &str = r#"Scenario(
+    title: "An audit after the faults",
+    protocol: System(
+        databases: {"db": (tables: {"orders": (key: "order")})},
+        services: {"shop": (database: "db", handlers: [
+            (on: Request("place"), do: [Reply]),
+            (on: Request("audit"), do: [Read("orders")]),
+        ])},
+    ),
+    workload: Calls([
+        (to: "shop.place", think: "10ms", operations_max: 3, fields: {"order": Between(3, 3)}),
+        (to: "shop.audit", think: "100ms", operations_max: 3, from: "4s", fields: {"order": Sequence}),
+    ]),
+    checks: [Rules({"kept": Exclusive(events: ["shop.place.succeeded", "shop.audit.refused"], per: "order")})],
+    run: (for: "6s", quiet_tail: "3s"),
+)"#;
+
+/// The cached price expires at 4 s, after the quiet tail has stopped the reader.
+const READER: &str = r#"Scenario(
+    title: "A reader stops at the quiet tail",
+    protocol: System(
+        databases: {"db": (tables: {"prices": (key: "item", initial: {"price": 100})})},
+        caches: {"redis": (key: "item", ttl: "4s")},
+        services: {"app": (database: "db", handlers: [
+            (on: Request("set"), do: [Update("prices", {"price": 80})]),
+            (on: Request("get"), do: [CacheGet(cache: "redis", on_miss: [Read("prices"), CacheFill("redis")])]),
+        ])},
+    ),
+    workload: Calls([
+        (to: "app.get", think: "100ms", until: "9s", fields: {"item": Is(1)}),
+        (to: "app.set", think: "100ms", from: "1s", operations_max: 1, fields: {"item": Is(1)}),
+    ]),
+    checks: [Rules({"served": LeadsTo(after: "prices.updated", any_of: "app.get.succeeded", per: ["item", "price"], within: "5s")})],
+    run: (for: "10s", quiet_tail: "7s"),
+)"#;
+
+/// A quarter of the paid orders never ship.
+const SHIPPING: &str = r#"Scenario(
+    title: "A deadline after the end of the run",
+    protocol: System(
+        externals: {"psp": (operations: {"charge": ()}), "carrier": (operations: {"ship": (refuses: "25%")})},
+        services: {"shop": (handlers: [(on: Request("buy"), do: [Call(to: "psp.charge"), Call(to: "carrier.ship")])])},
+    ),
+    workload: Calls([(to: "shop.buy", rate: "20/s", until: "2s", fields: {"order": Unique})]),
+    checks: [Rules({"shipped": LeadsTo(after: "psp.charge", any_of: "carrier.ship", per: "order", within: "1min")})],
+    run: (for: "5s"),
+)"#;
+
+/// Every event `copied` has `copy` equal to `amount`, and `minus` equal to its negation.
+const COPIES: &str = r#"Scenario(
+    title: "Fields in filters",
+    protocol: System(services: {"app": (handlers: [
+        (on: Request("go"), do: [Set({"copy": "$amount", "minus": "-$amount"}), Emit("copied")]),
+    ])}),
+    workload: Calls([(to: "app.go", think: "100ms", until: "1s", fields: {"amount": Between(1, 50), "other": Is(99)})]),
+    checks: [Rules({"x": Never(event: (name: "copied", where: {FILTER}))})],
+    run: (for: "2s"),
+)"#;
+
+/// A scenario file in a folder of its own.
+struct Scenario(PathBuf);
+
+impl Scenario {
+    fn new(name: &str, text: &str) -> Self {
+        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("accounting").join(name);
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("s.ron"), text).unwrap();
+        Self(folder)
+    }
+
+    fn shipped(name: &str, path: &str) -> Self {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scenarios/{path}.ron"));
+        Self::new(name, &fs::read_to_string(path).unwrap())
+    }
+
+    /// Returns a copy in which `from` is replaced.
+    fn with(&self, from: &str, to: &str) -> Self {
+        let text = fs::read_to_string(self.0.join("s.ron")).unwrap();
+        assert!(text.contains(from), "{from}");
+        let name = format!("{}_", self.0.file_name().unwrap().to_str().unwrap());
+        Self::new(&name, &text.replace(from, to))
+    }
+
+    /// Runs a command that must exit with `code`, and returns its stdout and stderr.
+    fn call(&self, code: i32, line: &str) -> (String, String) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        let output = command.current_dir(&self.0).args(line.split(' ')).output().unwrap();
+        let [stdout, stderr] =
+            [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+        assert_eq!(output.status.code(), Some(code), "{line}: {stdout}{stderr}");
+        (stdout, stderr)
+    }
+
+    fn json(&self, code: i32, line: &str) -> Value {
+        let (stdout, _) = self.call(code, &format!("{line} --format json"));
+        serde_json::from_str::<Value>(&stdout).unwrap()[0].take()
+    }
+
+    /// Asserts that a command reports each text on its screen, in JSON and in JUnit.
+    fn assert_reports(&self, code: i32, line: &str, texts: &[&str]) {
+        let (stdout, stderr) = self.call(code, &format!("{line} --junit junit.xml"));
+        let screen = (stdout + &stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+        let junit = fs::read_to_string(self.0.join("junit.xml")).unwrap();
+        let json = self.json(code, line);
+        let json = format!("{}{}", json["gaps"], json["left_out"]);
+        for (text, output) in
+            texts.iter().flat_map(|text| [&screen, &json, &junit].map(|it| (text, it)))
+        {
+            assert!(output.contains(text), "{line}: `{text}` is not in {output}");
+        }
+    }
+
+    fn assert_run_and_sweep_report(&self, code: i32, texts: &[&str]) {
+        self.assert_reports(code, "run s.ron", texts);
+        self.assert_reports(code, "sweep s.ron -n 2", texts);
+    }
+
+    fn assert_no_gaps(&self, code: i32) {
+        assert_eq!(self.json(code, "run s.ron")["gaps"], Value::Array(Vec::new()));
+    }
+}
+
+#[test]
+fn clients_that_start_in_the_quiet_tail_send_their_calls() {
+    let audit = Scenario::new("audit", AUDIT);
+    assert_eq!(audit.json(1, "run s.ron")["counters"]["operations"]["invoked"], 6);
+    audit.with(r#"from: "4s""#, r#"from: "3s""#).assert_no_gaps(1);
+}
+
+#[test]
+fn every_kind_of_workload_can_send_in_the_quiet_tail() {
+    let invoked = |protocol: &str, workload: &str| {
+        let text = format!(
+            r#"Scenario(title: "t", protocol: {protocol}(), workload: {workload}, checks: [],
+                run: (for: "400ms", quiet_tail: "300ms"))"#
+        );
+        let json = Scenario::new("workloads", &text).json(0, "run s.ron");
+        json["counters"]["operations"]["invoked"].as_u64().unwrap()
+    };
+    let listed = r#"Requests([(at: "0s", ask: Read(key: 1)), (at: "200ms", ask: Read(key: 1))])"#;
+    assert_eq!(invoked("Quorum", listed), 2);
+    assert_eq!(invoked("Quorum", r#"Registers(from: "200ms", operations_max: 3)"#), 3);
+    for (protocol, workload) in [
+        ("Quorum", r#"Registers(think: "20ms""#),
+        ("Quorum", r#"ReadAfterWrite(gap: "20ms""#),
+        ("Outbox", r#"Appends(rate: "100/s""#),
+    ] {
+        let stopped = invoked(protocol, &format!("{workload})"));
+        let continued = invoked(protocol, &format!("{workload}, in_quiet_tail: Continue)"));
+        assert!(0 < stopped && 2 * stopped < continued, "{workload}: {stopped}, {continued}");
+    }
+}
+
+#[test]
+fn requests_after_the_end_make_a_pass_inconclusive() {
+    let late = Scenario::new("late", &AUDIT.replace(r#"from: "4s""#, r#"from: "7s""#));
+    late.assert_run_and_sweep_report(3, &["the workload ends at 6s, before clients start at 7s"]);
+    let listed = r#"Scenario(title: "t", protocol: Quorum(), checks: [Linearizable], run: (for: "1s"),
+        workload: Requests([(at: "0s", ask: Write(key: 1, value: 1)), (at: "100ms", ask: Read(key: 1)),
+                            (at: "2s", ask: Read(key: 1))]))"#;
+    let listed = Scenario::new("listed", listed);
+    listed.assert_run_and_sweep_report(3, &["before its last 1 request from 2s on"]);
+    listed.with(r#"for: "1s""#, r#"for: "3s""#).assert_no_gaps(0);
+}
+
+#[test]
+fn an_audit_that_the_quiet_tail_cuts_short_is_inconclusive_only_if_it_would_fail() {
+    let cut = Scenario::new("cut", &AUDIT.replace(r#"from: "4s""#, r#"from: "2850ms""#));
+    let warning = "the quiet tail stops these clients after 2 of their 3 requests";
+    cut.assert_run_and_sweep_report(3, &[warning, "it is violated if clients continue"]);
+    let stored = cut.with("[Reply]", r#"[Insert("orders", {})]"#);
+    stored.assert_run_and_sweep_report(0, &[warning]);
+}
+
+#[test]
+fn an_obligation_that_stopped_clients_would_have_met_is_inconclusive() {
+    let reader = Scenario::new("reader", READER);
+    let texts = ["`until` is 9s, but clients stop at 3s", "is met only if clients continue"];
+    reader.assert_run_and_sweep_report(3, &texts);
+    reader.with(r#"until: "9s""#, r#"until: "9s", in_quiet_tail: Continue"#).assert_no_gaps(0);
+    reader.with(r#"until: "9s", "#, "").assert_reports(3, "run s.ron", &texts[1..]);
+    // The violation stands if the reads would not have helped, or if the scenario ends them itself.
+    reader.with(r#"ttl: "4s""#, r#"ttl: "1min""#).assert_reports(1, "run s.ron", &texts[..1]);
+    reader.with(r#"until: "9s""#, r#"until: "3s""#).assert_no_gaps(1);
+}
+
+#[test]
+fn an_unmet_obligation_whose_deadline_lies_after_the_run_is_inconclusive() {
+    let shipping = Scenario::new("shipping", SHIPPING);
+    shipping.assert_run_and_sweep_report(3, &["unmet and not yet due"]);
+    shipping.call(3, "sweep s.ron -n 2 --require-exercised 100%");
+    shipping.with(r#""1min""#, r#""1s""#).assert_no_gaps(1);
+    shipping.with(r#""25%""#, r#""0%""#).assert_no_gaps(0);
+}
+
+#[test]
+fn only_recent_obligations_count_as_work_in_progress() {
+    let text = SHIPPING.replace(r#"refuses: "25%""#, r#"latency: Fixed("300ms")"#);
+    let busy = Scenario::new("busy", &text.replace(r#"until: "2s", "#, "").replace("1min", "2s"));
+    let note = busy.json(0, "run s.ron")["checks"][0]["note"].take();
+    assert!(note.as_str().unwrap().contains("not yet due"), "{note}");
+    busy.with("300ms", "900ms").assert_reports(3, "run s.ron", &["unmet and not yet due"]);
+    busy.with(r#""2s""#, r#""1min""#).assert_reports(3, "run s.ron", &["unmet and not yet due"]);
+}
+
+#[test]
+fn a_scenario_that_expects_a_violation_stays_conclusive_beside_a_late_deadline() {
+    let rules =
+        r#"expect: Violates("rules.free"), checks: [Rules({"free": Never(event: "psp.charge"), "#;
+    let expected = Scenario::new("expected", &SHIPPING.replace("checks: [Rules({", rules));
+    assert_eq!(expected.json(0, "run s.ron")["checks"][1]["verdict"], "not_exercised");
+}
+
+#[test]
+fn a_built_in_check_with_a_deadline_after_the_run_is_inconclusive_if_work_is_unfinished() {
+    let text = r#"Scenario(title: "t", protocol: TwoPhaseCommit(), budget: Unlimited,
+        workload: Transfers(rate: "50/s", until: "500ms"),
+        faults: [(id: "x", when: After(event: Deliver("Yes"), node: "c", nth: 5), do: Crash(node: Node("c"), down: "forever"))],
+        checks: [Conservation, CHECK], run: (for: "3s", quiet_tail: "2s"))"#;
+    for check in [r#"Progress(within: "1min")"#, r#"NoBlocking(limit: "1min")"#] {
+        let blocked = Scenario::new("blocked", &text.replace("CHECK", check));
+        blocked.assert_reports(3, "run s.ron", &["some work is slow or unfinished"]);
+        blocked.with("1min", "1s").call(1, "run s.ron");
+        blocked.with("forever", "20ms").call(0, "run s.ron");
+    }
+}
+
+#[test]
+fn a_filter_compares_with_another_field_of_the_event() {
+    for (filter, code, verdict) in [
+        (r#""copy": Is("$amount")"#, 1, "violated"),
+        (r#""copy": IsNot("$amount")"#, 0, "holds"),
+        (r#""copy": Is("$other")"#, 0, "holds"),
+        (r#""copy": OneOf(["$other", "$amount"])"#, 1, "violated"),
+        (r#""minus": Is("-$amount")"#, 1, "violated"),
+        (r#""minus": Is("$amount")"#, 0, "holds"),
+        (r#""copy": Is("$amont")"#, 3, "not_exercised"),
+    ] {
+        let copies = Scenario::new("copies", &COPIES.replace("FILTER", filter));
+        assert_eq!(copies.json(code, "run s.ron")["checks"][0]["verdict"], verdict, "{filter}");
+    }
+}
+
+#[test]
+fn a_filter_on_a_log_matches_a_field_or_the_text_with_its_dollar() {
+    let rules = r#"Rules({"x": Never(event: (name: "paid", where: {"sum": Is("$limit")}))})"#;
+    let folder = Scenario::new("log", rules);
+    for (fields, code) in [
+        (r#""sum": 7, "limit": 7"#, 1),
+        (r#""sum": 7, "limit": 8"#, 0),
+        (r#""sum": "$limit""#, 1),
+        (r#""sum": 7"#, 3),
+    ] {
+        let line =
+            format!("{{\"time\": \"2024-01-01T00:00:00Z\", \"event\": \"paid\", {fields}}}\n");
+        fs::write(folder.0.join("log.jsonl"), line).unwrap();
+        folder.call(code, "judge log.jsonl --rules s.ron");
+    }
+}
+
+#[test]
+fn a_check_that_does_not_apply_has_no_verdict() {
+    let cdc = Scenario::shipped("cdc", "cdc/swarm");
+    let (explored, _) = cdc.call(3, "explore s.ron --set checks=[Publication] --max-states 20");
+    assert!(
+        explored.contains("not judged: publication.no_loss, publication.no_phantom"),
+        "{explored}"
+    );
+    let line = "run s.ron --set checks=[Publication]";
+    cdc.assert_reports(3, line, &["the check `Publication` does not apply to Cdc"]);
+    for check in cdc.json(3, line)["checks"].as_array().unwrap() {
+        assert!(check["verdict"] == "unknown" || check["verdict"] == "not_exercised", "{check}");
+    }
+}
+
+#[test]
+fn goodput_passes_a_sweep_of_a_system_unless_attempts_are_asked_for() {
+    let text = r#"Scenario(title: "t", checks: [Goodput(within: "200ms")], run: (for: "2s"),
+        protocol: System(services: {"api": (handlers: [(on: Request("get"), do: [Reply])])}),
+        workload: Calls([(to: "api.get", rate: "50/s", until: "1s")]),
+        faults: [(id: "stall", when: At("100ms"), do: Pause(node: Node("api1"), for: "200ms"))])"#;
+    let goodput = Scenario::new("goodput", text);
+    assert!(goodput.json(0, "sweep s.ron -n 3")["failing_share_max"].as_f64().unwrap() < 0.7);
+    let asked = goodput.with("Goodput(", "Goodput(attempts: 3, ");
+    asked.assert_reports(3, "sweep s.ron -n 3", &["`attempts` cannot be checked"]);
+}
+
+#[test]
+fn a_fault_that_no_seed_injects_makes_a_sweep_inconclusive() {
+    let fault = r#"faults: [(id: "x", when: After(event: Send("Response"), node: "psp1", nth: 999),
+        do: Crash(node: Node("shop1"), down: "1ms"))], checks:"#;
+    let text = SHIPPING.replace("checks:", fault).replace("25%", "0%");
+    let unfired = Scenario::new("unfired", &text);
+    unfired.assert_reports(2, "run s.ron", &["the rule `x` never fired"]);
+    unfired.assert_reports(3, "sweep s.ron -n 2", &["the fault `x` was injected in no"]);
+    unfired.call(0, "sweep s.ron -n 2 --require-exercised x=0");
+    let fired = unfired.with("nth: 999", "nth: 1").with(r#"Node("shop1")"#, r#"Node("psp1")"#);
+    fired.call(0, "sweep s.ron -n 2");
+}
+
+#[test]
+fn the_bound_of_a_sweep_counts_the_seeds_that_exercised_the_property() {
+    let text = r#"Scenario(title: "t", run: (for: "1s"),
+        protocol: System(services: {"api": (handlers: [(on: Request("get"), do: [Emit("got")])])}),
+        workload: Calls([(to: "api.get", rate: "1/s", fields: {"id": Unique})]),
+        checks: [Rules({
+            "once": AtMostOnce(event: "got", per: "id"),
+            "up": AtMostOnce(event: "node.booted", per: "node"),
+            "twice": Sometimes(event: (name: "got", where: {"id": Is(2)})),
+        })])"#;
+    let rare = Scenario::new("rare", text);
+    let json = rare.json(0, "sweep s.ron -n 40");
+    let exercised = json["counts"]["properties"]["rules.once"]["exercised"].as_u64().unwrap();
+    assert!((10..35).contains(&exercised), "{exercised}");
+    // The failure rate at which all of these seeds pass with a probability of 5 %.
+    for (bound, seeds) in [
+        (&json["failing_share_max"], exercised),
+        (&json["failing_share_max_by_property"]["rules.once"], exercised),
+        (&json["failing_share_max_by_property"]["rules.up"], 40),
+    ] {
+        let passing = (0..seeds).fold(1.0, |all, _| all * (1.0 - bound.as_f64().unwrap()));
+        assert!((passing - 0.05).abs() < 1e-9, "{bound} for {seeds} seeds");
+    }
+    let warning = format!("{} of 40 seeds did not exercise rules.once", 40 - exercised);
+    rare.assert_reports(0, "sweep s.ron -n 40", &[&warning]);
+    let (screen, _) = rare.call(0, "sweep s.ron -n 40");
+    assert!(screen.contains("of the seeds that exercise rules.once fail"), "{screen}");
+}
+
+#[test]
+fn a_merged_sweep_has_the_same_gaps_and_omissions() {
+    let reader = Scenario::new("merged", READER);
+    let (part, _) = reader.call(3, "sweep s.ron -n 2 --format jsonl");
+    fs::write(reader.0.join("part.jsonl"), part).unwrap();
+    assert_eq!(reader.call(3, "merge part.jsonl").0, reader.call(3, "sweep s.ron -n 2").0);
+    assert_eq!(reader.json(3, "merge part.jsonl"), reader.json(3, "sweep s.ron -n 2"));
+}
+
+#[test]
+fn presets_and_components_say_what_they_leave_out() {
+    let text = r#"Scenario(title: "t", checks: [], run: (for: "100ms"), workload: Calls([]),
+        protocol: System(
+            databases: {"db": (preset: PostgreSql, tables: {"orders": (key: "order")})},
+            brokers: {"kafka": (preset: Kafka, topics: {"changes": ()})},
+            connectors: {"cdc": (preset: Debezium, tables: {"orders": "changes"})},
+            caches: {"redis": (key: "order", ttl: "1s")},
+            leases: {"locks": (key: "order", ttl: "1s")},
+            externals: {"psp": (operations: {"charge": (), "refund": (undoes: "charge")}, idempotency_keys: "24h")},
+            services: {"shop": (database: "db", consumer: (preset: Kafka), handlers: [
+                (on: Request("place"), do: [Insert("orders", {})]),
+            ])},
+        ))"#;
+    let differences = [
+        "READ COMMITTED",
+        "deadlocks",
+        "can see a commit that no standby has",
+        "can publish a commit that no standby has",
+        "a version column starts again",
+        "a deletion carries only the key",
+        "storage_timeout",
+        "a restarted standby",
+        "max.poll.interval.ms",
+        "before a rebalance",
+        "Kafka commits and loses it",
+        "auto-commit",
+        "acknowledges before it syncs",
+        "log truncation",
+        "an invalidated entry can return",
+        "grant a lock twice",
+        "Stripe rejects a key",
+    ];
+    Scenario::new("presets", text).assert_run_and_sweep_report(0, &differences);
+    assert_eq!(
+        Scenario::new("plain", AUDIT).json(1, "run s.ron")["left_out"],
+        Value::Array(Vec::new())
+    );
+    let redis = Scenario::shipped("redis", "presets/redis_aof");
+    redis.assert_reports(0, "sweep s.ron -n 1", &["By default Redis has appendonly no"]);
+}
