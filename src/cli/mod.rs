@@ -245,7 +245,7 @@ fn execute(
     };
     if let Some(message) = launcher.and_then(ProgramLauncher::finish) {
         environment.eprint(&format!("error: {message}\n"));
-        environment.ci.add_error(None, &message);
+        environment.ci.add_error(None, message);
         return exit::Code::NotAsExpected;
     }
     match support::threads::is_interrupted() {

@@ -163,7 +163,7 @@ mod tests {
             pause: millis(9),
             writes: 2,
             rounds: Some(2),
-            until: None,
+            ..ReadAfterWrite::default()
         };
         let draws = Draws::new(Seed(1));
         let requests: Vec<_> = (0..6)

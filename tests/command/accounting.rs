@@ -300,6 +300,7 @@ fn goodput_passes_a_sweep_of_a_system_unless_attempts_are_asked_for() {
         faults: [(id: "stall", when: At("100ms"), do: Pause(node: Node("api1"), for: "200ms"))])"#;
     let goodput = Scenario::new("goodput", text);
     assert!(goodput.json(0, "sweep s.ron -n 3")["failing_share_max"].as_f64().unwrap() < 0.7);
+    goodput.json(0, "sweep s.ron -n 3 --require-exercised goodput.attempts=0");
     let asked = goodput.with("Goodput(", "Goodput(attempts: 3, ");
     asked.assert_reports(3, "sweep s.ron -n 3", &["`attempts` cannot be checked"]);
 }

@@ -190,6 +190,15 @@ fn one_log_gets_one_verdict_in_every_format() {
 }
 
 #[test]
+fn an_unmet_obligation_is_unknown_if_the_log_ends_before_every_deadline() {
+    let home = home("short_log");
+    let short = [(1, "charged", 7), (3, "shipped", 7), (50, "charged", 8)];
+    assert_eq!(judge(&home, &lines(&short, plain), &[]).1, "holds unknown holds holds");
+    let longer = [&short[..], &[(70, "polled", 0)]].concat();
+    assert_eq!(judge(&home, &lines(&longer, plain), &[]).1, "holds holds holds holds");
+}
+
+#[test]
 fn a_record_of_an_indented_batch_is_cited_by_its_own_line() {
     let log = format!("{:#}", otlp(&EVENTS));
     let (results, _) = judge(&home("log_batch"), &log, &[]);

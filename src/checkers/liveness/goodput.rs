@@ -19,8 +19,7 @@
 //!
 //! Limits: no signal marks the end of a fault that affects single messages or a disk, so the
 //! scenario must set `outage_until` for those. Operations pending at the end of the run are not
-//! counted. Recovery is not checked if a node is still down at the end of the run. A protocol that
-//! reports no arrivals has no `goodput.attempts`, unless the scenario sets `attempts`.
+//! counted. Recovery is not checked if a node is still down at the end of the run.
 
 use crate::{
     base::{
@@ -28,7 +27,6 @@ use crate::{
         ids::OpId,
         quantity::Probability,
         table::DenseMap,
-        text::source::SyntaxTree,
         time::{Duration, Time},
     },
     checkers::{
@@ -75,14 +73,9 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
             source: BROOKER,
         },
     ],
-    build: |text, named, catalog| {
+    build: |text, named, _| {
         let settings = named.decode(text)?;
-        let tree = SyntaxTree::parse_part(text, named.arguments);
-        let sets_attempts = tree.is_ok_and(|tree| tree.root.field(text, "attempts").is_some());
-        // A log, or a protocol that declares no requests, may report anything.
-        let has_arrivals = catalog.requests.is_empty() || catalog.words.contains(&Arrived::INFO);
-        let omits_attempts = !sets_attempts && !has_arrivals;
-        Ok(Box::new(Goodput { settings, omits_attempts, ..Goodput::default() }))
+        Ok(Box::new(Goodput { settings, ..Goodput::default() }))
     },
 };
 
@@ -117,7 +110,6 @@ crate::settings! {
 #[derive(Clone, Default)]
 struct Goodput {
     settings: Settings,
-    omits_attempts: bool,
     txn_views: TxnTracker,
     /// The time of the last fault or restart.
     last_fault_at: Time,
@@ -128,13 +120,8 @@ struct Goodput {
 }
 
 impl Checker for Goodput {
-    fn configured_properties(&self) -> Option<&'static [PropertyInfo]> {
-        self.omits_attempts.then(|| &ENTRY.properties[..1])
-    }
-
     fn reset(&mut self) {
-        let Self { settings, omits_attempts, .. } = *self;
-        *self = Self { settings, omits_attempts, ..Self::default() };
+        *self = Self { settings: self.settings, ..Self::default() };
     }
 
     fn on_signal(&mut self, signal: &Signal) {
@@ -160,9 +147,6 @@ impl Checker for Goodput {
     }
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
-        if self.omits_attempts {
-            return vec![self.recovers()];
-        }
         let arrived = self.arrivals.values().map(|attempts_seen| u64::from(*attempts_seen)).sum();
         let max = self.arrivals.values().max().copied().unwrap_or(0);
         let note =
@@ -207,7 +191,7 @@ impl Checker for Goodput {
     }
 
     fn explorable(&self) -> &'static [&'static str] {
-        if self.omits_attempts { &[] } else { &[ATTEMPTS] }
+        &[ATTEMPTS]
     }
 
     fn fork(&self) -> Option<Box<dyn Checker>> {

@@ -95,6 +95,18 @@ impl Deadlines {
 }
 
 impl UnmetObligations {
+    /// Describes the open obligations of a log in which no deadline of the rule fell due. Any other
+    /// log is a window on a system that keeps running, so its last obligations are in progress.
+    pub(super) fn undecided_in_log(self) -> Option<String> {
+        (self.open > 0 && !self.could_fail).then(|| {
+            format!(
+                "the log ends before the rule's first deadline, with {} unmet: shorten `within`, \
+                 or check a longer log",
+                plural(self.open, "obligation")
+            )
+        })
+    }
+
     /// Describes the open obligations of a run that ends at `end`, unless they are work in progress.
     pub(crate) fn undecided(self, end: Time) -> Option<String> {
         let since = self.open_since?;

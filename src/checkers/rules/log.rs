@@ -215,19 +215,22 @@ impl Log {
             names_seen: &names_seen,
         };
         let mut results = monitor.results(store, &ending);
-        if self.is_export && !self.is_cut_off {
+        if !self.is_cut_off {
             self.doubt_open_obligations(&monitor, &mut results);
         }
         results
     }
 
-    /// Gives an export the verdict of its run if a deadline lies after the end.
+    /// Withdraws a pass that rests on deadlines after the end. An export gets the verdict of its run.
     fn doubt_open_obligations(&self, monitor: &Monitor, results: &mut [CheckResult]) {
         for ((rule, state), result) in self.rules.rules.iter().zip(&monitor.states).zip(results) {
             if matches!(result.verdict, Verdict::Holds | Verdict::NotExercised)
                 && let Some(deadlines) = Deadlines::of(rule.kind, self.end, self.faults_end)
-                && let Some(reason) =
-                    deadlines.unmet(&state.obligations, &self.store).undecided(self.end)
+                && let unmet = deadlines.unmet(&state.obligations, &self.store)
+                && let Some(reason) = match self.is_export {
+                    true => unmet.undecided(self.end),
+                    false => unmet.undecided_in_log(),
+                }
             {
                 result.verdict = Verdict::Unknown(reason);
             }

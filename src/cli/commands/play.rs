@@ -8,6 +8,8 @@
 //! The server reads no files after it has started. It runs only the program that `--program` names,
 //! and restarts it for each request, so an edit of its code shows in the next run.
 
+#![expect(clippy::disallowed_types, reason = "connections are answered on several threads")]
+
 mod access;
 mod call;
 mod http;

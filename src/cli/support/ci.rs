@@ -163,7 +163,7 @@ impl CiSuite {
             match (gap.severity, gap.seed, case.map(|case| &mut case.outcome)) {
                 // A property that was not exercised has a skipped case.
                 (Severity::Warning, ..) if gap.kind != GapKind::Property => {
-                    self.warnings.push(gap.describe())
+                    self.warnings.push(gap.describe());
                 }
                 (_, Some(seed), Some(CiOutcome::Undecided(why))) => {
                     *why += &format!("; seed {seed}: {}", gap.message);

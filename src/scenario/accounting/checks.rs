@@ -33,6 +33,7 @@ pub(super) fn after_loading(registry: &Registry, plan: &mut Plan) {
         } else if check.name == "Goodput" && !catalog.words.contains(&Arrived::INFO) {
             let reason = format!("{protocol} does not report the attempts of an operation");
             let setting = check.node.field(text, "attempts");
+            check.gaps.unrequested = setting.is_none().then_some("goodput.attempts");
             warnings.extend(setting.map(|setting| {
                 let message = format!("`attempts` cannot be checked: {reason}");
                 let warning = Diagnostic::warning(Code::NotApplicable, setting.span, message);
@@ -61,6 +62,11 @@ pub(super) fn after_run(plan: &Plan, results: &mut [CheckResult]) {
 }
 
 impl Plan {
+    /// Returns the properties that a sweep passes without exercising.
+    pub(crate) fn unrequested_properties(&self) -> impl Iterator<Item = &'static str> {
+        self.checks.iter().filter_map(|check| check.gaps.unrequested)
+    }
+
     /// Creates the checkers of the checks that apply to the protocol.
     pub(crate) fn applicable_checkers(&self) -> Vec<Box<dyn Checker>> {
         let all = self.checkers().into_iter().zip(&self.checks);

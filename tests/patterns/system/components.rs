@@ -334,17 +334,3 @@ fn the_reason_of_a_failure_stays_out_of_other_handlers_unless_they_read_it() {
     assert!(!has_reason("called", "") && !has_reason("consumed", ""));
     assert!(has_reason("consumed", r#"Require(field: "reason", is: Is("requirement")),"#));
 }
-
-#[test]
-fn goodput_checks_attempts_in_a_system_only_if_the_scenario_sets_them() {
-    let verdicts = |check: &str| -> Vec<&str> {
-        let text = format!(
-            r#"Scenario(title: "Goodput", protocol: System({}), workload: Calls([{CALLS}]), checks: [{check}], run: (for: "2s"))"#,
-            counter("", INCREMENT)
-        );
-        let (_, results) = plan("goodput", &text, &[]).runner().judge(Seed(1));
-        results.iter().map(|result| result.verdict.word()).collect()
-    };
-    assert_eq!(verdicts(r#"Goodput(within: "100ms")"#), ["holds"]);
-    assert_eq!(verdicts(r#"Goodput(within: "100ms", attempts: 2)"#), ["holds", "not_exercised"]);
-}

@@ -32,6 +32,7 @@ pub(super) type FieldSet = u32;
 
 /// The order of a file's lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::enum_variant_names, reason = "these are the usual names of sort orders")]
 pub(super) enum Direction {
     OldestFirst,
     NewestFirst,

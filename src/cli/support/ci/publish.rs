@@ -9,6 +9,11 @@
 //!
 //! Limits: a command line that cannot be parsed writes no report.
 
+#![expect(
+    clippy::disallowed_types,
+    reason = "worker threads share the environment that holds the results"
+)]
+
 use super::{CiCase, CiOutcome, CiSuite, github, junit, provider};
 use crate::cli::{
     Environment,
