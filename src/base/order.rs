@@ -152,7 +152,7 @@ mod tests {
                 sort(&mut items);
                 items
             };
-            prop_assert_eq!(sorted(|it| it.order()), sorted(<[_]>::sort_unstable));
+            prop_assert_eq!(sorted(<[_]>::order), sorted(<[_]>::sort_unstable));
             let stable = sorted(|it| it.sort_by_key(|item| item.0));
             prop_assert_eq!(&sorted(|it| it.order_by_key(|item| item.0)), &stable);
             prop_assert_eq!(&sorted(|it| it.order_by(|one, other| one.0.cmp(&other.0))), &stable);

@@ -147,6 +147,8 @@ pub struct UnmetObligations {
     pub(crate) open_since: Option<Time>,
     /// Whether the deadline of any obligation, met or not, lay within the run.
     pub(crate) could_fail: bool,
+    /// Whether deadlines count from the end of faults, and the faults never end.
+    pub(crate) awaits_end_of_faults: bool,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -21,6 +21,7 @@ mod requests;
 mod settings;
 
 pub(super) use self::{deadlines::strict_checkers, settings::ineffective_settings};
+use crate::engine::events::operations::HistoryEntry;
 
 use super::{
     plan::{Plan, Runner},
@@ -81,6 +82,7 @@ pub(super) struct FinishedRun<'a> {
     /// The results of the [`strict_checkers`].
     pub(super) strict_results: &'a [CheckResult],
     pub(super) streams: &'a [RequestStream],
+    pub(super) history: &'a [HistoryEntry],
     pub(super) stopped: &'a [StoppedClient],
 }
 
@@ -234,10 +236,10 @@ impl Account {
         }));
     }
 
-    /// Runs one seed of a sweep, if the quiet tail can stop counted requests, and adds those.
+    /// Runs one seed of a sweep, if it has counted requests, and adds those that were not sent.
     pub(crate) fn add_stopped_requests(&mut self, plan: &Plan, seed: Seed) {
         let is_counted = |stream: &RequestStream| stream.operations.is_some();
-        if plan.setup.heal_at.is_some() && plan.setup.workload.streams().iter().any(is_counted) {
+        if plan.setup.workload.streams().iter().any(is_counted) {
             let mut runner = plan.runner();
             runner.judge(seed);
             let warnings = requests::cut_short(plan, runner.simulation());

@@ -406,6 +406,7 @@ impl Runner<'_> {
             checkers,
             strict_results: &strict_results,
             streams: &self.streams,
+            history: self.simulation.history(),
             stopped: self.simulation.stopped_clients(),
         };
         accounting::after_run(&run, &mut results);

@@ -36,6 +36,11 @@ impl Browser {
     /// # Panics
     /// Where there is none and there must be one.
     pub(crate) fn open() -> Option<Self> {
+        let must = std::env::var(MANDATORY).is_ok_and(|value| value != "0");
+        if cfg!(unoptimized) && !must {
+            eprintln!("skipped: slow; run it with --profile full");
+            return None;
+        }
         let started = Command::new("chromedriver")
             .arg("--port=0")
             .stdout(Stdio::piped())
@@ -44,7 +49,6 @@ impl Browser {
         let mut driver = match started {
             Ok(driver) => driver,
             Err(error) => {
-                let must = std::env::var(MANDATORY).is_ok_and(|value| value != "0");
                 assert!(!must, "{MANDATORY} is set, and chromedriver does not start: {error}");
                 eprintln!(
                     "skipped: chromedriver does not start ({error}); install chromium-driver"

@@ -118,7 +118,7 @@ fn shipping_witnesses_pass_their_recheck_in_logs_with_terms() {
         (r#"down: "20ms..300ms""#, r#"down: "20ms..300ms", disk: Wipe"#),
     ];
     let violated =
-        violated_in(text, &[wipes[0], wipes[1], ("checks: [", "checks: [Shipping, ")], 13);
+        violated_in(text, &[wipes[0], wipes[1], ("checks: [", "checks: [Shipping, ")], 14);
     assert!(violated.contains(&"shipping.order"), "{violated:?}");
 }
 

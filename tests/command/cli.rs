@@ -491,10 +491,15 @@ fn the_settings_that_explain_prints_can_be_written_into_a_scenario() {
             assert!(errors.contains("no request handler is called `a.b`"), "{errors}");
             continue;
         }
-        assert_eq!(
-            well(&["run", path, "--set", &given, "-f", "jsonl"]),
-            well(&["run", path, "--set", &plain, "-f", "jsonl"]),
-        );
+        // A default that is written out can get a warning that it has no effect.
+        let run = |settings: &str| {
+            let mut run: Value =
+                serde_json::from_str(&well(&["run", path, "--set", settings, "-f", "jsonl"]))
+                    .unwrap();
+            run["gaps"].take();
+            run
+        };
+        assert_eq!(run(&given), run(&plain),);
     }
 }
 

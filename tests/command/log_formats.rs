@@ -273,7 +273,7 @@ fn the_name_field_is_chosen_for_the_whole_file() {
     let home = home("log_names");
     let first = r#"{"time":1772366400000,"msg":"charged","order_id":7}"#;
     let hidden = r#"{"time":1772366401000,"msg":"charged","event":"payment","order_id":7}"#;
-    let filler = lines(&[(0, "polled", 0); 1000], plain);
+    let filler = lines(&vec![(0, "polled", 0); 1000], plain);
     for (log, fields) in [
         (format!("{first}\n{hidden}"), json!(["msg"])),
         (format!("{filler}{hidden}\n{first}"), json!(["msg", "event"])),

@@ -328,6 +328,7 @@ fn no_name_and_no_title_is_a_command_on_either_stream() {
                             let begins = line.strip_prefix("::stop-commands::");
                             token = begins.map(|token| format!("::{token}::"));
                             let is_ours = line.starts_with("::error file=%3A%3Aerror%3A%3Ac.ron,")
+                                || line.starts_with("::warning file=%3A%3Aerror%3A%3Ac.ron,")
                                 || line.starts_with("::error title=error 1::failed to read %0A");
                             let obeyed = token.is_none() && line.starts_with("::") && !is_ours;
                             assert!(!obeyed, "{arguments:?}, {format}: {line}");

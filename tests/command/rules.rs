@@ -293,6 +293,7 @@ fn the_ten_recipes_of_the_book_hold_on_a_correct_log() {
         (5, "view.updated", 1),
         (6, "charged", 2),
         (7, "refunded", 2),
+        (8, "view.updated", 2),
     ];
     let verdicts = Folder::new("recipes").verdicts(recipes, log.map(line).join("\n"), "");
     assert_eq!(verdicts, ["holds"; 10].join(" "));

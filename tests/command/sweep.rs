@@ -341,7 +341,8 @@ fn a_property_that_too_few_seeds_put_to_the_test_is_inconclusive() {
 fn a_green_sweep_states_its_bound_and_that_it_is_no_proof() {
     let told = call("bound", &["sweep", SWARM, "-n", "300"]);
     assert_eq!(told.code, Some(0), "{}", told.stdout);
-    for words in ["at most 0.99 %", "this is not a proof", "as the scenario specifies"] {
+    // Only 52 seeds exercise `atomic_commit.nontriviality`, and 1 - 0.05^(1/52) is 5.6 %.
+    for words in ["at most 5.6 %", "this is not a proof", "as the scenario specifies"] {
         assert!(told.stdout.contains(words), "{words} is not in {}", told.stdout);
     }
 }

@@ -76,7 +76,11 @@ impl Deadlines {
     ) -> UnmetObligations {
         let arose_at = |obligation: &Obligation| events.time(obligation.trigger);
         let could_fail = obligations.first().and_then(|it| self.due_at(arose_at(it))).is_some();
-        let mut unmet = UnmetObligations { could_fail, ..UnmetObligations::default() };
+        let mut unmet = UnmetObligations {
+            could_fail,
+            awaits_end_of_faults: self.counts_from.is_none(),
+            ..UnmetObligations::default()
+        };
         for obligation in obligations {
             match self.status(obligation, events) {
                 Status::Met => {}
@@ -98,7 +102,7 @@ impl UnmetObligations {
     /// Describes the open obligations of a log in which no deadline of the rule fell due. Any other
     /// log is a window on a system that keeps running, so its last obligations are in progress.
     pub(super) fn undecided_in_log(self) -> Option<String> {
-        (self.open > 0 && !self.could_fail).then(|| {
+        (self.open > 0 && !self.could_fail && !self.awaits_end_of_faults).then(|| {
             format!(
                 "the log ends before the rule's first deadline, with {} unmet: shorten `within`, \
                  or check a longer log",
@@ -110,6 +114,11 @@ impl UnmetObligations {
     /// Describes the open obligations of a run that ends at `end`, unless they are work in progress.
     pub(crate) fn undecided(self, end: Time) -> Option<String> {
         let since = self.open_since?;
+        if self.awaits_end_of_faults {
+            let reason = "`after_faults` counts from the end of faults, which never end: set \
+                          `run.quiet_tail`";
+            return Some(reason.to_owned());
+        }
         let recent = end.saturating_since(Time::ZERO) / RECENT_DIVISOR;
         (recent <= end.saturating_since(since) || !self.could_fail).then(|| {
             format!(

@@ -31,8 +31,8 @@ use crate::{
     },
 };
 
-/// The checks whose `within` is a period to wait before measuring, and not a deadline.
-const WITHOUT_DEADLINE: [&str; 2] = ["Goodput", "Convergence"];
+/// The checks whose `within` or `limit` is not a deadline for work.
+const WITHOUT_DEADLINE: [&str; 3] = ["Goodput", "Convergence", "DataLoss"];
 
 /// A deadline of a built-in check that work can miss after the end of the run.
 pub(super) struct LateDeadline {

@@ -4,6 +4,7 @@
 //!   `from` or `at` after the end ────────────▶ warning; no property holds
 //!   `until` in the quiet tail or after it ───▶ warning
 //!   the quiet tail stops clients ──▶ the seed again, with clients that continue ──▶ same verdict?
+//!   the run ends before `operations_max` ──▶ the seed again, in a longer run ────▶ same verdict?
 //! ```
 //!
 //! No static rule can tell whether a request that was not sent would have met an obligation or
@@ -12,6 +13,7 @@
 //! a stream before its first request or before its `operations_max`.
 
 use super::{FinishedRun, is_passing, is_violated, withhold_pass};
+use crate::engine::events::operations::HistoryEntry;
 use crate::{
     base::{
         ids::ClientId,
@@ -22,7 +24,10 @@ use crate::{
         },
         time::Time,
     },
-    checkers::{CheckResult, Verdict, rules::is_reachability},
+    checkers::{
+        CheckResult, Verdict,
+        rules::{LENGTHEN, is_reachability},
+    },
     engine::{
         clients::{RequestStream, StoppedClient},
         sim::{cancel::RunCancelled, runner::Simulation, setup::RunSetup},
@@ -34,6 +39,8 @@ use std::{
     sync::Arc,
 };
 
+/// The second run is at most this many times as long as the first.
+const EXTENSION_MAX: u64 = 4;
 const CONTINUE: &str = "add `in_quiet_tail: Continue` to these clients' settings";
 
 pub(super) fn after_loading(plan: &mut Plan, root: &SyntaxNode) {
@@ -106,10 +113,35 @@ fn is_cut_short(stream: &RequestStream, stopped: &[StoppedClient]) -> bool {
     }
 }
 
-/// Warns about each stream that the quiet tail cut short, unless loading has warned about it.
+/// Returns the numbers of requests that a stream sent and was to send, if the run ended first.
+fn cut_by_end(
+    plan: &Plan,
+    stream: &RequestStream,
+    history: &[HistoryEntry],
+    stopped: &[StoppedClient],
+) -> Option<(u64, u64)> {
+    let all = stream.operations?.saturating_mul(stream.clients.len() as u64);
+    let is_open_ended = stream.until.is_none() && plan.setup.end <= plan.setup.until;
+    if !is_open_ended || !plan.expect.violations().is_empty() || is_cut_short(stream, stopped) {
+        return None;
+    }
+    let sent = history.iter().filter(|entry| stream.clients.contains(&entry.client.0)).count();
+    (0 < sent && (sent as u64) < all).then_some((sent as u64, all))
+}
+
+/// Warns about each stream that was cut short, unless loading has warned about it.
 pub(super) fn cut_short(plan: &Plan, simulation: &dyn Simulation) -> Vec<Diagnostic> {
     let mut warnings = Vec::new();
     for (index, stream) in plan.setup.workload.streams().iter().enumerate() {
+        if let Some((sent, all)) =
+            cut_by_end(plan, stream, simulation.history(), simulation.stopped_clients())
+            && let Ok(tree) = SyntaxTree::parse(&plan.text)
+        {
+            let span = span_of(&plan.text, &tree.root, index, "operations_max");
+            let message = format!("the run ends after {sent} of these clients' {all} requests");
+            let warning = Diagnostic::warning(Code::NeverFired, span, message);
+            warnings.push(warning.label("not all sent").help(LENGTHEN));
+        }
         if stream.until.is_some() || !is_cut_short(stream, simulation.stopped_clients()) {
             continue;
         }
@@ -144,7 +176,20 @@ pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
         }
     }
     if !run.stopped.is_empty() && run.streams.iter().any(|it| is_cut_short(it, run.stopped)) {
-        doubt_passes(run, results);
+        let reason = "it is violated if clients continue in the quiet tail: add \
+                      `in_quiet_tail: Continue` to their settings";
+        doubt_passes(run, run.setup.end, reason, results);
+    }
+    let cut =
+        run.streams.iter().filter_map(|it| cut_by_end(run.plan, it, run.history, run.stopped));
+    // The second run itself is not extended.
+    if !run.setup.script.continues_clients
+        && let Some(factor) = cut.map(|(sent, all)| all.div_ceil(sent)).max()
+    {
+        let length = run.setup.end.saturating_since(Time::ZERO);
+        let end = Time::ZERO + length * factor.min(EXTENSION_MAX);
+        let reason = format!("it is violated if clients send all their requests: {LENGTHEN}");
+        doubt_passes(run, end, &reason, results);
     }
 }
 
@@ -155,7 +200,9 @@ fn excuse_missed_deadlines(run: &FinishedRun<'_>, stopped_at: Time, results: &mu
         let Some([first, last]) = missed.filter(|[first, _]| stopped_at <= first.due_at) else {
             continue;
         };
-        let Some((again, _)) = rerun_with_clients(run, last.due_at) else { continue };
+        let Some((again, _)) = rerun_with_clients(run, last.due_at, run.setup.end) else {
+            continue;
+        };
         let missed_again = again.unmet_obligations(result.property).and_then(|unmet| unmet.missed);
         if missed_again.is_none_or(|[earliest, _]| last.arose_at < earliest.arose_at) {
             let reason = format!(
@@ -169,27 +216,32 @@ fn excuse_missed_deadlines(run: &FinishedRun<'_>, stopped_at: Time, results: &mu
     }
 }
 
-/// Withdraws the pass of each safety property that is violated if the clients continue. Liveness
-/// is exempt, because those clients leave work unfinished at the end.
-fn doubt_passes(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
-    let Some((_, continued)) = rerun_with_clients(run, Time::MAX) else { return };
+/// Withdraws the pass of each property that is violated if the clients continue until `end`. Work
+/// that those clients leave unfinished at the end does not count.
+fn doubt_passes(run: &FinishedRun<'_>, end: Time, reason: &str, results: &mut [CheckResult]) {
+    let Some((again, continued)) = rerun_with_clients(run, Time::MAX, end) else { return };
     for (result, continued) in results.iter_mut().zip(&continued) {
         let is_liveness = run.checkers.iter().any(|it| it.eventual().contains(&result.property));
-        if is_passing(result) && is_violated(continued) && !is_liveness {
-            let reason = "it is violated if clients continue in the quiet tail: add \
-                          `in_quiet_tail: Continue` to their settings";
+        let missed = again.unmet_obligations(result.property).and_then(|unmet| unmet.missed);
+        let misses_deadline = missed.is_some_and(|[first, _]| first.due_at < end);
+        if is_passing(result) && is_violated(continued) && (!is_liveness || misses_deadline) {
             withhold_pass(run.plan, result, reason.to_owned());
         }
     }
 }
 
-/// Runs the seed again with clients that continue in the quiet tail, at most until `until`.
+/// Runs the seed again with clients that continue in the quiet tail, at most until `until`, in a
+/// run that ends at `end`.
 /// Returns `None` if that run panics, which the scenario's own run does not.
 fn rerun_with_clients<'p>(
     run: &FinishedRun<'p>,
     until: Time,
+    end: Time,
 ) -> Option<(Runner<'p>, Vec<CheckResult>)> {
-    let mut setup = RunSetup { until: until.min(run.setup.until), ..run.setup.clone() };
+    let mut setup = RunSetup { end, ..run.setup.clone() };
+    let workload_end =
+        if run.setup.until < run.setup.end { run.setup.until } else { end.max(run.setup.until) };
+    setup.until = until.min(workload_end);
     setup.script.continues_clients = true;
     let mut runner = run.plan.runner_of(Arc::new(setup));
     match catch_unwind(AssertUnwindSafe(|| runner.judge(run.seed))) {

@@ -39,7 +39,7 @@ struct Audit<'a> {
     outcome: &'a Outcome,
 }
 
-fn is_due(event: &&Event) -> bool {
+fn is_due(event: &Event) -> bool {
     event.at <= CUTOFF
 }
 
@@ -125,7 +125,7 @@ impl Audit<'_> {
         });
         let owed = self.owed(stage);
         services.chain(view).find_map(|(subscriber, finished, field)| {
-            let mut due = owed.iter().copied().filter(is_due);
+            let mut due = owed.iter().copied().filter(|event| is_due(event));
             let lost = due.find(|it| find(&finished, &field, &it.fields[&identity]).is_none())?;
             Some(format!("{subscriber} got no event for {lost:?}"))
         })
@@ -146,7 +146,7 @@ impl Audit<'_> {
     fn event_without_write(&self, stage: &Stage) -> Option<String> {
         stage.write.filter(|_| stage.output == Some(Output::PublishFirst))?;
         let (identity, kept) = (stage.event_identity(), self.kept_writes(stage));
-        let mut published = self.named("topic", stage).into_iter().filter(is_due);
+        let mut published = self.named("topic", stage).into_iter().filter(|event| is_due(event));
         let orphan =
             published.find(|it| find(&kept, &identity, &it.fields[&identity]).is_none())?;
         Some(format!("nothing is stored for {orphan:?}"))
@@ -155,7 +155,10 @@ impl Audit<'_> {
     fn open_saga(&self, stage: &Stage) -> Option<String> {
         let mut ends = self.events(&stage.service(), &[".saga.done", ".saga.undone"]);
         ends.retain(|end| self.is_stored(stage, end));
-        let starts = self.events(&stage.service(), &[".saga.started"]).into_iter().filter(is_due);
+        let starts = self
+            .events(&stage.service(), &[".saga.started"])
+            .into_iter()
+            .filter(|event| is_due(event));
         let (stamp, mut kept) = (stage.stamp(), starts.filter(|it| self.is_stored(stage, it)));
         let open = kept.find(|start| find(&ends, &stamp, &start.fields[&stamp]).is_none())?;
         Some(format!("no end of {open:?}"))
