@@ -102,7 +102,7 @@ fn words(line: &str) -> Vec<String> {
 /// Runs the binary in a folder: what it prints, and its exit code unless that is 0.
 fn run(folder: &Path, arguments: &[String]) -> (String, Option<i32>) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    command.current_dir(folder).args(arguments);
+    command.current_dir(folder).args(arguments).env("GITHUB_WORKSPACE", folder);
     for variable in ["NO_COLOR", "CLICOLOR", "CLICOLOR_FORCE", "COLUMNS"] {
         command.env_remove(variable);
     }

@@ -177,7 +177,8 @@ impl Search<'_> {
                 options.slice,
             )
         };
-        validate_floors(&[&head], &head.floors).map_err(|error| environment.usage_error(&error))?;
+        validate_floors(&[&head], &options.floors)
+            .map_err(|error| environment.usage_error(&error))?;
         let params = SweepParams {
             plan: &plan,
             seeds: &head.seeds,
