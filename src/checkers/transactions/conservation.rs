@@ -134,7 +134,9 @@ impl Checker for TotalBalanceChecker {
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
         self.collect_applied();
-        let (before, after) = self.totals();
+        let (before, committed) = self.totals();
+        let after =
+            committed - self.lost_values().map(|(.., value)| i128::from(value)).sum::<i128>();
         let violation = (before != after).then(|| self.violation(before, after));
         let mut txns: List<u32> = self.applied.iter().map(|write| write.txn.0).collect();
         txns.sort_unstable();
@@ -168,9 +170,6 @@ impl Checker for TotalBalanceChecker {
 
     fn fold(&self, fold: &mut StableHasher) {
         for (node, writes) in self.nodes.iter() {
-            if self.final_crash(node).is_some() {
-                fold.words([0, u64::from(node.0)]);
-            }
             for (kind, list) in [(1, &writes.pending), (2, &writes.applied)] {
                 fold.words([kind, u64::from(node.0), list.len() as u64]);
                 for write in list {
@@ -186,6 +185,7 @@ impl Checker for TotalBalanceChecker {
         self.committed.keys().for_each(|txn| fold.word(u64::from(txn.0)));
     }
 
+    /// Every node may restart in model checking, so no values are lost with one.
     fn broken(&mut self) -> Vec<&'static str> {
         self.collect_applied();
         let (before, after) = self.totals();
@@ -248,8 +248,7 @@ impl TotalBalanceChecker {
                 self.first_writes.get(&chain[0].key).map_or(0, |write| i128::from(write.before));
             i128::from(chain[chain.len() - 1].after) - first
         };
-        let lost: i128 = self.lost_values().map(|(.., value)| i128::from(value)).sum();
-        (before, before + self.writes_by_key().map(change).sum::<i128>() - lost)
+        (before, before + self.writes_by_key().map(change).sum::<i128>())
     }
 
     /// Returns the node's crash if it is down for good.

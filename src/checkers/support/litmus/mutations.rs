@@ -132,7 +132,11 @@ pub(super) fn disagreements(
         };
         let is_violated = matches!(verdict, Verdict::Violated(_));
         let is_missed = is_violated && !is_flagged && !PARTIALLY_EXPLORED.contains(&property);
-        let differs = is_explorable(property) && (is_missed || is_flagged && !is_violated);
+        // Model checking has no permanent crashes, which also change the total.
+        let has_losses = property == "conservation"
+            && crate::checkers::support::evidence::are_crashes_final(trace);
+        let differs =
+            is_explorable(property) && !has_losses && (is_missed || is_flagged && !is_violated);
         let reason = reason
             .or_else(|| differs.then(|| format!("is {verdict:?}; incrementally: {incremental:?}")));
         reason.map(|reason| (property, reason))
