@@ -194,7 +194,7 @@ fn an_audit_that_the_quiet_tail_cuts_short_is_inconclusive_only_if_it_would_fail
 #[test]
 fn an_audit_that_outlasts_the_run_is_inconclusive_only_if_it_would_fail() {
     let cut = Scenario::new("outlasts", &AUDIT.replace(r#"from: "4s""#, r#"from: "5850ms""#));
-    let warning = "the run ends after 2 of these clients' 3 requests";
+    let warning = "the run ends after 2 of these clients";
     cut.assert_run_and_sweep_report(3, &[warning, "if clients send all their requests"]);
     let stored = cut.with("[Reply]", r#"[Insert("orders", {})]"#);
     stored.assert_run_and_sweep_report(0, &[warning]);

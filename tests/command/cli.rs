@@ -208,6 +208,7 @@ fn the_same_seed_twice_gives_the_same_bytes_and_another_seed_does_not() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn determinism_is_verified_on_request() {
     well(&["run", "scenarios", "--verify-determinism"]);
 }

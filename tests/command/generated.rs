@@ -11,7 +11,6 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-use crate::amount::amount;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use splitbrain::{
@@ -218,8 +217,9 @@ fn meets(count: usize) {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn generated_inputs_are_read_or_refused() {
-    meets(amount(800, 8_000, 8_000));
+    meets(8_000);
 }
 
 #[test]

@@ -473,6 +473,7 @@ fn a_floor_that_is_not_met_is_undecided_and_one_of_nothing_is_a_mistake() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_known_failure_does_not_count_until_its_day_has_passed() {
     let home = folder("quarantine");
     let fixed = ["sweep", SWARM, "-n", "300", BROKEN[0], BROKEN[1]];
