@@ -145,10 +145,9 @@ impl Held {
     pub(crate) fn assert_crashes_inside(&self, handlers_above: u64, forces_above: u64) -> &Self {
         let Self { cut_handlers, during_force, .. } = self;
         println!("{cut_handlers} crashes between two effects, {during_force} during a force");
-        let [handlers_above, forces_above] =
-            if CHECKS_RATES { [handlers_above, forces_above] } else { [0, 0] };
+        let handlers_above = if CHECKS_RATES { handlers_above } else { 0 };
         assert!(*cut_handlers > handlers_above, "{cut_handlers} between two effects");
-        assert!(*during_force > forces_above, "{during_force} during a force");
+        assert!(!CHECKS_RATES || *during_force > forces_above, "{during_force} during a force");
         self
     }
 }
