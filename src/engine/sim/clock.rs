@@ -12,7 +12,7 @@
 //! timeout. All clocks of a run therefore share an *origin*: the smallest number of seconds that
 //! keeps every reading above zero. In most runs it is zero.
 //!
-//! Limits: the origin is at most [`ORIGIN_MAX`].
+//! Limits: the origin is at most `ORIGIN_MAX`.
 
 use super::core::Core;
 use crate::{
