@@ -54,7 +54,7 @@ impl Log {
         self.unread.count()
     }
 
-    /// Describes the formats and fields, with one line for the files that were read alike.
+    /// Describes the formats and fields, with one line for files that share both.
     pub(crate) fn describe(&self) -> String {
         let mut groups: Vec<(String, Vec<&FileSummary>)> = Vec::new();
         for file in self.files.iter().filter(|file| !file.formats.is_empty()) {

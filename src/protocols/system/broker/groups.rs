@@ -324,7 +324,7 @@ impl Broker {
                     report(index, "offset_reset", node, &batch, ctx);
                 }
                 *owner = Some(node);
-                // Only a commit stores the end of a partition. Until then, each owner resets anew.
+                // Only a commit stores the end of a partition. Until then, each owner resets again.
                 if !starts_at_latest {
                     *offset = Some(batch.first);
                 }
