@@ -66,7 +66,7 @@ fn header_comment(
 
 /// Returns the events that lead to the failure that shrinking kept, as unindented lines.
 pub(crate) fn story(shrunk: &ShrinkResult, kept: &Fingerprint) -> Vec<String> {
-    let mut lines = summary_of(&shrunk.seen.run, &kept.property);
+    let mut lines = summary_of(&shrunk.seen.run, &kept.property, &[]);
     lines.extend(shrunk.seen.panic.iter().map(|panic| panic.replace('\n', " ")));
     lines
 }

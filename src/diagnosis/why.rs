@@ -73,7 +73,8 @@ impl Report<'_> {
         let captured = self.failing.captured;
         let panic = captured.panic.iter().map(|panic| panic.replace('\n', " "));
         let panic = panic.flat_map(|panic| wrap(&panic, SUMMARY_WIDTH));
-        let story = summary_of(&captured.run, &self.failing.target.property);
+        let unneeded = &self.explanation.unneeded_rules;
+        let story = summary_of(&captured.run, &self.failing.target.property, unneeded);
         for line in story.into_iter().chain(panic) {
             text += &format!("  {line}\n");
         }
@@ -358,7 +359,7 @@ impl Report<'_> {
     }
 
     pub(crate) fn json(&self) -> Value {
-        let Explanation { causes, candidates, baseline, untried } = &self.explanation;
+        let Explanation { causes, candidates, baseline, untried, .. } = &self.explanation;
         let experiments = causes.iter().chain(candidates).map(|one| self.experiment_json(one));
         let baseline = baseline.map(|Baseline { seeds, failing }| {
             let command = self.commands.line(Seeds::UpTo(seeds), &[]);

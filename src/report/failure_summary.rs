@@ -19,14 +19,14 @@ use crate::{
 /// Returns the first violation of a recorded run and the steps that led to it, as at most 12
 /// unindented lines.
 pub fn failure_summary(run: &Run) -> Vec<String> {
-    let story = run.judgements.iter().find_map(|result| Story::about(run, result, Faults::All));
+    let story = run.judgements.iter().find_map(|it| Story::about(run, it, Faults::Except(&[])));
     story.map(|story| story.lines()).unwrap_or_default()
 }
 
-/// Like [`failure_summary`], for the violation of one property.
-pub(crate) fn summary_of(run: &Run, property: &str) -> Vec<String> {
+/// Like [`failure_summary`], for the violation of one property, and without the faults of some rules.
+pub(crate) fn summary_of(run: &Run, property: &str, unneeded_rules: &[usize]) -> Vec<String> {
     let result = run.judgements.iter().find(|result| result.property == property);
-    let story = result.and_then(|result| Story::about(run, result, Faults::All));
+    let story = result.and_then(|it| Story::about(run, it, Faults::Except(unneeded_rules)));
     story.map(|story| story.lines()).unwrap_or_default()
 }
 

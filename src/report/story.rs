@@ -89,11 +89,11 @@ pub(crate) enum StepKind {
 
 /// Which faults a story tells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Faults {
+pub(crate) enum Faults<'a> {
     /// Those that are close to the failure in time and place.
     Nearby,
-    /// All, because the run has been reduced to the faults that it needs.
-    All,
+    /// All but those of the rules with these indexes, which the failure is known not to need.
+    Except(&'a [usize]),
 }
 
 #[derive(Clone, Debug)]
@@ -167,7 +167,7 @@ impl Story {
     }
 
     /// Returns `None` unless the result is a violation.
-    pub(crate) fn about(run: &Run, result: &CheckResult, faults: Faults) -> Option<Self> {
+    pub(crate) fn about(run: &Run, result: &CheckResult, faults: Faults<'_>) -> Option<Self> {
         let Verdict::Violated(witness) = &result.verdict else { return None };
         let mut subject = match run.catalog.architecture {
             Some(_) => system::subject(run, result.property, witness),

@@ -91,6 +91,8 @@ pub(crate) struct Experiment {
 pub(crate) struct Explanation {
     /// Changes to faults, the network and the script.
     pub(crate) causes: Vec<Experiment>,
+    /// The indexes of the fault rules that the failure does not need.
+    pub(crate) unneeded_rules: Vec<usize>,
     /// Changes to the design: steps, repairs, protocol settings and the client policy.
     pub(crate) candidates: Vec<Experiment>,
     /// The results of the unchanged scenario over many seeds, if needed to confirm a fix.
@@ -113,6 +115,7 @@ impl Explanation {
 pub(crate) fn explain(mut experimenter: Experimenter<'_>) -> Explanation {
     experimenter.allow_percent(CAUSES_SHARE);
     let causes = causes::find_causes(&mut experimenter);
+    let unneeded_rules = causes::unneeded_rules(&mut experimenter, &causes);
     let relevance = relevance::Relevance::of(&experimenter, &causes);
     let found = candidates::Candidates::of(&experimenter.failing, &relevance);
     let mut confirmer = confirm::Confirmer::default();
@@ -146,5 +149,5 @@ pub(crate) fn explain(mut experimenter: Experimenter<'_>) -> Explanation {
     }
     confirm::prefer_robust_fixes(&mut candidates);
     let baseline = confirmer.baseline();
-    Explanation { causes, candidates, baseline, untried: experimenter.untried }
+    Explanation { causes, unneeded_rules, candidates, baseline, untried: experimenter.untried }
 }

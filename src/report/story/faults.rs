@@ -52,10 +52,11 @@ struct Fault {
     is_moot: bool,
 }
 
-pub(super) fn candidates(run: &Run, subject: &Subject, wanted: Faults) -> Vec<Candidate> {
+pub(super) fn candidates(run: &Run, subject: &Subject, wanted: Faults<'_>) -> Vec<Candidate> {
     let mut faults = all(run);
-    if wanted == Faults::All {
-        faults.extend(delays(run));
+    if let Faults::Except(unneeded) = wanted {
+        remove_unneeded(run, subject, unneeded, &mut faults);
+        faults.extend(delays(run, unneeded));
         return summarize(run, faults).into_iter().map(|step| step.weighing(NEEDED)).collect();
     }
     let relevant = subject.candidates.iter().filter(|it| super::WEIGHT_MIN <= it.weight);
@@ -114,6 +115,24 @@ fn weight(run: &Run, subject: &Subject, (first, last): (Time, Time), fault: &Fau
         _ if since <= last => 70,
         _ => 68,
     }
+}
+
+/// Removes the faults of unneeded rules. One that hits the work stays: without it, the run may fail
+/// elsewhere in the same way.
+fn remove_unneeded(run: &Run, subject: &Subject, unneeded: &[usize], faults: &mut Vec<Fault>) {
+    let mut is_unneeded_at = Table::<Time, bool>::new();
+    for decision in &run.decisions {
+        if let RandomDecision::Strike(Injection { at, rule, .. }) = decision {
+            *is_unneeded_at.or_insert_with(*at, || true) &= unneeded.contains(&usize::from(*rule));
+        }
+    }
+    faults.retain(|fault| {
+        let (since, until) = (fault.step.at, fault.step.until.unwrap_or(Time::MAX));
+        let is_hit = |&(node, from, to): &(NodeId, Time, Time)| {
+            fault.nodes.contains(&node) && since <= to && from <= until
+        };
+        is_unneeded_at.get(&since) != Some(&true) || subject.work.iter().any(is_hit)
+    });
 }
 
 /// Returns the faults at these nodes within a period.
@@ -196,10 +215,12 @@ fn crash_text(run: &Run, down: &TimeSpan<Downtime>) -> String {
 }
 
 /// Returns the faults that only delay messages. The trace has no entries for them.
-fn delays(run: &Run) -> impl Iterator<Item = Fault> {
+fn delays(run: &Run, unneeded: &[usize]) -> impl Iterator<Item = Fault> {
     let is_delay = |class| matches!(class, "delay" | "slow_link");
-    let rules = run.rules.iter().filter(move |it| is_delay(it.class) && 0 < it.counts.effects);
-    rules.map(|rule| {
+    let rules = run.rules.iter().enumerate().filter(move |(index, it)| {
+        is_delay(it.class) && 0 < it.counts.effects && !unneeded.contains(index)
+    });
+    rules.map(|(_, rule)| {
         let text = format!("during the run, the fault {}", format_fault(rule));
         let step = Step::new(StepKind::Fault, Time::ZERO, None, &text);
         Fault { class: Class::Message, nodes: Vec::new(), step, is_moot: false }

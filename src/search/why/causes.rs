@@ -14,7 +14,7 @@
 use super::{
     Change,
     CounterfactualKind::{Shorter, Without},
-    Experiment, Experimenter, FailingRun, fault_path,
+    CounterfactualOutcome, Experiment, Experimenter, FailingRun, Override, fault_path,
     script::{describe_decision, describe_delivery, describe_fault, describe_message},
 };
 use crate::{
@@ -120,6 +120,40 @@ fn remove_together(
         }
     }
     Some(smallest)
+}
+
+/// Returns the indexes of fault rules without all of which the same failure still occurs.
+pub(super) fn unneeded_rules(
+    experimenter: &mut Experimenter<'_>,
+    causes: &[Experiment],
+) -> Vec<usize> {
+    let (failing, mut sets, mut rules) = (experimenter.failing, Vec::new(), Vec::new());
+    let is_same = |it: &Experiment| it.outcome == CounterfactualOutcome::StillViolated;
+    // Removing the last rule first keeps the indexes of the others valid.
+    for rule in (0..failing.captured.run.rules.len()).rev() {
+        let Some(removal) = rule_removal(failing.plan, rule) else { continue };
+        if causes.iter().any(|it| it.change.sets == std::slice::from_ref(&removal) && is_same(it)) {
+            rules.push(rule);
+            if !sets.contains(&removal) {
+                sets.push(removal);
+            }
+        }
+    }
+    // Each of two faults may be able to stand in for the other.
+    let change = Change { description: String::new(), kind: Without, sets, series: None };
+    let is_confirmed =
+        change.sets.len() <= 1 || experimenter.try_all(vec![change]).iter().any(is_same);
+    if is_confirmed { rules } else { Vec::new() }
+}
+
+/// Returns the override that removes a written fault rule, or all of a chaos rule's kind.
+fn rule_removal(plan: &Plan, rule: usize) -> Option<Override> {
+    if let Some(written) = plan.setup.written_rules().get(rule) {
+        return Some((fault_path(rule, &written.id), "None".to_owned()));
+    }
+    let drawn = plan.setup.script.chaos.as_ref()?.kind_of(rule)?;
+    let (_, setting, _) = chaos::KINDS.iter().find(|(kind, ..)| *kind == drawn)?;
+    Some((format!("{}.{setting}", chaos::SECTION), "false".to_owned()))
 }
 
 fn fault_removals(failing: &FailingRun<'_>, scenario: &Scenario) -> Vec<Removal> {

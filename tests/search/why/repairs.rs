@@ -215,3 +215,50 @@ fn other_timing_another_node_and_another_product_are_no_fixes() {
         }
     }
 }
+
+#[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+fn a_change_that_removes_the_event_that_a_final_check_reads_is_not_confirmed() {
+    let scenario = r#"Scenario(
+        title: "A job caches a row before its transaction commits",
+        protocol: System(
+            databases: {"db": (schema: "
+                CREATE TABLE teams (team int PRIMARY KEY, rev int NOT NULL);
+                CREATE TABLE audit (id serial PRIMARY KEY, team int);
+                INSERT INTO teams SELECT i, 0 FROM generate_series(1, 3) AS i;
+            ", preset: PostgreSql)},
+            queues: {"jobs": (preset: Celery)},
+            caches: {"redis": (key: "team", ttl: "1h")},
+            services: {
+                "web": (database: "db", handlers: [(on: Request("save"), do: [Transaction([
+                    Sql("UPDATE teams SET rev = rev + 1 WHERE team = $team RETURNING rev"),
+                    Enqueue(queue: "jobs", job: "Sync"),
+                    Sql("INSERT INTO audit (team) VALUES ($team)"),
+                ])])]),
+                "worker": (database: "db", handlers: [(on: Job("jobs", "Sync"), do: [
+                    Sql("SELECT rev FROM teams WHERE team = $team"),
+                    CacheFill("redis"),
+                ])]),
+            },
+        ),
+        workload: Calls([(to: "web.save", rate: "5/s", until: "1s", fields: {"team": Between(1, 3)})]),
+        checks: [Rules({"fresh": Finally(no_rows: "
+            SELECT t.team FROM teams t JOIN redis.filled f ON f.team = t.team WHERE f.rev <> t.rev
+            AND NOT EXISTS (SELECT 1 FROM redis.filled g WHERE g.team = f.team AND g.at > f.at)")})],
+        run: (for: "3s"),
+    )"#;
+    let result = why_of_copy(scenario, "--budget 500");
+    let mut unconfirmed = with_status(&result, "unconfirmed");
+    let change = unconfirmed.find(|it| it["change"].as_str().unwrap().contains("guarded_fills"));
+    let reason = change.unwrap_or_else(|| panic!("{result}"))["fix"]["reason"].as_str().unwrap();
+    assert!(reason.starts_with("redis.filled no longer occurs"), "{reason}");
+}
+
+#[test]
+fn the_story_of_why_omits_a_fault_that_the_failure_does_not_need() {
+    let pause = r#"(id: "idle", when: At("1500ms"), do: Pause(node: Node("db1"), for: "7ms"))"#;
+    let run = format!("system/dual_write@1 --set 'faults[+1]={pause}'");
+    assert!(stdout(&format!("splitbrain run {run} --verbose")).contains("idle"));
+    let screen = stdout(&format!("splitbrain why {run} --budget 100"));
+    assert!(screen.contains("crashed") && !screen.contains("was paused"), "{screen}");
+}

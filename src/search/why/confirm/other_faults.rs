@@ -44,7 +44,8 @@ const COMPLETED_PERCENT_MIN: u64 = 95;
 /// The factor by which longer faults may raise the event limit.
 const EVENTS_GROWTH_MAX: u64 = 4;
 
-/// Counts passing runs, until one violates the property or they have cost enough.
+/// Counts passing runs, until one violates the property or they have cost enough. A run without a
+/// verdict does not count.
 struct Trial<'a> {
     property: &'a str,
     cost_left: u64,
@@ -64,7 +65,7 @@ impl<'a> Trial<'a> {
     fn add(&mut self, observed: &Observation, evidence: Evidence) -> ControlFlow<()> {
         self.cost_left = self.cost_left.saturating_sub(observed.cost);
         match observed.violates(self.property) {
-            _ if observed.is_cut_off => {}
+            _ if observed.is_cut_off || observed.is_unknown() => {}
             true => self.failure = Some(evidence),
             false => self.passed += 1,
         }
