@@ -216,11 +216,16 @@ fn reporting_an_election_adds_no_crash_point_to_a_released_run() {
     assert_eq!(plan.runner().judge(Seed(58)).0, 0x2572_54cc_62b4_e1c5_a353_fa4e_c95f_6f81);
 }
 
-/// In this seed, chaos draws one of the types of message that the fault-free run never sends.
+/// In these seeds, chaos draws one of the types of message that the fault-free run never sends.
 #[test]
 fn the_messages_of_unused_components_change_no_released_run_under_chaos() {
-    let text = std::fs::read_to_string("scenarios/system/checkout.ron").expect("it is shipped");
-    let text = EditedText::new(text.replacen("    checks:", "    chaos: (),\n    checks:", 1));
-    let plan = load(&Registry::built_in(), "checkout", &text).expect("it loads");
-    assert_eq!(plan.runner().judge(Seed(9)).0, 0x2ca6_8929_a298_e9f2_d490_415b_7e7c_1a0d);
+    for (name, seed, hash) in [
+        ("checkout", 9, 0x2ca6_8929_a298_e9f2_d490_415b_7e7c_1a0d),
+        ("checkout_sql", 6, 0x8d4c_dd69_7e2f_36ef_3f0d_8a47_65c7_6e6b),
+    ] {
+        let text = std::fs::read_to_string(format!("scenarios/system/{name}.ron"));
+        let text = text.expect("it is shipped").replacen("    checks:", "chaos: (), checks:", 1);
+        let plan = load(&Registry::built_in(), name, &EditedText::new(text)).expect("it loads");
+        assert_eq!(plan.runner().judge(Seed(seed)).0, hash, "{name}");
+    }
 }

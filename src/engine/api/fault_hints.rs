@@ -23,9 +23,10 @@ pub(crate) struct FaultHints {
     pub(crate) proxies: NodeSet,
     /// The replicas of each component that has several. The first is the initial leader.
     pub(crate) replica_sets: Vec<NodeSet>,
-    /// The first message type and the first record type of optional components, which come last.
-    /// Chaos ignores them all in a run that uses none, so that such a run keeps its released hash.
-    pub(crate) first_optional: [&'static str; 2],
+    /// The last message type and the last record type of each group of types, oldest first. Any
+    /// later types form one more group. Chaos ignores a group other than the first in a run that
+    /// does not use it, so that a new component changes no released hash.
+    pub(crate) type_groups: &'static [[&'static str; 2]],
 }
 
 /// A step at which a handler has unfinished work.

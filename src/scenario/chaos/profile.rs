@@ -118,18 +118,22 @@ fn trigger_types(counters: &Counters, catalog: &Catalog) -> Vec<TriggerType> {
         label,
         count: rounded(*count),
     });
-    let [message, record] = catalog.fault_hints.as_ref().map_or([""; 2], |it| it.first_optional);
-    let is_optional = |it: &TriggerType| {
-        let (labels, first) = match it.event {
-            TriggerEvent::Send => (&catalog.messages, message),
-            _ => (&catalog.records, record),
-        };
-        let mut names = labels.names()[..=usize::from(it.label)].iter();
-        names.any(|name| name.split('.').next() == Some(first))
-    };
     let mut types: Vec<TriggerType> = sends.chain(forces).collect();
-    if !types.iter().any(|it| 0 < it.count && is_optional(it)) {
-        types.retain(|it| !is_optional(it));
-    }
+    let used = types.iter().filter(|it| it.count > 0).map(|it| group_of(it, catalog));
+    let used: Vec<usize> = used.chain([0]).collect();
+    types.retain(|it| used.contains(&group_of(it, catalog)));
     types.into_iter().chain(steps).collect()
+}
+
+/// Returns the index of a send's or a force's type in the protocol's `type_groups`.
+fn group_of(trigger: &TriggerType, catalog: &Catalog) -> usize {
+    let (labels, column) = match trigger.event {
+        TriggerEvent::Send => (catalog.messages.names(), 0),
+        _ => (catalog.records.names(), 1),
+    };
+    let ends_earlier = |group: &&[&str; 2]| {
+        let last = labels.iter().rposition(|name| name.split('.').next() == Some(group[column]));
+        last.expect("a group ends with a declared type") < usize::from(trigger.label)
+    };
+    catalog.fault_hints.iter().flat_map(|hints| hints.type_groups).filter(ends_earlier).count()
 }

@@ -21,10 +21,13 @@ use crate::{
     protocols::prelude::*,
 };
 
+/// The last variants of `Message` and `Record` in each release that added some.
+const TYPE_GROUPS: &[[&str; 2]] = &[["Monitor", "Cleared"], ["Settle", "WebhookEnded"]];
+
 pub(super) fn derive(model: &Model) -> FaultHints {
     let mut builder = Builder { model, hints: FaultHints::default() };
     builder.hints.proxies = builder.nodes_of(Component::Gateway);
-    builder.hints.first_optional = ["Statement", "Queue"];
+    builder.hints.type_groups = TYPE_GROUPS;
     builder.add_stores();
     for (index, service) in model.services.iter().enumerate() {
         let nodes = builder.nodes_of(Component::Service(index));
