@@ -28,6 +28,7 @@ pub use crate::{
     embed,
     engine::{
         api::{
+            card::{Card, CardCell, CardContext, Tone},
             context::{Ctx, Delay},
             declarations::Declarations,
             files::SyncFailureAction,

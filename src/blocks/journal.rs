@@ -31,6 +31,7 @@ use crate::{base::ids::Lsn, blocks::prelude::*, engine::storage::disk::FileName}
 use frame::{Frame, Kind};
 use serde::Serialize;
 
+pub(crate) use recovery::Survey;
 pub use recovery::{CorruptionError, Entry, RecoveredLog, Segment, read};
 
 mod frame;

@@ -5,6 +5,7 @@
 //! [`random`] connect an existing library.
 
 pub(crate) mod architecture;
+pub mod card;
 pub mod context;
 pub mod declarations;
 mod events;

@@ -11,9 +11,11 @@
 //!
 //! Limits: requests and responses belong to the page of the same version, and may change with it.
 
+mod cards;
 mod edit;
 mod faults;
 pub(crate) mod files;
+mod outline;
 mod run;
 mod scenarios;
 mod search;
@@ -129,7 +131,8 @@ enum Request {
     List,
     Open { name: String },
     Run(run::RunRequest),
-    Inspect(run::InspectRequest),
+    Inspect(cards::InspectRequest),
+    Cards(cards::CardsRequest),
     Edit(edit::EditRequest),
     Find(search::FindRequest),
     Shrink(search::FailureRequest),
@@ -150,9 +153,10 @@ impl Backend<'_> {
         let invalid = |error| format!("invalid request: {error}");
         let response = match serde_json::from_str(request).map_err(invalid)? {
             Request::Run(request) => return run::run(self, &request),
+            Request::Cards(request) => return cards::cards(self, &request),
             Request::List => json!({ "scenarios": scenarios::list(), "initial": self.initial }),
             Request::Open { name } => json!({ "text": scenarios::text(&name)?, "name": name }),
-            Request::Inspect(request) => run::inspect(self, &request)?,
+            Request::Inspect(request) => cards::inspect(self, &request)?,
             Request::Edit(request) => json!({ "text": edit::edit(self, &request)? }),
             Request::Find(request) => search::find(self, &request)?,
             Request::Shrink(request) => search::shrink(self, &request)?,

@@ -1,30 +1,22 @@
-//! The `run` and `inspect` requests: everything that the page shows of one run.
+//! The `run` request: everything that the page shows of one run.
 //!
 //! ```text
-//!   run:      text, seed ──▶ diagnostics │ hash · verdicts · the report's data · faults · settings
-//!   inspect:  text, seed, event, node ──rerun up to the event──▶ the node's fields
+//!   text, seed ──▶ diagnostics │ hash · verdicts · the report's data · faults · settings
 //! ```
 //!
 //! A report embeds every node's state after every step, which takes seconds in a long run. Here a
-//! state is computed only when the user looks at it.
+//! state is computed only when the user looks at it, in `cards.rs`.
 
-use super::{
-    Backend, RUN_LIMIT, Subject, ensure_not_cancelled, faults::faults, settings, too_long_message,
-};
+use super::{Backend, Subject, faults::faults, settings};
 use crate::{
     base::{
         text::diagnostic::{Diagnostic, Severity, position},
         time::Time,
     },
     checkers::{CheckResult, Citation, Verdict},
-    engine::{
-        events::custom::FactDecoder,
-        observe::trace::Recording,
-        sim::{cancel::poll, limits::MemoryLimit},
-    },
     report::{
         highlights::{Highlight, highlights},
-        page::{PageOptions, ViewerData, snapshot_fields},
+        page::{PageOptions, ViewerData},
         panic::with_panic,
     },
     scenario::{
@@ -32,7 +24,6 @@ use crate::{
         run::Run,
     },
     search::shrink::CapturedRun,
-    trackers::leadership::is_election,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -122,9 +113,6 @@ fn summary(backend: &Backend<'_>, plan: &Plan, run: &Run) -> Value {
         let until = until.map(Time::as_nanos);
         json!({ "at": at.as_nanos(), "until": until, "symbol": symbol, "text": text })
     };
-    let leaders = FactDecoder::all(&run.signals)
-        .filter(is_election)
-        .map(|value| json!({ "node": value.node.0, "at": value.signal.at.as_nanos() }));
     let steps = plan.catalog.ablatable_steps().iter().zip(0..).map(|(step, index)| {
         json!({
             "name": step.name,
@@ -142,7 +130,6 @@ fn summary(backend: &Backend<'_>, plan: &Plan, run: &Run) -> Value {
         "expectation": { "met": met, "expected": plan.expect.describe(), "reason": reason },
         "verdicts": run.judgements.iter().map(|result| verdict(plan, result)).collect::<Value>(),
         "highlights": highlights(run).into_iter().map(highlight).collect::<Value>(),
-        "leaders": leaders.collect::<Value>(),
         "faults": faults(plan, run),
         "faults_until": plan.setup.heal_at.unwrap_or(plan.setup.end).as_nanos(),
         "steps": steps.collect::<Value>(),
@@ -170,29 +157,4 @@ fn verdict(plan: &Plan, result: &CheckResult) -> Value {
         "witness": witness,
         "citations": citations.iter().map(citation).collect::<Value>(),
     })
-}
-
-#[derive(Deserialize)]
-pub(super) struct InspectRequest {
-    #[serde(flatten)]
-    subject: Subject,
-    event: u32,
-    node: String,
-}
-
-/// Returns a node's state after the handler that contains the event.
-pub(super) fn inspect(backend: &Backend<'_>, request: &InspectRequest) -> Result<Value, String> {
-    let plan = backend.plan(&request.subject)?;
-    let unknown = || format!("no node is called `{}`", request.node);
-    let node = plan.catalog.find_node(&request.node).ok_or_else(unknown)?;
-    let mut simulation = plan.configured.simulation(plan.setup.clone());
-    simulation.reset(request.subject.seed.0, Recording::HashOnly);
-    while simulation.trace().latest().0 < request.event && simulation.step() {
-        poll(simulation.counters().events);
-        if simulation.trace().latest().0 as usize > RUN_LIMIT.entries {
-            return Err(too_long_message(MemoryLimit::RecordedEvents));
-        }
-    }
-    ensure_not_cancelled()?;
-    Ok(json!({ "fields": snapshot_fields(&simulation.glance(node)) }))
 }

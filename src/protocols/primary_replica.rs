@@ -46,6 +46,7 @@ use crate::{
     base::{debug_text::debug_text, ids::Lsn, settings::Described as _},
     engine::{
         api::{
+            card::{Card, CardContext},
             context,
             protocol::{FaultTolerance, LivenessQuorum, Protocol},
         },
@@ -66,6 +67,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod card;
 mod guarantees;
 
 pub mod log;
@@ -476,6 +478,10 @@ impl Protocol for PrimaryReplica {
             Message::Held(_, match_index) => Topic(u64::from(match_index.0)),
             _ => Topic::NONE,
         }
+    }
+
+    fn card(&self, context: &CardContext<'_, Self>) -> Option<Card> {
+        Some(card::of(self, context))
     }
 
     fn waiting(&self) -> Option<String> {

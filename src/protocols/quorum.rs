@@ -43,6 +43,7 @@ use crate::{
     base::{debug_text::debug_text, ids::ClientId, settings::Described as _, table::DenseMap},
     engine::{
         api::{
+            card::{Card, CardContext},
             context,
             protocol::{FaultTolerance, LivenessQuorum, Protocol},
         },
@@ -60,6 +61,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod card;
 mod guarantees;
 
 mod repair;
@@ -346,6 +348,10 @@ impl Protocol for Quorum {
             Message::Hint(key, _) | Message::Taken(key, _) => Topic(u64::from(*key) << 32),
             Message::Tags(_) | Message::Rows(_) => Topic::NONE,
         }
+    }
+
+    fn card(&self, context: &CardContext<'_, Self>) -> Option<Card> {
+        Some(card::of(self, context))
     }
 
     fn waiting(&self) -> Option<String> {

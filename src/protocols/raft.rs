@@ -35,6 +35,7 @@ use crate::{
     base::{debug_text::debug_text, settings::Described as _},
     engine::{
         api::{
+            card::{Card, CardContext},
             context,
             protocol::{FaultTolerance, Protocol},
         },
@@ -52,6 +53,7 @@ use settings::Config;
 use snapshots::{InstallSnapshot, Snapshot};
 use state_machine::StateMachine;
 
+mod card;
 mod clients;
 mod election;
 mod format;
@@ -316,6 +318,10 @@ impl Protocol for Raft {
 
     fn topic(message: &Message) -> Topic {
         Topic(message.term().into())
+    }
+
+    fn card(&self, context: &CardContext<'_, Self>) -> Option<Card> {
+        Some(card::of(self, context))
     }
 
     fn waiting(&self) -> Option<String> {

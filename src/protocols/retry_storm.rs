@@ -36,6 +36,7 @@ use crate::{
     embed,
     engine::{
         api::{
+            card::{Card, CardContext},
             context,
             protocol::{CircuitState, Protocol},
         },
@@ -52,6 +53,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod card;
 mod guarantees;
 
 mod server;
@@ -233,6 +235,10 @@ impl Protocol for RetryStorm {
 
     fn topic(message: &Message) -> Topic {
         message.topic()
+    }
+
+    fn card(&self, context: &CardContext<'_, Self>) -> Option<Card> {
+        Some(card::of(self, context))
     }
 
     fn waiting(&self) -> Option<String> {

@@ -51,7 +51,11 @@ use crate::{
     },
     embed,
     engine::{
-        api::{context, protocol::Protocol},
+        api::{
+            card::{Card, CardContext},
+            context,
+            protocol::Protocol,
+        },
         events::facts::{SagaOutcome, StepKind},
     },
     protocols::prelude::*,
@@ -71,6 +75,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod card;
 mod guarantees;
 mod messaging;
 
@@ -400,6 +405,10 @@ impl Protocol for SagaChoreography {
 
     fn topic(Message::Broker(message): &Message) -> Topic {
         message.topic()
+    }
+
+    fn card(&self, context: &CardContext<'_, Self>) -> Option<Card> {
+        Some(card::of(self, context.config()))
     }
 
     fn waiting(&self) -> Option<String> {

@@ -48,6 +48,7 @@ use crate::{
     embed,
     engine::{
         api::{
+            card::{Card, CardContext},
             context,
             protocol::{CircuitState, Protocol},
         },
@@ -70,6 +71,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod card;
 mod guarantees;
 
 pub mod journal;
@@ -385,6 +387,10 @@ impl Protocol for SagaOrchestration {
             | Message::Undid(step_id)
             | Message::Released(step_id) => Topic(step_id.saga),
         }
+    }
+
+    fn card(&self, _: &CardContext<'_, Self>) -> Option<Card> {
+        Some(card::of(self))
     }
 
     fn waiting(&self) -> Option<String> {

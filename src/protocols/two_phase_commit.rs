@@ -39,7 +39,11 @@
 use crate::{
     base::{ids::TxnId, settings::Described as _, table::DenseMap, text::plural::plural},
     engine::{
-        api::{context, protocol::Protocol},
+        api::{
+            card::{Card, CardContext},
+            context,
+            protocol::Protocol,
+        },
         events::facts::{Decision, Vote},
     },
     protocols::prelude::*,
@@ -54,6 +58,7 @@ pub use settings::Config;
 pub mod settings;
 
 mod accounts;
+mod card;
 mod formatting;
 mod guarantees;
 mod presumption;
@@ -404,6 +409,10 @@ impl Protocol for TwoPhaseCommit {
             | Message::Inquire(txn, _)
             | Message::AskCohort(txn, _) => (*txn).into(),
         }
+    }
+
+    fn card(&self, context: &CardContext<'_, Self>) -> Option<Card> {
+        Some(card::of(self, context))
     }
 
     fn waiting(&self) -> Option<String> {

@@ -47,6 +47,7 @@ use crate::{
     blocks::journal::{self, Journal},
     engine::{
         api::{
+            card::{Card, CardContext},
             context,
             files::SyncFailureAction,
             protocol::{FaultTolerance, LivenessQuorum, Protocol},
@@ -64,6 +65,7 @@ pub use settings::Config;
 
 pub mod settings;
 
+mod card;
 mod guarantees;
 
 mod checkpoints;
@@ -379,6 +381,10 @@ impl Protocol for Wal {
             Message::Shipped(last_lsn, _) => Topic(u64::from(last_lsn.0) + 1),
             Message::Forced(_) | Message::PagesSynced | Message::Succeeded => Topic::NONE,
         }
+    }
+
+    fn card(&self, context: &CardContext<'_, Self>) -> Option<Card> {
+        Some(card::of(self, context))
     }
 
     fn waiting(&self) -> Option<String> {

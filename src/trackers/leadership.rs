@@ -54,12 +54,6 @@ impl LeaderDowntimes {
     }
 }
 
-/// Returns whether a value reports that its node became the leader, in any protocol.
-pub(crate) fn is_election(value: &DecodedValue) -> bool {
-    let verb = event_name(&value.said).and_then(|name| name.split_once('.'));
-    !value.replayed && verb.is_some_and(|(_, verb)| verb == "elected")
-}
-
 fn event_name(value: &CustomValue) -> Option<&'static str> {
     match value.kind {
         kind if kind == Elected::INFO.kind => Some(ELECTED),

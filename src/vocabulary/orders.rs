@@ -17,7 +17,10 @@
 
 use crate::{
     base::ids::OpId,
-    engine::events::{operations::Operation, request_kinds::RequestKind},
+    engine::{
+        api::card::Tone,
+        events::{facts::SagaOutcome, operations::Operation, request_kinds::RequestKind},
+    },
 };
 use std::fmt;
 
@@ -148,6 +151,16 @@ impl From<OrderRequest> for Operation {
                 own(OPERATOR_DECIDES, order.0, TRY_AGAIN)
             }
         }
+    }
+}
+
+/// Returns how a card shows a saga's outcome.
+pub(crate) fn saga_outcome_label(outcome: SagaOutcome) -> (&'static str, Tone) {
+    match outcome {
+        SagaOutcome::Done => ("done", Tone::Good),
+        SagaOutcome::Compensated => ("compensated", Tone::Warning),
+        SagaOutcome::Partial => ("partial", Tone::Warning),
+        SagaOutcome::Parked => ("parked", Tone::Bad),
     }
 }
 

@@ -96,6 +96,12 @@ impl<E> PartitionLog<E> {
 }
 
 impl<E> DurableState<E> {
+    /// Returns the retained events of all partitions.
+    pub(crate) fn all_events(&self) -> impl Iterator<Item = &E> {
+        let entries = self.logs.keys().flat_map(|partition| self.events(*partition));
+        entries.map(|(_, entry)| &entry.event)
+    }
+
     /// Returns the retained events of a partition, with their offsets.
     pub fn events(&self, partition: Partition) -> impl Iterator<Item = (Offset, &Entry<E>)> {
         let log = self.logs.get(&partition);

@@ -96,6 +96,40 @@ pub fn read(segments: &[Segment], verify: Verify) -> Result<RecoveredLog, Corrup
     }
 }
 
+/// What the files of a log hold, even if recovery would fail.
+pub(crate) struct Survey {
+    /// The entries up to the first break in the checksum chain.
+    pub(crate) entries: Vec<Entry>,
+    /// The LSN at which the chain ends.
+    pub(crate) last: Lsn,
+    /// The intact entries after the break.
+    pub(crate) detached: Vec<Entry>,
+    /// Whether the break is in synced data.
+    pub(crate) is_corrupt: bool,
+}
+
+impl Survey {
+    /// Reads the log among a node's files, which are sorted by name.
+    pub(crate) fn of(files: &[(FileName, &[u8])]) -> Self {
+        let mut segments = Vec::new();
+        for &(name, bytes) in files {
+            if let Some(number) = name.number().filter(|number| segment_file(*number) == name) {
+                segments.push(Segment { number, bytes: bytes.to_vec() });
+            }
+        }
+        let mut reader = FrameChainReader::new(&segments, Verify::Chained);
+        reader.follow_chain();
+        let last = reader.log.last;
+        let detached = reader
+            .later_frames()
+            .filter(|frame| frame.kind == Kind::Change && frame.lsn > last)
+            .map(|frame| Entry { lsn: frame.lsn, payload: frame.payload.to_vec() })
+            .collect();
+        let is_corrupt = reader.find_corruption().is_some();
+        Self { entries: reader.log.entries, last, detached, is_corrupt }
+    }
+}
+
 struct FrameChainReader<'a> {
     segments: &'a [Segment],
     verify: Verify,
@@ -188,20 +222,24 @@ impl<'a> FrameChainReader<'a> {
         (self.log.offset as usize..bytes.len()).step_by(ALIGNMENT).filter_map(intact).collect()
     }
 
+    /// Returns the intact frames after the break in the checksum chain.
+    fn later_frames(&self) -> impl Iterator<Item = Frame<'a>> {
+        let rest = self.segments.iter().enumerate().skip(self.segment_index);
+        rest.flat_map(move |(segment_index, segment)| {
+            let from =
+                if segment_index == self.segment_index { self.log.offset as usize } else { 0 };
+            let offsets = (from..segment.bytes.len()).step_by(ALIGNMENT);
+            offsets.filter_map(move |at| Some(frame::decode(&segment.bytes[at..], self.verify)?.0))
+        })
+    }
+
     /// Reports corruption if a frame after the break in the checksum chain records that the missing
     /// LSN had been synced.
     fn find_corruption(&self) -> Option<CorruptionError> {
         if self.verify == Verify::Nothing {
             return None;
         }
-        let rest = self.segments.iter().enumerate().skip(self.segment_index);
-        let later_frames = rest.flat_map(|(segment_index, segment)| {
-            let from =
-                if segment_index == self.segment_index { self.log.offset as usize } else { 0 };
-            let offsets = (from..segment.bytes.len()).step_by(ALIGNMENT);
-            offsets.filter_map(|at| frame::decode(&segment.bytes[at..], self.verify))
-        });
-        let synced = later_frames.map(|(frame, _)| frame.synced).max()?;
+        let synced = self.later_frames().map(|frame| frame.synced).max()?;
         let missing = self.log.last.next();
         (synced >= missing).then(|| self.locate_corruption(missing, synced))
     }

@@ -244,6 +244,11 @@ impl<Q: Clone> Caller<Q> {
         self.open.len()
     }
 
+    /// Returns the number of pending calls that are past their first attempt.
+    pub(crate) fn retried(&self) -> usize {
+        self.open.values().filter(|call| call.attempts > 1).count()
+    }
+
     fn begin<A, P: Peer<Q, A>>(
         &mut self,
         id: CallId,

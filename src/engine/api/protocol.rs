@@ -15,6 +15,7 @@
 //! points.
 
 use super::{
+    card::{Card, CardContext},
     context::Ctx,
     declarations::{Declarations, LoadContext},
     files::SyncFailureAction,
@@ -167,6 +168,12 @@ pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
 
     /// Describes the node's unfinished work, or returns `None` if it is quiescent.
     fn waiting(&self) -> Option<String> {
+        None
+    }
+
+    /// Describes the node for the playground. With `None`, the playground summarizes the state's
+    /// fields. For a node that is down, `self` is the state that its log restores.
+    fn card(&self, _context: &CardContext<'_, Self>) -> Option<Card> {
         None
     }
 

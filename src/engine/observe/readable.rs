@@ -57,7 +57,7 @@ pub(crate) fn readable(text: &str, nodes: &[String]) -> String {
 }
 
 /// Returns the length of the literal or the user's text that `text` starts with, if it does.
-pub(super) fn literal_length(text: &str) -> Option<usize> {
+pub(crate) fn literal_length(text: &str) -> Option<usize> {
     let mut chars = text.char_indices();
     let quote = chars.next()?.1;
     if quote == '\'' {

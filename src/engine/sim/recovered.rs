@@ -1,9 +1,16 @@
-//! The state that a node's log restores, for a boot and for the report at the end of a run.
+//! The state that a node's log restores, for a boot, a card and the report at the end of a run.
 //!
 //! A node that is down at the end has no state in memory, so it reports what its log would restore.
 //! One that never restarts counts as wiped.
 
-use crate::engine::{api::protocol::Logged, events::facts::Facts, prelude::*};
+use crate::engine::{
+    api::{
+        card::{Card, CardContext},
+        protocol::Logged,
+    },
+    events::facts::Facts,
+    prelude::*,
+};
 
 impl<P: Protocol> World<P> {
     /// Replaces a node's state with the one that its log restores.
@@ -23,6 +30,13 @@ impl<P: Protocol> World<P> {
             index += 1;
         }
         state
+    }
+
+    #[cold]
+    pub(super) fn card(&self, node: NodeId) -> Option<Card> {
+        let context = CardContext::new(self, &self.config, node);
+        let recovered = context.is_down().then(|| self.recovered_state(node));
+        recovered.as_ref().unwrap_or(self.state(node)).card(&context)
     }
 
     pub(super) fn report_final_facts(&mut self) {

@@ -15,6 +15,7 @@
 use super::{limits::EVENTS_MAX, world::SignalSink};
 use crate::{
     base::{
+        debug_text::marked,
         draws::name_hash,
         labels::Labels,
         order::Order as _,
@@ -25,6 +26,7 @@ use crate::{
     engine::{
         api::{
             architecture::Architecture,
+            card::Card,
             declarations::{Declarations, DeclaredTables, Describer, LoadContext},
             fault_hints::FaultHints,
             guarantees::{Exception, GuaranteeInfo},
@@ -170,6 +172,15 @@ pub trait Simulation {
     #[doc(hidden)]
     fn queued_requests(&self, _node: NodeId) -> usize {
         0
+    }
+    /// Returns a node's [`Protocol::card`].
+    fn card(&self, _node: NodeId) -> Option<Card> {
+        None
+    }
+    /// Returns a node's state as `Debug` text with marks, or `None` for a node that is down.
+    #[doc(hidden)]
+    fn marked_state(&self, _node: NodeId) -> Option<String> {
+        None
     }
     /// Samples a node's metrics.
     fn gauges(&self, node: NodeId) -> NodeGauges;
@@ -639,6 +650,13 @@ impl<P: Protocol> Simulation for World<P> {
     fn queued_requests(&self, node: NodeId) -> usize {
         let is_down = self.core.runtimes[usize::from(node.0)].is_down();
         if is_down { 0 } else { self.state(node).queued_requests() }
+    }
+    fn card(&self, node: NodeId) -> Option<Card> {
+        Self::card(self, node)
+    }
+    fn marked_state(&self, node: NodeId) -> Option<String> {
+        let is_up = !self.core.runtimes[usize::from(node.0)].is_down();
+        is_up.then(|| marked(self.state(node)))
     }
     fn gauges(&self, node: NodeId) -> NodeGauges {
         Self::gauges(self, node)

@@ -267,6 +267,17 @@ impl Disk {
         self.names.0.iter().map(|&(name, _)| name)
     }
 
+    /// Returns the files as a read would find them.
+    pub(crate) fn cached_files(&self) -> Vec<(FileName, &[u8])> {
+        self.names.0.iter().map(|&(name, file)| (name, &self.file(file).cached[..])).collect()
+    }
+
+    /// Returns the files as far as they survive any crash.
+    pub(crate) fn stable_files(&self) -> Vec<(FileName, &[u8])> {
+        let names = self.stable_directory.0.iter();
+        names.filter_map(|(name, file)| Some((*name, &self.files.get(file)?.stable[..]))).collect()
+    }
+
     pub(crate) fn find(&self, name: FileName) -> Option<FileId> {
         self.names.get(name)
     }

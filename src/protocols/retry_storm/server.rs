@@ -35,6 +35,11 @@ impl Server {
         self.queue.len() + usize::from(self.in_service.is_some())
     }
 
+    /// Returns the request in service and the queued ones.
+    pub(super) fn pending(&self) -> impl Iterator<Item = ForwardedRead> {
+        self.in_service.iter().chain(&self.queue).map(|queued| queued.request)
+    }
+
     pub(super) fn on_request(
         &mut self,
         from: NodeId,

@@ -54,7 +54,7 @@ pub struct StepEffect {
 /// The outcome of a step at its service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Fate")]
-enum StepOutcome {
+pub(super) enum StepOutcome {
     Done,
     /// Permanently rejected.
     Refused,
@@ -98,6 +98,13 @@ pub struct ServiceState {
 impl ServiceState {
     pub(super) fn new(plan: Arc<Plan>) -> Self {
         Self { database: Database::new(Retention::Nothing), plan }
+    }
+
+    /// Returns the saga, name and outcome of each step that reached this service.
+    pub(super) fn step_outcomes(&self) -> impl Iterator<Item = (u64, &str, StepOutcome)> {
+        self.database.scan(Effects).map(|(_, effect)| {
+            (effect.at.saga, self.plan.step(effect.at.step).name.as_str(), effect.fate)
+        })
     }
 }
 

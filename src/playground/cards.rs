@@ -1,0 +1,128 @@
+//! The `cards` and `inspect` requests: what the nodes know at one event.
+//!
+//! ```text
+//!   text, seed, event ──rerun up to the event──┬──▶ cards:    a card per node, and one for the clients
+//!                                              └──▶ inspect:  all fields of one node
+//! ```
+//!
+//! Both show the state after the handler that contains the event. A rerun without a recording
+//! handles millions of events per second, so the back end keeps no snapshots.
+
+use super::{
+    Backend, RUN_LIMIT, Subject, ensure_not_cancelled,
+    outline::{Outline, default_card},
+    too_long_message,
+};
+use crate::{
+    base::ids::NodeId,
+    engine::{
+        api::card::{Card, Tone},
+        events::operations::{HistoryEntry, OpOutcome},
+        observe::trace::Recording,
+        sim::{
+            cancel::poll,
+            limits::MemoryLimit,
+            runner::{Catalog, Simulation},
+        },
+    },
+    report::page::snapshot_fields,
+    scenario::plan::Plan,
+    vocabulary::sentences::{describe_outcome, describe_request},
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+/// The number of requests that the clients' card lists.
+const LISTED_REQUESTS: usize = 3;
+/// The number of finished requests among which the clients' card counts timeouts.
+const COUNTED_REQUESTS: usize = 100;
+
+#[derive(Deserialize)]
+pub(super) struct CardsRequest {
+    #[serde(flatten)]
+    subject: Subject,
+    event: u32,
+}
+
+#[derive(Serialize)]
+struct CardsResponse {
+    /// One per node, then one for all clients.
+    cards: Vec<Card>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct InspectRequest {
+    #[serde(flatten)]
+    position: CardsRequest,
+    node: String,
+}
+
+pub(super) fn cards(backend: &Backend<'_>, request: &CardsRequest) -> Result<String, String> {
+    let plan = backend.plan(&request.subject)?;
+    let simulation = rerun(&plan, request)?;
+    let names = &plan.catalog.nodes;
+    let card = |node| {
+        simulation.card(node).unwrap_or_else(|| {
+            let state = simulation.marked_state(node);
+            let card = state.map(|state| default_card(&Outline::of(&state, names)));
+            match simulation.gauges(node).inbox {
+                0 => card.unwrap_or_default(),
+                inbox => card.unwrap_or_default().badge(format!("{inbox} queued"), Tone::Warning),
+            }
+        })
+    };
+    let mut cards: Vec<Card> = (0..names.len() as u16).map(NodeId).map(card).collect();
+    cards.push(clients_card(simulation.history(), &plan.catalog));
+    serde_json::to_string(&CardsResponse { cards }).map_err(|error| error.to_string())
+}
+
+pub(super) fn inspect(backend: &Backend<'_>, request: &InspectRequest) -> Result<Value, String> {
+    let plan = backend.plan(&request.position.subject)?;
+    let unknown = || format!("no node is called `{}`", request.node);
+    let node = plan.catalog.find_node(&request.node).ok_or_else(unknown)?;
+    let simulation = rerun(&plan, &request.position)?;
+    let mut view = simulation.glance(node);
+    view.state.clear();
+    let state = simulation.marked_state(node).map(|state| Outline::of(&state, &plan.catalog.nodes));
+    Ok(json!({ "fields": snapshot_fields(&view), "state": state }))
+}
+
+fn rerun(plan: &Plan, request: &CardsRequest) -> Result<Box<dyn Simulation>, String> {
+    let mut simulation = plan.configured.simulation(plan.setup.clone());
+    simulation.reset(request.subject.seed.0, Recording::HashOnly);
+    while simulation.trace().latest().0 < request.event && simulation.step() {
+        poll(simulation.counters().events);
+        if simulation.trace().latest().0 as usize > RUN_LIMIT.entries {
+            return Err(too_long_message(MemoryLimit::RecordedEvents));
+        }
+    }
+    ensure_not_cancelled()?;
+    Ok(simulation)
+}
+
+/// Lists the latest requests, and counts those that wait or have recently timed out.
+fn clients_card(history: &[HistoryEntry], catalog: &Catalog) -> Card {
+    let (mut finished, mut timeouts) = (0, 0);
+    let outcomes = history.iter().rev().filter_map(|entry| entry.ending);
+    for (_, outcome) in outcomes.take(COUNTED_REQUESTS) {
+        finished += 1;
+        timeouts += usize::from(outcome == OpOutcome::Unknown);
+    }
+    let waiting = history.iter().filter(|entry| entry.ending.is_none()).count();
+    let mut card = Card::new();
+    if waiting > 0 {
+        card = card.role(format!("{waiting} waiting"), Tone::Plain);
+    }
+    if timeouts > 0 {
+        card = card.badge(format!("{timeouts} of last {finished} timed out"), Tone::Bad);
+    }
+    for entry in &history[history.len().saturating_sub(LISTED_REQUESTS)..] {
+        let outcome = match entry.ending {
+            None => "waiting".to_owned(),
+            Some((_, OpOutcome::Unknown)) => "timed out".to_owned(),
+            Some((_, outcome)) => describe_outcome(outcome),
+        };
+        card = card.field(&describe_request(catalog, entry.operation), outcome);
+    }
+    card
+}
