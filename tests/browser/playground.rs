@@ -61,7 +61,7 @@ fn crashing_the_coordinator_blocks_the_participants() {
         );
         page.click("[data-status=in-doubt]");
         page.wait_for(
-            "$('#state[aria-busy=false] [data-field=in_doubt]')?.textContent.includes('cohort')",
+            "$('#state[aria-busy=false] [data-field=\"in doubt\"]')?.textContent.includes('cohort')",
         );
         page.enter("#clock", "3.5");
         assert_eq!(page.count("[data-status=up]"), 4, "the restart resolves the transaction");

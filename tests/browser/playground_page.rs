@@ -148,7 +148,7 @@ impl Page<'_> {
         self.string("$('#text').value")
     }
 
-    /// Returns `up`, `down`, `paused`, `in-doubt` or `leader`.
+    /// Returns `up`, `down`, `paused` or `in-doubt`.
     pub(crate) fn status(&self, node: &str) -> String {
         self.string(&format!("$('[data-node={node}]').dataset.status"))
     }

@@ -1,6 +1,6 @@
 // Runs the user's commands one after another, with progress, cancellation and error messages.
 //
-// `<html data-state>` is "busy" while a command is queued or running, and "ready" otherwise.
+// `<html data-state>` is "busy" while a command is queued or running or the picture is loading, and "ready" otherwise.
 
 import { assign, byId, fill, prose } from "./dom.js";
 
@@ -9,7 +9,7 @@ import { assign, byId, fill, prose } from "./dom.js";
 const NOTICE_MS = 8000;
 
 let queue = Promise.resolve();
-let pending = 0;
+let pending = 0, holds = 0;
 let controller = new AbortController();
 let noticeTimer = 0;
 
@@ -47,6 +47,15 @@ function progress(label, done, total) {
 /** @param {unknown} error */
 export const messageOf = (error) => (error instanceof Error ? error.message : String(error));
 
+/** Marks the page as busy until the returned function is called. */
+export function hold() {
+  holds++;
+  document.documentElement.dataset.state = "busy";
+  return () => {
+    if (--holds === 0) document.documentElement.dataset.state = "ready";
+  };
+}
+
 /**
  * Queues a command, so that it sees the result of every earlier one. The promise never rejects.
  * @param {string} label
@@ -56,7 +65,7 @@ export const messageOf = (error) => (error instanceof Error ? error.message : St
 export function perform(label, command, { startsIfCancelled = false } = {}) {
   const { signal } = controller;
   pending++;
-  document.documentElement.dataset.state = "busy";
+  const release = hold();
   byId("activity").hidden = false;
   queue = queue.then(async () => {
     try {
@@ -68,9 +77,8 @@ export function perform(label, command, { startsIfCancelled = false } = {}) {
       if (signal.aborted) notify("Cancelled.");
       else notify(messageOf(error), "error");
     }
-    if (--pending > 0) return;
-    byId("activity").hidden = true;
-    document.documentElement.dataset.state = "ready";
+    if (--pending === 0) byId("activity").hidden = true;
+    release();
   });
   return queue;
 }

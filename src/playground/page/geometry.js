@@ -1,61 +1,109 @@
-// Places the boxes of the cluster view on an ellipse, and finds the lines between them.
+// The geometry of the cluster view: boxes on a ring, and the routes of the links between boxes.
 
 /** @typedef {{x: number, y: number}} Point */
 /** @typedef {{width: number, height: number}} Size */
+/** @typedef {Point & Size} Box Its point is its centre. */
+/** @typedef {{start: Point, control: Point, end: Point}} Route A quadratic Bézier curve. */
 
-const SAMPLES = 720;
-const MARGIN = 14;
-/** On a wide screen, a small cluster stays compact. */
-const ASPECT_MAX = 2.1;
-
-/**
- * Returns the size of a box when `count` of them share an area.
- * @param {number} count
- * @param {Size} area
- * @returns {Size}
- */
-export function boxSize(count, area) {
-  const isNarrow = area.width < 560;
-  if (count <= 8) return isNarrow ? { width: 104, height: 48 } : { width: 140, height: 58 };
-  if (count <= 24) return { width: isNarrow ? 92 : 108, height: 36 };
-  return { width: 52, height: 22 };
-}
+const RING_SAMPLES = 240, ROUTE_SAMPLES = 24;
+/** On a wide screen, the ring stays compact. */
+const ASPECT_MAX = 2.4;
+/** The distances by which a route may bend around other boxes. */
+const BENDS = [24, 60, 120];
 
 /**
- * Returns the centres of `count` boxes, clockwise from the left. Distances along the ellipse are
- * measured in box sizes, so that wide boxes overlap neither at the top nor at the sides.
- * @param {number} count
+ * Places boxes clockwise from the left. Distances along the ring are measured in box sizes, so that
+ * wide boxes overlap neither at the top nor at the sides.
+ * @param {Size[]} sizes
  * @param {Size} area
- * @param {Size} box
- * @returns {Point[]}
+ * @param {number} margin
+ * @param {number} squareness The exponent of the superellipse: 2 is an ellipse, and more fills the corners.
+ * @returns {Box[]}
  */
-export function ring(count, area, box) {
-  const ry = Math.max(1, (area.height - box.height) / 2 - MARGIN);
-  const rx = Math.max(1, Math.min((area.width - box.width) / 2 - MARGIN, count <= 8 ? ry * ASPECT_MAX : Infinity));
-  const points = Array.from({ length: SAMPLES + 1 }, (_, index) => {
-    const angle = Math.PI * (1 + (2 * index) / SAMPLES);
-    return { x: area.width / 2 + rx * Math.cos(angle), y: area.height / 2 + ry * Math.sin(angle) };
+export function ring(sizes, area, margin, squareness) {
+  const width = Math.max(...sizes.map((size) => size.width)), height = Math.max(...sizes.map((size) => size.height));
+  const reachX = Math.min(area.width, area.height * ASPECT_MAX) / 2 - margin, reachY = area.height / 2 - margin;
+  const points = Array.from({ length: RING_SAMPLES + 1 }, (_, index) => {
+    const angle = Math.PI * (1 + (2 * index) / RING_SAMPLES), x = Math.cos(angle), y = Math.sin(angle);
+    const norm = (Math.abs(x) ** squareness + Math.abs(y) ** squareness) ** (1 / squareness);
+    return { x: x / norm, y: y / norm };
   });
+  const scaleX = Math.max(1, reachX - width / 2) / width, scaleY = Math.max(1, reachY - height / 2) / height;
   let length = 0;
   const distances = points.map(({ x, y }, index) => {
     const before = points[index - 1] ?? points[0];
-    return (length += Math.max(Math.abs(x - before.x) / box.width, Math.abs(y - before.y) / box.height));
+    return (length += Math.max(Math.abs(x - before.x) * scaleX, Math.abs(y - before.y) * scaleY));
   });
-  return Array.from({ length: count }, (_, index) => points[distances.findIndex((distance) => distance >= (length * index) / count)]);
+  return sizes.map((size, index) => {
+    const { x, y } = points[distances.findIndex((distance) => distance + 1e-9 >= (length * index) / sizes.length)];
+    return { ...size, x: Math.round(area.width / 2 + x * (reachX - size.width / 2)), y: Math.round(area.height / 2 + y * (reachY - size.height / 2)) };
+  });
 }
 
 /**
- * Returns a point on the line from the edge of one box to the edge of another.
- * @param {Point} from
- * @param {Point} to
- * @param {Size} box
- * @param {number} share From 0 to 1.
- * @param {number} offset The distance to the right of the line.
+ * @param {Box} a
+ * @param {Box} b
+ * @param {number} gap
+ */
+export const areApart = (a, b, gap) => Math.abs(a.x - b.x) >= (a.width + b.width) / 2 + gap || Math.abs(a.y - b.y) >= (a.height + b.height) / 2 + gap;
+
+/**
+ * Returns the point at which a ray from a box's centre leaves the box.
+ * @param {Box} box
+ * @param {number} dx
+ * @param {number} dy
  * @returns {Point}
  */
-export function along(from, to, box, share, offset = 0) {
-  const dx = to.x - from.x, dy = to.y - from.y, length = Math.hypot(dx, dy) || 1;
-  const inside = Math.min(0.5, box.width / 2 / Math.abs(dx), box.height / 2 / Math.abs(dy));
-  const part = inside + share * (1 - 2 * inside);
-  return { x: from.x + dx * part - (dy / length) * offset, y: from.y + dy * part + (dx / length) * offset };
+function edge(box, dx, dy) {
+  const scale = dx || dy ? Math.min(box.width / 2 / Math.abs(dx), box.height / 2 / Math.abs(dy)) : 0;
+  return { x: box.x + dx * scale, y: box.y + dy * scale };
+}
+
+/**
+ * Returns the simplest route between the edges of two boxes that crosses the other boxes least.
+ * @param {Box} a
+ * @param {Box} b
+ * @param {Box[]} boxes
+ * @param {Size} area
+ * @returns {Route}
+ */
+export function route(a, b, boxes, area) {
+  const length = Math.hypot(b.x - a.x, b.y - a.y) || 1, dx = (b.x - a.x) / length, dy = (b.y - a.y) / length;
+  /** @type {(start: Point, end: Point, bend?: number) => Route} */
+  const curve = (start, end, bend = 0) => ({ start, control: { x: (start.x + end.x) / 2 - dy * bend, y: (start.y + end.y) / 2 + dx * bend }, end });
+  const candidates = [[dx, dy], [dx, dy / 6], [dx / 6, dy]].map(([x, y]) => curve(edge(a, x, y), edge(b, -x, -y)));
+  for (const bend of BENDS.flatMap((size) => [size, -size])) {
+    const x = -dy * Math.sign(bend), y = dx * Math.sign(bend);
+    candidates.push(curve(edge(a, x + dx / 3, y + dy / 3), edge(b, x - dx / 3, y - dy / 3), bend));
+  }
+  const isBlocked = (/** @type {Point} */ { x, y }) => x < 6 || y < 6 || x > area.width - 6 || y > area.height - 6
+    || boxes.some((box) => !areApart(box, { x, y, width: 0, height: 0 }, box === a || box === b ? -1 : 3));
+  let best = candidates[0], least = Infinity;
+  for (const candidate of candidates) {
+    const crossings = Array.from({ length: ROUTE_SAMPLES }, (_, index) => along(candidate, (index + 0.5) / ROUTE_SAMPLES)).filter(isBlocked).length;
+    if (crossings < least) [best, least] = [candidate, crossings];
+    if (least === 0) break;
+  }
+  return best;
+}
+
+/**
+ * @param {Route} path
+ * @returns {Route}
+ */
+export const reversed = ({ start, control, end }) => ({ start: end, control, end: start });
+
+/**
+ * Returns a point of a route, and the route's direction there in radians.
+ * @param {Route} path
+ * @param {number} share From 0 to 1.
+ * @param {number} offset The distance to the right of the route.
+ * @returns {Point & {angle: number}}
+ */
+export function along({ start, control, end }, share, offset = 0) {
+  /** @type {(from: Point, to: Point) => Point} */
+  const between = (from, to) => ({ x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share });
+  const first = between(start, control), second = between(control, end), { x, y } = between(first, second);
+  const angle = Math.atan2(second.y - first.y, second.x - first.x);
+  return { x: x - Math.sin(angle) * offset, y: y + Math.cos(angle) * offset, angle };
 }

@@ -106,17 +106,6 @@ export class Trace {
     return this.active("cuts", time).flatMap(({ about }) => this.run.faults.find(({ id }) => id === about)?.links ?? []);
   }
 
-  /**
-   * Returns the node of each role that was elected last, unless it has crashed since.
-   * @param {number} time
-   */
-  leaders(time) {
-    const latest = new Map(this.run.leaders.filter(({ at }) => at <= time).map((leader) => [this.endpoints[leader.node].role, leader]));
-    const { down } = this.run.page.background;
-    const survivors = [...latest.values()].filter(({ node, at }) => !down.some((span) => span.node === node && at <= span.since && span.since <= time));
-    return survivors.map(({ node }) => node);
-  }
-
   /** Returns the time near the start at which the most messages are in flight between nodes. */
   openingTime() {
     const internal = this.messages.filter(({ from, to }) => !this.isClient(from) && !this.isClient(to));

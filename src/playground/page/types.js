@@ -74,7 +74,6 @@
  * @property {Page} page
  * @property {Fault[]} faults
  * @property {{name: string, description: string, guards: string, omitted: boolean}[]} steps
- * @property {{node: number, at: number}[]} leaders
  * @property {number} faults_until The start of the quiet tail, or the end of the run.
  * @property {Setting[]} settings
  */

@@ -11,7 +11,7 @@ use std::process::Command;
 const HAPPY: &str = "two_phase_commit/happy_path";
 const SECOND: u64 = 1_000_000_000;
 
-fn array(value: &Value) -> &[Value] {
+pub(super) fn array(value: &Value) -> &[Value] {
     value.as_array().expect("the value is an array")
 }
 
@@ -295,7 +295,7 @@ fn chaos_is_switched_listed_edited_shrunk_and_explained() {
 }
 
 #[test]
-fn a_window_charts_and_leaders_are_available() {
+fn a_window_and_charts_are_available() {
     let server = Server::start(&[]);
     let text = server.open(HAPPY);
     let request = json!({ "type": "run", "text": text, "from": SECOND, "detailed_events": 100, "charts": true });
@@ -304,10 +304,6 @@ fn a_window_charts_and_leaders_are_available() {
     assert!(times.len() == 100 && times[0].as_u64().unwrap() >= SECOND);
     assert!(page["charts"][0]["svg"].to_string().contains("<svg"));
     assert_eq!(server.run(&text)["page"]["charts"], json!([]));
-
-    let short = json!({ "type": "set", "path": "run", "value": "(for: \"1s\")" });
-    let raft = &server.edit(&server.open("raft/small_election"), short);
-    assert!(!array(&server.run(raft)["leaders"]).is_empty());
 }
 
 #[test]

@@ -1,0 +1,64 @@
+// The nodes' cards at the cursor. The back end reruns the simulation up to the current event.
+//
+// One request is in flight at a time, so playback and scrubbing skip the events that pass meanwhile.
+
+import { hold } from "./activity.js";
+import { player } from "./player.js";
+import { backend, session, subjectOf } from "./session.js";
+import { Signal } from "./signal.js";
+
+/** @import { Card } from "./card.js" */
+/** @import { Trace } from "./trace.js" */
+
+/** The least time between two requests during playback. */
+const INTERVAL_MS = 40;
+
+export const cards = {
+  /** @type {Card[]} One per node, then one for all clients. Empty until they arrive, or if the rerun fails. */
+  current: [],
+  changed: new Signal(),
+};
+
+/** @type {ReturnType<typeof subjectOf> | null} The input of the player's trace; the draft may have moved on. */
+let subject = null;
+/** @type {{trace: Trace, event: number} | null} */
+let shown = null;
+let names = "";
+let isLoading = false;
+
+async function load() {
+  const { trace, cursor: { event }, playing } = player;
+  if (!trace || !subject || isLoading || (shown?.trace === trace && shown.event === event)) return;
+  isLoading = true;
+  const release = hold();
+  const response = await backend.request({ type: "cards", ...subject, event: trace.number(event) }).catch(() => ({ cards: [] }));
+  try {
+    shown = { trace, event };
+    if (player.trace === trace) {
+      cards.current = response.cards;
+      cards.changed.emit();
+    }
+  } finally {
+    if (playing) {
+      release();
+      await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS));
+    }
+    isLoading = false;
+    load();
+    if (!playing) release();
+  }
+}
+
+/**
+ * Identifies the nodes of a scenario, which most edits keep.
+ * @param {Trace} trace
+ */
+export const topologyOf = (trace) => JSON.stringify([session.draft.name, trace.run.protocol, trace.endpoints]);
+
+player.loaded.listen(() => {
+  if (!player.trace) return;
+  subject = subjectOf(session.draft);
+  if (names !== topologyOf(player.trace)) cards.current = [];
+  names = topologyOf(player.trace);
+});
+player.moved.listen(load);
