@@ -16,6 +16,8 @@
     reason = "a browser is started, and it is measured how soon it answers"
 )]
 
+#[path = "browser/cards.rs"]
+mod cards;
 #[path = "browser/driver.rs"]
 mod driver;
 #[path = "browser/hostile.rs"]

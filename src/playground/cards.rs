@@ -25,9 +25,8 @@ use crate::{
             runner::{Catalog, Simulation},
         },
     },
-    report::page::snapshot_fields,
+    report::{event_format::summarize_operation, page::snapshot_fields},
     scenario::plan::Plan,
-    vocabulary::sentences::{describe_outcome, describe_request},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -117,12 +116,8 @@ fn clients_card(history: &[HistoryEntry], catalog: &Catalog) -> Card {
         card = card.badge(format!("{timeouts} of last {finished} timed out"), Tone::Bad);
     }
     for entry in &history[history.len().saturating_sub(LISTED_REQUESTS)..] {
-        let outcome = match entry.ending {
-            None => "waiting".to_owned(),
-            Some((_, OpOutcome::Unknown)) => "timed out".to_owned(),
-            Some((_, outcome)) => describe_outcome(outcome),
-        };
-        card = card.field(&describe_request(catalog, entry.operation), outcome);
+        let (request, outcome) = summarize_operation(catalog, entry);
+        card = card.field(&request, outcome);
     }
     card
 }

@@ -389,8 +389,8 @@ impl Protocol for SagaOrchestration {
         }
     }
 
-    fn card(&self, _: &CardContext<'_, Self>) -> Option<Card> {
-        Some(card::of(self))
+    fn card(&self, context: &CardContext<'_, Self>) -> Option<Card> {
+        Some(card::of(self, context.name(context.me())))
     }
 
     fn waiting(&self) -> Option<String> {

@@ -322,6 +322,16 @@ impl<'a> OperationFormatter<'a> {
     }
 }
 
+/// Returns an operation's request and its outcome so far, in a few words and without a recording.
+pub(crate) fn summarize_operation(catalog: &Catalog, entry: &HistoryEntry) -> (String, String) {
+    let outcome = match entry.ending {
+        None => "waiting".to_owned(),
+        Some((_, OpOutcome::Unknown)) => "timed out".to_owned(),
+        Some((_, outcome)) => describe_outcome(outcome),
+    };
+    (describe_request(catalog, entry.operation), outcome)
+}
+
 /// Maps each cited event to the properties whose witnesses cite it.
 pub(super) fn cited_events(run: &Run) -> Table<EventId, Vec<&'static str>> {
     let mut cited: Table<EventId, Vec<&'static str>> = Table::new();

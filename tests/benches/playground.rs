@@ -1,7 +1,8 @@
-//! Measures the playground's time from a click on Crash to the next frame that shows the new run.
+//! Measures the playground's time from a click on Crash, and from a jump in time, to the next frame that
+//! shows the new cards.
 //!
 //! ```text
-//!   every tenth shipped scenario ──▶ Crash, Undo, three times ──▶ median ──▶ quantiles over scenarios
+//!   every tenth shipped scenario ──▶ Crash and Undo, or a jump, three times ──▶ median ──▶ quantiles
 //! ```
 //!
 //! Needs chromedriver. With `SPLITBRAIN_SITE`, it also measures the static build in that folder.
@@ -20,20 +21,43 @@ mod playground_page;
 
 use playground_page::{ESCAPE, Page, on_each_back_end};
 
-/// Resolves to the milliseconds from the click until the frame after the new run is drawn.
-const MEASURE: &str = "new Promise((resolve) => {
-    const root = document.documentElement, start = performance.now();
-    const observer = new MutationObserver(() => {
-        if (root.dataset.state !== 'ready') return;
-        observer.disconnect();
-        requestAnimationFrame(() => setTimeout(() => resolve(performance.now() - start)));
+/// Returns the milliseconds from an action until the frame after its result is drawn.
+fn time(page: &Page<'_>, action: &str) -> f64 {
+    let script = format!(
+        "new Promise((resolve) => {{
+            const root = document.documentElement, start = performance.now();
+            const finish = () => {{
+                if (root.dataset.state !== 'ready') return;
+                observer.disconnect();
+                requestAnimationFrame(() => setTimeout(() => resolve(performance.now() - start)));
+            }};
+            const observer = new MutationObserver(finish);
+            observer.observe(root, {{attributeFilter: ['data-state']}});
+            {action};
+            finish();
+        }})"
+    );
+    page.eval(&script).as_f64().expect("milliseconds")
+}
+
+/// Returns the median time of jumps to three places on the timeline.
+fn measure_jump(page: &Page<'_>, scenario: &str) -> Option<f64> {
+    page.open(&format!("#scenario={scenario}"));
+    if page.hash().is_empty() {
+        return None;
+    }
+    let mut times = [900, 100, 500].map(|place| {
+        time(
+            page,
+            &format!("$('#scrub').value = {place}; $('#scrub').dispatchEvent(new Event('input'))"),
+        )
     });
-    observer.observe(root, {attributeFilter: ['data-state']});
-    $('#crash').click();
-})";
+    times.sort_by(f64::total_cmp);
+    Some(times[1])
+}
 
 /// Returns the median time of a crash, or `None` if no node of the scenario can be crashed.
-fn measure(page: &Page<'_>, scenario: &str) -> Option<f64> {
+fn measure_crash(page: &Page<'_>, scenario: &str) -> Option<f64> {
     page.open(&format!("#scenario={scenario}"));
     let hash = page.hash();
     if hash.is_empty() {
@@ -46,7 +70,7 @@ fn measure(page: &Page<'_>, scenario: &str) -> Option<f64> {
         if page.count("#crash") == 0 {
             return None;
         }
-        times.push(page.eval(MEASURE).as_f64().expect("milliseconds"));
+        times.push(time(page, "$('#crash').click()"));
         if page.hash() == hash {
             return None;
         }
@@ -54,6 +78,16 @@ fn measure(page: &Page<'_>, scenario: &str) -> Option<f64> {
     }
     times.sort_by(f64::total_cmp);
     Some(times[1])
+}
+
+fn report(action: &str, mut times: Vec<(f64, &str)>) {
+    times.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let quantile = |percent: usize| times[(times.len() - 1) * percent / 100];
+    let ((median, _), (high, _), (max, slowest)) = (quantile(50), quantile(90), quantile(100));
+    println!(
+        "{action} in {} scenarios: median {median:.0} ms, 90th percentile {high:.0} ms, maximum {max:.0} ms ({slowest})",
+        times.len()
+    );
 }
 
 fn main() {
@@ -64,14 +98,11 @@ fn main() {
             .eval("[...new Set($$('[data-scenario]').map((one) => one.dataset.scenario))].sort()");
         page.press(ESCAPE);
         let names = names.as_array().expect("a list").iter().filter_map(|name| name.as_str());
-        let mut times: Vec<(f64, &str)> =
-            names.step_by(10).filter_map(|name| Some((measure(page, name)?, name))).collect();
-        times.sort_by(|a, b| a.0.total_cmp(&b.0));
-        let quantile = |percent: usize| times[(times.len() - 1) * percent / 100];
-        let ((median, _), (high, _), (max, slowest)) = (quantile(50), quantile(90), quantile(100));
-        println!(
-            "{} scenarios: median {median:.0} ms, 90th percentile {high:.0} ms, maximum {max:.0} ms ({slowest})",
-            times.len()
+        let names = names.step_by(10);
+        report(
+            "crash",
+            names.clone().filter_map(|name| Some((measure_crash(page, name)?, name))).collect(),
         );
+        report("jump", names.filter_map(|name| Some((measure_jump(page, name)?, name))).collect());
     });
 }

@@ -1,12 +1,14 @@
 //! `splitbrain play`: a server that the test starts, and a minimal HTTP client for it.
 //!
 //! ```text
+//!   cards       what the nodes' cards show
 //!   guards      the token, Host, Origin, and the limits of size and time
 //!   requests    every request of the page, compared with the command line
 //! ```
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod cards;
 mod guards;
 mod requests;
 

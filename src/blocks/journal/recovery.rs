@@ -102,8 +102,8 @@ pub(crate) struct Survey {
     pub(crate) entries: Vec<Entry>,
     /// The LSN at which the chain ends.
     pub(crate) last: Lsn,
-    /// The intact entries after the break.
-    pub(crate) detached: Vec<Entry>,
+    /// The LSNs of the intact entries after the break.
+    pub(crate) detached: Vec<Lsn>,
     /// Whether the break is in synced data.
     pub(crate) is_corrupt: bool,
 }
@@ -123,7 +123,7 @@ impl Survey {
         let detached = reader
             .later_frames()
             .filter(|frame| frame.kind == Kind::Change && frame.lsn > last)
-            .map(|frame| Entry { lsn: frame.lsn, payload: frame.payload.to_vec() })
+            .map(|frame| frame.lsn)
             .collect();
         let is_corrupt = reader.find_corruption().is_some();
         Self { entries: reader.log.entries, last, detached, is_corrupt }

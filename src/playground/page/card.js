@@ -14,7 +14,7 @@ import { html } from "./dom.js";
 /**
  * @typedef {object} Heading What the trace knows about a node.
  * @property {string} name
- * @property {string} role Its role in the topology.
+ * @property {string} role Its role in the topology; empty for the clients.
  * @property {string} status `up`, `down`, `paused` or `in-doubt`.
  */
 
@@ -112,7 +112,7 @@ export function drawCard(heading, card, width) {
   const badges = status === "paused" && card.role ? [{ text: "paused", tone: "warning" }, ...card.badges] : card.badges;
   return html(
     "div",
-    { class: "face" },
+    { class: `face ${heading.role ? "" : "wrapping"}` },
     head,
     badges.length > 0 && html("div", { class: "badges" }, ...badges.slice(0, BADGES_MAX).map((badge) => drawBadge(badge))),
     card.gauge && drawGauge(card.gauge),

@@ -112,7 +112,7 @@ function buildBox(trace, index, box) {
   const content = svg("foreignObject", { width, height });
   const element = svg(
     "g",
-    { class: isClient ? "clients" : "node", transform: translate({ x: box.x - width / 2, y: box.y - height / 2 }) },
+    { class: isClient ? "clients" : "node", transform: translate({ x: Math.round(box.x - width / 2), y: Math.round(box.y - height / 2) }) },
     svg("title", {}, name),
     svg("rect", { width, height, rx: 8 }),
     content,
@@ -242,11 +242,13 @@ function buildMessage(trace, message) {
   const label = `${lost ? "✕ " : ""}${trace.viewer.clip(trace.label(message), 16)}`, width = label.length * LETTER_WIDTH + 16;
   const colour = trace.isClient(from) || trace.isClient(to) ? "client" : `m${trace.events.label[sent] % 5}`;
   const description = `${trace.label(message)} from ${trace.name(from)} to ${trace.name(to)}${lost ? ", lost" : ""}`;
-  const angle = (along(routeOf(trace, message), 0.5).angle * 180) / Math.PI;
+  const path = routeOf(trace, message), angle = (along(path, 0.5).angle * 180) / Math.PI;
+  // In a narrow gap, a label would cover the cards beside it.
+  const middle = along(path, 0.5), isCramped = nodes.some(({ box }) => Math.abs(box.y - middle.y) < box.height / 2 && Math.abs(box.x - middle.x) < box.width / 2 + 24);
   const reach = Math.min(width / 2 / Math.abs(Math.cos((angle * Math.PI) / 180)), 11 / Math.abs(Math.sin((angle * Math.PI) / 180)));
   return svg(
     "g",
-    { class: `message ${lost ? "lost" : colour}`, "data-message": trace.label(message), "aria-label": description, ...selectable({ kind: "message", message }) },
+    { class: `message ${lost ? "lost" : colour} ${isCramped ? "unlabelled" : ""}`, "data-message": trace.label(message), "aria-label": description, ...selectable({ kind: "message", message }) },
     svg("title", {}, trace.viewer.clip(trace.viewer.textOf(sent), 300)),
     svg("circle", { r: 6 }),
     svg("path", { d: "M-3-6 9 0-3 6z", transform: `rotate(${angle.toFixed(1)}) translate(${reach.toFixed(1)} 0)` }),

@@ -1,51 +1,20 @@
-// The geometry of the cluster view: boxes on a ring, and the routes of the links between boxes.
+// The geometry of the cluster view: the routes of the links between boxes.
 
 /** @typedef {{x: number, y: number}} Point */
 /** @typedef {{width: number, height: number}} Size */
 /** @typedef {Point & Size} Box Its point is its centre. */
 /** @typedef {{start: Point, control: Point, end: Point}} Route A quadratic Bézier curve. */
 
-const RING_SAMPLES = 240, ROUTE_SAMPLES = 24;
-/** On a wide screen, the ring stays compact. */
-const ASPECT_MAX = 2.4;
+const ROUTE_SAMPLES = 24;
 /** The distances by which a route may bend around other boxes. */
 const BENDS = [24, 60, 120];
-
-/**
- * Places boxes clockwise from the left. Distances along the ring are measured in box sizes, so that
- * wide boxes overlap neither at the top nor at the sides.
- * @param {Size[]} sizes
- * @param {Size} area
- * @param {number} margin
- * @param {number} squareness The exponent of the superellipse: 2 is an ellipse, and more fills the corners.
- * @returns {Box[]}
- */
-export function ring(sizes, area, margin, squareness) {
-  const width = Math.max(...sizes.map((size) => size.width)), height = Math.max(...sizes.map((size) => size.height));
-  const reachX = Math.min(area.width, area.height * ASPECT_MAX) / 2 - margin, reachY = area.height / 2 - margin;
-  const points = Array.from({ length: RING_SAMPLES + 1 }, (_, index) => {
-    const angle = Math.PI * (1 + (2 * index) / RING_SAMPLES), x = Math.cos(angle), y = Math.sin(angle);
-    const norm = (Math.abs(x) ** squareness + Math.abs(y) ** squareness) ** (1 / squareness);
-    return { x: x / norm, y: y / norm };
-  });
-  const scaleX = Math.max(1, reachX - width / 2) / width, scaleY = Math.max(1, reachY - height / 2) / height;
-  let length = 0;
-  const distances = points.map(({ x, y }, index) => {
-    const before = points[index - 1] ?? points[0];
-    return (length += Math.max(Math.abs(x - before.x) * scaleX, Math.abs(y - before.y) * scaleY));
-  });
-  return sizes.map((size, index) => {
-    const { x, y } = points[distances.findIndex((distance) => distance + 1e-9 >= (length * index) / sizes.length)];
-    return { ...size, x: Math.round(area.width / 2 + x * (reachX - size.width / 2)), y: Math.round(area.height / 2 + y * (reachY - size.height / 2)) };
-  });
-}
 
 /**
  * @param {Box} a
  * @param {Box} b
  * @param {number} gap
  */
-export const areApart = (a, b, gap) => Math.abs(a.x - b.x) >= (a.width + b.width) / 2 + gap || Math.abs(a.y - b.y) >= (a.height + b.height) / 2 + gap;
+const areApart = (a, b, gap) => Math.abs(a.x - b.x) >= (a.width + b.width) / 2 + gap || Math.abs(a.y - b.y) >= (a.height + b.height) / 2 + gap;
 
 /**
  * Returns the point at which a ray from a box's centre leaves the box.

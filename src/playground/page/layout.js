@@ -1,8 +1,7 @@
 // Chooses the place and size of each box of the cluster view.
 //
-// The default is a ring, or two columns on a phone. `addLayout` puts another layout before it.
-
-import { areApart, ring } from "./geometry.js";
+// The default is a ring or a star in three columns, and two columns on a phone.
+// `addLayout` puts another layout before it.
 
 /** @import { Box, Size } from "./geometry.js" */
 /** @import { Trace } from "./trace.js" */
@@ -18,9 +17,10 @@ import { areApart, ring } from "./geometry.js";
 /** @typedef {(trace: Trace, area: Size, measure: Measure) => Placement | null} Layout Returns null to leave a run to the next layout. */
 
 const MARGIN = 8;
-const NARROW_WIDTH = 560;
-/** The least distance between two cards, which leaves room for a link. */
-const GAP = 44;
+const NARROW_WIDTH = 680;
+/** The least distances between two cards, which leave room for a link. */
+const GAP = 44, COLUMN_GAP = 70;
+const CARD_WIDTH_MAX = 260, PAIR_WIDTH_MAX = 360;
 /** With more boxes, cards shrink to a name and a role. */
 const DETAILED_BOXES_MAX = 14;
 const SMALL = { width: 96, height: 36 };
@@ -45,36 +45,75 @@ export function place(trace, area, measure) {
     if (placement) return placement;
   }
   const nodes = Array.from({ length: trace.nodes }, (_, node) => node);
-  const order = trace.endpoints.length > trace.nodes ? [trace.nodes, ...nodes] : nodes;
+  const all = trace.endpoints.length > trace.nodes ? [trace.nodes, ...nodes] : nodes;
+  const hub = area.width >= NARROW_WIDTH ? hubOf(trace, all) : undefined;
+  const order = hub === undefined ? all : [...all.filter((index) => index !== hub), hub];
   const sizesAt = (/** @type {number} */ width) => order.map((index) => ({ width, height: measure(index, width) }));
   let placement;
   if (order.length > DETAILED_BOXES_MAX) placement = inRows(order.map(() => SMALL), area, Math.floor(area.width / (SMALL.width + 24)), 24);
-  else if (area.width >= NARROW_WIDTH) placement = inRing(order.length, area, sizesAt);
-  else if (order.length <= 2) placement = inRows(sizesAt(Math.min(320, area.width - 2 * MARGIN)), area, 1, 2 * GAP);
-  else placement = inRows(sizesAt(Math.floor(area.width / 2 - MARGIN - 16)), area, 2, GAP);
+  else if (area.width >= NARROW_WIDTH) placement = inColumns(columnsOf(order.length, hub !== undefined), area, sizesAt);
+  else if (order.length <= 2) placement = inRows(sizesAt(Math.min(PAIR_WIDTH_MAX, area.width - 2 * MARGIN)), area, 1, 2 * GAP);
+  else placement = inRows(sizesAt(Math.min(CARD_WIDTH_MAX, Math.floor(area.width / 2 - MARGIN - 16))), area, 2, GAP);
   const { boxes, size } = placement;
   return { boxes: order.map((_, index) => boxes[order.indexOf(index)]), size };
 }
 
 /**
- * Finds the widest cards and the roundest ring that fit. If none does, the drawing grows downwards.
+ * Returns the node that all links but one end at, such as a coordinator or a broker.
+ * @param {Trace} trace
+ * @param {number[]} boxes
+ */
+function hubOf(trace, boxes) {
+  const pairs = new Map();
+  for (const message of trace.messages) {
+    const from = Math.min(message.from, trace.nodes), to = Math.min(message.to, trace.nodes);
+    pairs.set(Math.min(from, to) * boxes.length + Math.max(from, to), [from, to]);
+  }
+  const degree = (/** @type {number} */ index) => [...pairs.values()].filter((pair) => pair.includes(index)).length;
+  return boxes.find((index) => index < trace.nodes && degree(index) >= Math.max(3, pairs.size - 1) && boxes.length > 4);
+}
+
+/**
+ * Deals boxes to columns, clockwise from the left. A hub is the last box, and is alone in the middle.
  * @param {number} count
+ * @param {boolean} hasHub
+ * @returns {number[][]} Each column's boxes from top to bottom.
+ */
+function columnsOf(count, hasHub) {
+  /** @type {(from: number, to: number) => number[]} */
+  const range = (from, to) => Array.from({ length: to - from }, (_, index) => from + index);
+  if (count <= 3) return [[0], range(1, count)].filter((column) => column.length > 0);
+  const left = Math.floor((count - (hasHub ? 1 : 2)) / 2);
+  if (hasHub) return [range(0, left), [count - 1], range(left, count - 1)];
+  return [range(0, left).reverse(), [left, count - 1], range(left + 1, count - 1)];
+}
+
+/**
+ * Spreads columns over the area. In a ring, the outer ones are drawn in from the top and bottom.
+ * @param {number[][]} columns
  * @param {Size} area
  * @param {(width: number) => Size[]} sizesAt
  * @returns {Placement}
  */
-function inRing(count, area, sizesAt) {
-  const widths = [...(count <= 2 ? [340] : []), 250, 220, 190].filter((width) => 2 * (width + MARGIN) + GAP <= area.width);
-  const choices = widths.map(sizesAt);
-  for (let height = area.height; ; height += 20) {
-    for (const sizes of choices) {
-      for (const squareness of [2, 3, 6]) {
-        const size = { width: area.width, height }, boxes = ring(sizes, size, MARGIN, squareness);
-        const fits = sizes.every((box) => box.height + 2 * MARGIN <= height);
-        if (fits && boxes.every((a, i) => boxes.every((b, j) => i >= j || areApart(a, b, GAP)))) return { boxes, size };
-      }
+function inColumns(columns, area, sizesAt) {
+  const inner = Math.min(area.width - 2 * MARGIN, columns.length * 400), gaps = columns.length - 1;
+  const widthMax = columns.flat().length <= 2 ? PAIR_WIDTH_MAX : CARD_WIDTH_MAX;
+  const width = Math.floor(Math.min(widthMax, (inner - gaps * COLUMN_GAP) / columns.length)), sizes = sizesAt(width);
+  const filled = columns.map((column) => column.reduce((sum, index) => sum + sizes[index].height, 0));
+  const height = Math.max(area.height, ...columns.map((column, nth) => filled[nth] + ((column.length - 1) * GAP) / 2 + 2 * MARGIN));
+  /** @type {Box[]} */
+  const boxes = [];
+  columns.forEach((column, nth) => {
+    const free = height - 2 * MARGIN - filled[nth], between = column.length - 1, isOuter = nth !== 1 && columns[1]?.length === 2;
+    const gap = between && (isOuter ? Math.min(free / between, Math.max(GAP, free / (between + 1))) : free / between);
+    let top = MARGIN + (free - gap * between) / 2;
+    for (const index of column) {
+      const x = area.width / 2 + (gaps && ((nth - gaps / 2) * (inner - width)) / gaps);
+      boxes[index] = { ...sizes[index], x, y: top + sizes[index].height / 2 };
+      top += sizes[index].height + gap;
     }
-  }
+  });
+  return { boxes, size: { width: area.width, height } };
 }
 
 /**

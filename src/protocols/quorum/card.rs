@@ -1,16 +1,21 @@
 //! The playground's card of a replica or coordinator: its values, versions, hints and quorums.
 //!
-//! A cell is coloured by its value, so replicas that disagree about a key look different.
+//! ```text
+//!   coordinator   N=3 R=1 W=2 · 1/2 acks        replica   k0=5 version 2 · k1=7 hint for r3
+//! ```
+//!
+//! A cell is coloured by its value, so replicas that disagree about a key look different. The key that
+//! a replica stored last comes last.
 
-use super::{Quorum, versions::Versions};
+use super::{Quorum, Record, settings::Order, versions::Versions};
 use crate::{
-    base::debug_text::time_or_count,
+    base::{table::Table, time::Time},
     engine::api::card::{Card, CardCell, CardContext, Tone},
 };
 
 pub(super) fn of(node: &Quorum, context: &CardContext<'_, Quorum>) -> Card {
     let config = context.config();
-    let (r, w) = (config.r(), config.w());
+    let (r, w, order) = (config.r(), config.w(), config.order());
     let mut card = Card::new();
     if context.me().0 >= config.replicas() || config.coordinators == 0 {
         card = card.badge(format!("N={} R={r} W={w}", config.n), Tone::Plain);
@@ -23,29 +28,53 @@ pub(super) fn of(node: &Quorum, context: &CardContext<'_, Quorum>) -> Card {
         card = card.badge(format!("{acks}/{w} acks"), Tone::Active);
     }
     if context.me().0 >= config.replicas() {
-        return card;
+        let mut cells = Vec::new();
+        if let Some(query) = node.queries.values().last() {
+            for (replica, versions) in &query.responses {
+                cells.extend(
+                    siblings(query.key, versions, order)
+                        .map(|cell| cell.caption(context.name(*replica))),
+                );
+            }
+        }
+        return if cells.is_empty() { card } else { card.strip("replies", cells) };
     }
     let mut cells = Vec::new();
-    for (key, versions) in &node.data {
-        add_versions(&mut cells, *key, versions, None);
+    let mut positions: Table<u32, usize> = Table::new();
+    let mut keys: Vec<(u32, bool)> = Vec::new();
+    for (record, is_durable) in context.records() {
+        if let Record::Kept(key, _) = record {
+            positions.insert(*key, keys.len());
+            keys.push((*key, is_durable));
+        }
+    }
+    for (position, (key, is_durable)) in keys.into_iter().enumerate() {
+        if let Some(versions) =
+            node.data.get(&key).filter(|_| positions.get(&key) == Some(&position))
+        {
+            cells.extend(siblings(key, versions, order).map(|cell| cell.tentative(!is_durable)));
+        }
     }
     for ((home, key), versions) in &node.hints {
-        add_versions(&mut cells, *key, versions, Some(context.name(*home)));
+        let caption = format!("hint for {}", context.name(*home));
+        cells.extend(siblings(*key, versions, order).map(|cell| cell.caption(&caption)));
     }
     card.strip("stored values", cells)
 }
 
-/// Adds a cell per sibling. `home` names the replica that a hint is meant for.
-fn add_versions(cells: &mut Vec<CardCell>, key: u32, versions: &Versions, home: Option<&str>) {
-    for version in versions.iter() {
-        let caption = match home {
-            Some(home) => format!("hint for {home}"),
-            None => format!("v{}", time_or_count(version.tag.time)),
-        };
+/// Returns a cell per version of a key.
+fn siblings(key: u32, versions: &Versions, order: Order) -> impl Iterator<Item = CardCell> {
+    versions.iter().map(move |version| {
         let (text, tone) = match version.value {
             0 => (format!("k{key} deleted"), Tone::Muted),
             value => (format!("k{key}={value}"), Tone::Series(value as u32)),
         };
-        cells.push(CardCell::new(text).caption(caption).tone(tone).tentative(home.is_some()));
-    }
+        let caption = match order {
+            Order::Query | Order::VersionVectors => format!("version {}", version.tag.time),
+            Order::CoordinatorClock | Order::ClientClock => {
+                format!("at {}", Time::from_nanos(version.tag.time).as_seconds_text(4))
+            }
+        };
+        CardCell::new(text).caption(caption).tone(tone)
+    })
 }

@@ -1,5 +1,9 @@
 //! The playground's card of a server: its role, term, election timer and log.
 //!
+//! ```text
+//!   leader · term 3 · heartbeat in 12 ms        1 T1 · 2 T1 · 3 T3 ╎ 4 T3 ╎
+//! ```
+//!
 //! Entries are coloured by term, and dashed until this server knows that they are committed.
 
 use super::{Raft, Role, Timer, log::Command};

@@ -1,6 +1,10 @@
 //! The playground's card of a proxy or the server: open calls, retries and the queue.
 //!
-//! The server's queue shows the copies of one request together, and marks those past their deadline.
+//! ```text
+//!   proxy   retrying 76 of 116        server   queue 360 · 166 duplicates · 320 expired
+//! ```
+//!
+//! A request has expired if its deadline has passed on the server's clock.
 
 use super::{Proxy, RetryStorm, server::Server};
 use crate::{
@@ -42,11 +46,15 @@ fn proxy_card(proxy: &Proxy) -> Card {
 
 fn server_card(server: &Server, context: &Context<'_>) -> Card {
     let (now, pending) = (context.wall_clock(), server.pending_count());
-    let mut copies: Table<OpId, u32> = Table::new();
-    let mut expired = 0;
+    let mut operations: Table<OpId, ()> = Table::new();
+    let (mut expired, mut cells) = (0, Vec::new());
     for request in server.pending() {
-        *copies.entry_or_default(request.op) += 1;
-        expired += usize::from(request.until <= now);
+        operations.insert(request.op, ());
+        let is_expired = request.until <= now;
+        expired += usize::from(is_expired);
+        let (text, tone) =
+            if is_expired { ("expired", Tone::Bad) } else { ("in time", Tone::Good) };
+        cells.push(CardCell::new(text).caption(request.op.to_string()).tone(tone));
     }
     let (role, tone) = match pending {
         0 => ("idle", Tone::Plain),
@@ -55,16 +63,12 @@ fn server_card(server: &Server, context: &Context<'_>) -> Card {
     };
     let capacity = context.config().queue_max.map_or(FULL_BAR, u64::from);
     let mut card = Card::new().role(role, tone).gauge("queue", pending as u64, capacity, tone);
-    if pending > copies.len() {
-        card = card.badge(format!("{} duplicates", pending - copies.len()), Tone::Warning);
+    if pending > operations.len() {
+        card = card.badge(format!("{} duplicates", pending - operations.len()), Tone::Warning);
     }
     if expired > 0 {
         card = card.badge(format!("{expired} expired"), Tone::Bad);
     }
-    let cell = |(op, count): (&OpId, &u32)| {
-        let tone = if *count > 1 { Tone::Warning } else { Tone::Plain };
-        CardCell::new(format!("×{count}")).caption(op.to_string()).tone(tone)
-    };
-    // The page shows the last cells, and the oldest requests have the most copies.
-    card.strip("copies of each request", copies.iter().rev().map(cell).collect())
+    cells.reverse();
+    card.strip("oldest requests", cells)
 }

@@ -47,7 +47,7 @@ fn broker_card(broker: &Broker<Event>, config: &Config) -> Card {
         let (step, text, tone) = match event.what {
             StepEvent::Did(step) => (step, "done", Tone::Good),
             StepEvent::Failed(step) => (step, "failed", Tone::Bad),
-            StepEvent::Undid(step) => (step, "undone", Tone::Warning),
+            StepEvent::Undid(step) => (step, "aborted", Tone::Warning),
             StepEvent::Cancel(step) => (step, "cancel", Tone::Warning),
         };
         cells.push(CardCell::new(text).caption(config.step_name(step)).tone(tone));

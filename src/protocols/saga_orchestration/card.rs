@@ -1,5 +1,9 @@
 //! The playground's card of the orchestrator or a service: sagas, steps and compensations.
 //!
+//! ```text
+//!   saga 4 compensating        order done · inventory failed · payment undone · shipping not run
+//! ```
+//!
 //! The orchestrator shows the steps of its oldest unfinished saga, or else of its latest one.
 
 use super::{
@@ -12,10 +16,10 @@ use crate::{
     vocabulary::orders::saga_outcome_label,
 };
 
-pub(super) fn of(node: &SagaOrchestration) -> Card {
+pub(super) fn of(node: &SagaOrchestration, name: &str) -> Card {
     match node {
         SagaOrchestration::Orchestrator(orchestrator) => orchestrator_card(orchestrator),
-        SagaOrchestration::Service(service) => service_card(service),
+        SagaOrchestration::Service(service) => service_card(service, name),
     }
 }
 
@@ -48,7 +52,7 @@ fn orchestrator_card(node: &Orchestrator) -> Card {
     card.grid(&format!("steps of saga {}", saga.number), steps)
 }
 
-fn service_card(service: &ServiceState) -> Card {
+fn service_card(service: &ServiceState, name: &str) -> Card {
     let mut cells = Vec::new();
     for (saga, step, outcome) in service.step_outcomes() {
         let (text, tone) = match outcome {
@@ -57,7 +61,8 @@ fn service_card(service: &ServiceState) -> Card {
             StepOutcome::Undone => ("undone", Tone::Warning),
             StepOutcome::Tombstone => ("skipped", Tone::Muted),
         };
-        let cell = CardCell::new(format!("{step} {text}"));
+        let cell =
+            CardCell::new(if step == name { text.to_owned() } else { format!("{step} {text}") });
         cells.push(cell.caption(format!("saga {saga}")).tone(tone));
     }
     Card::new().strip("steps", cells)

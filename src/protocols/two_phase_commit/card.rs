@@ -43,7 +43,7 @@ fn add_coordinator(mut card: Card, node: &TwoPhaseCommit, context: &Context<'_>)
     if unacknowledged > 0 {
         card = card.badge(format!("{unacknowledged} unacknowledged"), Tone::Plain);
     }
-    card.strip("decisions", cells)
+    card.strip(if context.is_down() { "decisions on disk" } else { "decisions" }, cells)
 }
 
 fn add_participant(mut card: Card, node: &TwoPhaseCommit, context: &Context<'_>) -> Card {

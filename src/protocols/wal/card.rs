@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   up        4 · 5 ╎ 6 ╎ 7 ╎               6 and 7 are only in the page cache
-//!   crashed   4 · 5 · lost · 7              the sector of 7 survived, so the log is torn at 6
+//!   crashed   4 · 5 · lost · intact          the sector of 7 survived, so the log is torn at 6
 //! ```
 //!
 //! Durability is read from the disk, not from the node, which a lying sync can mislead.
@@ -13,9 +13,6 @@ use crate::{
     blocks::journal::{Entry, Survey},
     engine::api::card::{Card, CardCell, CardContext, Tone},
 };
-
-/// The longest run of missing records that is shown.
-const MISSING_MAX: u32 = 64;
 
 pub(super) fn of(node: &Wal, context: &CardContext<'_, Wal>) -> Card {
     let log = Survey::of(&context.disk().cached_files());
@@ -30,31 +27,39 @@ pub(super) fn of(node: &Wal, context: &CardContext<'_, Wal>) -> Card {
         let written = context.crashed_state().map_or(Lsn(0), |crashed| crashed.journal.last());
         card = add_damage(card, &mut cells, &log, written);
     }
+    card = card.field("durable up to", format!("record {}", durable.0));
     if !context.is_down() {
         let (role, tone) = role(&node.role);
-        card = card.role(role, tone);
+        let held = node.pending_responses.len();
+        card = card.role(role, tone).field("responses held back", held.to_string());
     }
-    card = card.field("log durable up to", format!("record {}", durable.0));
-    card = card.field("responses held back", node.pending_responses.len().to_string());
     card.strip("log (dashed: not synced)", cells)
 }
 
-/// Adds the records after the end of the readable log, up to the last one that was written.
+/// Adds the records after the end of the readable log, up to the last one that was written. A cell
+/// stands for a run of records that are all lost or all intact.
 fn add_damage(card: Card, cells: &mut Vec<CardCell>, log: &Survey, written: Lsn) -> Card {
-    let first = log.last.0 + 1;
-    let end = log.detached.iter().map(|entry| entry.lsn).fold(written, Lsn::max).0;
-    for lsn in first..=end.min(first + MISSING_MAX) {
-        cells.push(match log.detached.iter().find(|entry| entry.lsn.0 == lsn) {
-            Some(entry) => cell(entry).tone(Tone::Warning),
-            None => CardCell::new("lost").caption(lsn.to_string()).tone(Tone::Bad),
-        });
+    let gap = log.last.0 + 1;
+    let end = log.detached.iter().copied().fold(written, Lsn::max).0;
+    let is_intact = |lsn| log.detached.contains(&Lsn(lsn));
+    let mut first = gap;
+    for last in gap..=end {
+        if last < end && is_intact(last + 1) == is_intact(last) {
+            continue;
+        }
+        let (text, tone) =
+            if is_intact(last) { ("intact", Tone::Warning) } else { ("lost", Tone::Bad) };
+        let range = if first == last { last.to_string() } else { format!("{first}–{last}") };
+        cells.push(CardCell::new(text).caption(range).tone(tone));
+        first = last + 1;
     }
     if log.is_corrupt {
-        card.badge(format!("synced record {first} is corrupt"), Tone::Bad)
+        card.badge(format!("synced record {gap} is corrupt"), Tone::Bad)
     } else if !log.detached.is_empty() {
-        card.badge(format!("torn write: gap at record {first}"), Tone::Bad)
-    } else if first <= end {
-        card.badge(format!("lost from record {first} on"), Tone::Bad)
+        let card = card.badge(format!("torn write: gap at record {gap}"), Tone::Bad);
+        card.field("recovery discards", format!("{gap}–{end}"))
+    } else if gap <= end {
+        card.badge(format!("lost from record {gap} on"), Tone::Bad)
     } else {
         card
     }

@@ -1,0 +1,199 @@
+//! The nodes' cards: their roles against the recorded state, and what they show of known failures.
+//!
+//! ```text
+//!   shipped scenario ──step──▶ card's role ══ role in the state that `replay` prints
+//!   scenario, time ──cards──▶ badges and cells
+//! ```
+
+use super::{Server, requests::array, string};
+use crate::amount::amount;
+use serde_json::{Value, json};
+use splitbrain::{
+    base::{
+        ids::{NodeId, Seed},
+        text::source::EditedText,
+    },
+    engine::observe::{inspect::NodeView, trace::Recording},
+    scenario::{load::load, plan::Plan, registry::Registry},
+};
+use std::collections::BTreeSet;
+
+const MILLISECOND: u64 = 1_000_000;
+
+/// Returns the name and the protocol of every shipped scenario.
+fn shipped(server: &Server) -> Vec<(String, String)> {
+    let list = server.call(json!({ "type": "list" }));
+    let entry = |one: &Value| (string(&one["name"]), string(&one["protocol"]));
+    array(&list["scenarios"]).iter().map(entry).collect()
+}
+
+fn plan(server: &Server, name: &str) -> Plan {
+    let plan = load(&Registry::built_in(), "cards", &EditedText::new(server.open(name)));
+    plan.unwrap_or_else(|error| panic!("{name}: {:?}", error.mistakes))
+}
+
+/// Derives the role of a running node from the text of its state.
+fn recorded_role(protocol: &str, node: &str, view: &NodeView) -> Option<&'static str> {
+    let field = |name: &str| &view.state.iter().find(|(field, _)| field == name).unwrap().1;
+    let variant = || field("role").split('(').next().unwrap();
+    Some(match protocol {
+        "TwoPhaseCommit" => return (field("in_doubt") != "{}").then_some("in doubt"),
+        "RetryStorm" if node != "server" => return None,
+        "RetryStorm" if field("").contains("deadline") => "busy",
+        "RetryStorm" => "idle",
+        "PrimaryReplica" if node.starts_with('m') => "monitor",
+        _ => match (protocol, variant()) {
+            ("Raft", "Leader") => "leader",
+            ("Raft", "Follower") => "follower",
+            ("Raft", "PreCandidate") => "pre-candidate",
+            (_, "Candidate") => "candidate",
+            (_, "Leader" | "Primary") => "primary",
+            (_, "Follower") => "replica",
+            (_, "AwaitingLease") => "awaiting lease",
+            (_, "Standby") => "standby",
+            (_, "Promoted") => "promoted",
+            (_, "Deposed") => "deposed",
+            (_, "RecoveryFailed") => "recovery failed",
+            unknown => panic!("{unknown:?}"),
+        },
+    })
+}
+
+#[test]
+fn each_role_matches_the_recorded_state_after_every_event() {
+    let server = Server::start(&[]);
+    let protocols = ["Raft", "PrimaryReplica", "Wal", "TwoPhaseCommit", "RetryStorm"];
+    let mut seen = BTreeSet::new();
+    for (name, protocol) in shipped(&server) {
+        if !protocols.contains(&protocol.as_str()) {
+            continue;
+        }
+        let plan = plan(&server, &name);
+        let mut simulation = plan.configured.simulation(plan.setup.clone());
+        simulation.reset(Seed(1), Recording::Full);
+        let mut checked = 0;
+        for _ in 0..amount(40, 400, usize::MAX) {
+            let entries = &simulation.entries()[checked..];
+            let actors: BTreeSet<u16> = entries.iter().map(|entry| entry.who.0).collect();
+            checked += entries.len();
+            for (node, id) in plan.catalog.nodes.iter().zip(0..) {
+                if !actors.contains(&id) {
+                    continue;
+                }
+                let view = simulation.glance(NodeId(id));
+                let card = simulation.card(NodeId(id)).unwrap();
+                if view.state.is_empty() {
+                    continue; // The node is down.
+                }
+                let role = recorded_role(&protocol, node, &view);
+                let shown = card.role_name().map(|role| role.replace("overloaded", "busy"));
+                assert_eq!(shown.as_deref(), role, "{name}: {node} after event {checked}");
+                seen.extend(role);
+            }
+            if !simulation.step() {
+                break;
+            }
+        }
+    }
+    let roles = ["leader", "candidate", "follower", "primary", "replica", "standby", "in doubt"];
+    assert!(roles.iter().chain(&["busy", "idle"]).all(|role| seen.contains(role)), "{seen:?}");
+}
+
+#[test]
+fn every_protocol_has_cards_without_debug_syntax() {
+    let server = Server::start(&[]);
+    let mut scenarios = shipped(&server);
+    if amount(true, true, false) {
+        let mut protocols = BTreeSet::new();
+        scenarios.retain(|(_, protocol)| protocols.insert(protocol.clone()));
+    }
+    for (name, protocol) in scenarios.iter().filter(|(_, protocol)| protocol != "Process") {
+        let request = json!({ "type": "cards", "text": server.open(name), "event": 600 });
+        let response = server.call(request);
+        let (_clients, nodes) = array(&response["cards"]).split_last().unwrap();
+        assert_eq!(nodes.len(), plan(&server, name).catalog.nodes.len(), "{name}");
+        for field in nodes.iter().flat_map(|card| array(&card["fields"])) {
+            let text = format!("{} {}", string(&field[0]), string(&field[1]));
+            let has_syntax = ["{", "[", "Some(", "None"].iter().any(|part| text.contains(part));
+            assert!(protocol == "System" || !has_syntax, "{name}: {text}");
+        }
+    }
+}
+
+/// Returns the cards after the last event up to a time.
+fn cards_at(server: &Server, text: &str, millisecond: u64) -> Value {
+    let run = server.run(text);
+    let (mut now, events) = (0, &run["page"]["events"]);
+    let happened = array(&events["at"]).iter().take_while(|gap| {
+        now += gap.as_u64().unwrap();
+        now <= millisecond * MILLISECOND
+    });
+    let event = events["first"].as_u64().unwrap() + happened.count() as u64 - 1;
+    server.call(json!({ "type": "cards", "text": text, "event": event }))["cards"].take()
+}
+
+fn texts(items: &Value) -> Vec<String> {
+    array(items).iter().map(|item| string(&item["text"])).collect()
+}
+
+#[test]
+fn a_deposed_leader_and_its_successor_are_both_leaders() {
+    let server = Server::start(&[]);
+    let cards = cards_at(&server, &server.open("raft/deposed_leader_reads"), 230);
+    let summary = |node: usize| {
+        format!("{} {}", string(&cards[node]["role"]["text"]), texts(&cards[node]["badges"])[0])
+    };
+    assert_eq!([0, 1, 2].map(summary), ["leader term 1", "leader term 2", "follower term 2"]);
+}
+
+#[test]
+fn a_blocked_commit_shows_prepared_participants_and_no_decision() {
+    let server = Server::start(&[]);
+    let text = server.open("two_phase_commit/coordinator_dies_in_the_window");
+    let cards = cards_at(&server, &text, 450);
+    let state = |node: usize| {
+        let mut cells = array(&cards[node]["strips"][0]["cells"]).iter();
+        cells.find(|cell| cell["caption"] == "t15").map(|cell| string(&cell["text"]))
+    };
+    assert_eq!(state(0), None);
+    assert!((1..=3).all(|node| state(node).as_deref() == Some("prepared")), "{cards}");
+    assert!((1..=3).any(|node| texts(&cards[node]["strips"][1]["cells"]) == ["by t15"]));
+}
+
+#[test]
+fn a_torn_log_shows_its_gap_until_recovery() {
+    let server = Server::start(&[]);
+    let text = server.open("wal/a_torn_tail_is_cut");
+    let crashed = &cards_at(&server, &text, 65)[0];
+    assert!(texts(&crashed["badges"])[0].starts_with("torn write"), "{crashed}");
+    let cells = texts(&crashed["strips"][0]["cells"]);
+    assert!(cells.contains(&"lost".to_owned()) && cells.last().unwrap() != "lost", "{cells:?}");
+    let recovered = &cards_at(&server, &text, 90)[0];
+    assert!(!texts(&recovered["strips"][0]["cells"]).contains(&"lost".to_owned()));
+}
+
+#[test]
+fn a_retry_storm_shows_a_long_queue_of_duplicates() {
+    let server = Server::start(&[]);
+    let text = server.open("retry_storm/the_outage_ends_and_the_storm_stays");
+    let (calm, storm) = (&cards_at(&server, &text, 900)[2], &cards_at(&server, &text, 6_000)[2]);
+    assert!(calm["gauge"]["value"].as_u64().unwrap() < 20, "{calm}");
+    assert!(storm["gauge"]["value"].as_u64().unwrap() > 200, "{storm}");
+    assert_eq!(storm["role"]["text"], "overloaded");
+    assert!(texts(&storm["badges"])[0].ends_with("duplicates"), "{storm}");
+}
+
+#[test]
+fn a_state_is_a_tree_of_words() {
+    let server = Server::start(&[]);
+    let text = server.open("raft/deposed_leader_reads");
+    let response =
+        server.call(json!({ "type": "inspect", "text": text, "event": 100, "node": "n0" }));
+    let part = |outline: &Value, name: &str| {
+        array(&outline["parts"]).iter().find(|part| part["name"] == name).unwrap().clone()
+    };
+    assert_eq!(part(&response["state"], "voted for")["value"], "n0");
+    let role = part(&response["state"], "role");
+    assert_eq!(role["value"], "leader");
+    assert_eq!(part(&part(&part(&role, "followers"), "n1"), "match index")["value"], "1");
+}
