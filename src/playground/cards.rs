@@ -112,7 +112,7 @@ fn clients_card(history: &[HistoryEntry], catalog: &Catalog) -> Card {
     if waiting > 0 {
         card = card.role(format!("{waiting} waiting"), Tone::Plain);
     }
-    if timeouts > 0 {
+    if timeouts > 0 && history.len() > LISTED_REQUESTS {
         card = card.badge(format!("{timeouts} of last {finished} timed out"), Tone::Bad);
     }
     for entry in &history[history.len().saturating_sub(LISTED_REQUESTS)..] {

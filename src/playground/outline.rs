@@ -11,7 +11,7 @@
 //! Limits: `Debug` does not tell a struct's name from a variant's, so both appear as a value.
 
 use crate::{
-    base::text::sanitize::sanitize,
+    base::text::{plural::plural, sanitize::sanitize},
     engine::{
         api::card::Card,
         observe::readable::{literal_length, readable},
@@ -100,10 +100,8 @@ impl Outline {
     fn summarize<'a>(&'a self, depth: usize, fields: &mut Vec<(usize, &'a str, String)>) {
         let value = match self.count {
             Some(0) => return,
-            Some(count) => self.spelled().unwrap_or_else(|| match count {
-                1 => "1 entry".to_owned(),
-                _ => format!("{count} entries"),
-            }),
+            Some(1) if self.parts[0].is_struct() => return self.parts[0].summarize(depth, fields),
+            Some(count) => self.spelled().unwrap_or_else(|| plural(count, "item")),
             None if self.is_struct() => {
                 return self.parts.iter().for_each(|part| part.summarize(depth + 1, fields));
             }

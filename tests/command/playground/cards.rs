@@ -121,15 +121,16 @@ fn every_protocol_has_cards_without_debug_syntax() {
 }
 
 /// Returns the cards after the last event up to a time.
-fn cards_at(server: &Server, text: &str, millisecond: u64) -> Value {
-    let run = server.run(text);
+fn cards_at(server: &Server, text: &str, seed: &str, millisecond: u64) -> Value {
+    let run = server.call(json!({ "type": "run", "text": text, "seed": seed }))["run"].take();
     let (mut now, events) = (0, &run["page"]["events"]);
     let happened = array(&events["at"]).iter().take_while(|gap| {
         now += gap.as_u64().unwrap();
         now <= millisecond * MILLISECOND
     });
     let event = events["first"].as_u64().unwrap() + happened.count() as u64 - 1;
-    server.call(json!({ "type": "cards", "text": text, "event": event }))["cards"].take()
+    server.call(json!({ "type": "cards", "text": text, "seed": seed, "event": event }))["cards"]
+        .take()
 }
 
 fn texts(items: &Value) -> Vec<String> {
@@ -139,7 +140,7 @@ fn texts(items: &Value) -> Vec<String> {
 #[test]
 fn a_deposed_leader_and_its_successor_are_both_leaders() {
     let server = Server::start(&[]);
-    let cards = cards_at(&server, &server.open("raft/deposed_leader_reads"), 230);
+    let cards = cards_at(&server, &server.open("raft/deposed_leader_reads"), "1", 230);
     let summary = |node: usize| {
         format!("{} {}", string(&cards[node]["role"]["text"]), texts(&cards[node]["badges"])[0])
     };
@@ -150,7 +151,7 @@ fn a_deposed_leader_and_its_successor_are_both_leaders() {
 fn a_blocked_commit_shows_prepared_participants_and_no_decision() {
     let server = Server::start(&[]);
     let text = server.open("two_phase_commit/coordinator_dies_in_the_window");
-    let cards = cards_at(&server, &text, 450);
+    let cards = cards_at(&server, &text, "1", 450);
     let state = |node: usize| {
         let mut cells = array(&cards[node]["strips"][0]["cells"]).iter();
         cells.find(|cell| cell["caption"] == "t15").map(|cell| string(&cell["text"]))
@@ -164,19 +165,43 @@ fn a_blocked_commit_shows_prepared_participants_and_no_decision() {
 fn a_torn_log_shows_its_gap_until_recovery() {
     let server = Server::start(&[]);
     let text = server.open("wal/a_torn_tail_is_cut");
-    let crashed = &cards_at(&server, &text, 65)[0];
+    let crashed = &cards_at(&server, &text, "5", 65)[0];
     assert!(texts(&crashed["badges"])[0].starts_with("torn write"), "{crashed}");
     let cells = texts(&crashed["strips"][0]["cells"]);
-    assert!(cells.contains(&"lost".to_owned()) && cells.last().unwrap() != "lost", "{cells:?}");
-    let recovered = &cards_at(&server, &text, 90)[0];
+    assert!(cells.ends_with(&["lost", "intact"].map(str::to_owned)), "{cells:?}");
+    let recovered = &cards_at(&server, &text, "5", 90)[0];
     assert!(!texts(&recovered["strips"][0]["cells"]).contains(&"lost".to_owned()));
+}
+
+#[test]
+fn a_stale_read_shows_beside_the_newer_value() {
+    let server = Server::start(&[]);
+    let cards = cards_at(&server, &server.open("quorum/wiped_disk_breaks_intersection"), "1", 850);
+    let values = [0, 1, 2].map(|node| texts(&cards[node]["strips"][0]["cells"]).concat());
+    assert_eq!(values, ["k0=1", "k0=2", "k0=1"]);
+    assert_eq!(cards[5]["fields"][2], json!(["read key 0", "returned 1"]));
+}
+
+#[test]
+fn both_sagas_show_a_failed_step_and_its_compensations() {
+    let server = Server::start(&[]);
+    let at_end = |name| cards_at(&server, &server.open(name), "1", 3_000);
+    let last = |strip: &Value| texts(&strip["cells"]).pop().unwrap();
+    let strips = &at_end("saga_orchestration/backward_recovery")[0]["strips"];
+    assert_eq!(last(&strips[0]), "compensated");
+    assert_eq!(texts(&strips[1]["cells"]), ["undone", "failed", "undone", "not run", "not run"]);
+    let cards = at_end("saga_choreography/compensation");
+    let steps = [0, 1, 2, 3].map(|node| last(&cards[node]["strips"][0]));
+    assert_eq!(steps, ["undone", "failed", "undone", "skipped"]);
+    assert_eq!(last(&cards[0]["strips"][1]), "compensated");
 }
 
 #[test]
 fn a_retry_storm_shows_a_long_queue_of_duplicates() {
     let server = Server::start(&[]);
     let text = server.open("retry_storm/the_outage_ends_and_the_storm_stays");
-    let (calm, storm) = (&cards_at(&server, &text, 900)[2], &cards_at(&server, &text, 6_000)[2]);
+    let (calm, storm) =
+        (&cards_at(&server, &text, "1", 900)[2], &cards_at(&server, &text, "1", 6_000)[2]);
     assert!(calm["gauge"]["value"].as_u64().unwrap() < 20, "{calm}");
     assert!(storm["gauge"]["value"].as_u64().unwrap() > 200, "{storm}");
     assert_eq!(storm["role"]["text"], "overloaded");
