@@ -158,7 +158,7 @@ fn a_blocked_commit_shows_prepared_participants_and_no_decision() {
     };
     assert_eq!(state(0), None);
     assert!((1..=3).all(|node| state(node).as_deref() == Some("prepared")), "{cards}");
-    assert!((1..=3).any(|node| texts(&cards[node]["strips"][1]["cells"]) == ["by t15"]));
+    assert_eq!(texts(&cards[1]["strips"][1]["cells"]), ["by t15", "by t15"]);
 }
 
 #[test]
