@@ -58,15 +58,16 @@ pub(super) struct InspectRequest {
 
 pub(super) fn cards(backend: &Backend<'_>, request: &CardsRequest) -> Result<String, String> {
     let plan = backend.plan(&request.subject)?;
-    let simulation = rerun(&plan, request)?;
+    let (initial, simulation) = (start(&plan, request), rerun(&plan, request)?);
     let names = &plan.catalog.nodes;
     let card = |node| {
         simulation.card(node).unwrap_or_else(|| {
-            let state = simulation.marked_state(node);
-            let card = state.map(|state| default_card(&Outline::of(&state, names)));
+            let read = |state: Option<String>| Outline::of(&state.unwrap_or_default(), names);
+            let (now, first) = (simulation.marked_state(node), initial.marked_state(node));
+            let card = default_card(&read(now), &read(first));
             match simulation.gauges(node).inbox {
-                0 => card.unwrap_or_default(),
-                inbox => card.unwrap_or_default().badge(format!("{inbox} queued"), Tone::Warning),
+                0 => card,
+                inbox => card.badge(format!("{inbox} queued"), Tone::Warning),
             }
         })
     };
@@ -86,9 +87,15 @@ pub(super) fn inspect(backend: &Backend<'_>, request: &InspectRequest) -> Result
     Ok(json!({ "fields": snapshot_fields(&view), "state": state }))
 }
 
-fn rerun(plan: &Plan, request: &CardsRequest) -> Result<Box<dyn Simulation>, String> {
+/// Returns the simulation after its nodes have booted.
+fn start(plan: &Plan, request: &CardsRequest) -> Box<dyn Simulation> {
     let mut simulation = plan.configured.simulation(plan.setup.clone());
     simulation.reset(request.subject.seed.0, Recording::HashOnly);
+    simulation
+}
+
+fn rerun(plan: &Plan, request: &CardsRequest) -> Result<Box<dyn Simulation>, String> {
+    let mut simulation = start(plan, request);
     while simulation.trace().latest().0 < request.event && simulation.step() {
         poll(simulation.counters().events);
         if simulation.trace().latest().0 as usize > RUN_LIMIT.entries {

@@ -129,10 +129,13 @@ impl Outline {
     }
 }
 
-/// Summarizes a state by its outermost fields that are not empty.
-pub(super) fn default_card(state: &Outline) -> Card {
-    let mut fields = Vec::new();
+/// Summarizes a state by its outermost fields that are not empty. Fields that still have their
+/// `initial` value are left out, because most are settings.
+pub(super) fn default_card(state: &Outline, initial: &Outline) -> Card {
+    let (mut fields, mut initial_fields) = (Vec::new(), Vec::new());
     state.summarize(0, &mut fields);
+    initial.summarize(0, &mut initial_fields);
+    fields.retain(|field| !initial_fields.contains(field));
     let (mut card, mut shown) = (Card::new(), Vec::new());
     for level in 0..=DEPTH_MAX {
         for (_, name, value) in fields.iter().filter(|(depth, ..)| *depth == level) {
