@@ -24,6 +24,8 @@ mod driver;
 mod hostile;
 #[path = "browser/playground.rs"]
 mod playground;
+#[path = "browser/playground_exercises.rs"]
+mod playground_exercises;
 #[path = "browser/playground_page.rs"]
 mod playground_page;
 

@@ -3,6 +3,7 @@
 //   a scenario's name in the text ──▶ a link
 //   a command with a scenario     ──▶ a link below the block, with the command's seed
 //   a protocol's chapter          ──▶ a list of all its scenarios, below the title
+//   an exercise's page            ──▶ a link to the exercise, below the title
 //
 // build.sh adds this script to the book, so a book without the playground has no dead links.
 
@@ -70,10 +71,20 @@
     main?.querySelector("h1")?.after(details);
   }
 
+  function linkExercise() {
+    const exercise = location.pathname.match(/\/course\/\d+_(\w+)(\.html)?$/)?.[1];
+    if (!exercise) return;
+    const note = document.createElement("p"), anchor = note.appendChild(document.createElement("a"));
+    anchor.href = new URL(`index.html#exercise=${exercise}`, playground).href;
+    anchor.append("Solve this exercise in the playground");
+    main?.querySelector("h1")?.after(note);
+  }
+
   for (const code of main.querySelectorAll("code")) {
     const run = code.closest("pre, a") ? undefined : parse(code.textContent ?? "");
     if (run) code.replaceWith(link(run.scenario, run.seed, code.cloneNode(true)));
   }
   main.querySelectorAll("pre").forEach(linkCommands);
   listScenarios();
+  linkExercise();
 })();

@@ -40,7 +40,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
 };
-use support::program::{ProgramArguments, ProgramLauncher};
+use support::program::{HostFailure, ProgramArguments, ProgramLauncher};
 
 /// A deterministic simulator of distributed systems: reproduce any failure from scenario@seed.
 #[derive(Debug, Parser)]
@@ -236,11 +236,11 @@ fn execute(
         return environment.usage_error("this command does not run a program: remove --program");
     }
     let is_work = is_long_running(&command) && !matches!(command, Command::Play(_));
-    let run = || support::panics::catch_panic(|| dispatch(environment, command));
+    let run = || support::panics::catch_panic(|| dispatch(environment, command, launcher));
     let result = if is_work { support::unoptimized::note_if_slow(environment, run) } else { run() };
     let code = match result {
         Ok(code) => code,
-        Err(_) if launcher.is_some_and(ProgramLauncher::is_aborted) => exit::Code::NotAsExpected,
+        Err(_) if launcher.is_some_and(ProgramLauncher::is_aborted) => exit::Code::Inconclusive,
         // Ctrl-C while a program starts cancels loading, which is outside any run.
         Err(panic) if panic == CANCELLED_MESSAGE => exit::Code::Interrupted,
         Err(panic) => environment.report_internal_error(&panic),
@@ -252,7 +252,13 @@ fn execute(
     if let Some(message) = error {
         environment.eprint(&format!("error: {message}\n"));
         environment.ci.add_error(None, message);
-        return exit::Code::NotAsExpected;
+        // A child that fails to start after another has started says nothing about the program.
+        return match launcher.and_then(ProgramLauncher::host_failure) {
+            Some(HostFailure::Start) if code != exit::Code::NotAsExpected => {
+                exit::Code::Inconclusive
+            }
+            _ => exit::Code::NotAsExpected,
+        };
     }
     match support::threads::is_interrupted() {
         true => code.most_severe(exit::Code::Interrupted),
@@ -263,7 +269,10 @@ fn execute(
 /// Returns whether a command accepts `--program`. `merge` only repeats it in suggested commands.
 fn takes_program(command: &Command) -> bool {
     use Command::{Completions, Exercise, Explain, Judge, List, New};
-    !matches!(command, Completions(_) | Exercise(_) | Explain(_) | Judge(_) | List(_) | New(_))
+    if let Exercise(arguments) = command {
+        return arguments.runs_program();
+    }
+    !matches!(command, Completions(_) | Explain(_) | Judge(_) | List(_) | New(_))
 }
 
 /// Returns whether a command may run for a long time and reports partial results on Ctrl-C.
@@ -276,7 +285,11 @@ fn is_long_running(command: &Command) -> bool {
     }
 }
 
-fn dispatch(environment: &Environment<'_>, command: Command) -> exit::Code {
+fn dispatch(
+    environment: &Environment<'_>,
+    command: Command,
+    launcher: Option<&ProgramLauncher>,
+) -> exit::Code {
     if is_long_running(&command) {
         support::threads::install_signal_handlers();
     }
@@ -299,7 +312,9 @@ fn dispatch(environment: &Environment<'_>, command: Command) -> exit::Code {
         Command::Events(arguments) => commands::events::events(environment, &arguments),
         Command::List(arguments) => commands::list::list(environment, &arguments),
         Command::Explain(arguments) => commands::explain::explain(environment, &arguments),
-        Command::Exercise(arguments) => commands::exercise::exercise(environment, &arguments),
+        Command::Exercise(arguments) => {
+            commands::exercise::exercise(environment, &arguments, launcher)
+        }
         Command::New(arguments) => commands::new::new(environment, &arguments),
         Command::Completions(arguments) => {
             commands::completions::completions(environment, &arguments)

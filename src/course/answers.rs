@@ -84,6 +84,14 @@ fn incorrect(message: String) -> (ClaimStatus, String) {
     (ClaimStatus::Broken, message)
 }
 
+/// Returns the choice that `answer` names. Case, spaces, `_` and `-` are ignored if only one fits.
+fn find_choice<'c>(choices: &'c [String], answer: &str) -> Option<&'c str> {
+    let normalize = |text: &str| text.replace(['_', '-', ' '], "").to_lowercase();
+    let mut similar = choices.iter().filter(|choice| normalize(choice) == normalize(answer));
+    let only_similar = similar.next().filter(|_| similar.next().is_none());
+    choices.iter().find(|choice| *choice == answer).or(only_similar).map(String::as_str)
+}
+
 impl AnswerChecker<'_> {
     fn check(&self, answer: &str) -> AnswerResult {
         match &self.question.right {
@@ -111,12 +119,12 @@ impl AnswerChecker<'_> {
         correct: &str,
     ) -> (ClaimStatus, String) {
         let field = &self.question.field;
-        if !choices.iter().any(|choice| choice == answer) {
+        let Some(answer) = find_choice(choices, answer) else {
             return incorrect(format!(
                 "{field}: `{answer}` is not a choice; write one of {}",
                 choices.join(", ")
             ));
-        }
+        };
         if answer != correct {
             return incorrect(format!("{field}: {answer} is incorrect: {}", self.question.asks));
         }

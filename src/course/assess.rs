@@ -57,6 +57,16 @@ impl Frequency {
     }
 }
 
+/// Returns the number of runs in which [`assess`] checks a correct answer without salted seeds.
+pub(crate) fn run_count(part: Part<'_>) -> u64 {
+    match part {
+        Part::Answers(part) => part.questions.len() as u64,
+        Part::Scenario(part) => {
+            (part.seeds + REFERENCE_SEED_COUNT) * (part.perturb.len() as u64 + 1)
+        }
+    }
+}
+
 /// Checks the student's `text` for one part with the visible, reference and `salted` seeds.
 ///
 /// # Errors

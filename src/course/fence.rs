@@ -6,14 +6,15 @@
 //!   fence    faults.window.when            forbidden edit: faults.window.do.down
 //! ```
 //!
-//! Files are compared as syntax trees, so whitespace, comments, trailing commas and field order are
-//! ignored. Without it, deleting the fault would solve any exercise. A denylist would leave new
-//! scenario fields editable by accident.
+//! Files are compared as syntax trees, so whitespace, comments, trailing commas and the order of
+//! fields and map entries are ignored. Without the fence, deleting the fault would solve any
+//! exercise. A denylist would leave new scenario fields editable by accident.
 //!
 //! Limits: numbers are compared as text, so `1_000` differs from `1000`.
 
 use crate::base::{
     quantity::{Offset, Probability, Rate},
+    text::decode::decode,
     text::source::{Span, SyntaxKind, SyntaxNode, SyntaxTree},
     time::Duration,
 };
@@ -43,6 +44,22 @@ pub fn forbidden_edits(
     let mut diff = TreeDiff { starter_text, text, fence, edits: Vec::new() };
     diff.compare(&start.root, &tree.root, "");
     diff.edits
+}
+
+/// Returns the `Emit` actions that imitate an event of the simulator: a client's request or response,
+/// or a component's event such as `fraud.check`. An editable handler could deceive a rule with one.
+pub(super) fn forged_events<'n>(node: &'n SyntaxNode, text: &str) -> Vec<&'n SyntaxNode> {
+    let is_reserved = |name: String| matches!(&*name, "request" | "response") || name.contains('.');
+    match (node.name(text), node.items()) {
+        (Some("Emit"), [name]) if decode(text, name.span).is_ok_and(is_reserved) => vec![node],
+        _ => node.children().into_iter().flat_map(|child| forged_events(child, text)).collect(),
+    }
+}
+
+type MapEntry = (SyntaxNode, SyntaxNode);
+
+fn key_name<'t>(key: &SyntaxNode, text: &'t str) -> &'t str {
+    key.string(text).unwrap_or(key.text(text))
 }
 
 struct TreeDiff<'a> {
@@ -77,7 +94,12 @@ impl TreeDiff<'_> {
             | (SyntaxKind::Tuple(original_items), SyntaxKind::Tuple(submitted_items)) => {
                 self.compare_items(original_items, original, submitted_items, submitted, path);
             }
-            _ if original.text(self.starter_text) == submitted.text(self.text) => {}
+            (SyntaxKind::Map(original_entries), SyntaxKind::Map(submitted_entries)) => {
+                self.compare_entries(original_entries, submitted_entries, submitted, path);
+            }
+            // An editor may change the line endings within a multi-line string.
+            _ if original.text(self.starter_text).lines().eq(submitted.text(self.text).lines()) => {
+            }
             _ if is_same_quantity(
                 original.string(self.starter_text),
                 submitted.string(self.text),
@@ -101,6 +123,39 @@ impl TreeDiff<'_> {
             let path = join_path(path, name);
             if original.field(self.starter_text, name).is_none() && !self.is_editable(&path) {
                 self.report(&path, field.name, "");
+            }
+        }
+    }
+
+    /// Compares the entries of two maps by key.
+    fn compare_entries(
+        &mut self,
+        original_entries: &[MapEntry],
+        submitted_entries: &[MapEntry],
+        submitted: &SyntaxNode,
+        path: &str,
+    ) {
+        let (starter_text, text) = (self.starter_text, self.text);
+        for (key, value) in original_entries {
+            let name = key_name(key, starter_text);
+            let path = join_path(path, name);
+            match submitted_entries.iter().find(|(key, _)| key_name(key, text) == name) {
+                Some((_, submitted_value)) => self.compare(value, submitted_value, &path),
+                None if self.is_editable(&path) => {}
+                None => self.report(&path, submitted.anchor(), value.text(starter_text)),
+            }
+        }
+        for (index, (key, _)) in submitted_entries.iter().enumerate() {
+            let name = key_name(key, text);
+            let has_key = |entries: &[MapEntry], text| {
+                entries.iter().any(|(key, _)| key_name(key, text) == name)
+            };
+            let path = join_path(path, name);
+            // A key with a separator could spell the path of an editable value elsewhere.
+            let may_add = self.is_editable(&path) && !name.contains(['.', '[']);
+            let is_repeated = has_key(&submitted_entries[..index], text);
+            if is_repeated || !(may_add || has_key(original_entries, starter_text)) {
+                self.report(&path, key.span, "");
             }
         }
     }

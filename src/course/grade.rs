@@ -15,7 +15,7 @@ use super::{
 use crate::{
     base::text::diagnostic::position,
     scenario::load::LoadError,
-    search::summary::{override_flag, shell_quote, shell_quote_path},
+    search::summary::{override_flag, program_flags, shell_quote, shell_quote_path},
 };
 use serde_json::{Value, json};
 use std::fmt::Write;
@@ -35,33 +35,42 @@ pub struct ExerciseGrade<'a> {
 /// Returns a part's score, outcome and a one-line explanation.
 pub fn part_grade([visible, held_out]: &[PartReport; 2]) -> (u32, PartOutcome, String) {
     let decisive = if visible.outcome == PartOutcome::Passed { held_out } else { visible };
-    let line = match decisive.first_broken() {
-        Some((result, [])) => result.says.clone(),
-        Some((result, sets)) => {
-            let sets: Vec<String> =
-                sets.iter().map(|(path, value)| format!("{path}={value}")).collect();
-            format!("{} (with {})", result.says, sets.join(", "))
+    (decisive.score(), decisive.outcome, decisive.reason())
+}
+
+impl PartReport {
+    /// Explains the outcome in one line: the first unmet claim, the refusal, or else the goal.
+    pub(crate) fn reason(&self) -> String {
+        match self.first_broken() {
+            Some((result, [])) => result.says.clone(),
+            Some((result, sets)) => {
+                let sets: Vec<String> =
+                    sets.iter().map(|(path, value)| format!("{path}={value}")).collect();
+                format!("{} (with {})", result.says, sets.join(", "))
+            }
+            None => match &self.refusal {
+                Some(RejectionReason::Mistakes(error)) => first_error(error),
+                Some(RejectionReason::Fence(lines)) => lines.join("; "),
+                None => self.goal.clone(),
+            },
         }
-        None => match &decisive.refusal {
-            Some(RejectionReason::Mistakes(error)) => first_error(error),
-            Some(RejectionReason::Fence(lines)) => lines.join("; "),
-            None => visible.goal.clone(),
-        },
-    };
-    (decisive.score(), decisive.outcome, line)
+    }
 }
 
 /// Returns a command that reproduces a part's failure when run in the student's course folder.
 /// A wrong prediction, a rejected file or a metric over all seeds has no single failing seed.
 pub(crate) fn reproduce_command(exercise: &Exercise, reports: &[PartReport; 2]) -> Option<String> {
-    let failed = reports.iter().find(|one| one.outcome != PartOutcome::Passed && !one.is_open())?;
+    let failed = reports.iter().find(|one| one.outcome != PartOutcome::Passed)?;
     let seed = failed.first_broken().and_then(|(result, sets)| Some((result.seed?, sets)));
     let Some((seed, sets)) = seed else {
-        return Some(format!("splitbrain exercise verify {}", shell_quote(&exercise.id)));
+        return (!failed.is_open()).then(|| match exercise.is_lab() {
+            true => format!("splitbrain sweep {}{}", failed.file, program_flags()),
+            false => format!("splitbrain exercise verify {}", shell_quote(&exercise.id)),
+        });
     };
-    let path = shell_quote_path(&format!("{}/{}", exercise.folder, failed.file));
+    let path = shell_quote_path(&exercise.path(&failed.file));
     let flags: String = sets.iter().map(|set| override_flag("--set", set)).collect();
-    Some(format!("splitbrain run {path} --seed {seed}{flags}"))
+    Some(format!("splitbrain run {path} --seed {seed}{flags}{}", program_flags()))
 }
 
 /// Returns a part's explanation, followed by the command that reproduces a failure.
@@ -127,6 +136,7 @@ fn exercise_json(graded: &ExerciseGrade<'_>) -> Value {
             "score": score,
             "max_score": visible.points,
             "outcome": outcome.word(),
+            "graded": !visible.is_open(),
             "says": message,
             "reproduce": reproduce_command(exercise, reports),
         })

@@ -107,6 +107,16 @@ impl Exercise {
         self.files.get(file).map_or("", String::as_str)
     }
 
+    /// Returns whether this is a programming lab, whose submission is a program.
+    pub(crate) fn is_lab(&self) -> bool {
+        self.folder.is_empty()
+    }
+
+    /// Returns the path of a file within the student's folder.
+    pub(crate) fn path(&self, file: &str) -> String {
+        if self.is_lab() { file.to_owned() } else { format!("{}/{file}", self.folder) }
+    }
+
     /// Returns the total points of all parts.
     pub fn points(&self) -> u32 {
         self.file.parts().map(Part::points).sum()

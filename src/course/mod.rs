@@ -32,6 +32,10 @@ pub mod verify;
 
 pub(crate) mod assess;
 
+pub(crate) mod feedback;
+
+pub(crate) mod lab;
+
 pub mod audit;
 
 pub mod grade;

@@ -39,7 +39,7 @@ impl SubmissionGrade<'_> {
             graded.parts.iter().find_map(|reports| {
                 let (_, outcome, message) = part_grade(reports);
                 (outcome == PartOutcome::Refused || reports[0].is_open())
-                    .then(|| format!("{}/{}: {message}", graded.exercise.folder, reports[0].file))
+                    .then(|| format!("{}: {message}", graded.exercise.path(&reports[0].file)))
             })
         };
         self.folder_error.clone().or_else(|| self.exercises.iter().find_map(file_error))
@@ -52,7 +52,7 @@ impl SubmissionGrade<'_> {
                 let (_, outcome, message) = part_grade(reports);
                 let is_wrong = !matches!(outcome, PartOutcome::Passed | PartOutcome::Refused);
                 (is_wrong && !reports[0].is_open())
-                    .then(|| format!("{}/{}: {message}", graded.exercise.folder, reports[0].file))
+                    .then(|| format!("{}: {message}", graded.exercise.path(&reports[0].file)))
             })
         });
         let first = failures.next().filter(|_| self.folder_error.is_none())?;

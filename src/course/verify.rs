@@ -14,7 +14,7 @@ use super::{
     answers,
     assess::Stage,
     claims::{ClaimResult, ClaimStatus, ClaimTally},
-    fence::forbidden_edits,
+    fence::{forbidden_edits, forged_events},
     load::Exercise,
     model::{AnswersPart, Part, ScenarioPart},
     trial::{self, PerturbedScenario, RunEnvironment, SetupError},
@@ -135,13 +135,13 @@ pub(super) type StageSeeds<'a> = dyn Fn(Stage) -> Vec<u64> + 'a;
 const UNGRADED: &str = "open";
 
 impl PartReport {
-    fn new(part: Part<'_>) -> Self {
+    pub(super) fn new(part: Part<'_>) -> Self {
         let (file, goal, points) = (part.file().to_owned(), part.goal().to_owned(), part.points());
         let (found, elsewhere, refusal) = (Vec::new(), Vec::new(), None);
         Self { file, goal, points, outcome: PartOutcome::Passed, found, elsewhere, refusal }
     }
 
-    fn refused(part: Part<'_>, refusal: RejectionReason) -> Self {
+    pub(super) fn refused(part: Part<'_>, refusal: RejectionReason) -> Self {
         Self { outcome: PartOutcome::Refused, refusal: Some(refusal), ..Self::new(part) }
     }
 
@@ -160,7 +160,7 @@ impl PartReport {
         }
     }
 
-    /// Returns whether grading ended before it reached this part.
+    /// Returns whether this part is not graded, because grading ended or a program timed out.
     pub fn is_open(&self) -> bool {
         self.found.iter().any(|found| found.name == UNGRADED)
     }
@@ -192,8 +192,13 @@ pub fn unreadable(part: Part<'_>, reason: &str) -> PartReport {
 
 /// Creates the placeholder report for an ungraded part.
 pub fn ungraded_report(part: Part<'_>) -> PartReport {
-    let message = "not graded: grading ended before this part".to_owned();
-    let (name, status, seed) = (UNGRADED.to_owned(), ClaimStatus::Inconclusive, None);
+    not_graded(part, "grading ended before this part", None)
+}
+
+/// Creates the report for a part that has no verdict. `seed` is the run that did not finish.
+pub(crate) fn not_graded(part: Part<'_>, reason: &str, seed: Option<u64>) -> PartReport {
+    let message = format!("not graded: {reason}");
+    let (name, status) = (UNGRADED.to_owned(), ClaimStatus::Inconclusive);
     let found = vec![ClaimResult { name, stands: status, says: message, seed }];
     PartReport { outcome: PartOutcome::Inconclusive, found, ..PartReport::new(part) }
 }
@@ -235,19 +240,8 @@ pub(super) fn verify_in_stages(
     let wrong =
         |errors| VerifyError::Exercise(LoadError { text: exercise.text.clone(), mistakes: errors });
     let starter_tree = SyntaxTree::parse(starter).map_err(|mistake| wrong(vec![mistake]))?;
-    let fence = editable_paths(part);
-    let unchecked = [&fence[..], &IGNORED_FIELDS.map(str::to_owned)].concat();
-    let forbidden = forbidden_edits((&starter_tree, starter), (&tree, text), &unchecked);
-    if !forbidden.is_empty() {
-        let lines = forbidden.into_iter().map(|breach| {
-            let (line, _) = position(text, breach.span.start);
-            match breach.was.as_str() {
-                "" => format!("line {line}: you added {}", breach.path),
-                was => format!("line {line}: you changed {}, which was {was}", breach.path),
-            }
-        });
-        let allowed = format!("you may change only {}", fence.join(", "));
-        let lines = lines.chain([allowed]).collect();
+    let lines = describe_forbidden_edits(part, (&starter_tree, starter), (&tree, text));
+    if !lines.is_empty() {
         return Ok(PartReport::refused(part, RejectionReason::Fence(lines)));
     }
     let verifier = PartVerifier { env, exercise, text };
@@ -257,8 +251,40 @@ pub(super) fn verify_in_stages(
     }
 }
 
+/// Returns a line for each change that the student may not make.
+fn describe_forbidden_edits(
+    part: Part<'_>,
+    (starter_tree, starter): (&SyntaxTree, &str),
+    (tree, text): (&SyntaxTree, &str),
+) -> Vec<String> {
+    let line = |span: Span| position(text, span.start).0;
+    let fence = editable_paths(part);
+    let unchecked = [&fence[..], &IGNORED_FIELDS.map(str::to_owned)].concat();
+    let mut lines = Vec::new();
+    for edit in forbidden_edits((starter_tree, starter), (tree, text), &unchecked) {
+        let (line, path) = (line(edit.span), edit.path);
+        lines.push(match edit.was.as_str() {
+            "" => format!("line {line}: you added {path}"),
+            was => format!("line {line}: you changed {path}, which was {was}"),
+        });
+    }
+    if !lines.is_empty() {
+        lines.push(format!("you may change only {}", fence.join(", ")));
+    }
+    let given = forged_events(&starter_tree.root, starter);
+    for event in forged_events(&tree.root, text) {
+        let (line, action) = (line(event.span), event.text(text));
+        if !given.iter().any(|given| given.text(starter) == action) {
+            lines.push(format!(
+                "line {line}: {action} imitates an event of the simulator; remove it"
+            ));
+        }
+    }
+    lines
+}
+
 /// Returns the paths that the student may edit.
-fn editable_paths(part: Part<'_>) -> Vec<String> {
+pub(crate) fn editable_paths(part: Part<'_>) -> Vec<String> {
     match part {
         Part::Scenario(part) => part.fence.clone(),
         Part::Answers(part) => part.questions.iter().map(|asked| asked.field.clone()).collect(),

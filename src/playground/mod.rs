@@ -13,6 +13,7 @@
 
 mod cards;
 mod edit;
+mod exercises;
 mod faults;
 pub(crate) mod files;
 mod outline;
@@ -138,6 +139,10 @@ enum Request {
     Shrink(search::FailureRequest),
     Why(search::FailureRequest),
     Explain { term: String },
+    Exercises,
+    Exercise { id: String },
+    Editable(exercises::PartRequest),
+    Verify(exercises::PartRequest),
 }
 
 impl Backend<'_> {
@@ -161,6 +166,10 @@ impl Backend<'_> {
             Request::Find(request) => search::find(self, &request)?,
             Request::Shrink(request) => search::shrink(self, &request)?,
             Request::Why(request) => search::why(self, &request)?,
+            Request::Exercises => json!({ "exercises": exercises::list()? }),
+            Request::Exercise { id } => exercises::open(&id)?,
+            Request::Editable(request) => exercises::editable(self, &request)?,
+            Request::Verify(request) => exercises::verify(self, &request)?,
             Request::Explain { term } if term.len() > TERM_BYTES_MAX => {
                 return Err(format!("a term has at most {TERM_BYTES_MAX} bytes"));
             }

@@ -84,7 +84,7 @@ pub(super) fn run(backend: &Backend<'_>, request: &RunRequest) -> Result<String,
     respond(&plan.warnings, Some(RunDetails { summary: summary(backend, &plan, &run), page }))
 }
 
-fn diagnostic(text: &str, diagnostic: &Diagnostic) -> Value {
+pub(super) fn diagnostic(text: &str, diagnostic: &Diagnostic) -> Value {
     let place = |byte: usize| {
         let (line, column) = position(text, byte);
         let before = text.char_indices().take_while(|(at, _)| *at < byte);

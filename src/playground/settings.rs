@@ -60,6 +60,9 @@ pub(super) struct Setting {
     /// Whether the value consists of other settings only, and so needs no control.
     #[serde(skip)]
     is_section: bool,
+    /// Whether `choices` omits a variant, for lack of an example of its parameters.
+    #[serde(skip)]
+    pub(super) omits_choices: bool,
 }
 
 #[derive(Serialize)]
@@ -266,6 +269,11 @@ fn setting(
         Some(Choice { name: choice.name, description: paragraph(choice.meaning), value })
     };
     let optional = matches!(schema, Schema::Optional(_));
+    let variants = match unwrapped(schema) {
+        Schema::Choices(variants) => variants,
+        _ => &[],
+    };
+    let choices: Vec<Choice> = variants.iter().filter_map(choice).collect();
     Setting {
         path,
         description: paragraph(doc),
@@ -279,10 +287,8 @@ fn setting(
         optional,
         min: bounds.least.try_into().ok(),
         max: bounds.most.try_into().ok(),
-        choices: match unwrapped(schema) {
-            Schema::Choices(choices) => choices.iter().filter_map(choice).collect(),
-            _ => Vec::new(),
-        },
+        omits_choices: choices.len() < variants.len(),
+        choices,
         is_section: matches!(unwrapped(schema), Schema::Fields(_) | Schema::Map(_))
             && value.text() != "None",
     }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   cards       what the nodes' cards show
+//!   exercises   the requests of the exercise view
 //!   guards      the token, Host, Origin, and the limits of size and time
 //!   requests    every request of the page, compared with the command line
 //! ```
@@ -9,6 +10,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod cards;
+mod exercises;
 mod guards;
 mod requests;
 

@@ -59,6 +59,7 @@ const ARROWS: [(&str, &[&str]); 18] = [
             "scenario",
             "search",
             "report",
+            "course",
             "diagnosis",
             "manual",
         ],

@@ -10,6 +10,7 @@
 //! Grading ignores that file.
 
 mod grading;
+mod labs;
 mod output;
 mod submissions;
 mod watch;
@@ -23,6 +24,7 @@ use crate::{
         prelude::*,
         support::{
             panics::catch_panic,
+            program::ProgramLauncher,
             shell::shell_path,
             threads::{INTERRUPTED, ThreadPool, thread_count},
         },
@@ -58,6 +60,13 @@ pub(crate) struct Arguments {
     jobs: Option<u16>,
 }
 
+impl Arguments {
+    /// Returns whether the command accepts `--program`.
+    pub(crate) fn runs_program(&self) -> bool {
+        matches!(&self.what, Action::Grade(grade) if grade.lab.is_some())
+    }
+}
+
 #[derive(Debug, Subcommand)]
 enum Action {
     /// Write the files of all exercises into a folder.
@@ -88,7 +97,11 @@ struct ExerciseSelector {
     exercise: Option<String>,
 }
 
-pub(crate) fn exercise(environment: &Environment<'_>, arguments: &Arguments) -> Code {
+pub(crate) fn exercise(
+    environment: &Environment<'_>,
+    arguments: &Arguments,
+    launcher: Option<&ProgramLauncher>,
+) -> Code {
     let files = match &arguments.course {
         None => built_in(),
         Some(folder) => match workspace::read_all(folder) {
@@ -100,7 +113,7 @@ pub(crate) fn exercise(environment: &Environment<'_>, arguments: &Arguments) -> 
         Ok(course) => course,
         Err(wrong) => return environment.report_load_error(&wrong.file, &wrong.error),
     };
-    let context = ExerciseContext { environment, arguments, course: &course };
+    let context = ExerciseContext { environment, arguments, course: &course, launcher };
     match &arguments.what {
         Action::Init { folder } => context.init(folder),
         Action::List => context.list(),
@@ -118,6 +131,7 @@ struct ExerciseContext<'a> {
     environment: &'a Environment<'a>,
     arguments: &'a Arguments,
     course: &'a Course,
+    launcher: Option<&'a ProgramLauncher>,
 }
 
 impl<'a> ExerciseContext<'a> {

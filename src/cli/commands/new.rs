@@ -7,17 +7,20 @@
 //!   latency:   measurements ──▶ a distribution to paste
 //!   node:      template ──▶ a folder with a Python node, its scenarios and the SDK
 //!   service:   template ──▶ the same for a service of a `System`, with a test for pytest
+//!   exercise:  template ──▶ a folder of a course, with a task, a scenario and its requirements
 //!   protocol:  template ──▶ a crate that adds a protocol, a check and a workload
 //! ```
 //!
 //! A generated scenario passes unmodified. Its comments show how to extend it and how to violate a
 //! guarantee. Existing files are never overwritten.
 
+mod exercise;
 mod latency;
 mod node;
 mod protocol_crate;
 mod starters;
 
+pub(super) use self::node::Lab;
 use super::study::{read, resolve_study};
 use crate::{
     base::text::diagnostic::suggest,
@@ -78,6 +81,8 @@ enum Template {
     },
     /// A crate with its own protocol, check and workload, and a planted bug to find.
     Protocol(protocol_crate::Arguments),
+    /// An exercise for your own course: a task, questions, a scenario and its requirements.
+    Exercise(exercise::Arguments),
 }
 
 /// The template for `new study`.
@@ -106,6 +111,7 @@ pub(crate) fn new(environment: &Environment<'_>, arguments: &Arguments) -> Code 
             (path, starter_scenario(environment, protocol))
         }
         Template::Node(arguments) => return node::write(environment, arguments),
+        Template::Exercise(arguments) => return exercise::write(environment, arguments),
         Template::Service { path } => return node::write_service(environment, path),
         Template::Protocol(arguments) => return protocol_crate::write(environment, arguments),
     };

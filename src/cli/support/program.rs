@@ -16,7 +16,10 @@ use crate::{
     engine::api::program::{Connection, Launcher},
     search::summary::shell_quote,
 };
-use std::sync::{OnceLock, atomic::Ordering};
+use std::{
+    path::{Path, PathBuf},
+    sync::{Arc, OnceLock, atomic::Ordering},
+};
 
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 /// The timeout under a debugger: a year, which no session reaches.
@@ -57,7 +60,9 @@ impl ProgramArguments {
                 true => TIMEOUT_DEBUGGING,
                 false => self.program_timeout.unwrap_or(TIMEOUT_DEFAULT),
             },
+            folder: None,
             abort_message: OnceLock::new(),
+            host_failure: Arc::default(),
             #[cfg(unix)]
             children: child::Children::default(),
         })
@@ -106,17 +111,54 @@ impl CommandLine {
     }
 }
 
+/// A failure that the machine may have caused, instead of the program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HostFailure {
+    /// A child could not be started, or did not answer the greeting in time.
+    Start,
+    /// A child did not answer an event in time, or was killed, as for lack of memory.
+    #[cfg_attr(not(unix), expect(dead_code, reason = "only Unix starts children"))]
+    Run,
+}
+
 /// Starts the children of one splitbrain command.
 #[derive(Debug)]
 pub(crate) struct ProgramLauncher {
     command: CommandLine,
     timeout: Duration,
+    /// The children's working directory. With one, a failure of the program does not stop the command.
+    folder: Option<PathBuf>,
     abort_message: OnceLock<String>,
+    host_failure: Arc<OnceLock<HostFailure>>,
     #[cfg(unix)]
     children: child::Children,
 }
 
 impl ProgramLauncher {
+    /// Returns a launcher of the same command in `folder`, whose failures affect only its own runs.
+    pub(crate) fn isolated_in(&self, folder: &Path) -> Self {
+        Self {
+            command: self.command.clone(),
+            timeout: self.timeout,
+            folder: Some(folder.to_owned()),
+            abort_message: OnceLock::new(),
+            host_failure: Arc::default(),
+            #[cfg(unix)]
+            children: child::Children::default(),
+        }
+    }
+
+    /// Returns whether a word of the command is the relative path of a file in `folder`.
+    pub(crate) fn names_file_in(&self, folder: &Path) -> bool {
+        let mut paths = self.command.words.iter().map(Path::new);
+        paths.any(|path| path.is_relative() && folder.join(path).is_file())
+    }
+
+    /// Returns the first failure that the machine may have caused.
+    pub(crate) fn host_failure(&self) -> Option<HostFailure> {
+        self.host_failure.get().copied()
+    }
+
     /// Returns whether the program has stopped the command.
     pub(crate) fn is_aborted(&self) -> bool {
         self.abort_message.get().is_some()
@@ -129,7 +171,9 @@ impl ProgramLauncher {
             _ = self.abort_message.set(format!("the program {reason}"));
         }
         let message = self.abort_message.get()?;
-        INTERRUPTED.store(false, Ordering::Relaxed);
+        if self.folder.is_none() {
+            INTERRUPTED.store(false, Ordering::Relaxed);
+        }
         Some(message)
     }
 
@@ -148,15 +192,18 @@ impl Launcher for ProgramLauncher {
             return Err("was stopped".to_owned());
         }
         #[cfg(unix)]
-        return self.children.start(&self.command.words, self.timeout);
+        let started = self.children.start(self);
         #[cfg(not(unix))]
-        Err("needs Linux, macOS or another Unix; on Windows, use WSL".to_owned())
+        let started = Err("needs Linux, macOS or another Unix; on Windows, use WSL".to_owned());
+        started.inspect_err(|_| _ = self.host_failure.set(HostFailure::Start))
     }
 
     /// Stops searches as Ctrl-C does, so that they report their results so far.
     fn abort(&self, message: String) {
         _ = self.abort_message.set(message);
-        INTERRUPTED.store(true, Ordering::Relaxed);
+        if self.folder.is_none() {
+            INTERRUPTED.store(true, Ordering::Relaxed);
+        }
     }
 }
 

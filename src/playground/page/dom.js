@@ -76,6 +76,17 @@ export function fill(parent, ...children) {
 }
 
 /**
+ * Offers a text as a download.
+ * @param {string} name
+ * @param {string} text
+ */
+export function saveFile(name, text) {
+  const href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
+  html("a", { href, download: name }).click();
+  URL.revokeObjectURL(href);
+}
+
+/**
  * Returns a description with its `backticked` parts as code elements.
  * @param {string} text
  */

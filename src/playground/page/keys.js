@@ -20,7 +20,7 @@ const SHORTCUTS = {
  */
 function shortcutOf({ key, ctrlKey, metaKey, altKey, shiftKey }, target) {
   if (key === "Escape") return () => cancel() || player.select(null);
-  if (altKey || target.matches("textarea, input:is([type=text], [type=number], [type=search])")) return undefined;
+  if (altKey || !byId("exercise").hidden || target.matches("textarea, input:is([type=text], [type=number], [type=search])")) return undefined;
   if (ctrlKey || metaKey) return key.toLowerCase() === "z" ? () => byId(shiftKey ? "redo" : "undo").click() : undefined;
   if (target.matches(key === " " ? "button, summary, select, [type=checkbox]" : "select, [type=range], .picture")) return undefined;
   return SHORTCUTS[key];

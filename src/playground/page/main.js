@@ -23,6 +23,7 @@ import "./transport.js";
 import { perform } from "./activity.js";
 import { STARTERS, listScenarios, openShipped } from "./chooser.js";
 import { byId } from "./dom.js";
+import { openExerciseLink } from "./exercise.js";
 import { parseSeed } from "./fragment.js";
 import { session } from "./session.js";
 import { openLink } from "./sharing.js";
@@ -43,14 +44,14 @@ function showHeader() {
 }
 
 /**
- * Opens the address's scenario. If it has none, or a damaged one, opens the default.
+ * Opens the address's exercise or scenario. If it has none, or a damaged one, opens the default.
  * @param {Task} task
  */
 async function start(task) {
   try {
-    await openLink(location.hash, task);
+    if (!(await openExerciseLink(location.hash, task))) await openLink(location.hash, task);
   } finally {
-    if (!session.draft.name) {
+    if (!session.draft.name && byId("exercise").hidden) {
       const { initial } = await listScenarios(task);
       await (initial ? session.open({ ...initial, shipped: false }, task) : openShipped(STARTERS[0], "1", task));
     }

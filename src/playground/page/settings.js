@@ -51,16 +51,17 @@ function scaleButtons(setting) {
 
 /**
  * @param {Setting} setting
+ * @param {(setting: Setting, value: string) => void} apply Receives the control's value in RON.
  * @returns {[HTMLElement, ...HTMLElement[]]} The control, and its accessories.
  */
-function controlsOf(setting) {
+export function controlsOf(setting, apply = set) {
   const { kind, value, choices = [] } = setting;
   const submit = (/** @type {{target: HTMLInputElement}} */ { target }) => {
     const text = target.value.trim() || "None";
-    set(setting, QUOTED_KINDS.includes(kind) && text !== "None" ? JSON.stringify(text) : text);
+    apply(setting, QUOTED_KINDS.includes(kind) && text !== "None" ? JSON.stringify(text) : text);
   };
   if (kind === "bool" && !setting.optional) {
-    return [html("input", { type: "checkbox", checked: value === "true", change: ({ target }) => set(setting, String(target.checked)) })];
+    return [html("input", { type: "checkbox", checked: value === "true", change: ({ target }) => apply(setting, String(target.checked)) })];
   }
   if (kind === "bool") {
     const options = ["None", "true", "false"].map((choice) => html("option", { value: choice, selected: choice === value }, choice === "None" ? "default" : choice));

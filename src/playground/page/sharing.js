@@ -2,7 +2,7 @@
 
 import { notify, perform } from "./activity.js";
 import { openShipped } from "./chooser.js";
-import { byId, html } from "./dom.js";
+import { byId, saveFile } from "./dom.js";
 import { decodeFragment, encodeFragment } from "./fragment.js";
 import { player } from "./player.js";
 import { backend, session, stemOf } from "./session.js";
@@ -65,9 +65,7 @@ async function copy() {
 
 async function download() {
   const { draft } = session, name = `${stemOf(draft)}.ron`;
-  const href = URL.createObjectURL(new Blob([draft.text], { type: "application/octet-stream" }));
-  html("a", { href, download: name }).click();
-  URL.revokeObjectURL(href);
+  saveFile(name, draft.text);
   notify(`To reproduce this run: splitbrain run ${name} --seed ${draft.seed}`);
 }
 

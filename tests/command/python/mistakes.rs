@@ -14,24 +14,43 @@ use crate::amount::amount;
 /// already run `ablate` on the earlier scenarios.
 const FIRST_SCENARIO: &str = amount("4", "4", "1");
 
-fn assert_mistakes_fail(lab: &str) {
-    let Some(project) = Project::new(&format!("mistakes-{lab}"), &["--lab", lab]) else { return };
+/// A wrong program, and a run in which it fails.
+pub(super) struct Mistake {
+    pub(super) description: String,
+    pub(super) program: String,
+    pub(super) scenario: String,
+    pub(super) seed: String,
+    property: String,
+}
+
+pub(super) fn mistakes(lab: &str) -> Vec<Mistake> {
     let name = lab.replace('-', "_");
     let solution = fixture(&format!("solutions/{name}.py"));
-    for mistake in fixture(&format!("mistakes/{name}.txt")).trim_end().split("\n\n") {
-        let mut parts = mistake.split("\n- ");
+    let parse = |paragraph: &str| {
+        let mut parts = paragraph.split("\n- ");
         let (description, failure) = parts.next().unwrap().split_once("\nfails ").unwrap();
         let (run, property) = failure.split_once(' ').unwrap();
         let (scenario, seed) = run.split_once('@').unwrap();
-        if scenario < FIRST_SCENARIO {
+        let program = parts.fold(solution.clone(), |program, edit| {
+            let (old, new) = edit.split_once("\n+ ").unwrap();
+            assert!(program.contains(old), "{old}");
+            program.replace(old, &new.replace("\n+ ", "\n"))
+        });
+        let [description, scenario, seed, property] =
+            [description, scenario, seed, property].map(str::to_owned);
+        Mistake { description, program, scenario, seed, property }
+    };
+    fixture(&format!("mistakes/{name}.txt")).trim_end().split("\n\n").map(parse).collect()
+}
+
+fn assert_mistakes_fail(lab: &str) {
+    let Some(project) = Project::new(&format!("mistakes-{lab}"), &["--lab", lab]) else { return };
+    for Mistake { description, program, scenario, seed, property } in mistakes(lab) {
+        if scenario.as_str() < FIRST_SCENARIO {
             continue;
         }
-        project.folder.write("node.py", &solution);
-        for edit in parts {
-            let (old, new) = edit.split_once("\n+ ").unwrap();
-            project.replace(old, &new.replace("\n+ ", "\n"));
-        }
-        let sweep = ["sweep", scenario, "--seeds", seed, "--program", &project.program];
+        project.folder.write("node.py", &program);
+        let sweep = ["sweep", &scenario, "--seeds", &seed, "--program", &project.program];
         let output = project.folder.command(&sweep).output().unwrap();
         let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(said.contains(&format!("{property}/")), "{description}\n{said}");

@@ -5,9 +5,9 @@
 //!   audit  the exercises ──▶ starter files fail, solutions pass, typical wrong answers fail
 //! ```
 //!
-//! `grade` exits with 0 whenever grading completes, regardless of the score. A missing file is
+//! `grade` exits with 0 if every part is graded, regardless of the score. A missing file is
 //! graded as the unchanged starter file. An unreadable file scores zero, with the reason. In a folder
-//! of submissions, an error in one submission does not stop the others.
+//! of submissions, an error in one submission does not stop the others. `labs` grades programs.
 //!
 //! If requested, the Gradescope file is written even when grading fails, since it is the student's
 //! only feedback. It is written before the first exercise and after each one, because an autograder
@@ -19,7 +19,13 @@ use super::{
     workspace::Workspace,
 };
 use crate::{
-    cli::{Format, exit::Code, support::file_io},
+    base::text::sanitize::sanitize,
+    cli::{
+        Format,
+        commands::new::Lab,
+        exit::Code,
+        support::{file_io, threads::is_interrupted},
+    },
     course::{
         assess::assess,
         audit::{audit, audit_course},
@@ -44,17 +50,21 @@ pub(super) struct GradeArguments {
     /// Exercises to grade; defaults to all.
     exercises: Vec<String>,
 
+    /// Grade a programming lab instead, by running `--program` in the folder of each submission.
+    #[arg(long, value_name = "LAB", conflicts_with_all = ["exercises", "salt"])]
+    pub(super) lab: Option<Lab>,
+
     /// Grade each subfolder of `--in` as a submission; automatic if two or more have exercise files.
     #[arg(long)]
-    each: bool,
+    pub(super) each: bool,
 
     /// Salt that selects the held-out seeds, which detect answers tuned to the seeds of `verify`.
     #[arg(long, default_value = "splitbrain")]
     salt: String,
 
-    /// Number of held-out seeds.
+    /// Number of held-out seeds; with `--lab`, of seeds per scenario.
     #[arg(long, value_name = "N", default_value = "200", value_parser = crate::cli::support::shell::count_within::<u64>(1..=u64::MAX))]
-    seeds: u64,
+    pub(super) seeds: u64,
 
     /// Write the grade to this file as JSON.
     #[arg(long, value_name = "FILE")]
@@ -92,16 +102,33 @@ pub(super) struct AuditArguments {
 }
 
 /// The state of one `grade` command.
-struct Gradebook<'a> {
+pub(super) struct Gradebook<'a> {
     course: &'a Course,
     /// One row per submission; exactly one unless `is_class`.
-    rows: Vec<SubmissionGrade<'a>>,
+    pub(super) rows: Vec<SubmissionGrade<'a>>,
     is_class: bool,
     /// Reports by exercise folder, file name and contents, because many students submit equal files.
     reports: BTreeMap<[String; 3], PartReport>,
 }
 
-impl Gradebook<'_> {
+impl<'a> Gradebook<'a> {
+    pub(super) fn new(course: &'a Course, rows: Vec<SubmissionGrade<'a>>, is_class: bool) -> Self {
+        Self { course, rows, is_class, reports: BTreeMap::new() }
+    }
+
+    /// Names each part that is not graded, with the reason.
+    fn ungraded_parts(&self) -> String {
+        let mut text = String::new();
+        for row in &self.rows {
+            let parts = row.exercises.iter().flat_map(|graded| &graded.parts);
+            for [report, _] in parts.filter(|[report, _]| report.is_open()) {
+                text += &sanitize(&format!("{}: {}: {}", row.name, report.file, report.reason()));
+                text.push('\n');
+            }
+        }
+        text
+    }
+
     /// Returns the grades of the only submission, unless this is a class.
     fn single(&self) -> Option<&[ExerciseGrade<'_>]> {
         self.rows.first().filter(|_| !self.is_class).map(|row| &row.exercises[..])
@@ -143,25 +170,38 @@ impl ExerciseContext<'_> {
     }
 
     pub(super) fn grade(&self, arguments: &GradeArguments) -> Code {
-        let book = match self.grade_submissions(arguments) {
+        let lab = arguments.lab.map(Lab::exercise);
+        let book = match &lab {
+            Some(lab) => self.grade_lab(arguments, lab),
+            None => self.grade_submissions(arguments),
+        };
+        let book = match book {
             Ok(book) => book,
             Err(code) => return self.write_grading_failure(arguments, code),
         };
         let graded = book.rows.iter().flat_map(|row| &row.exercises);
         let ungraded: usize = graded.clone().map(ExerciseGrade::open_parts).sum();
-        if ungraded > 0 {
-            let all: usize = graded.map(|one| one.parts.len()).sum();
+        let all: usize = graded.map(|one| one.parts.len()).sum();
+        let mut code = Code::AsExpected;
+        self.environment.print(&book.screen(self.environment.format));
+        if ungraded > 0 && is_interrupted() {
+            code = Code::Interrupted;
             let done = all - ungraded;
             self.environment.eprint(&format!("interrupted: {done} of {all} parts are graded\n"));
+        } else if ungraded > 0 {
+            code = Code::Inconclusive;
+            self.environment.eprint(&format!(
+                "{}{ungraded} of {all} parts are not graded and earn no points: grade again with a \
+                 longer --program-timeout or -j 1; a timeout that repeats is probably an endless loop\n",
+                book.ungraded_parts()
+            ));
         }
-        self.environment.print(&book.screen(self.environment.format));
         let files = [
             (&arguments.gradescope, book.gradescope()),
             (&arguments.json, format!("{:#}\n", book.json())),
             (&arguments.junit, book.junit()),
             (&arguments.csv, roster::csv(&book.rows)),
         ];
-        let mut code = if ungraded > 0 { Code::Interrupted } else { Code::AsExpected };
         for (path, text) in files {
             if let Some(path) = path
                 && let Err(error) = file_io::write(path, &text)
@@ -216,8 +256,7 @@ impl ExerciseContext<'_> {
             folder_error: submission.workspace.as_ref().err().cloned(),
             exercises: selected.iter().copied().map(ExerciseGrade::open).collect(),
         });
-        let (course, reports) = (self.course, BTreeMap::new());
-        let mut book = Gradebook { course, rows: rows.collect(), is_class, reports };
+        let mut book = Gradebook::new(self.course, rows.collect(), is_class);
         for (row, submission) in submissions.iter().enumerate() {
             for (index, exercise) in selected.iter().enumerate() {
                 write_partial_grades(arguments, &book);
@@ -315,7 +354,7 @@ impl ExerciseContext<'_> {
 
 /// Writes partial results to the Gradescope file. Errors are ignored because the final write
 /// reports them. Skips pipes and devices, which cannot be overwritten.
-fn write_partial_grades(arguments: &GradeArguments, book: &Gradebook<'_>) {
+pub(super) fn write_partial_grades(arguments: &GradeArguments, book: &Gradebook<'_>) {
     let path = arguments.gradescope.as_ref();
     if let Some(path) = path.filter(|path| path.is_file() || !path.exists()) {
         _ = file_io::write(path, &book.gradescope());
@@ -329,8 +368,10 @@ fn format_grades(graded: &[ExerciseGrade<'_>]) -> String {
         for part in parts {
             let (score, outcome, message) = part_grade(part);
             let PartReport { file, points, .. } = &part[0];
-            text +=
-                &format!("  {score:>2} of {points:>2}  {file}: {}: {message}\n", outcome.word());
+            // The message of an ungraded part starts with `not graded`.
+            let label =
+                if part[0].is_open() { String::new() } else { format!("{}: ", outcome.word()) };
+            text += &format!("  {score:>2} of {points:>2}  {file}: {label}{message}\n");
             if let Some(command) = reproduce_command(exercise, part) {
                 text += &format!("            reproduce: {command}\n");
             }

@@ -18,7 +18,7 @@ use crate::{
         grade::part_grade,
         load::{Course, Exercise},
         page::level_description,
-        verify::{PartOutcome, PartReport, RejectionReason},
+        verify::{PartOutcome, PartReport},
     },
     manual::wrap,
 };
@@ -80,27 +80,11 @@ pub(super) fn title(exercise: &Exercise) -> String {
 pub(super) fn report(report: &PartReport, path: &Path) -> String {
     let label = report.outcome.word();
     let mut text = format!("\n{}: {label}\n  {}\n", report.file, report.goal);
-    match &report.refusal {
-        Some(RejectionReason::Fence(lines)) => {
-            for line in lines {
-                text += &format!("  ✘ {line}\n");
-            }
-            return text;
-        }
-        Some(RejectionReason::Mistakes(_)) => return text,
-        None => {}
+    for line in report.feedback() {
+        text += &format!("  {} {}\n", line.mark(), line.message);
     }
-    report.found.iter().for_each(|found| text += &claim_line(found, ""));
-    for one in &report.elsewhere {
-        if one.found.is_empty() {
-            text += &format!("  ✔ also passes with {}\n", one.name);
-        }
-        one.found
-            .iter()
-            .for_each(|found| text += &claim_line(found, &format!("with {}: ", one.name)));
-    }
-    if report.outcome == PartOutcome::Inconclusive {
-        text += "  inconclusive: a required fault had no effect, or a property was not exercised\n";
+    if let Some(note) = report.note() {
+        text += &format!("  {note}\n");
     }
     if let Some((ClaimResult { seed: Some(seed), .. }, sets)) = report.first_broken() {
         let path = shell::shell_path(path);
@@ -119,15 +103,6 @@ pub(super) fn remaining_parts(reports: &[PartReport]) -> String {
         text += &format!("\n{}: {}: {message}\n", report.file, outcome.word());
     }
     text
-}
-
-fn claim_line(found: &ClaimResult, prefix: &str) -> String {
-    let mark = match found.stands {
-        ClaimStatus::Met => "✔",
-        ClaimStatus::Broken => "✘",
-        ClaimStatus::Inconclusive => "?",
-    };
-    format!("  {mark} {prefix}{}\n", found.says)
 }
 
 pub(super) fn indent_trace(lines: &[String]) -> String {

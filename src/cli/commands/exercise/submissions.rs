@@ -12,10 +12,15 @@
 use super::workspace::Workspace;
 use crate::base::order::Order as _;
 use crate::course::load::Course;
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 /// The extensions of archives, which get an error row so that no student goes unnoticed.
 const ARCHIVE_EXTENSIONS: [&str; 6] = ["zip", "tar", "gz", "tgz", "7z", "rar"];
+
+pub(super) const ARCHIVE_MESSAGE: &str = "this is an archive; unpack it into a folder";
 
 /// A student's folder, or the reason why it cannot be graded.
 pub(super) struct Submission {
@@ -25,6 +30,13 @@ pub(super) struct Submission {
 
 /// Returns one submission per subfolder or archive in `root`, sorted by name.
 pub(super) fn list(root: &Path, course: &Course) -> Vec<Submission> {
+    let submission =
+        |(name, path): (String, PathBuf)| Submission { name, workspace: open(&path, course) };
+    entries(root).into_iter().map(submission).collect()
+}
+
+/// Returns the name and the path of each subfolder or archive in `root`, sorted by name.
+pub(super) fn entries(root: &Path) -> Vec<(String, PathBuf)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(root).into_iter().flatten().flatten() {
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
@@ -34,15 +46,15 @@ pub(super) fn list(root: &Path, course: &Course) -> Vec<Submission> {
         if name.starts_with('.') || name == "__MACOSX" || (path.is_file() && !is_archive) {
             continue;
         }
-        found.push(Submission { name, workspace: open(&path, course) });
+        found.push((name, path));
     }
-    found.order_by(|one, other| one.name.cmp(&other.name));
+    found.order_by(|one, other| one.0.cmp(&other.0));
     found
 }
 
 fn open(path: &Path, course: &Course) -> Result<Workspace, String> {
     if path.is_file() {
-        return Err("this is an archive; unpack it into a folder".to_owned());
+        return Err(ARCHIVE_MESSAGE.to_owned());
     }
     let workspace = Workspace::open_submission(path)?;
     let has_files = course.exercises.iter().any(|exercise| {

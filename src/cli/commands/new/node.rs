@@ -8,10 +8,15 @@
 //! The SDK is copied instead of installed, so the program needs nothing but Python. A service's
 //! test also needs pytest, and the plugin in the wheel.
 
-use crate::cli::{
-    prelude::*,
-    support::{file_io, shell::shell_path},
+use crate::{
+    base::order::CollectTree as _,
+    cli::{
+        prelude::*,
+        support::{file_io, shell::shell_path},
+    },
+    course::{lab, load::Exercise},
 };
+use clap::ValueEnum as _;
 use std::path::{Path, PathBuf};
 
 /// Arguments of `new node`.
@@ -27,13 +32,24 @@ pub(super) struct Arguments {
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-enum Lab {
+pub(crate) enum Lab {
     /// A consumer that applies each payment once, although it is delivered repeatedly.
     IdempotentConsumer,
     /// A linearizable register on a majority of replicas.
     QuorumRegister,
     /// Atomic commit that survives crashes and lost messages.
     TwoPhaseCommit,
+}
+
+impl Lab {
+    /// Returns the lab as an exercise to grade.
+    pub(crate) fn exercise(self) -> Exercise {
+        let name = self.to_possible_value().expect("no lab is hidden");
+        let is_scenario = |file: &str| Path::new(file).extension().is_some_and(|end| end == "ron");
+        let scenarios = template(Some(self)).iter().filter(|(file, _)| is_scenario(file));
+        let scenarios = scenarios.map(|&(file, text)| (file.to_owned(), text.to_owned()));
+        lab::exercise(self as u16 + 1, name.get_name(), scenarios.collect_tree())
+    }
 }
 
 /// The name and the contents of each file.

@@ -14,7 +14,7 @@
 
 #![expect(clippy::disallowed_types, reason = "children are shared with the thread that stops them")]
 
-use super::is_debugging;
+use super::{HostFailure, ProgramLauncher, is_debugging};
 use crate::{
     base::{text::sanitize::sanitize, time},
     cli::support::threads::Deadline,
@@ -23,13 +23,18 @@ use crate::{
         sim::cancel::unwind_if_cancelled,
     },
 };
+use signal_hook::consts::SIGKILL;
 use std::{
     io::{self, BufRead as _, BufReader, ErrorKind, Read as _, Write as _},
     net::Shutdown,
     os::{
         fd::OwnedFd,
-        unix::{net::UnixStream, process::CommandExt as _},
+        unix::{
+            net::UnixStream,
+            process::{CommandExt as _, ExitStatusExt as _},
+        },
     },
+    path::Path,
     process::{Child, ChildStderr, Command, ExitStatus, Stdio},
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak},
     thread::{self, JoinHandle},
@@ -84,12 +89,10 @@ fn surplus_output(output: &[u8]) -> String {
 }
 
 impl Children {
-    pub(super) fn start(
-        &self,
-        words: &[String],
-        timeout: time::Duration,
-    ) -> Result<Box<dyn Connection>, String> {
-        let started = Process::start(words, Arc::clone(&self.leftover), Arc::clone(&self.warnings));
+    pub(super) fn start(&self, launcher: &ProgramLauncher) -> Result<Box<dyn Connection>, String> {
+        let (words, folder) = (&launcher.command.words, launcher.folder.as_deref());
+        let started =
+            Process::start(words, folder, Arc::clone(&self.leftover), Arc::clone(&self.warnings));
         let (process, socket) = started.map_err(|error| match error.kind() {
             ErrorKind::NotFound => format!(
                 "`{}` was not found\nname an interpreter and a file, such as `--program 'python3 \
@@ -102,7 +105,8 @@ impl Children {
         all.retain(|process| process.strong_count() > 0);
         all.push(Arc::downgrade(&process));
         let reader = BufReader::new(socket);
-        Ok(Box::new(ChildConnection { process, reader, timeout, has_started: false }))
+        let (timeout, host_failure) = (launcher.timeout, Arc::clone(&launcher.host_failure));
+        Ok(Box::new(ChildConnection { process, reader, timeout, has_started: false, host_failure }))
     }
 
     /// Stops the children that threads still hold. Describes any output that a child left unread.
@@ -134,6 +138,7 @@ impl Process {
     /// Returns the process, and the socket to its standard input and output.
     fn start(
         words: &[String],
+        folder: Option<&Path>,
         leftover: Arc<OnceLock<String>>,
         warnings: Warnings,
     ) -> io::Result<(Self, UnixStream)> {
@@ -148,6 +153,9 @@ impl Process {
             .stdin(OwnedFd::from(theirs.try_clone()?))
             .stdout(OwnedFd::from(theirs))
             .stderr(Stdio::piped());
+        if let Some(folder) = folder {
+            command.current_dir(folder);
+        }
         // The guard starts first, so that the child is never without one.
         let mut guard = Command::new("/bin/sh")
             .args(["-c", GUARD_SCRIPT])
@@ -244,6 +252,7 @@ struct ChildConnection {
     reader: BufReader<UnixStream>,
     timeout: time::Duration,
     has_started: bool,
+    host_failure: Arc<OnceLock<HostFailure>>,
 }
 
 /// The reason that an exchange did not complete.
@@ -264,7 +273,8 @@ impl Connection for ChildConnection {
         lock(&self.process).is_idle = false;
         let reply = self.write_line(line, deadline).and_then(|()| self.read_line(deadline));
         lock(&self.process).is_idle = has_started && reply.is_ok();
-        reply.map_err(|interruption| self.explain(interruption, timeout))
+        let phase = if has_started { HostFailure::Run } else { HostFailure::Start };
+        reply.map_err(|interruption| self.explain(interruption, timeout, phase))
     }
 }
 
@@ -311,18 +321,28 @@ impl ChildConnection {
         String::from_utf8(line).map_err(invalid)
     }
 
-    /// Stops the child and describes what happened.
-    fn explain(&self, interruption: Interruption, timeout: time::Duration) -> ExchangeError {
+    /// Stops the child and describes what happened. Records `phase` if the machine may be the cause.
+    fn explain(
+        &self,
+        interruption: Interruption,
+        timeout: time::Duration,
+        phase: HostFailure,
+    ) -> ExchangeError {
         let mut process = lock(&self.process);
         match interruption {
             Interruption::Closed => {
-                let how = match process.stop(EXIT_GRACE) {
+                let status = process.stop(EXIT_GRACE);
+                if status.is_some_and(|status| status.signal() == Some(SIGKILL)) {
+                    _ = self.host_failure.set(phase);
+                }
+                let how = match status {
                     Some(status) => format!("ended ({status})"),
                     None => "closed its standard output".to_owned(),
                 };
                 ExchangeError::Exited(how + &process.last_output())
             }
             Interruption::TimedOut => {
+                _ = self.host_failure.set(phase);
                 process.terminate();
                 wait_until(EXIT_GRACE, || !matches!(process.child.try_wait(), Ok(None)));
                 process.stop(Duration::ZERO);

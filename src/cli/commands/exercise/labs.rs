@@ -1,0 +1,157 @@
+//! `exercise grade --lab`: runs each submission's program in each scenario of a lab.
+//!
+//! ```text
+//!   submissions × scenarios ──threads──▶ one child each, in the submission's folder
+//!       a violation, an exception or an invalid reply ──▶ failed
+//!       a timeout, or a child that cannot be started ───▶ not graded, with the reason
+//! ```
+//!
+//! An endless loop and an overloaded machine look alike, so a timeout is never a verdict. It earns
+//! no points, appears in every format, and changes the exit code.
+
+use super::{
+    ExerciseContext,
+    grading::{GradeArguments, Gradebook, write_partial_grades},
+    submissions,
+};
+use crate::{
+    blocks::program::with_fresh_child,
+    cli::{
+        exit::Code,
+        support::{panics::catch_panic, program::ProgramLauncher, threads::is_interrupted},
+    },
+    course::{
+        grade::ExerciseGrade,
+        lab,
+        load::Exercise,
+        model::Part,
+        roster::SubmissionGrade,
+        verify::{PartOutcome, PartReport, not_graded, unreadable},
+    },
+    scenario::registry::Registry,
+    search::{
+        block::PanicCatcher,
+        sweep::{JobExecutor as _, JobFn},
+    },
+};
+use std::{
+    ops::ControlFlow,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+/// A student's name and the folder of the program, or the reason why it cannot be graded.
+type Submission = (String, Result<PathBuf, String>);
+
+impl ExerciseContext<'_> {
+    /// Grades a lab. After an interrupt, returns the partial results.
+    pub(super) fn grade_lab<'l>(
+        &'l self,
+        arguments: &GradeArguments,
+        lab: &'l Exercise,
+    ) -> Result<Gradebook<'l>, Code> {
+        let usage_error = |error: &str| self.environment.usage_error(error);
+        let launcher = self.launcher.ok_or_else(|| {
+            usage_error("--lab needs the command of a submission: add --program 'python3 node.py'")
+        })?;
+        let root = self.arguments.desk.as_deref().unwrap_or(Path::new("."));
+        let (submissions, is_class) = find_submissions(root, launcher, arguments.each)
+            .map_err(|error| usage_error(&error))?;
+        let rows = submissions.iter().map(|(name, folder)| SubmissionGrade {
+            name: name.clone(),
+            folder_error: folder.as_ref().err().cloned(),
+            exercises: vec![ExerciseGrade::open(lab)],
+        });
+        let mut book = Gradebook::new(self.course, rows.collect(), is_class);
+        write_partial_grades(arguments, &book);
+        let parts: Vec<Part<'_>> = lab.file.parts().collect();
+        let grader = Grader { registry: self.environment.registry, launcher, lab };
+        let seeds = arguments.seeds;
+        let make_worker = || -> JobFn<'_, PartReport> {
+            Box::new(|job| {
+                let part = parts[job as usize % parts.len()];
+                match &submissions[job as usize / parts.len()].1 {
+                    Ok(folder) => grader.grade(folder, part, seeds),
+                    Err(error) => unreadable(part, error),
+                }
+            })
+        };
+        let mut record = |job: u64, report: PartReport| {
+            if is_interrupted() {
+                return ControlFlow::Break(());
+            }
+            let (row, nth) = (job as usize / parts.len(), job as usize % parts.len());
+            book.rows[row].exercises[0].parts[nth] = [report.clone(), report];
+            write_partial_grades(arguments, &book);
+            ControlFlow::Continue(())
+        };
+        self.threads().run((submissions.len() * parts.len()) as u64, &make_worker, &mut record);
+        Ok(book)
+    }
+}
+
+struct Grader<'a> {
+    registry: &'a Registry,
+    launcher: &'a ProgramLauncher,
+    lab: &'a Exercise,
+}
+
+impl Grader<'_> {
+    /// Runs the program in `folder` in one scenario. Its child has ended when this returns.
+    fn grade(&self, folder: &Path, part: Part<'_>, seeds: u64) -> PartReport {
+        let launcher = Arc::new(self.launcher.isolated_in(folder));
+        let registry = self.registry.with_launcher(launcher.clone());
+        let catch: &PanicCatcher = &|function| catch_panic(function);
+        let check = || with_fresh_child(|| lab::check(&registry, catch, self.lab, part, seeds));
+        // Loading is outside any run, and unwinds on Ctrl-C.
+        let mut report = match catch_panic(check) {
+            Ok(report) => report,
+            Err(panic) => return not_graded(part, &panic, None),
+        };
+        let is_aborted = launcher.is_aborted();
+        let error = launcher.finish().map(lab::summary);
+        match (error, report.found.first_mut()) {
+            (Some(error), Some(result)) if is_aborted => result.says = error,
+            // Output after the last reply is found only when the child ends.
+            (Some(error), None) if report.outcome == PartOutcome::Passed => {
+                report = unreadable(part, &error);
+            }
+            _ => {}
+        }
+        if launcher.host_failure().is_none() {
+            return report;
+        }
+        let seed = report.first_broken().and_then(|(result, _)| result.seed);
+        not_graded(part, &report.reason(), seed)
+    }
+}
+
+/// Returns the submissions in `root`, and whether they are a class. A submission is recognized by a
+/// file that the program's command names.
+fn find_submissions(
+    root: &Path,
+    launcher: &ProgramLauncher,
+    each: bool,
+) -> Result<(Vec<Submission>, bool), String> {
+    let name = super::Workspace::open_submission(root)?.name();
+    let has_program = |folder: &Path| launcher.names_file_in(folder);
+    // An unpacked archive has the program one level deeper.
+    let locate = |folder: &Path| {
+        let nested = submissions::entries(folder).into_iter().map(|(_, path)| path);
+        std::iter::once(folder.to_owned()).chain(nested).find(|path| has_program(path))
+    };
+    let entries = submissions::entries(root);
+    if each && entries.is_empty() {
+        return Err(format!("{} has no subfolders", root.display()));
+    }
+    let mut located: Vec<PathBuf> = entries.iter().filter_map(|(_, path)| locate(path)).collect();
+    if !each && (has_program(root) || located.len() < 2) {
+        let nested = located.pop().filter(|_| !has_program(root));
+        return Ok((vec![(name, Ok(nested.unwrap_or_else(|| root.to_owned())))], false));
+    }
+    let submission = |(name, path): (String, PathBuf)| match path.is_file() {
+        true => (name, Err(submissions::ARCHIVE_MESSAGE.to_owned())),
+        false => (name, Ok(locate(&path).unwrap_or(path))),
+    };
+    Ok((entries.into_iter().map(submission).collect(), true))
+}

@@ -1,0 +1,78 @@
+// A student's work on one exercise. Every change is saved in the browser's local storage.
+
+import { notify } from "./activity.js";
+
+/**
+ * @typedef {object} Question
+ * @property {string} field
+ * @property {string} asks
+ * @property {string[]} choices Empty for a seed or a measurement.
+ *
+ * @typedef {{file: string, goal: string, points: number, fence: string[], questions: Question[]}} Part
+ *
+ * @typedef {object} Exercise
+ * @property {string} id
+ * @property {number} number
+ * @property {string} level
+ * @property {number} minutes
+ * @property {Record<string, string>} files The task and the starter files, by name.
+ * @property {string[]} scenarios The names of the files that can be run.
+ * @property {Part[]} parts
+ * @property {string[]} hints
+ * @property {string} debrief
+ */
+
+const PREFIX = "splitbrain.exercise.";
+
+/** @type {Map<string, string>} What the browser refused to store. It lasts until the page is closed. */
+const unsaved = new Map();
+
+/** @param {string} key */
+export function recall(key) {
+  try {
+    return JSON.parse(unsaved.get(key) ?? localStorage.getItem(PREFIX + key) ?? "null");
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * @param {string} key
+ * @param {unknown} value
+ */
+export function store(key, value) {
+  const text = JSON.stringify(value);
+  try {
+    localStorage.setItem(PREFIX + key, text);
+    unsaved.delete(key);
+  } catch {
+    unsaved.set(key, text);
+    notify("This browser does not store your work. Download your files before you leave the page.", "error");
+  }
+}
+
+/** One editable file. */
+export class Answer {
+  /** @type {string} */
+  text;
+  /** @type {Record<string, string>} By path, the typed values that are not yet in the text, such as an unbalanced list. */
+  pending;
+  #key;
+
+  /**
+   * @param {Exercise} exercise
+   * @param {string} file
+   */
+  constructor(exercise, file) {
+    this.#key = `${exercise.id}/${file}`;
+    const saved = recall(this.#key);
+    this.text = typeof saved?.text === "string" ? saved.text : exercise.files[file];
+    this.pending = { ...saved?.pending };
+  }
+
+  /** @param {{text?: string, pending?: Record<string, string>}} change */
+  update(change) {
+    Object.assign(this, change);
+    store(this.#key, { text: this.text, pending: this.pending });
+  }
+}

@@ -1,0 +1,138 @@
+//! `exercise grade --lab`: points per scenario, and programs that cannot be graded.
+//!
+//! ```text
+//!   class/{solution, mistakes, an endless loop, no program} ──grade──▶ points · not graded · exit code
+//! ```
+
+use super::{Project, fixture, mistakes::mistakes};
+use crate::{amount::amount, programs::assert_says};
+use serde_json::{Value, json};
+use std::fs;
+
+const CONSUMER: &str = "idempotent-consumer";
+
+impl Project {
+    /// Adds a submission to the folder `class`.
+    fn submit(&self, name: &str, program: &str) {
+        let path = format!("class/{name}");
+        self.folder.expect(0, &["new", "node", &path]);
+        self.folder.write(&format!("{path}/node.py"), program);
+    }
+
+    /// Returns the screen and the JSON of a grade.
+    #[track_caller]
+    fn grade(&self, code: i32, lab: &str, options: &str) -> (String, Value) {
+        let screen =
+            self.expect(code, &format!("exercise grade --lab {lab} --json g.json {options}"));
+        (screen, serde_json::from_str(&self.folder.read("g.json")).unwrap())
+    }
+}
+
+fn solution(lab: &str) -> String {
+    fixture(&format!("solutions/{}.py", lab.replace('-', "_")))
+}
+
+fn parts(grade: &Value) -> &[Value] {
+    grade["exercises"][0]["parts"].as_array().unwrap()
+}
+
+#[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+fn the_solutions_get_full_marks() {
+    for (lab, points) in [(CONSUMER, 50), ("quorum-register", 60), ("two-phase-commit", 50)] {
+        let Some(project) = Project::new(&format!("grade-{lab}"), &["--lab", lab]) else { return };
+        project.folder.write("node.py", &solution(lab));
+        let (screen, _) = project.grade(0, lab, amount("--seeds 3", "--seeds 3", "--seeds 50"));
+        assert_says(&screen, &[&format!("{points} of {points} points")]);
+    }
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+fn each_typical_mistake_loses_the_points_of_its_scenario() {
+    for lab in [CONSUMER, "quorum-register", "two-phase-commit"] {
+        let Some(project) = Project::new(&format!("wrong-{lab}"), &["--lab", lab]) else { return };
+        for mistake in mistakes(lab) {
+            project.folder.write("node.py", &mistake.program);
+            let (screen, grade) = project.grade(0, lab, &format!("--seeds {}", mistake.seed));
+            let part = parts(&grade).iter().find(|part| part["file"] == mistake.scenario).unwrap();
+            let result = (&part["outcome"], &part["score"]);
+            assert_eq!(result, (&json!("failed"), &json!(0)), "{}\n{screen}", mistake.description);
+        }
+    }
+}
+
+#[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+fn a_wrong_program_loses_points_and_its_failure_is_reproduced() {
+    let Some(project) = Project::new("grade-skeleton", &["--lab", CONSUMER]) else { return };
+    // The grader uses its own scenarios.
+    fs::copy(project.folder.0.join("1_no_faults.ron"), project.folder.0.join("3_crashes.ron"))
+        .unwrap();
+    let (screen, grade) = project.grade(0, CONSUMER, "--seeds 3");
+    let scores: Vec<&Value> = parts(&grade).iter().map(|part| &part["score"]).collect();
+    assert_eq!(json!(scores), json!([10, 0, 0, 0, 0]), "{screen}");
+    let command = parts(&grade)[1]["reproduce"].as_str().unwrap();
+    let (run, _) = command.strip_prefix("splitbrain ").unwrap().split_once(" --program ").unwrap();
+    assert_says(&project.expect(1, run), &["VIOLATED rules.credited_once"]);
+}
+
+#[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+fn a_timeout_is_not_graded_in_any_format_and_does_not_stop_the_class() {
+    let Some(project) = Project::new("grade-class", &[]) else { return };
+    fs::remove_file(project.folder.0.join("node.py")).unwrap();
+    let (correct, check) = (solution(CONSUMER), "if payment not in self.seen:");
+    // Only a repeated payment enters these branches, and the first scenario has none.
+    let on_repeat = |action: &str| {
+        correct.replace(check, &format!("while payment in self.seen: {action}\n        {check}"))
+    };
+    project.submit("ada", &on_repeat("pass"));
+    project.submit("bob", &on_repeat("raise KeyError(payment)"));
+    project.submit("eve", "def broken(:\n");
+    project.submit("zoe", &correct);
+    let files = "--csv g.csv --junit g.xml --gradescope results.json";
+    let options = format!("--in class --seeds 1 --program-timeout 2s -j 4 {files}");
+    let (screen, grades) = project.grade(3, CONSUMER, &options);
+    let [ada, bob, eve, zoe] = &grades["submissions"].as_array().unwrap()[..] else {
+        panic!("{grades}")
+    };
+    let scores = [ada, bob, eve, zoe].map(|one| one["score"].clone());
+    assert_eq!(scores, [10, 10, 0, 50], "{screen}");
+    let graded = [ada, bob, eve].map(|one| parts(one)[1]["graded"].clone());
+    assert_eq!(graded, [false, true, true]);
+    assert_says(&screen, &["4 of 20 parts are not graded", "KeyError", "SyntaxError"]);
+    let reason = "not graded: the program did not reply within 2s, on consumer1";
+    assert_says(&screen, &[reason]);
+    for file in ["g.json", "g.csv", "g.xml", "results.json"] {
+        assert_says(&project.folder.read(file), &[reason]);
+    }
+    assert_eq!(project.folder.read("g.xml").matches("<skipped").count(), 4);
+}
+
+#[test]
+fn a_program_that_the_machine_cannot_run_is_not_graded() {
+    let Some(project) = Project::new("grade-machine", &["--lab", CONSUMER]) else { return };
+    let grade = ["exercise", "grade", "--lab", CONSUMER, "--program"];
+    for (program, reason) in
+        [("./no-python node.py", "was not found"), ("sh -c 'kill -s KILL $$'", "SIGKILL")]
+    {
+        let screen = project.folder.expect(3, &[&grade[..], &[program]].concat());
+        assert_says(&screen, &["not graded: the program", reason, "5 of 5 parts are not graded"]);
+    }
+    assert_says(&project.folder.expect(2, &grade[..4]), &["add --program"]);
+    assert_says(&project.expect(2, "exercise grade"), &["remove --program"]);
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+fn a_timeout_at_the_start_is_no_verdict() {
+    let Some(project) = Project::new("grade-start", &["--lab", CONSUMER]) else { return };
+    // Only the first start is fast: in a sweep, that of loading the scenario.
+    let slow =
+        "import os, time\nif os.path.exists('started'): time.sleep(60)\nopen('started', 'w')\n";
+    project.folder.write("node.py", &format!("{slow}{}", solution(CONSUMER)));
+    assert_says(&project.expect(3, "sweep 1_no_faults.ron -n 200 -j 2"), &["while starting"]);
+    let (screen, _) = project.grade(3, CONSUMER, "-j 5");
+    assert_says(&screen, &["did not reply within 10s while starting", "5 of 5 parts"]);
+}
