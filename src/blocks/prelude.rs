@@ -13,5 +13,8 @@ pub(super) use crate::{
         table::Table,
         time::{Duration, Time},
     },
-    engine::api::{context::Ctx, protocol::Protocol},
+    engine::{
+        api::{context::Ctx, protocol::Protocol},
+        observe::work::Work,
+    },
 };

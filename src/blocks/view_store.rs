@@ -49,6 +49,10 @@ trait Store {
 
     fn apply(&mut self, settings: &ViewSettings, event: &ViewEvent);
 
+    fn loss(&self, _settings: &ViewSettings, _event: &ViewEvent) -> Option<String> {
+        None
+    }
+
     fn clear_partition(&mut self, settings: &ViewSettings, topic: Symbol, partition: u16);
 
     fn query(&self, settings: &ViewSettings, request: &Fields) -> Option<Fields>;
@@ -91,6 +95,11 @@ impl ViewStore {
     /// Applies an event that the store [accepts](Self::accepts).
     pub(crate) fn apply(&mut self, settings: &ViewSettings, event: &ViewEvent) {
         self.store_mut().apply(settings, event);
+    }
+
+    /// Describes the data that the store loses by applying an event, for the story of a failure.
+    pub(crate) fn loss(&self, settings: &ViewSettings, event: &ViewEvent) -> Option<String> {
+        self.store().loss(settings, event)
     }
 
     /// Drops the data, event ids and versions that came from a partition. Takes linear time.

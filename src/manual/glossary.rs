@@ -51,6 +51,13 @@ pub(super) const RUN_TERMS: &[Term] = &[
         "checks    conservation  holds  values sum to 1900 after 19 committed updates",
     ),
     term(
+        &["setup"],
+        "The settings that permit the violation of a story: a disabled safeguard, an exception to \
+         the protocol's guarantees, or a setting of a component. No rerun has confirmed them; \
+         `why` does that.",
+        "setup     db has `replication: Asynchronous`: a commit waits for no standby.",
+    ),
+    term(
         &["story", "follow"],
         "The steps that led to a violation, in at most 12 lines. ✖ marks a fault, and ∅ a step that \
          never happened. `shop1 (checkout #2)` is the handler `checkout` on the node shop1, working \

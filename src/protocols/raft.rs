@@ -33,6 +33,7 @@
 
 use crate::{
     base::{debug_text::debug_text, settings::Described as _},
+    engine::observe::work::Work,
     engine::{
         api::{
             card::{Card, CardContext},
@@ -346,6 +347,9 @@ impl Raft {
     /// Converts to a follower, in the current term or a newer one.
     fn become_follower(&mut self, term: Term, ctx: &mut Ctx<'_>) {
         if self.is_leader() {
+            if self.current_term < term {
+                ctx.note(|| Work::remark("saw a higher term, and stepped down as the leader"));
+            }
             emit(&SteppedDown { term: self.current_term }, ctx);
             for timer in [Timer::Heartbeat, Timer::CheckQuorum, Timer::Reconfigure] {
                 ctx.cancel_timer(timer);

@@ -14,7 +14,7 @@
 
 mod brief;
 
-pub(crate) use brief::{brief_screen, story_text};
+pub(crate) use brief::{brief_screen, story_text, verbose_screen, verdict_text};
 
 use super::{
     highlights::{Highlight, OMITTED_SYMBOL, highlights},
@@ -82,17 +82,7 @@ pub fn screen_at(
 ) -> String {
     let mut screen = SummaryWriter { out: String::new(), colour };
     screen.title(run);
-    screen.highlights(run);
-    screen.checks(run);
-    if let Some(expected) = &surroundings.expected {
-        screen.expected(expected);
-    }
-    screen.omitted(run);
-    screen.waiting(run);
-    screen.requests(run);
-    screen.costs(run);
-    screen.faults(&run.rules);
-    screen.address(address, run, surroundings);
+    screen.details(address, run, surroundings);
     screen.out
 }
 
@@ -145,6 +135,21 @@ impl SummaryWriter {
         if LIST_MAX < lines.len() {
             self.block("", "", &format!("and {} more", lines.len() - LIST_MAX));
         }
+    }
+
+    /// Writes all of the full screen but its title.
+    fn details(&mut self, address: &str, run: &Run, context: &SummaryContext) {
+        self.highlights(run);
+        self.checks(run);
+        if let Some(expected) = &context.expected {
+            self.expected(expected);
+        }
+        self.omitted(run);
+        self.waiting(run);
+        self.requests(run);
+        self.costs(run);
+        self.faults(&run.rules);
+        self.address(address, run, context);
     }
 
     fn title(&mut self, run: &Run) {

@@ -3,6 +3,7 @@
 //! ```text
 //!   witness ──▶ system │ facts   the cited events, and the work on their key ─┐
 //!   trace ────▶ faults           those near that work ────────────────────────┼─▶ fold ─▶ rank ─▶ Story
+//!   settings ─▶ setup            those that permit what these steps show ────┘
 //! ```
 //!
 //! Each source proposes more steps than fit, with weights. Equal steps are folded into one, and the
@@ -15,12 +16,17 @@ mod executions;
 mod facts;
 mod faults;
 mod follow;
+mod key;
+mod setup;
 mod system;
 mod system_effects;
+mod system_others;
 mod system_steps;
 pub(super) mod waterfall;
 
-pub(crate) use follow::{Key, follow};
+pub(crate) use follow::follow;
+pub(crate) use key::Key;
+pub(super) use setup::safeguard;
 
 #[doc(hidden)]
 #[deprecated]
@@ -31,8 +37,15 @@ pub use super::failure_summary::{
 
 use super::text::{clip, display_width, sanitize, wrap};
 use crate::{
-    base::{ids::OpId, order::Order as _},
+    base::{
+        ids::{OpId, Seed},
+        order::Order as _,
+    },
     checkers::CheckResult,
+    engine::{
+        api::architecture::{Harm, Occasion},
+        observe::trace::Recording,
+    },
     report::prelude::*,
     scenario::plan::ExpectationResult,
 };
@@ -40,7 +53,9 @@ use crate::{
 /// The maximum number of lines of a story, including those of its violation.
 pub(crate) const LINES_MAX: usize = 12;
 /// A longer run is not recorded again for its story, which then has only faults and cited events.
-pub(crate) const STORY_EVENTS_MAX: u64 = 200_000;
+const STORY_EVENTS_MAX: u64 = 200_000;
+const STEPS_MIN: usize = 5;
+const SETUP_LINES_MAX: usize = 3;
 const STEPS_MAX: usize = 9;
 const VIOLATION_LINES_MAX: usize = 5;
 /// The width of a story's lines, in columns.
@@ -61,6 +76,8 @@ pub(crate) struct Story {
     pub(crate) steps: Vec<Step>,
     /// The keys of a system that the story is about.
     pub(crate) keys: Vec<Key>,
+    /// Sentences about the settings and disabled safeguards that permit the violation.
+    pub(crate) setup: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -115,6 +132,20 @@ struct Subject {
     attempts: Vec<(NodeId, NodeId, Time, Time)>,
     /// Whether a consumer received an event twice or never, so that its downtime may be the cause.
     concerns_delivery: bool,
+    /// What happened at the components of a system, by role.
+    occasions: Vec<(&'static str, Occasion)>,
+    harms: Vec<Harm>,
+}
+
+/// Runs a seed with the full recording that a story needs. Returns `None` if the run is too long for
+/// that; `events` is its length, if known.
+pub(crate) fn record(plan: &Plan, seed: Seed, events: Option<u64>) -> Option<Run> {
+    if events.is_some_and(|events| STORY_EVENTS_MAX <= events) {
+        return None;
+    }
+    let mut runner = plan.runner();
+    runner.set_event_limit(STORY_EVENTS_MAX);
+    Some(runner.run(seed, Recording::Full)).filter(|run| run.counters.events < STORY_EVENTS_MAX)
 }
 
 impl Step {
@@ -175,10 +206,27 @@ impl Story {
         };
         subject.candidates.extend(faults::candidates(run, &subject, faults));
         let violation = sanitize(&witness.sentence.replace('\n', " "));
+        let sentences = setup::of(run, result.property, &subject);
         let (property, keys) = (result.property, subject.keys);
-        let mut story = Self { property, violation, steps: Vec::new(), keys };
-        story.steps = select(fold(subject.candidates), LINES_MAX - story.violation_lines().len());
+        let mut story = Self { property, violation, steps: Vec::new(), keys, setup: Vec::new() };
+        let (candidates, lines) = (fold(subject.candidates), story.room());
+        let needed = candidates.iter().filter(|it| CITED <= it.weight).count();
+        let told = candidates.iter().filter(|it| WEIGHT_MIN <= it.weight).count();
+        let spare = lines.saturating_sub(needed.max(told.min(STEPS_MIN)));
+        story.setup =
+            setup::fit(sentences, spare.min(SETUP_LINES_MAX.max(lines.saturating_sub(told))));
+        story.steps = select(candidates, story.room());
         Some(story)
+    }
+
+    /// Returns the number of lines that the steps may fill.
+    fn room(&self) -> usize {
+        LINES_MAX - self.violation_lines().len() - self.setup_lines().len()
+    }
+
+    /// Returns the sentences about the setup, wrapped.
+    pub(crate) fn setup_lines(&self) -> Vec<String> {
+        self.setup.iter().flat_map(|sentence| setup::lines(sentence)).collect()
     }
 
     /// Returns the property and the witness's sentence, wrapped.
@@ -195,7 +243,7 @@ impl Story {
     /// Returns the lines of each step.
     pub(crate) fn step_lines(&self) -> impl Iterator<Item = (StepKind, String)> {
         let width = time_width(&self.steps);
-        let spare = LINES_MAX - self.violation_lines().len() - self.steps.len();
+        let spare = self.room() - self.steps.len();
         let mut is_wrapped: Vec<bool> =
             self.steps.iter().map(|it| it.needs_wrapping(width)).collect();
         is_wrapped.iter_mut().filter(|it| **it).skip(spare).for_each(|it| *it = false);
@@ -211,10 +259,12 @@ impl Story {
         })
     }
 
-    /// Returns the violation and the steps, in at most [`LINES_MAX`] lines.
+    /// Returns the violation, the steps and the setup, in at most [`LINES_MAX`] lines.
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut lines = self.violation_lines();
         lines.extend(self.step_lines().map(|(_, line)| line));
+        let headings = std::iter::once("setup").chain(std::iter::repeat(""));
+        lines.extend(headings.zip(self.setup_lines()).map(|(it, line)| format!("{it:8}{line}")));
         assert!(lines.len() <= LINES_MAX, "the steps fill only the lines that are left");
         lines
     }

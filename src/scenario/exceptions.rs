@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   unexpected violation + an exception whose settings and faults the scenario has ──▶ note
+//!   any violation + an exception whose faults occurred in the run ───────────────────▶ story
 //! ```
 //!
 //! The note follows a violation instead of being a warning at load time, because an exception says
@@ -9,16 +10,92 @@
 //!
 //! Limits: faults are recognised by their words in the scenario text.
 
-use super::plan::Plan;
+use super::{plan::Plan, presets, run::RuleReport};
 use crate::{
+    base::order::Order as _,
     engine::{
-        api::guarantees::{CLIENT_LOSS, CLIENT_RETRIES, CRASH_LOOP},
+        api::guarantees::{CLIENT_LOSS, CLIENT_RETRIES, CRASH_LOOP, Exception},
         faults::chaos::FaultKind,
     },
     scenario::prelude::*,
 };
 
+/// The number of crashes from which a run has a crash loop.
+const CRASH_LOOP_MIN: u64 = 3;
+
+/// The classes of the fault rules that inject each fault of an exception.
+const CLASSES: [(&str, &[&str]); 8] = [
+    ("Crash", &["crash", "process_crash", "wipe"]),
+    ("Wipe", &["wipe"]),
+    ("Lies", &["lie"]),
+    ("FailForce", &["fail_force"]),
+    ("Full", &["full_disk"]),
+    ("Rots", &["rot"]),
+    ("Misdirects", &["misdirect"]),
+    ("JumpClock", &["jump_clock"]),
+];
+
 impl Plan {
+    /// Returns the sentences of a story about the protocol's settings: the exceptions that void the
+    /// violated property in a run with these faults, or else the settings themselves.
+    pub(super) fn setup_of(
+        &self,
+        property: &str,
+        rules: &[RuleReport],
+        crashes: u64,
+    ) -> Vec<String> {
+        if self.catalog.architecture.is_some() || self.catalog.runs_program {
+            return Vec::new();
+        }
+        let was_injected = |word: &str| {
+            CLASSES.iter().find(|(known, _)| *known == word).is_none_or(|(_, classes)| {
+                rules.iter().any(|rule| classes.contains(&rule.class) && 0 < rule.counts.fired)
+            })
+        };
+        let has_occurred = |fault: &str| match fault {
+            CRASH_LOOP => CRASH_LOOP_MIN <= crashes,
+            _ => self.has_fault(fault) && words(fault).all(was_injected),
+        };
+        let mut exceptions = self.configured.exceptions();
+        exceptions.retain(|exception| exception.has_its_fault(&has_occurred));
+        // An injected fault is rarer than a setting. That clients may retry says least.
+        exceptions.order_by_key(|it| (it.faults.contains(&CLIENT_RETRIES), it.faults.is_empty()));
+        let sentence = |exception: &Exception| match exception.settings {
+            "" => exception.why.to_owned(),
+            settings => format!("{} [{settings}]", exception.why),
+        };
+        let voiding = |property: &str| -> Vec<String> {
+            exceptions.iter().filter(|it| it.breaks.contains(&property)).map(sentence).collect()
+        };
+        let mut sentences = voiding(property);
+        if sentences.is_empty() {
+            sentences.extend(self.written_settings());
+            // A stale read is not linearizable either.
+            if matches!(property.split('.').next(), Some("staleness" | "sessions")) {
+                sentences.extend(voiding("linearizable"));
+            }
+        }
+        sentences
+    }
+
+    /// Returns the protocol as the scenario writes it, on one line, and the values of its preset.
+    fn written_settings(&self) -> Option<String> {
+        let root = SyntaxTree::parse(&self.text).ok()?.root;
+        let node = root.field(&self.text, "protocol").filter(|it| !it.fields().is_empty())?;
+        let code = node.text(&self.text).lines().filter_map(|line| line.split("//").next());
+        let written = code.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ");
+        let written = written.replace("( ", "(").replace(", )", ")");
+        let is_written = |path: &str| words(&written).any(|it| Some(it) == words(path).last());
+        let values = presets::of(&self.text).map_or(&[][..], |preset| preset.values).iter();
+        let values: Vec<String> = (values.filter(|it| !is_written(it.setting)))
+            .map(|it| format!("{}: {}", it.setting, it.value))
+            .collect();
+        Some(match values.is_empty() {
+            true => written,
+            false => format!("{written}, with {}", values.join(", ")),
+        })
+    }
+
     /// Returns a note for each unexpected violation of a property that the protocol declares it
     /// does not guarantee under this scenario's settings and faults.
     pub(crate) fn exception_notes(&self, results: &[CheckResult]) -> Vec<String> {

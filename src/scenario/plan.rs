@@ -290,7 +290,12 @@ impl Runner<'_> {
             for result in &mut results {
                 if let Verdict::Violated(witness) = &mut result.verdict {
                     let stated = self.checker_of(result.property).finding(result.property, witness);
-                    let finding = findings::complete(stated, &self.plan.catalog, witness, signals);
+                    let mut finding =
+                        findings::complete(stated, &self.plan.catalog, witness, signals);
+                    if !self.simulation.entries().is_empty() {
+                        let crashes = self.simulation.counters().nodes.crashes;
+                        finding.setup = self.plan.setup_of(result.property, &self.rules(), crashes);
+                    }
                     details.findings.push((result.property, finding));
                 }
             }
@@ -417,7 +422,7 @@ impl Runner<'_> {
         self.checks.checkers.iter().find_map(|checker| checker.unmet_obligations(property))
     }
 
-    /// Stops unrecorded runs after `events_max` events.
+    /// Stops runs after `events_max` events.
     pub(crate) fn set_event_limit(&mut self, events_max: u64) {
         self.simulation.limit(events_max);
     }

@@ -73,6 +73,21 @@ impl Table {
         &self.primary_key
     }
 
+    /// Describes each unique index by its columns. Only for display.
+    pub(crate) fn unique_keys(&self) -> Vec<String> {
+        let describe = |index: &UniqueIndex| {
+            let columns = &self.lookups[index.lookup];
+            let names: Vec<_> = columns.iter().map(|it| self.column_names[*it].as_str()).collect();
+            let scope = match columns.iter().all(|it| self.columns[*it].is_required) {
+                _ if index.predicate.is_some() => " in some rows",
+                true => "",
+                false => " unless a value is NULL",
+            };
+            format!("({}){scope}", names.join(", "))
+        };
+        self.unique.iter().map(describe).collect()
+    }
+
     /// The row's columns that are not NULL.
     pub(crate) fn fields(&self, row: &[Value]) -> Fields {
         let columns = self.column_names.iter().zip(row);

@@ -87,6 +87,13 @@ impl Statement {
         matches!(self.command, Command::SetIsolation(_))
     }
 
+    /// Whether a name is a word of its text. Only for display.
+    pub(crate) fn mentions(&self, name: Symbol) -> bool {
+        let is_separator = |letter: char| !letter.is_alphanumeric() && letter != '_';
+        let mut words = self.pieces.iter().flat_map(|(text, _)| text.split(is_separator));
+        words.any(|word| word.eq_ignore_ascii_case(name.as_str()))
+    }
+
     /// Whether it takes no lock and writes nothing.
     pub(crate) fn is_plain_read(&self) -> bool {
         !self.takes_locks && !matches!(self.command, Command::Write(_))

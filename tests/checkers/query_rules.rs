@@ -173,7 +173,7 @@ fn sql_tables_have_their_seed_rows_and_committed_changes() {
     let total = "SELECT sum(free * price) AS total FROM stock HAVING sum(free * price) <>";
     assert_eq!(run(SCHEMA, &finally(&format!("{total} -16"))).verdict, Verdict::Holds);
     let wrong = witness(run(SCHEMA, &finally(&format!("{total} 0"))));
-    assert_eq!(wrong.sentence, "at the end, the query returned the row (total -16.00)");
+    assert!(wrong.sentence.starts_with("at the end, the query returned the row (total -16.00); "));
 }
 
 #[test]
@@ -235,7 +235,8 @@ fn finally_cites_the_lines_of_a_log_that_produce_the_row() {
     let legal = [("shipped", one), ("cancelled", one), ("cancelled", two)];
     assert_eq!(judge(&rule, &legal).verdict, Verdict::Holds);
     let witness = witness(judge(&rule, &[&legal[..], &[("shipped", two)]].concat()));
-    assert_eq!(witness.sentence, "at the end, the query returned the row (id 2)");
+    let start = "at the end, the query returned the row (id 2); it must return none: SELECT ";
+    assert!(witness.sentence.starts_with(start), "{witness:?}");
     assert_eq!(cited(&witness), ["cancelled (id 2) at log:3", "shipped (id 2) at log:4"]);
 }
 

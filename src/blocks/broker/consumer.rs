@@ -151,6 +151,7 @@ impl<E> Consumer<E> {
     /// Reports a failed event and commits all earlier ones. The event is redelivered on a later
     /// poll unless it is dead-lettered.
     pub fn fail<P: Peer<E>>(&self, at: Position, attempt: u16, ctx: &mut Ctx<'_, P>) {
+        ctx.note(|| Work::remark("failed to handle the next event of its partition"));
         ctx.send(self.broker, Message::Failed { group: self.group, at, attempt });
     }
 

@@ -384,6 +384,9 @@ impl<E: Clone> Broker<E> {
             // Sync before the group moves on, or a crash could leave the event neither processed
             // nor dead-lettered.
             let record = Record::DeadLettered { group, at };
+            ctx.note(|| {
+                Work::remark(format!("dead-lettered an event after {attempts} failed deliveries"))
+            });
             self.apply(ctx.force_grouped(config.steps.force_dead_letter, record));
             let dead_letters = Partition { topic: TopicId::DEAD_LETTERS, number: 0 };
             self.serve_long_polls(dead_letters, config, ctx);

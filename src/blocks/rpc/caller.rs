@@ -319,6 +319,7 @@ impl<Q: Clone> Caller<Q> {
                 FailureEffect::None => {}
                 FailureEffect::Window => ctx.set_timer(window, Timer::Window(callee)),
                 FailureEffect::Opened => {
+                    ctx.note(|| Work::remark("opened its circuit breaker after a failed call"));
                     ctx.cancel_timer(Timer::Window(callee));
                     ctx.set_timer(open_for, Timer::HalfOpen(callee));
                 }

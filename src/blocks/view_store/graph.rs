@@ -51,12 +51,15 @@ impl GraphStore {
         event: &ViewEvent,
     ) -> Option<(Scalar, Scalar)> {
         let (from, to) = (event.fields.get(settings.key)?, event.fields.get(settings.edge_to?)?);
-        let is_dropped = settings.on_missing_vertex == OnMissingVertex::DropEdge
-            && !event.is_delete
-            && from != to
-            && !self.vertices.contains_key(&to);
         let is_newer = self.edges.accepts(settings.ordering, (from, to), Rank::by_time(event));
-        (is_newer && !is_dropped).then_some((from, to))
+        (is_newer && !self.drops(settings, event, (from, to))).then_some((from, to))
+    }
+
+    fn drops(&self, settings: &ViewSettings, event: &ViewEvent, edge: (Scalar, Scalar)) -> bool {
+        settings.on_missing_vertex == OnMissingVertex::DropEdge
+            && !event.is_delete
+            && edge.0 != edge.1
+            && !self.vertices.contains_key(&edge.1)
     }
 
     fn neighbors(&self, vertex: Scalar) -> impl Iterator<Item = Scalar> {
@@ -133,6 +136,14 @@ impl Store for GraphStore {
             }
         }
         self.vertices.extend(event.fields.get(settings.key).map(|key| (key, event.partition)));
+    }
+
+    fn loss(&self, settings: &ViewSettings, event: &ViewEvent) -> Option<String> {
+        let key = settings.key;
+        let (from, to) = (event.fields.get(key)?, event.fields.get(settings.edge_to?)?);
+        self.drops(settings, event, (from, to)).then(|| {
+            format!("dropped the edge from {key} {from} to {to}, whose event had not arrived yet")
+        })
     }
 
     fn clear_partition(&mut self, _: &ViewSettings, _: Symbol, partition: u16) {

@@ -295,6 +295,46 @@ impl ViewSettings {
         fields
     }
 
+    /// Returns each setting that can make a result wrong or late, with its consequence.
+    pub(crate) fn caveats(&self) -> Vec<String> {
+        let (clustering, refresh) = (self.clustering_field(), self.refresh_interval());
+        let ordering = match self.ordering {
+            Ordering::Version => None,
+            Ordering::VersionWithoutTombstones => {
+                Some("`ordering: VersionWithoutTombstones`: an older event restores a deleted key")
+            }
+            Ordering::Arrival => Some("`ordering: Arrival`: the event that arrives last wins"),
+        };
+        let fixed = [
+            ordering,
+            self.join.is_some_and(|join| join.resolve == Resolve::OnWrite).then_some(
+                "`resolve: OnWrite`: a document copies the joined row, and misses its later changes",
+            ),
+            (self.on_duplicate == OnDuplicate::Count)
+                .then_some("`on_duplicate: Count`: a redelivered event is counted again"),
+            (self.on_missing_vertex == OnMissingVertex::DropEdge)
+                .then_some("`on_missing_vertex: DropEdge`: an edge to an unknown vertex is lost"),
+        ];
+        let with_values = [
+            (self.on_collision == OnCollision::Overwrite).then(|| {
+                format!(
+                    "`on_collision: Overwrite`: events with the same {clustering} share one row"
+                )
+            }),
+            self.allowed_lateness
+                .map(|it| format!("`allowed_lateness: {it}`: a later event is dropped")),
+            refresh
+                .map(|it| format!("`refresh: {it}`: a change is searchable only after a refresh")),
+        ];
+        let fixed = fixed.into_iter().flatten().map(str::to_owned);
+        fixed.chain(with_values.into_iter().flatten()).collect()
+    }
+
+    /// Returns whether the order in which events arrive can change the view's contents.
+    pub(crate) fn depends_on_arrival(&self) -> bool {
+        self.ordering != Ordering::Version
+    }
+
     /// Returns how often the host must refresh the store, if at all.
     pub(crate) fn refresh_interval(&self) -> Option<Duration> {
         (self.store == StoreKind::Search).then(|| self.refresh.unwrap_or(DEFAULT_INTERVAL))

@@ -54,6 +54,14 @@ impl Store for WideColumnStore {
         *sum = sum.plus(Aggregate::of(settings, &event.fields)).minus(replaced.unwrap_or_default());
     }
 
+    fn loss(&self, settings: &ViewSettings, event: &ViewEvent) -> Option<String> {
+        let key @ (value, position, _) = primary_key(settings, event)?;
+        let (name, clustering) = (settings.key, settings.clustering_field());
+        (self.rows.contains_key(&key) && self.accepts(settings, event)).then(|| {
+            format!("overwrote another row with {name} {value} and {clustering} {position}")
+        })
+    }
+
     fn clear_partition(&mut self, settings: &ViewSettings, _: Symbol, partition: u16) {
         self.rows.retain(|&(key, ..), row| {
             if row.partition == partition {

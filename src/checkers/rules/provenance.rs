@@ -33,6 +33,8 @@ const ROWS_MAX: usize = 4_000_000;
 /// The maximum number and length of the values of a row in a sentence.
 const COLUMNS_MAX: usize = 12;
 const VALUE_CHARS_MAX: usize = 60;
+/// The maximum length of the query in a sentence.
+const QUERY_CHARS_MAX: usize = 240;
 
 fn shares_a_value(a: &[sql::Value], b: &[sql::Value]) -> bool {
     a.iter().any(|value| *value != sql::Value::Null && b.contains(value))
@@ -90,6 +92,9 @@ impl QueryRun<'_> {
         let mut citations: Vec<_> = origins.into_iter().filter_map(|it| self.cite(it)).collect();
         citations.order_by_key(|citation| (citation.at, citation.event));
         citations.dedup();
+        let query = &self.query.text;
+        let more = if QUERY_CHARS_MAX < query.chars().count() { "…" } else { "" };
+        let sentence = format!("{sentence}; it must return none: {query:.QUERY_CHARS_MAX$}{more}");
         Witness { sentence, citations }
     }
 

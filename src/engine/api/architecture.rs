@@ -7,7 +7,7 @@
 //! A protocol declares it when its settings are read, because reports do not know protocols.
 //! It is empty for every protocol except `System`.
 
-use crate::base::{text::source::Span, time::Duration};
+use crate::base::{symbol::Symbol, text::source::Span, time::Duration};
 
 /// A directed graph of components.
 #[derive(Clone, Debug, Default)]
@@ -16,6 +16,43 @@ pub(crate) struct Architecture {
     pub(crate) links: Vec<Link>,
     /// For each deploy, the time at which its last restart is due, and its position in the scenario.
     pub(crate) deploys: Vec<(Duration, Span)>,
+    pub(crate) caveats: Vec<Caveat>,
+}
+
+/// A setting that can explain a failure, if the story has its occasion at its component.
+#[derive(Clone, Debug)]
+pub(crate) struct Caveat {
+    pub(crate) role: &'static str,
+    pub(crate) occasion: Occasion,
+    /// `None` if it can explain any failure.
+    pub(crate) harm: Option<Harm>,
+    /// A sentence with the setting and its consequence.
+    pub(crate) text: String,
+}
+
+/// What happens at a component, from the most to the least telling.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Occasion {
+    /// A named event with this last part, such as `elected`.
+    Event(&'static str),
+    /// A crash or a pause.
+    Outage,
+    /// A handler failed.
+    Failure,
+    /// A handler received its event again.
+    Redelivery,
+    /// Two conflicting rows were inserted into this table.
+    Inserts(Symbol),
+    /// A plain read overlapped the write of another handler.
+    Race,
+    /// The story's handlers used it, or the witness cites it.
+    Use,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Harm {
+    Loss,
+    Duplicate,
 }
 
 /// A box of the diagram.

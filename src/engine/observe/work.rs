@@ -2,13 +2,14 @@
 //!
 //! ```text
 //!   Started ──▶ Began ──▶ Retried │ Blocked ──▶ Answered ──▶ Began … ──▶ Ended
+//!   Remark      a decision of any protocol's node that no fact reports
 //! ```
 //!
 //! Notes are taken only in full recordings. They are not events: they have no number, no effect on
 //! the hash and no place in the checkers' input. A crash leaves a task without further notes.
 
 use crate::base::{
-    fields::Fields,
+    fields::{Fields, Scalar},
     ids::{EventId, NodeId},
     symbol::Symbol,
     time::Time,
@@ -31,6 +32,10 @@ pub(crate) enum Work {
         name: Symbol,
         input: Input,
         fields: Fields,
+    },
+    /// The task's job was acknowledged before its handler ran.
+    Acknowledged {
+        task: u64,
     },
     /// Announces the task's next action, if no branch can skip it. It holds until the next `Began`.
     Plans {
@@ -62,6 +67,17 @@ pub(crate) enum Work {
         task: u64,
         failure: Option<&'static str>,
     },
+    /// A predicate in the past tense, and the key that it concerns. Stories fold equal texts.
+    Remark {
+        text: String,
+        key: Option<Scalar>,
+    },
+}
+
+impl Work {
+    pub(crate) fn remark(text: impl Into<String>) -> Self {
+        Self::Remark { text: text.into(), key: None }
+    }
 }
 
 /// What started a task.
@@ -84,6 +100,21 @@ pub(crate) struct Action {
     pub(crate) target: Option<NodeId>,
     /// The task's fields before the action.
     pub(crate) fields: Fields,
+    /// The tables that it reads or writes.
+    pub(crate) tables: Vec<Symbol>,
+    pub(crate) has_idempotency_key: bool,
+}
+
+impl Action {
+    pub(crate) fn new(
+        kind: ActionKind,
+        text: String,
+        target: Option<NodeId>,
+        fields: &Fields,
+    ) -> Self {
+        let (fields, tables) = (fields.clone(), Vec::new());
+        Self { kind, text, target, fields, tables, has_idempotency_key: false }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

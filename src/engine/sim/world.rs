@@ -115,7 +115,8 @@ impl<P: Protocol> World<P> {
         let end = self.core.setup.end;
         let (mut instant, mut events_at_instant) = (self.core.now(), 0);
         let is_recording_all = self.trace().is_recording_all();
-        let events_max = if is_recording_all { RECORDED_EVENTS_MAX } else { self.events_max };
+        let limit = if is_recording_all { RECORDED_EVENTS_MAX } else { u64::MAX };
+        let events_max = self.events_max.min(limit);
         let outcome = loop {
             if !self.core.observer.signals().is_empty() {
                 self.core.observer.flush_signals(sink);

@@ -12,7 +12,11 @@ use super::{
     log::{Command, EntryId, Term},
     replication::FollowerProgress,
 };
-use crate::{engine::api::context::Delay, protocols::prelude::*, vocabulary::raft::Elected};
+use crate::{
+    engine::{api::context::Delay, observe::work::Work},
+    protocols::prelude::*,
+    vocabulary::raft::Elected,
+};
 use serde::{Deserialize, Serialize};
 
 /// The arguments of RequestVote and PreVote. The sender is the candidate.
@@ -39,6 +43,9 @@ impl Raft {
     pub(super) fn on_election_timeout(&mut self, ctx: &mut Ctx<'_>) {
         assert!(!self.is_leader(), "a leader has no election timer");
         Self::reset_election_timer(ctx);
+        if matches!(self.role, Role::Candidate { .. }) {
+            ctx.note(|| Work::remark("got no majority, and campaigned again with a higher term"));
+        }
         (self.role, self.leader_id) = (Role::Follower, None);
         if !self.may_campaign(ctx.me()) {
             return;

@@ -10,10 +10,15 @@
 
 use super::{Ctx, ForwardedRead, Message, Reply, Step, Timer, settings::QueueDiscipline};
 use crate::{
-    engine::events::custom::CustomType as _, protocols::prelude::*, vocabulary::patterns::Arrived,
+    engine::{events::custom::CustomType as _, observe::work::Work},
+    protocols::prelude::*,
+    vocabulary::patterns::Arrived,
 };
 use serde::Serialize;
 use std::collections::VecDeque;
+
+/// The length from which a story mentions the queue.
+const LONG_QUEUE: usize = 10;
 
 /// The state of the server. All of it is volatile.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -49,7 +54,10 @@ impl Server {
     ) {
         ctx.emit(Arrived::INFO.encode_single(request.op.0));
         if ctx.config().queue_max.is_some_and(|max| self.queue.len() as u64 >= u64::from(max)) {
-            return;
+            return ctx.note(|| Work::remark("dropped a request, because its queue was full"));
+        }
+        if LONG_QUEUE <= self.queue.len() {
+            ctx.note(|| Work::remark(format!("queued a request behind {LONG_QUEUE} or more")));
         }
         self.queue.push_back(QueuedRequest { from, id, request });
         if self.in_service.is_none() {
@@ -73,6 +81,9 @@ impl Server {
             };
             let Some(job) = next else { return };
             if job.request.until <= ctx.now() && ctx.step(Step::DropExpired) {
+                ctx.note(|| {
+                    Work::remark("dropped a request whose deadline had passed on its clock")
+                });
                 continue;
             }
             self.in_service = Some(job);

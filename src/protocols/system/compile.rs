@@ -10,6 +10,7 @@
 //! The phases walk the syntax tree beside the settings to find positions.
 
 mod architecture;
+mod caveats;
 mod components;
 mod control;
 mod dual_writes;

@@ -23,6 +23,7 @@ use crate::{
         replicated_log::Position,
         view_store::{OnSnapshot, ViewEvent, ViewSettings, ViewStore},
     },
+    engine::observe::work::Work,
     protocols::prelude::*,
     vocabulary::system::{Consumed, ViewDefined, ViewRow},
 };
@@ -227,6 +228,14 @@ impl View {
         for (event, offset) in batch.events.iter().cloned().zip(first..) {
             let is_accepted = event.kind != EventKind::SnapshotStart
                 && self.store.accepts(&self.settings, &view_event(&event, partition));
+            if ctx.is_noting()
+                && let Some(text) = self.store.loss(&self.settings, &view_event(&event, partition))
+            {
+                ctx.note(|| Work::Remark {
+                    text,
+                    key: event.context.fields.get(self.settings.key),
+                });
+            }
             let record =
                 ViewRecord { view: self.name, event, partition, offset, seen, is_accepted };
             self.force(Record::View(Box::new(record)), ctx);

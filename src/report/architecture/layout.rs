@@ -172,7 +172,7 @@ mod tests {
         let link = |from, to, kind| Link { from, to, kind, names: Vec::new() };
         let links: Vec<Link> = (1..kinds.len()).map(|to| link(0, to, LinkKind::Call)).collect();
         let layout =
-            Layout::of(&Architecture { components, links: links.clone(), deploys: Vec::new() });
+            Layout::of(&Architecture { components, links: links.clone(), ..Default::default() });
         for call in &links {
             for one in layout.route(&link(call.to, 0, LinkKind::Webhook)) {
                 let is_far = |other: &Point| libm::hypot(one.x - other.x, one.y - other.y) > 5.0;
@@ -205,7 +205,7 @@ mod tests {
             }
         }
         assert!(links.len() > 100);
-        let architecture = Architecture { components, links, deploys: Vec::new() };
+        let architecture = Architecture { components, links, ..Default::default() };
         let layout = Layout::of(&architecture);
         let boxes_at = |x: f64, y: f64| {
             let contains = |it: &&Point| {

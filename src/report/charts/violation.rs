@@ -34,7 +34,11 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
-    report::{prelude::*, story::Story, text::plural},
+    report::{
+        prelude::*,
+        story::{Story, safeguard},
+        text::plural,
+    },
 };
 use events::Evidence;
 use scene::{EVENT, FAULT, Group, Item, MISSING, Scene};
@@ -126,12 +130,7 @@ fn fault_of(step: &Step, faults: &[Fault], run: &Run) -> Item {
 /// Returns a sentence for each protocol step that the scenario omits.
 pub(in crate::report) fn omitted_safeguards(run: &Run, plan: &Plan) -> Vec<String> {
     let omitted = (0..).zip(run.catalog.steps).filter(|(index, _)| plan.setup.is_ablated(*index));
-    let sentences = omitted.map(|(_, step)| {
-        let doc = step.doc.split_whitespace().collect::<Vec<_>>().join(" ");
-        let sentence = doc.split_inclusive(". ").next().unwrap_or(step.name);
-        format!("Safeguard disabled in this run: {sentence}")
-    });
-    sentences.collect()
+    omitted.map(|(_, step)| safeguard(step)).collect()
 }
 
 /// Charts the first violation of a run, or returns `None` if it has none.

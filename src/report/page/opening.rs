@@ -44,9 +44,10 @@ pub(super) fn section(
     waterfall: Option<&Waterfall>,
 ) -> String {
     let steps: String = (1..).zip(&story.steps).map(|(nth, step)| step_html(nth, step)).collect();
-    let omitted = charts::omitted_safeguards(run, plan).into_iter();
+    let safeguards = charts::omitted_safeguards(run, plan);
+    let setup = safeguards.iter().chain(story.setup.iter().filter(|it| !safeguards.contains(it)));
     let omitted: String =
-        omitted.map(|text| format!("<p class=\"omitted\">{}</p>\n", escape(&text))).collect();
+        setup.map(|text| format!("<p class=\"omitted\">{}</p>\n", escape(text))).collect();
     let chart = || {
         let charts::Chart { title, svg, .. } = charts::story_figure(run, plan, story)?;
         let (title, data) = (escape(&title), base64(svg.as_bytes()));

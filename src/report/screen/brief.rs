@@ -4,14 +4,15 @@
 //!   title · VIOLATED and the story · checks · expected · requests · run · report · next
 //! ```
 //!
-//! Other violations and inconclusive checks keep their reasons. Passing checks, costs, faults and the hash are on the
+//! Other violations and inconclusive checks keep their reasons. Passing checks, costs, faults and
 //! the hash are on the full screen.
 
 use super::{
     super::{story::Story, text::sanitize},
-    BAD, Colour, MARGIN, PLAIN, SummaryContext, SummaryWriter, WARNING, explanation,
+    BAD, Colour, ExpectationSummary, FAINT, MARGIN, PLAIN, SummaryContext, SummaryWriter, WARNING,
+    explanation,
 };
-use crate::report::prelude::*;
+use crate::{checkers::CheckResult, report::prelude::*};
 
 /// Renders a violated run. `commands` are suggestions besides the next command, with headings.
 pub(crate) fn brief_screen(
@@ -24,7 +25,7 @@ pub(crate) fn brief_screen(
     screen.title(run);
     screen.story(story);
     screen.line("");
-    screen.other_checks(run, story.property);
+    screen.other_checks(run, Some(story.property));
     if let Some(expected) = &context.expected {
         screen.expected(expected);
     }
@@ -36,6 +37,31 @@ pub(crate) fn brief_screen(
         screen.unwrapped(heading, command);
     }
     screen.unwrapped("next", &context.reproduce);
+    screen.out
+}
+
+/// Renders the full screen of a run, with the story below the title.
+pub(crate) fn verbose_screen(
+    address: &str,
+    (run, story): (&Run, Option<&Story>),
+    context: &SummaryContext,
+) -> String {
+    let mut screen = SummaryWriter { out: String::new(), colour: Colour::Always };
+    screen.title(run);
+    if let Some(story) = story {
+        screen.story(story);
+        screen.line("");
+    }
+    screen.details(address, run, context);
+    screen.out
+}
+
+/// Renders the verdicts that follow the steps of one key.
+pub(crate) fn verdict_text(run: &Run, expected: &ExpectationSummary) -> String {
+    let mut screen = SummaryWriter { out: String::new(), colour: Colour::Always };
+    screen.other_checks(run, None);
+    screen.expected(expected);
+    screen.omitted(run);
     screen.out
 }
 
@@ -64,12 +90,18 @@ impl SummaryWriter {
             };
             self.line(&format!("  {}", self.paint(style, &line)));
         }
+        for (nth, line) in story.setup_lines().iter().enumerate() {
+            let heading = format!("{:MARGIN$}", if nth == 0 { "setup" } else { "" });
+            self.line(&format!("{}{line}", self.paint(FAINT, &heading)));
+        }
     }
 
-    fn other_checks(&mut self, run: &Run, told: &str) {
-        let others = || run.judgements.iter().filter(|result| result.property != told);
+    fn other_checks(&mut self, run: &Run, told: Option<&str>) {
+        let others = || run.judgements.iter().filter(|result| Some(result.property) != told);
         let count = |verdict: Verdict| others().filter(|result| result.verdict == verdict).count();
-        let mut parts = vec![format!("{told} VIOLATED")];
+        let is_violated = |result: &&CheckResult| matches!(result.verdict, Verdict::Violated(_));
+        let first = told.or(others().find(is_violated).map(|result| result.property));
+        let mut parts: Vec<String> = first.iter().map(|it| format!("{it} VIOLATED")).collect();
         match count(Verdict::Holds) {
             0 => {}
             1 => parts.push("1 holds".to_owned()),
@@ -78,7 +110,7 @@ impl SummaryWriter {
         if let unexercised @ 1.. = count(Verdict::NotExercised) {
             parts.push(format!("{unexercised} not exercised"));
         }
-        parts.push("--verbose shows all".to_owned());
+        parts.extend(told.map(|_| "--verbose shows all".to_owned()));
         self.block("checks", "", &parts.join(" · "));
         for result in others() {
             let label = match result.verdict {

@@ -27,6 +27,8 @@ pub(super) struct Execution<'a> {
     pub(super) input: Input,
     pub(super) fields: &'a Fields,
     pub(super) start: &'a WorkNote,
+    /// Whether its job was acknowledged before it ran.
+    pub(super) is_acknowledged: bool,
     pub(super) actions: Vec<Performed<'a>>,
     /// The action that it would have begun next.
     pub(super) planned: Option<&'a str>,
@@ -56,6 +58,10 @@ impl Performed<'_> {
 
     pub(super) fn is_access(&self) -> bool {
         self.is_write() || self.action.kind == ActionKind::Read
+    }
+
+    pub(super) fn touches(&self, table: Symbol) -> bool {
+        self.action.tables.contains(&table)
     }
 
     pub(super) fn has_failed(&self) -> bool {
@@ -105,6 +111,7 @@ pub(super) fn of(run: &Run) -> Vec<Execution<'_>> {
                     input,
                     fields,
                     start,
+                    is_acknowledged: false,
                     actions,
                     planned,
                     end,
@@ -122,7 +129,9 @@ pub(super) fn of(run: &Run) -> Vec<Execution<'_>> {
                 };
                 executions[index].actions[action].blocked.get_or_insert((note, holder));
             }
-            Work::Plans { task, .. }
+            Work::Remark { .. } => {}
+            Work::Acknowledged { task }
+            | Work::Plans { task, .. }
             | Work::Began { task, .. }
             | Work::Answered { task, .. }
             | Work::Ended { task, .. } => {
@@ -139,6 +148,7 @@ pub(super) fn of(run: &Run) -> Vec<Execution<'_>> {
 
 fn advance<'a>(execution: &mut Execution<'a>, note: &'a WorkNote) {
     match note.work {
+        Work::Acknowledged { .. } => execution.is_acknowledged = true,
         Work::Plans { ref action, .. } => execution.planned = Some(action),
         Work::Began { slot, ref action, .. } => {
             let (start, retries, blocked, answer) = (note, Vec::new(), None, None);
@@ -152,6 +162,9 @@ fn advance<'a>(execution: &mut Execution<'a>, note: &'a WorkNote) {
             }
         }
         Work::Ended { failure, .. } => execution.end = Some((note, failure)),
-        Work::Started { .. } | Work::Retried { .. } | Work::Blocked { .. } => {}
+        Work::Started { .. }
+        | Work::Retried { .. }
+        | Work::Blocked { .. }
+        | Work::Remark { .. } => {}
     }
 }

@@ -3,7 +3,8 @@
 //! ```text
 //!   cited call + its outcome ──▶ one step, with the node that served it
 //!   cited fact ──▶ its transaction, saga, item or key ──▶ the other facts about it, merged across nodes
-//!   elections · omitted steps
+//!   cited write ──▶ the writes to its key that overlap or follow it
+//!   elections · omitted steps · the nodes' remarks
 //! ```
 //!
 //! Limits: a custom fact has no known subject, so only cited ones are told.
@@ -13,12 +14,15 @@ use super::{
     CITED, Candidate, Subject, WEIGHT_MIN, and_list,
 };
 use crate::{
-    base::{ids::TxnId, order::Order as _},
+    base::{fields::Scalar, ids::TxnId, order::Order as _},
     checkers::{
         Citation, FindingKind, Witness,
         rules::{Events as _, Value},
     },
-    engine::events::{facts::Fact, operations::Operation, signal::Signal},
+    engine::{
+        events::{facts::Fact, operations::Operation, signal::Signal},
+        observe::work::Work,
+    },
     report::prelude::*,
     vocabulary::sentences::describe_signal,
 };
@@ -28,6 +32,8 @@ const CITED_MAX: usize = 5;
 /// The number of elections and of related facts that a story proposes.
 const ELECTIONS_MAX: usize = 2;
 const RELATED_MAX: usize = 5;
+/// The number of different remarks that a story proposes. The last ones are kept.
+const REMARKS_MAX: usize = 2;
 /// Bounds the work on a topic with very many facts. The first and the last are kept.
 const GROUPS_MAX: usize = 50;
 /// Equal facts within this time share a step.
@@ -68,7 +74,12 @@ fn about(fact: Fact) -> Option<(About, u8)> {
     })
 }
 
-pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
+/// Returns the steps of the cited events, their topics and the cited calls.
+fn cited<'r>(
+    run: &'r Run,
+    property: &str,
+    witness: &Witness,
+) -> (Subject, Vec<About>, Vec<&'r HistoryEntry>) {
     let (mut subject, mut topics) = (Subject::default(), Vec::new());
     let mut calls: Vec<&HistoryEntry> = Vec::new();
     let signals = |citation: &Citation| -> Vec<&Signal> {
@@ -98,13 +109,31 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
             }
             Some(SignalKind::Stated(_, fact)) if signals.len() == 1 => {
                 topics.extend(about(fact).map(|(topic, _)| topic));
-                cited_step(run, citation)
+                // A rule cites a fact by the name and fields of an event that is derived from it.
+                let is_derived = |name: &str| run.catalog.derived.iter().any(|it| it.name == name);
+                let says = match run.cited_event(citation) {
+                    Some(it) if is_derived(&it.name) && property.starts_with("rules.") => {
+                        describe_signal(&run.catalog, signals[0])
+                    }
+                    _ => citation.says.clone(),
+                };
+                cited_step(run, &Citation { says, ..citation.clone() })
             }
             _ => cited_step(run, citation),
         };
-        let weight = if subject.candidates.len() < CITED_MAX { CITED } else { 62 };
+        let weight = match signals.first().map(|signal| signal.what) {
+            // The fault has a step of its own.
+            Some(SignalKind::Crashed(_)) => 0,
+            _ if subject.candidates.len() < CITED_MAX => CITED,
+            _ => 62,
+        };
         subject.candidates.push(step.weighing(weight));
     }
+    (subject, topics, calls)
+}
+
+pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
+    let (mut subject, topics, calls) = cited(run, property, witness);
     let times = || subject.candidates.iter().map(|it| it.step.until.unwrap_or(it.step.at));
     let last = times().max().unwrap_or(Time::MAX);
     let first = subject.candidates.iter().map(|it| it.step.at).min().unwrap_or(Time::ZERO);
@@ -119,11 +148,18 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
     subject.is_complete &= run.finding(property).kind != FindingKind::Unfinished;
     let until = if subject.is_complete { last } else { Time::MAX };
     add_related(run, related(run, &topics, until), &mut subject);
-    let more = [payments(run, &topics, until), elections(run, until), omitted(run, last)];
+    let more = [
+        payments(run, &topics, until),
+        rival_writes(run, &calls),
+        overtaking_events(run, &topics),
+        elections(run, until),
+        omitted(run, last),
+    ];
     let is_new =
         |it: &Candidate| witness.citations.iter().all(|cited| Some(cited.event) != it.step.event);
     let is_told = |it: &Candidate| calls.iter().any(|call| Some(call.op) == it.step.operation);
     subject.candidates.extend(more.into_iter().flatten().filter(|it| is_new(it) && !is_told(it)));
+    subject.candidates.extend(remarks(run, &|at, _, _| at <= until));
     subject
 }
 
@@ -245,6 +281,68 @@ fn payments(run: &Run, topics: &[About], until: Time) -> Vec<Candidate> {
         .collect()
 }
 
+/// Returns the first change of a key by another client that may have replaced the only cited one.
+fn rival_writes(run: &Run, calls: &[&HistoryEntry]) -> Vec<Candidate> {
+    let changed = |call: &HistoryEntry| match call.operation {
+        Operation::Write { key, .. }
+        | Operation::Append { key, .. }
+        | Operation::Delete { key } => Some(key),
+        _ => None,
+    };
+    let [own] = calls else { return Vec::new() };
+    let Some((key, (end, _))) = changed(own).zip(own.ending) else { return Vec::new() };
+    let is_rival = |call: &&HistoryEntry| {
+        call.op != own.op
+            && changed(call) == Some(key)
+            && call.invoked_at <= end
+            && call.ending.is_none_or(|(at, _)| own.invoked_at <= at)
+    };
+    let step = |call| Step { kind: StepKind::Action, ..call_step(run, call) }.weighing(54);
+    run.history.iter().find(is_rival).map(step).into_iter().collect()
+}
+
+/// If a cited event was never published, returns the first later event that was.
+fn overtaking_events(run: &Run, topics: &[About]) -> Vec<Candidate> {
+    let [About::Item(own)] = *topics else { return Vec::new() };
+    let published = |signal: &Signal| match signal.what {
+        SignalKind::Stated(node, Fact::Publishes { event, .. }) => Some((node, i128::from(event))),
+        _ => None,
+    };
+    let all = || run.signals.iter().filter_map(|signal| Some((signal, published(signal)?)));
+    let is_skipped = all().all(|(_, (_, event))| event != own);
+    let step =
+        all().find(|(_, (_, event))| is_skipped && own < *event).map(|(signal, (node, _))| {
+            let (name, text) = (run.catalog.node(node), describe_signal(&run.catalog, signal));
+            let text = format!("{name} {text}, but not event {own}");
+            Step {
+                event: Some(signal.event),
+                ..Step::new(StepKind::Action, signal.at, Some(node), &text)
+            }
+        });
+    step.map(|step| step.weighing(66)).into_iter().collect()
+}
+
+/// Returns all repetitions of the last remarks that are wanted, by their time, node and key.
+pub(super) fn remarks(
+    run: &Run,
+    is_wanted: &dyn Fn(Time, NodeId, Option<Scalar>) -> bool,
+) -> Vec<Candidate> {
+    let (mut told, mut steps) = (Set::new(), Vec::new());
+    for note in run.counters.work.iter().rev() {
+        let Work::Remark { text, key } = &note.work else { continue };
+        let remark = (note.node, text);
+        if is_wanted(note.at, note.node, *key)
+            && (told.contains(&remark) || told.len() < REMARKS_MAX && told.insert(remark))
+        {
+            let text = format!("{} {text}", run.catalog.node(note.node));
+            let step = Step::new(StepKind::Action, note.at, Some(note.node), &text);
+            let weight = if key.is_some() { 90 } else { 61 };
+            steps.push(Step { event: Some(note.event), ..step }.weighing(weight));
+        }
+    }
+    steps
+}
+
 /// Returns the last changes of leader up to a time.
 fn elections(run: &Run, until: Time) -> Vec<Candidate> {
     let is_election = |name: &str| name.ends_with(".elected");
@@ -271,7 +369,7 @@ fn elections(run: &Run, until: Time) -> Vec<Candidate> {
 }
 
 /// Returns, for each step that the scenario omits, the last time before `until` that it was skipped.
-fn omitted(run: &Run, until: Time) -> Vec<Candidate> {
+pub(super) fn omitted(run: &Run, until: Time) -> Vec<Candidate> {
     let steps = (0..).zip(run.catalog.steps).filter(|(index, _)| run.catalog.is_omitted(*index));
     let skipped = steps.filter_map(|(index, info)| {
         let mut all =

@@ -19,7 +19,7 @@ use crate::{
     engine::{
         api::architecture::ComponentKind,
         faults::{
-            FaultAction,
+            DiskFault, FaultAction,
             script::{Injection, RandomDecision},
         },
         network::{Endpoint, LossReason},
@@ -60,7 +60,9 @@ pub(super) fn candidates(run: &Run, subject: &Subject, wanted: Faults<'_>) -> Ve
         return summarize(run, faults).into_iter().map(|step| step.weighing(NEEDED)).collect();
     }
     let relevant = subject.candidates.iter().filter(|it| super::WEIGHT_MIN <= it.weight);
-    let times = || relevant.clone().map(|it| it.step.at);
+    let end = |step: &Step| step.until.filter(|_| step.kind == StepKind::Evidence);
+    let times =
+        || relevant.clone().flat_map(|it| [it.step.at, end(&it.step).unwrap_or(it.step.at)]);
     let window = times().min().zip(times().max()).unwrap_or((Time::ZERO, Time::MAX));
     let mut weighed: Vec<(Class, Candidate)> = Vec::new();
     for fault in faults {
@@ -162,18 +164,11 @@ fn all(run: &Run) -> Vec<Fault> {
     let has_duplicates =
         run.rules.iter().any(|it| it.class == "duplicate" && 0 < it.counts.effects);
     for entry in &run.entries {
-        let message = |fate: &str, (from, to): (Endpoint, Endpoint)| {
-            let is_request = formatter.is_client(from) || formatter.is_client(to);
-            let label = run.catalog.messages.names().get(usize::from(entry.label));
-            let label = label.filter(|_| !is_request).map_or("a message", String::as_str);
-            let (from, to) = (formatter.name(from), formatter.name(to));
-            (Class::Message, format!("{label} from {from} to {to} {fate}"))
+        let message = |fate: &str, ends: (Endpoint, Endpoint)| {
+            (Class::Message, message_text(run, &formatter, entry, ends, fate))
         };
         let (class, text) = match entry.kind {
-            TraceKind::Disturb => (
-                Class::Lasting,
-                format!("{}: {}", formatter.name(entry.who), formatter.describe(entry)),
-            ),
+            TraceKind::Disturb => (Class::Lasting, disturbance_text(run, &formatter, entry)),
             TraceKind::Lose(LossReason::Dropped | LossReason::Corrupt) => {
                 message("was lost", (entry.who, entry.peer))
             }
@@ -191,6 +186,51 @@ fn all(run: &Run) -> Vec<Fault> {
         faults.push(Fault { class, nodes, step, is_moot: false });
     }
     faults
+}
+
+fn disturbance_text(run: &Run, formatter: &EventFormatter<'_>, entry: &TraceEntry) -> String {
+    let node = formatter.name(entry.who);
+    match run.injection(entry).map(|injection| &injection.what) {
+        Some(FaultAction::JumpClock { by, .. }) => format!("{node}'s clock jumped by {by}"),
+        Some(FaultAction::BadDisk { how: DiskFault::Lies, .. }) => {
+            format!("{node}'s disk began to acknowledge fsyncs without persisting the data")
+        }
+        _ => format!("{node}: {}", formatter.describe(entry)),
+    }
+}
+
+/// Returns a step for each lost message that is wanted, whatever lost it.
+pub(super) fn lost(run: &Run, is_wanted: &dyn Fn(&TraceEntry) -> bool) -> Vec<Candidate> {
+    let formatter = EventFormatter::of(run);
+    let step = |entry: &TraceEntry| {
+        let TraceKind::Lose(reason) = entry.kind else { return None };
+        let fate = match reason {
+            LossReason::Dropped | LossReason::Corrupt => "was lost",
+            LossReason::Cut => "was blocked by a partition",
+            LossReason::Dead => "was lost, because its receiver was down",
+            LossReason::Overflow => "was lost, because its receiver's inbox was full",
+        };
+        is_wanted(entry).then(|| {
+            let text = message_text(run, &formatter, entry, (entry.who, entry.peer), fate);
+            let node = nodes_of(run, [entry.who]).pop();
+            let step = Step::new(StepKind::Fault, entry.at, node, &text);
+            Step { event: Some(entry.event), ..step }.weighing(NEEDED)
+        })
+    };
+    run.entries.iter().filter_map(step).collect()
+}
+
+fn message_text(
+    run: &Run,
+    formatter: &EventFormatter<'_>,
+    entry: &TraceEntry,
+    (from, to): (Endpoint, Endpoint),
+    fate: &str,
+) -> String {
+    let is_request = formatter.is_client(from) || formatter.is_client(to);
+    let label = run.catalog.messages.names().get(usize::from(entry.label));
+    let label = label.filter(|_| !is_request).map_or("a message", String::as_str);
+    format!("{label} from {} to {} {fate}", formatter.name(from), formatter.name(to))
 }
 
 fn crash_text(run: &Run, down: &TimeSpan<Downtime>) -> String {

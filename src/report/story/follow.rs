@@ -3,17 +3,20 @@
 //! ```text
 //!   named events with that field ─┐
 //!   a system's work on it ────────┼─▶ fold repeats ──▶ steps
+//!   its lost messages ────────────┤
 //!   faults at those nodes ────────┘
 //! ```
 //!
-//! Limits: lost messages, and faults after the last step, are left out.
+//! Limits: faults after the last step are left out. A system's lost message is recognized by its
+//! ends and its time, so it may belong to a concurrent call.
 
 use super::{
     super::events::events_of,
-    Candidate,
+    Candidate, Key,
     executions::Performed,
     facts::cited_step,
     faults, fold,
+    system::role_of,
     system_steps::{Activity, Event},
 };
 use crate::{
@@ -21,60 +24,6 @@ use crate::{
     checkers::rules::Events as _,
     report::prelude::*,
 };
-use std::{fmt, str::FromStr};
-
-/// A field and its value, as events print them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Key {
-    name: String,
-    value: String,
-}
-
-impl Key {
-    pub(super) fn new(name: &str, value: &str) -> Self {
-        Self { name: name.to_owned(), value: value.to_owned() }
-    }
-
-    /// Explains why nothing in the run has this key, with the nearest alternatives.
-    pub(crate) fn explain_absence(&self, run: &Run) -> String {
-        const LISTED_MAX: usize = 8;
-        let events = events_of(run);
-        let (mut names, mut values) = (Vec::new(), Vec::new());
-        for (name, value) in events.indices().flat_map(|event| events.fields(event)) {
-            let (list, item) = match name == self.name {
-                true => (&mut values, value.to_string()),
-                false => (&mut names, name.to_owned()),
-            };
-            if list.len() < 2 * LISTED_MAX && !list.contains(&item) {
-                list.push(item);
-            }
-        }
-        let more = if LISTED_MAX < values.len() { ", …" } else { "" };
-        values.truncate(LISTED_MAX);
-        match values.is_empty() {
-            true => {
-                format!("no event has the field `{}`; try one of {}", self.name, names.join(", "))
-            }
-            false => format!("no event has {self}; its values are {}{more}", values.join(", ")),
-        }
-    }
-}
-
-impl fmt::Display for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}", self.name, self.value)
-    }
-}
-
-impl FromStr for Key {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let parts = text.split_once('=').filter(|(name, _)| !name.is_empty());
-        let (name, value) = parts.ok_or("write it as FIELD=VALUE, such as order=8")?;
-        Ok(Self::new(name, value))
-    }
-}
 
 /// Returns the steps that concern a key, in the order of time.
 pub(crate) fn follow(run: &Run, key: &Key) -> Vec<Step> {
@@ -99,7 +48,19 @@ fn of_events(run: &Run, key: &Key) -> Vec<Candidate> {
             .any(|(name, value)| *name == key.name && value.to_string() == key.value)
     };
     let step = |event| Step { kind: StepKind::Action, ..cited_step(run, &events.cite(event)) };
-    events.indices().filter(has_key).map(|event| step(event).weighing(1)).collect()
+    let own: Vec<_> = events.indices().filter(has_key).map(|it| step(it).weighing(1)).collect();
+    let told: Set<EventId> = own.iter().filter_map(|it| it.step.event).collect();
+    let calls = run.history.iter().filter(|call| told.contains(&call.invoked));
+    let operations: Set<_> = calls.map(|call| call.op).collect();
+    let is_own = |entry: &TraceEntry| {
+        let fields = run.details().fields(entry.event);
+        let mut numbers = fields.into_iter().flat_map(|fields| fields.numbers(&key.name));
+        numbers.any(|number| number.to_string() == key.value)
+            || run.operation(entry).is_some_and(|op| operations.contains(&op))
+    };
+    // A key that no event has is reported as unknown.
+    let lost = if own.is_empty() { Vec::new() } else { faults::lost(run, &is_own) };
+    [own, lost].concat()
 }
 
 fn of_system(run: &Run, key: &Key) -> Vec<Candidate> {
@@ -107,13 +68,19 @@ fn of_system(run: &Run, key: &Key) -> Vec<Candidate> {
     let matches = |fields: &Fields| fields.get(name).map(|value| value.to_string() == key.value);
     let has_key = |event: &&Event| event.get(name).is_some_and(|it| it.to_string() == key.value);
     let mut requests = Vec::new();
-    let mut candidates = Vec::new();
+    let (mut candidates, mut unanswered) = (Vec::new(), Vec::new());
     for (index, execution) in activity.executions.iter().enumerate() {
         if execution.all_fields().any(|fields| matches(fields) == Some(true)) {
             let weigh = |it: &Performed<'_>, _| u8::from(matches(&it.action.fields) != Some(false));
             let steps = activity.execution_steps(index, &weigh).into_iter();
             candidates.extend(steps.filter(|it| 0 < it.weight));
             requests.extend(execution.request());
+            let failed =
+                execution.actions.iter().filter(|it| it.has_failed() || it.answer.is_none());
+            unanswered.extend(failed.filter(|it| 0 < weigh(it, 0)).filter_map(|it| {
+                let period = it.start.at..=it.end().min(activity.end_of(execution));
+                Some((execution.node, role_of(run, it.action.target?), period))
+            }));
         }
     }
     requests.sort_unstable();
@@ -124,5 +91,18 @@ fn of_system(run: &Run, key: &Key) -> Vec<Candidate> {
     };
     let events = activity.events.iter().filter(|it| has_key(it) || is_caused(it));
     candidates.extend(events.filter_map(|event| activity.event_step(event)));
+    let is_of_call = |entry: &TraceEntry| {
+        let [from, to] = [entry.who, entry.peer].map(|end| NodeId(end.0));
+        let is_between_nodes = usize::from(from.0.max(to.0)) < run.catalog.nodes.len();
+        is_between_nodes
+            && unanswered.iter().any(|(caller, callee, period)| {
+                let is_call = |one, other| one == *caller && role_of(run, other) == *callee;
+                period.contains(&entry.at) && (is_call(from, to) || is_call(to, from))
+            })
+    };
+    let is_of_request = |entry: &TraceEntry| {
+        run.operation(entry).is_some_and(|it| requests.binary_search(&it).is_ok())
+    };
+    candidates.extend(faults::lost(run, &|entry| is_of_call(entry) || is_of_request(entry)));
     candidates
 }

@@ -2,28 +2,31 @@
 //!
 //! ```text
 //!   cited event ──its `request`, or the action that it answers──▶ executions
-//!        ├─▶ the holders of locks that they waited for
-//!        ├─▶ one execution that raced with them, or else the neighbours on the same key
+//!        ├─▶ the executions that interfered with them (`system_others`)
 //!        └─▶ the components' events about them, and elections, restores and gaps
 //! ```
 //!
-//! Two executions race if their accesses to one database overlap in time, and one of them writes.
+//! It also lists what happened at each component, which selects the settings that the story names.
 
 use super::{
     super::text::sanitize,
     CITED, Candidate, Key, Subject, WEIGHT_MIN,
     executions::{Execution, Performed},
-    facts::{call_step, cited_step},
-    system_effects::{add_busy_workers, undelivered, view_steps},
+    facts::{call_step, cited_step, omitted, remarks},
+    system_effects::{add_busy_workers, add_occasions, undelivered, view_steps},
     system_steps::{Activity, Event, is_data},
 };
 use crate::{
-    base::{fields::Fields, ids::OpId, symbol::Symbol},
+    base::{
+        fields::{Fields, Scalar},
+        ids::OpId,
+        symbol::Symbol,
+    },
     checkers::{Citation, CitedEvent, FindingKind, Witness},
     engine::{
-        api::architecture::ComponentKind,
+        api::architecture::{ComponentKind, Harm, Occasion},
         events::{custom::DecodedValue, named::EventValue},
-        observe::work::Input,
+        observe::work::{ActionKind, Input},
     },
     report::prelude::*,
     vocabulary::system::{EventCommitted, Exposed, RowCommitted, SagaBegan},
@@ -31,16 +34,18 @@ use crate::{
 
 /// The number of cited events that a story follows. The last ones are kept.
 const ANCHORS_MAX: usize = 2;
-/// The number of earlier executions of a handler that are searched for a race.
-const SEARCHED_MAX: usize = 100;
 /// A message that is lost this soon after a call that timed out is taken for its request or response.
 const ROUND_TRIP_MAX: Duration = Duration::from_millis(100);
 /// A step this soon after the last cited event may be the response to the action that caused it.
 const RESPONSE_TIME: Duration = Duration::from_millis(5);
 
+pub(super) fn role_of(run: &Run, node: NodeId) -> &'static str {
+    run.catalog.roles[usize::from(run.catalog.role_of[usize::from(node.0)])]
+}
+
 /// Returns the kind of the component that a node runs.
 pub(super) fn kind_of(run: &Run, node: NodeId) -> Option<ComponentKind> {
-    let role = run.catalog.roles[usize::from(run.catalog.role_of[usize::from(node.0)])];
+    let role = role_of(run, node);
     let mut components = run.catalog.architecture.as_ref()?.components.iter();
     components.find(|component| component.role == role).map(|component| component.kind)
 }
@@ -49,8 +54,8 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
     let activity = Activity::of(run);
     let cited = &witness.citations[witness.citations.len().saturating_sub(ANCHORS_MAX)..];
     let anchors: Vec<Event> = cited.iter().filter_map(|it| anchor(&activity, it)).collect();
-    let mut focus =
-        Focus { activity: &activity, anchors, executions: Vec::new(), others: Vec::new() };
+    let (executions, others) = (Vec::new(), Vec::new());
+    let mut focus = Focus { activity: &activity, anchors, executions, others, table: None };
     let mut subject = Subject::default();
     subject.candidates.extend(cited.iter().map(|citation| evidence(&activity, citation)));
     let requests: Vec<OpId> =
@@ -81,12 +86,30 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
         matches!(activity.executions[index].input, Input::Event | Input::Job)
             && activity.is_repeated(index)
     };
-    subject.concerns_delivery =
-        is_unfinished || !missing.is_empty() || focus.executions.iter().any(is_redelivered);
+    // A handler that gave up explains a missing effect by itself.
+    let has_given_up = focus.own().any(|it| matches!(it.end, Some((_, Some(_)))));
+    subject.concerns_delivery = !has_given_up && (is_unfinished || !missing.is_empty())
+        || focus.executions.iter().any(is_redelivered);
+    subject.harms.extend((!subject.is_complete).then_some(Harm::Loss));
     for view in cited.iter().filter_map(|it| it.node).filter(|node| is_view(run, Some(*node))) {
         subject.candidates.extend(view_steps(&activity, view, &focus.anchors, key.as_ref()));
     }
     subject.candidates.extend(missing);
+    let last = cited.last().map_or(Time::MAX, |it| it.at);
+    subject.candidates.extend(omitted(run, last));
+    let is_own = |at: Time, node: NodeId, key: Option<Scalar>| match key {
+        Some(key) => {
+            let mut fields = focus.anchors.iter().flat_map(|it| &it.fields);
+            cited.iter().any(|it| it.node == Some(node))
+                && fields.any(|(name, value)| is_data(*name) && *value == key.into())
+        }
+        None => at <= last && focus.own().any(|it| it.node == node),
+    };
+    subject.candidates.extend(remarks(run, &is_own));
+    subject
+        .occasions
+        .extend(cited.iter().filter_map(|it| Some((role_of(run, it.node?), Occasion::Use))));
+    add_occasions(&focus, &mut subject);
     subject.keys.extend(key.map(|(name, value)| Key::new(name.as_str(), &value.to_string())));
     subject
 }
@@ -105,10 +128,31 @@ fn evidence(activity: &Activity<'_>, citation: &Citation) -> Candidate {
     let (node, name) = (run.catalog.node(event.node), event.name);
     let text = match activity.event_step(&event).filter(|_| is_named) {
         Some(described) => described.step.text,
-        None if is_named => event.with_fields(&format!("{node} emitted {name}")),
-        None => event.with_fields(&format!("{node} committed {name}")),
+        None if is_named => event.with_fields(&match event.name_parts() {
+            (handler, "started") => format!("{node} started {handler}"),
+            (handler, "succeeded") => format!("{node} finished {handler}"),
+            (handler, "refused") => format!("{node} refused {handler}"),
+            (handler, "failed") => format!("{node} failed in {handler}"),
+            _ => format!("{node} emitted {name}"),
+        }),
+        None => event.with_fields(&format!("{node} {} {name}", fact_verb(activity, &event))),
     };
     Step { operation: event.request(), text: sanitize(&text), ..step }.weighing(CITED)
+}
+
+/// Returns what a node did with the row, event or saga of a cited fact.
+fn fact_verb(activity: &Activity<'_>, event: &Event) -> &'static str {
+    let facts = activity.values.iter().filter(|it| it.signal.event == event.id);
+    let mut own = facts.filter(|it| fact_event(it).is_some_and(|it| it.name == event.name));
+    let Some(DecodedValue { said, .. }) = own.next() else { return "committed" };
+    match kind_of(activity.run, event.node) {
+        _ if said.decode::<RowCommitted>().is_some() => "committed a row of",
+        _ if said.decode::<SagaBegan>().is_some() => "committed the start of",
+        _ if said.decode::<Exposed>().is_some() => "made visible",
+        Some(ComponentKind::Database) => "committed a write that owes the event",
+        Some(ComponentKind::Queue) => "accepted the job",
+        _ => "accepted the event",
+    }
 }
 
 fn is_view(run: &Run, node: Option<NodeId>) -> bool {
@@ -170,17 +214,15 @@ fn agrees(fields: &Fields, event: &Event) -> bool {
     data.find_map(|(name, value)| Some(*value == fields.get(*name)?.into())).unwrap_or(true)
 }
 
-fn has(execution: &Execution<'_>, (name, value): &(Symbol, EventValue)) -> bool {
-    execution.all_fields().any(|it| it.get(*name).is_some_and(|own| *value == own.into()))
-}
-
-struct Focus<'a> {
-    activity: &'a Activity<'a>,
-    anchors: Vec<Event>,
+pub(super) struct Focus<'a> {
+    pub(super) activity: &'a Activity<'a>,
+    pub(super) anchors: Vec<Event>,
     /// The indexes of the executions that the anchors belong to.
-    executions: Vec<usize>,
+    pub(super) executions: Vec<usize>,
     /// Those of the other side, each with the weight that its steps lose.
-    others: Vec<(usize, u8)>,
+    pub(super) others: Vec<(usize, u8)>,
+    /// The table on which the two sides conflict. Its accesses outweigh other ordinary steps.
+    pub(super) table: Option<Symbol>,
 }
 
 impl Focus<'_> {
@@ -214,7 +256,7 @@ impl Focus<'_> {
         self.executions = all.filter(|(_, it)| is_own(it)).map(|(index, _)| index).collect();
     }
 
-    fn own(&self) -> impl DoubleEndedIterator<Item = &Execution<'_>> {
+    pub(super) fn own(&self) -> impl DoubleEndedIterator<Item = &Execution<'_>> {
         self.executions.iter().map(|&index| &self.activity.executions[index])
     }
 
@@ -233,79 +275,6 @@ impl Focus<'_> {
         })
     }
 
-    fn select_others(&mut self, key: Option<&(Symbol, EventValue)>) {
-        let all = &self.activity.executions;
-        let actions = || self.own().flat_map(|it| &it.actions);
-        let holders = actions().filter_map(|it| it.blocked).map(|(_, holder)| holder);
-        let holder = holders.rev().find(|holder| !self.executions.contains(holder));
-        let mut requests: Vec<_> = self.own().map(|it| (it.request(), it.node)).collect();
-        requests.dedup_by(|a, b| a.0.is_some() && a.0 == b.0 || a == b);
-        let is_explained = self.own().any(|it| self.activity.crash_of(it).is_some())
-            || actions().any(|it| !it.retries.is_empty())
-            || self.executions.iter().any(|&index| self.activity.is_repeated(index));
-        if let Some(holder) = holder {
-            self.others.push((holder, 1));
-        }
-        if 1 < requests.len() || is_explained || holder.is_some() {
-            return;
-        }
-        let racer = self.executions.iter().rev().find_map(|&index| self.racer(index, key));
-        if let Some(racer) = racer {
-            return self.others.push((racer, 0));
-        }
-        let (Some(key), Some(&first), Some(last)) =
-            (key, self.executions.first(), self.own().next_back())
-        else {
-            return;
-        };
-        let is_neighbour =
-            |index: &usize| !self.executions.contains(index) && has(&all[*index], key);
-        let writes = |index: &usize| all[*index].actions.iter().any(Performed::is_write);
-        let earlier = || (0..self.executions[self.executions.len() - 1]).rev().filter(is_neighbour);
-        // The last writer of a wrong row may only have inherited the result of an earlier race.
-        let same_handler = earlier().filter(|&index| all[index].name == all[first].name);
-        let race =
-            same_handler.take(SEARCHED_MAX).find_map(|it| Some((it, self.racer(it, Some(key))?)));
-        let end = self.activity.end_of(last);
-        let next =
-            (first..all.len()).filter(is_neighbour).find(|&index| end <= all[index].start.at);
-        self.others = match race {
-            Some((one, other)) => vec![(one, 0), (other, 0)],
-            None => {
-                earlier().find(writes).into_iter().chain(next).map(|index| (index, 6)).collect()
-            }
-        };
-    }
-
-    /// Returns the execution that most probably interfered with this one.
-    fn racer(&self, index: usize, key: Option<&(Symbol, EventValue)>) -> Option<usize> {
-        let (all, run) = (&self.activity.executions, self.activity.run);
-        let (own, (from, to)) = (&all[index], all[index].accesses()?);
-        let is_database = |node| kind_of(run, node) == Some(ComponentKind::Database);
-        let conflicts = |theirs: &Performed<'_>| {
-            let is_shared = |ours: &Performed<'_>| {
-                ours.action.target == theirs.action.target && (ours.is_write() || theirs.is_write())
-            };
-            theirs.is_access()
-                && (from..=to).contains(&theirs.end())
-                && theirs.action.target.is_some_and(is_database)
-                && own.actions.iter().any(is_shared)
-        };
-        let score = |(other, execution): (usize, &Execution<'_>)| {
-            let is_other = other != index && !self.executions.contains(&other);
-            let last = execution.actions.iter().rfind(|it| is_other && conflicts(it))?;
-            let data = own.fields.iter().filter(|(name, _)| is_data(*name));
-            let shared =
-                data.filter(|(name, value)| has(execution, &(*name, (*value).into()))).count();
-            // A periodic job scans a table, so it has no key of its own.
-            let is_related = 0 < shared || execution.request().is_none() || own.request().is_none();
-            let has_key = key.is_some_and(|key| has(execution, key));
-            is_related.then_some(((has_key, shared, last.is_write(), last.end()), other))
-        };
-        let begun = all.partition_point(|it| it.start.at <= to);
-        all[..begun].iter().enumerate().filter_map(score).max().map(|(_, other)| other)
-    }
-
     fn last_cited(&self, subject: &Subject) -> Time {
         let last = self.anchors.iter().map(|it| it.at).max();
         last.filter(|_| subject.is_complete).unwrap_or(Time::MAX)
@@ -318,11 +287,18 @@ impl Focus<'_> {
             let execution = &self.activity.executions[index];
             let weigh =
                 |performed: &Performed<'_>, weight| self.weigh(execution, performed, weight);
-            let is_paused = |it| self.activity.pause_within(execution.node, it).is_some();
-            let gain = if execution.actions.iter().any(is_paused) { 20 } else { 0 };
+            let paused = execution
+                .actions
+                .iter()
+                .find_map(|it| self.activity.pause_within(execution.node, it));
             for Candidate { step, weight } in self.activity.execution_steps(index, &weigh) {
-                let weight =
-                    if (WEIGHT_MIN..70).contains(&weight) { weight + gain } else { weight };
+                // What it learned before a pause is stale afterwards.
+                let is_stale = paused.is_some_and(|since| step.at <= since);
+                let weight = if is_stale && (WEIGHT_MIN..70).contains(&weight) {
+                    weight + 20
+                } else {
+                    weight
+                };
                 let late = if RESPONSE_TIME < step.at.saturating_since(until) { 30 } else { 0 };
                 subject.candidates.push(step.weighing(weight.saturating_sub(loss + late)));
             }
@@ -347,6 +323,13 @@ impl Focus<'_> {
             _ if is_loop && !anchors().any(|it| agrees(&performed.action.fields, it)) => 0,
             // The cited event tells the effect of a call or a commit.
             ..60 if anchors().any(|it| self.covers(performed, it)) => 20,
+            ..70 if self.table.is_some_and(|table| performed.touches(table)) => weight + 8,
+            // Work on other tables, or after its cited effect.
+            ..70 if self.table.is_some() && performed.action.kind != ActionKind::Commit
+                || anchors().map(|it| it.at).max().is_some_and(|at| at < performed.start.at) =>
+            {
+                weight.min(50)
+            }
             _ => weight,
         }
     }

@@ -4,18 +4,23 @@
 //!   a rejected request ──▶ the work that occupied the instance
 //!   a committed event ───▶ the subscribers that never handled it
 //!   a wrong view ────────▶ the last events of the key, and one that was ignored or applied twice
+//!   all proposed steps ──▶ their occasions at each component
 //! ```
 
 use super::{
     Candidate, Subject,
-    executions::Performed,
-    system::{fact_event, fit, is_named},
+    executions::{Execution, Performed},
+    system::{Focus, fact_event, fit, is_named, role_of},
     system_steps::{Activity, Event, is_data},
 };
 use crate::{
     base::symbol::Symbol,
     checkers::Citation,
-    engine::events::{custom::CustomValue, named::EventValue},
+    engine::{
+        api::architecture::{Harm, Occasion},
+        events::{custom::CustomValue, named::EventValue},
+        observe::work::{ActionKind, Input},
+    },
     report::prelude::*,
     vocabulary::system::{Consumed, EventCommitted, Subscribed},
 };
@@ -45,6 +50,59 @@ pub(super) fn view_steps(
     events.retain(|event| told.insert((event.id, &event.fields)));
     let steps = events.into_iter().filter_map(|event| activity.event_step(event));
     steps.map(|it| it.step.weighing(it.weight.max(72))).collect()
+}
+
+/// Lists what happened at each component, for the choice of its caveats.
+pub(super) fn add_occasions(focus: &Focus<'_>, subject: &mut Subject) {
+    let (activity, run) = (focus.activity, focus.activity.run);
+    let mut occasions = Vec::new();
+    let told: Set<_> = subject.candidates.iter().filter_map(|it| it.step.event).collect();
+    for event in activity.events.iter().filter(|it| told.contains(&it.id)) {
+        let (owner, verb) = event.name_parts();
+        occasions.extend([owner, role_of(run, event.node)].map(|it| (it, Occasion::Event(verb))));
+    }
+    if let [one, other] = &focus.anchors[..]
+        && (one.name, one.name_parts().1) == (other.name, "inserted")
+    {
+        occasions.extend(one.table().map(|it| (role_of(run, one.node), Occasion::Inserts(it))));
+    }
+    let others = focus.others.iter().map(|(index, _)| index);
+    let indexes: Vec<usize> = focus.executions.iter().chain(others).copied().collect();
+    for &index in &indexes {
+        let execution = &activity.executions[index];
+        let role = role_of(run, execution.node);
+        if matches!(execution.end, Some((_, Some(_)))) {
+            occasions.push((role, Occasion::Failure));
+        }
+        let is_repeated = activity.is_repeated(index);
+        if is_repeated && execution.input == Input::Event {
+            occasions.push((role, Occasion::Redelivery));
+        }
+        if is_repeated || execution.actions.iter().any(|it| !it.retries.is_empty()) {
+            subject.harms.extend(subject.is_complete.then_some(Harm::Duplicate));
+        }
+        for performed in &execution.actions {
+            let Some(target) = performed.action.target else { continue };
+            occasions.push((role_of(run, target), Occasion::Use));
+            let is_rival = |other: &usize| {
+                *other != index
+                    && is_writing_during(&activity.executions[*other], execution, performed)
+            };
+            if performed.action.kind == ActionKind::Read && indexes.iter().any(is_rival) {
+                occasions.push((role_of(run, target), Occasion::Race));
+            }
+        }
+    }
+    subject.occasions.extend(occasions);
+}
+
+/// Returns whether `writer` wrote a table of a read, in a period that overlaps that of the reader.
+fn is_writing_during(writer: &Execution<'_>, reader: &Execution<'_>, read: &Performed<'_>) -> bool {
+    let (Some(ours), Some(theirs)) = (reader.accesses(), writer.accesses()) else { return false };
+    let conflicts = |it: &Performed<'_>| {
+        it.is_write() && read.action.tables.iter().any(|table| it.touches(*table))
+    };
+    ours.0 <= theirs.1 && theirs.0 <= ours.1 && writer.actions.iter().any(conflicts)
 }
 
 /// Explains a rejected request by the work that occupied the instance.

@@ -42,6 +42,8 @@ const BOOKKEEPING: [&str; 10] = [
 ];
 /// The number of an event's fields that a step shows, besides its request.
 const FIELDS_SHOWN_MAX: usize = 3;
+/// A step shows a longer value, such as a timestamp, only if the event has no other.
+const VALUE_CHARS_MAX: usize = 24;
 /// A shorter computation or wait is not notable.
 const LONG: Duration = Duration::from_millis(100);
 
@@ -72,11 +74,22 @@ impl Event {
     /// Appends the first and the last fields of the data, and the request, to a text.
     pub(super) fn with_fields(&self, text: &str) -> String {
         let mut shown: Vec<_> = self.fields.iter().filter(|(name, _)| is_data(*name)).collect();
+        let is_short =
+            |(_, value): &&(Symbol, EventValue)| value.to_string().len() <= VALUE_CHARS_MAX;
+        if shown.iter().any(is_short) {
+            shown.retain(is_short);
+        }
         if FIELDS_SHOWN_MAX < shown.len() {
             shown.drain(FIELDS_SHOWN_MAX - 1..shown.len() - 1);
         }
         shown.extend(self.fields.iter().find(|(name, _)| name.as_str() == REQUEST));
         describe_event(text, shown.into_iter().map(|(name, value)| (name, value)))
+    }
+
+    /// Returns the table, if the event is the change of a row.
+    pub(super) fn table(&self) -> Option<Symbol> {
+        let (owner, verb) = self.name_parts();
+        matches!(verb, "inserted" | "updated" | "deleted").then(|| Symbol::new(owner))
     }
 
     /// Returns the parts of the name before and after its last dot.
@@ -156,6 +169,9 @@ impl<'a> Activity<'a> {
             let is_explained = execution.actions.last().is_some_and(Performed::has_failed);
             steps.push(match failure {
                 None => self.step(execution, note, "succeeded").weighing(20),
+                Some("no_handler") => {
+                    self.step(execution, note, "has no handler for it in its version").weighing(86)
+                }
                 Some(reason) => {
                     let step = self.step(execution, note, &format!("gave up: {reason}"));
                     step.weighing(if is_explained { 50 } else { 74 })
@@ -183,8 +199,14 @@ impl<'a> Activity<'a> {
         };
         let data = execution.fields.iter().filter(|(name, _)| is_data(*name)).take(2);
         let input = if is_repeated { format!("{input} again") } else { input.to_owned() };
-        let step = self.step(execution, execution.start, &describe_event(&input, data));
-        step.weighing(if is_repeated { (weight + 35).clamp(74, 83) } else { weight })
+        let mut text = describe_event(&input, data);
+        let mut weight = if is_repeated { (weight + 35).clamp(74, 83) } else { weight };
+        // An early acknowledgement matters only if the handler does not succeed.
+        if execution.is_acknowledged && !matches!(execution.end, Some((_, None))) {
+            text += " and acknowledged it at once";
+            weight = 90;
+        }
+        self.step(execution, execution.start, &text).weighing(weight)
     }
 
     pub(super) fn action_steps(
@@ -193,8 +215,11 @@ impl<'a> Activity<'a> {
         performed: &Performed<'_>,
     ) -> Vec<Candidate> {
         let (action, mut steps) = (performed.action, Vec::new());
+        let callee = action.target.and_then(|node| kind_of(self.run, node));
+        let is_unprotected = callee == Some(ComponentKind::External) && !action.has_idempotency_key;
+        let manner = if is_unprotected { " with no idempotency key" } else { "" };
         for (note, reason) in &performed.retries {
-            let text = format!("{} → {reason}, so it retried", action.text);
+            let text = format!("{} → {reason}, so it retried{manner}", action.text);
             steps.push(self.step(execution, note, &text).weighing(84));
         }
         let until = performed.end().min(self.end_of(execution));
@@ -216,6 +241,13 @@ impl<'a> Activity<'a> {
             ActionKind::Read if performed.answer.is_some_and(|(_, it)| it.text.is_empty()) => 44,
             ActionKind::Read | ActionKind::Write => 62,
             ActionKind::Commit => 52,
+            // The grant of a lease, with its token.
+            ActionKind::Call
+                if callee == Some(ComponentKind::Lease)
+                    && performed.answer.is_some_and(|(_, it)| !it.text.is_empty()) =>
+            {
+                66
+            }
             ActionKind::Call => 58,
         };
         steps.push(match performed.answer {
@@ -281,7 +313,9 @@ impl<'a> Activity<'a> {
             }
             (Database | Broker | Topic, "elected") => ("became the leader".to_owned(), 79),
             (Database, "restored") => ("was restored from a backup".to_owned(), 95),
-            (Database, "inserted" | "updated" | "deleted") => (format!("committed {name}"), 36),
+            (Database, "inserted") => (format!("committed an insert into {owner}"), 36),
+            (Database, "updated") => (format!("committed an update of {owner}"), 36),
+            (Database, "deleted") => (format!("committed a delete from {owner}"), 36),
             (_, "gap") => (format!("could not continue the change stream of {owner}: a gap"), 90),
             (Queue, "expired") => ("returned the unacknowledged job to the queue".to_owned(), 87),
             (Queue, "duplicated") => {

@@ -19,8 +19,10 @@ use crate::{
 use std::collections::BTreeSet;
 
 pub(super) fn writes_kept(observed: &Observed, survivors: &Survivors<'_>) -> Outcome {
-    let rows =
-        observed.writes.iter().map(|(signal, it)| (signal, &it.commit, "", it.table, &it.row));
+    let rows = observed
+        .writes
+        .iter()
+        .map(|(signal, it)| (signal, &it.commit, "a row of ", it.table, &it.row));
     let sagas = observed.saga_starts.iter();
     let sagas =
         sagas.map(|(signal, it)| (signal, &it.commit, "the start of ", it.name, &it.fields));

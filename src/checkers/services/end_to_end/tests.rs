@@ -105,7 +105,7 @@ fn a_write_must_be_in_the_log_with_the_highest_term() {
     assert_eq!(verdict(WRITES_KEPT, &after_failover(3)), "holds");
     assert_eq!(
         witness_message(untimed(WRITES_KEPT, &after_failover(2))),
-        "db acknowledged orders (order 7) at 1ms, but the surviving log lacks it"
+        "db acknowledged a row of orders (order 7) at 1ms, but the surviving log lacks it"
     );
     assert_eq!(
         verdict(WRITES_KEPT, &[write(commit(1, 3)), log(0, 1, 1, 3), log(1, 1, 1, 2)]),
@@ -209,8 +209,8 @@ fn a_view_has_exactly_the_rows_of_the_surviving_events() {
     assert_eq!(result(&[correct, row("account 2", "account 2")]).failure_kind(), Some("extra row"));
     assert_eq!(
         witness_message(result(&[row("account 1", "account 1 version 2")])),
-        "at the end of the run, the view view returns (account 1, version 2) for the query \
-         (account 1), but replaying the committed events gives (account 1, version 1)"
+        "at the end of the run, the view view returns (version 2) for the query \
+         (account 1), but replaying the committed events gives (version 1)"
     );
 }
 

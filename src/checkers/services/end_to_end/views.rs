@@ -171,12 +171,22 @@ fn violation(
         (None, _) => "extra row",
         _ => "wrong row",
     };
-    let show = |row: &Option<Fields>| row.as_ref().map_or("nothing".into(), |it| format!("({it})"));
+    // Rows can be long, so a row has only the fields in which the other one differs.
+    let show = |row: Option<&Fields>, other: Option<&Fields>| {
+        let Some(row) = row else { return "nothing".to_owned() };
+        let differs = |(name, value): &(Symbol, Scalar)| {
+            other.is_none_or(|other| other.get(*name) != Some(*value))
+        };
+        match row.iter().filter(differs).collect::<Fields>() {
+            own if own.iter().len() == 0 => format!("({row})"),
+            own => format!("({own})"),
+        }
+    };
     let message = format!(
         "at the end of the run, the view {view} returns {} for the query ({query}), but \
          replaying the committed events gives {}",
-        show(actual),
-        show(expected),
+        show(actual.as_ref(), expected.as_ref()),
+        show(expected.as_ref(), actual.as_ref()),
     );
     let last = observed.events.iter().rfind(|(_, event)| {
         event.topic == definition.from

@@ -3,7 +3,7 @@
 //! ```text
 //!   --trace ──▶ the timeline, and then:
 //!   a violation ──▶ its story          --verbose, or no violation ──▶ every verdict, cost and fault
-//!   --follow ──▶ the steps of one key, in place of both
+//!   --follow ──▶ the steps of one key and the verdicts, in place of both
 //! ```
 
 use super::{ScenarioRunner, expectation, hints};
@@ -11,7 +11,7 @@ use crate::{
     cli::support::shell::shell_path,
     manual::preset::{footer, omissions_footer},
     report::{
-        screen::{Colour, SummaryContext, brief_screen, screen_at, story_text},
+        screen::{SummaryContext, brief_screen, verbose_screen, verdict_text},
         story::{Key, Story, follow, step_lines},
         timeline::{TimelineOptions, complete_timeline},
     },
@@ -35,9 +35,18 @@ impl ScenarioRunner<'_> {
             environment.print(&format!("{rendered}\n"));
             environment.eprint(&hints::pager_hint(&rendered));
         }
-        if let Some(key) = &self.arguments.follow {
-            return self.print_key(run, key);
+        match &self.arguments.follow {
+            Some(key) => self.print_key(run, key, met),
+            None => self.print_summary(run, met, reports),
         }
+        environment.print(&match presets::of(&plan.text) {
+            Some(preset) => footer(preset),
+            None => omissions_footer(&account.left_out),
+        });
+    }
+
+    fn print_summary(&self, run: &Run, met: &ExpectationResult, reports: Vec<String>) {
+        let (environment, plan) = (self.environment, &self.file.plan);
         let expected = Some(expectation(plan, met));
         let mut context =
             SummaryContext { expected, reproduce: self.next_command(run, met), reports };
@@ -53,15 +62,8 @@ impl ScenarioRunner<'_> {
                     story.keys.iter().map(|key| self.follow_command(key)).collect();
                 environment.print(&brief_screen(&address, (run, &story), &context, &commands));
             }
-            story => {
-                story.inspect(|story| environment.print(&(story_text(story) + "\n")));
-                environment.print(&screen_at(&address, run, &context, Colour::Always));
-            }
+            story => environment.print(&verbose_screen(&address, (run, story.as_ref()), &context)),
         }
-        environment.print(&match presets::of(&plan.text) {
-            Some(preset) => footer(preset),
-            None => omissions_footer(&account.left_out),
-        });
     }
 
     fn follow_command(&self, key: &Key) -> (&'static str, String) {
@@ -71,15 +73,14 @@ impl ScenarioRunner<'_> {
         )
     }
 
-    fn print_key(&self, run: &Run, key: &Key) {
+    fn print_key(&self, run: &Run, key: &Key, met: &ExpectationResult) {
         let lines = step_lines(&follow(run, key));
         if lines.is_empty() {
-            return self.environment.eprint(&format!("warning: {}\n", key.explain_absence(run)));
+            self.environment.eprint(&format!("warning: {}\n", key.explain_absence(run)));
+        } else {
+            let (address, lines) = (self.address(), lines.join("\n  "));
+            self.environment.print(&format!("{address} --follow {key}\n\n  {lines}\n\n"));
         }
-        self.environment.print(&format!(
-            "{} --follow {key}\n\n  {}\n",
-            self.address(),
-            lines.join("\n  ")
-        ));
+        self.environment.print(&verdict_text(run, &expectation(&self.file.plan, met)));
     }
 }

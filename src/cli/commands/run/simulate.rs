@@ -20,8 +20,7 @@ use crate::{
         observe::{outline::NO_TEXT, trace::Recording},
         sim::{cancel::CANCELLED_MESSAGE, runner::StopReason},
     },
-    report::panic::last_handled,
-    report::story::STORY_EVENTS_MAX,
+    report::{panic::last_handled, story},
     scenario::{
         plan::{OUTLINE_SIGNALS_MAX, Runner},
         run::Run,
@@ -48,9 +47,14 @@ impl ScenarioRunner<'_> {
             Ok(run) if run.end.outcome == StopReason::LimitReached && is_time_stalled(&run) => {
                 Ok(self.with_last_handler(run))
             }
-            Ok(run) if self.needs_story(&run) => {
-                let recorded = catch_panic(|| self.file.plan.runner().run(seed, Recording::Full));
-                Ok(recorded.ok().filter(|recorded| recorded.hash == run.hash).unwrap_or(run))
+            Ok(run) if self.needs_story(&run) && !runner.has_dropped_signals() => {
+                let events = Some(run.counters.events);
+                let recorded = catch_panic(|| story::record(&self.file.plan, seed, events));
+                Ok(recorded
+                    .ok()
+                    .flatten()
+                    .filter(|recorded| recorded.hash == run.hash)
+                    .unwrap_or(run))
             }
             Ok(run) => {
                 if runner.has_dropped_signals() {
@@ -76,10 +80,9 @@ impl ScenarioRunner<'_> {
             || self.file.plan.catalog.runs_program
     }
 
-    /// Returns whether a run has a violation to print, and is short enough to record for that.
+    /// Returns whether a run has a violation to print.
     fn needs_story(&self, run: &Run) -> bool {
         self.environment.format == Format::Human
-            && run.counters.events <= STORY_EVENTS_MAX
             && run.judgements.iter().any(|result| matches!(result.verdict, Verdict::Violated(_)))
     }
 

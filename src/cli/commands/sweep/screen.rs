@@ -8,10 +8,10 @@
 
 use crate::{
     cli::{Format, prelude::*, support::panics::catch_panic},
-    engine::observe::{outline::NO_TEXT, trace::Recording},
+    engine::observe::outline::NO_TEXT,
     report::{
         screen::story_text,
-        story::{STORY_EVENTS_MAX, Story},
+        story::{Story, record},
     },
     scenario::accounting::Account,
     search::{
@@ -59,11 +59,8 @@ impl Screen<'_> {
         let is_repeatable = panic_or_nondeterminism(head, tally).is_none()
             && swept.ending != SweepStopReason::Interrupted;
         let seed = Seed(illustrating_seed(head, tally).filter(|_| is_wanted && is_repeatable)?);
-        let run = catch_panic(|| plan.runner().run_outlined(seed, NO_TEXT)).ok()?;
-        let run = match run.counters.events <= STORY_EVENTS_MAX {
-            true => catch_panic(|| plan.runner().run(seed, Recording::Full)).ok()?,
-            false => run,
-        };
+        let outline = || plan.runner().run_outlined(seed, NO_TEXT);
+        let run = catch_panic(|| record(plan, seed, None).unwrap_or_else(outline)).ok()?;
         let story = story_text(&Story::of_scenario(plan, &run)?);
         Some(format!("seed {seed}\n{story}\n"))
     }

@@ -25,6 +25,8 @@ pub struct Finding {
     pub(crate) nodes: Vec<NodeId>,
     /// One event for each citation of the witness, in its order.
     pub(crate) cited: Vec<CitedEvent>,
+    /// Sentences about the settings that permit the violation, the likeliest first.
+    pub(crate) setup: Vec<String>,
 }
 
 /// What establishes a violation.

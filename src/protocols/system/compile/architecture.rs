@@ -24,10 +24,9 @@ const GATEWAY: usize = 0;
 
 pub(super) fn describe(model: &Model, calls: &[CallSignature], root: Place<'_>) -> Architecture {
     let components = components(model);
-    let mut graph = Graph {
-        model,
-        architecture: Architecture { components, links: Vec::new(), deploys: deploys(model, root) },
-    };
+    let (deploys, caveats) = (deploys(model, root), super::caveats::of(model));
+    let architecture = Architecture { components, links: Vec::new(), deploys, caveats };
+    let mut graph = Graph { model, architecture };
     for call in calls {
         graph.call(GATEWAY, call.to);
     }

@@ -18,7 +18,10 @@ use super::{
     Origin, Service, Waiter,
     actions::Task,
 };
-use crate::base::{ids::Topic, symbol::LOG_POSITION};
+use crate::{
+    base::{ids::Topic, symbol::LOG_POSITION},
+    engine::observe::work::Work,
+};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -87,6 +90,14 @@ impl Service {
         let settings = &self.queue_of(index, ctx).settings;
         if settings.acknowledge == Acknowledge::Before && !settings.acknowledges_on_delivery() {
             self.settle(index, receipt, Progress::Started, ctx);
+        }
+    }
+
+    pub(super) fn note_acknowledgement(&self, id: u64, task: &Task, ctx: &mut Ctx<'_>) {
+        if let Some(Origin::Job(index, ..)) = task.origin
+            && self.queue_of(index, ctx).settings.acknowledge == Acknowledge::Before
+        {
+            ctx.note(|| Work::Acknowledged { task: id });
         }
     }
 

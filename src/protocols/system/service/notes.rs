@@ -22,7 +22,11 @@ use super::{
     actions::Task,
 };
 use crate::{
-    base::{fields::Fields, symbol::LOG_POSITION, text::plural::plural},
+    base::{
+        fields::Fields,
+        symbol::{LOG_POSITION, Symbol},
+        text::plural::plural,
+    },
     engine::observe::work::{Action, ActionKind, Answer, Input, Work},
 };
 
@@ -59,8 +63,26 @@ pub(super) fn plan(task: u64, rest: &[Instruction], ctx: &mut Ctx<'_>) {
 
 fn keyed_text(ops: &[Op]) -> String {
     let is_shown = |op: &&Op| !matches!(op, Op::Owe { .. } | Op::Set(_) | Op::Control(_));
-    let names: Vec<String> = ops.iter().filter(is_shown).map(|op| format!("{op:?}")).collect();
+    let name = |op: &Op| match op {
+        Op::Require { is, .. } => format!("{op:?} {is:?}"),
+        _ => format!("{op:?}"),
+    };
+    let names: Vec<String> = ops.iter().filter(is_shown).map(name).collect();
     format!("[{}]", names.join(", "))
+}
+
+fn keyed_tables(ops: &[Op]) -> Vec<Symbol> {
+    let table = |op: &Op| match *op {
+        Op::Read(table)
+        | Op::Insert(table, _)
+        | Op::Update(table, _)
+        | Op::Upsert(table, _)
+        | Op::Delete(table)
+        | Op::Row(table, _) => Some(table),
+        Op::Add { table, .. } | Op::Require { table, .. } => table,
+        _ => None,
+    };
+    ops.iter().filter_map(table).collect()
 }
 
 /// Describes an action that is one request to another component.
@@ -87,12 +109,18 @@ pub(super) fn request(
         (Kind::Query(view, _), _) => format!("queried {}", model.views[*view].name),
         _ => unreachable!("the service performs the other actions itself"),
     };
+    let tables = match kind {
+        Kind::Transaction { ops, .. } => keyed_tables(ops),
+        _ => Vec::new(),
+    };
+    let has_idempotency_key = matches!(kind, Kind::Call(callee) if callee.key.is_some());
     let kind = match kind {
         _ if kind.is_write() => ActionKind::Write,
         Kind::Transaction { .. } | Kind::CacheGet { .. } | Kind::Query(..) => ActionKind::Read,
         _ => ActionKind::Call,
     };
-    Action { kind, text, target: route.nodes.iter().next(), fields: fields.clone() }
+    let action = Action::new(kind, text, route.nodes.iter().next(), fields);
+    Action { tables, has_idempotency_key, ..action }
 }
 
 fn call_text(callee: model::Callee) -> String {
@@ -104,30 +132,38 @@ fn call_text(callee: model::Callee) -> String {
 
 pub(super) fn saga_call(callee: model::Callee, is_undo: bool, fields: &Fields) -> Action {
     let text = call_text(callee) + if is_undo { " to compensate" } else { "" };
-    let target = callee.route.nodes.iter().next();
-    Action { kind: ActionKind::Call, text, target, fields: fields.clone() }
+    let action = Action::new(ActionKind::Call, text, callee.route.nodes.iter().next(), fields);
+    Action { has_idempotency_key: callee.key.is_some(), ..action }
 }
 
 pub(super) fn compute(fields: &Fields) -> Action {
-    let text = "computed".to_owned();
-    Action { kind: ActionKind::Compute, text, target: None, fields: fields.clone() }
+    Action::new(ActionKind::Compute, "computed".to_owned(), None, fields)
 }
 
 pub(super) fn statement(statement: &Statement, database: usize, model: &Model) -> Work {
+    // A program's statement can follow one that sets the isolation level.
+    let sql = statement.ops.iter().rev().find_map(|op| match op {
+        Op::Sql(sql) | Op::Query(sql) => Some(sql),
+        _ => None,
+    });
     let (kind, text) = match &statement.ops[..] {
         [] => (ActionKind::Commit, "COMMIT".to_owned()),
         ops => {
             let is_write = ops.iter().any(Op::is_write);
-            let text = match ops {
-                [Op::Sql(sql) | Op::Query(sql), ..] => sql.with_values(&statement.context.fields),
-                keyed => keyed_text(keyed),
+            let text = match sql {
+                Some(sql) => sql.with_values(&statement.context.fields),
+                None => keyed_text(ops),
             };
             (if is_write { ActionKind::Write } else { ActionKind::Read }, text)
         }
     };
     let target = model.databases[database].group.members.iter().next();
-    let fields = statement.context.fields.clone();
-    let action = Action { kind, text: format!("ran {text}"), target, fields };
+    let mut action = Action::new(kind, format!("ran {text}"), target, &statement.context.fields);
+    action.tables = keyed_tables(&statement.ops);
+    if let (Some(sql), Some(schema)) = (sql, &model.schemas[database]) {
+        let names = schema.tables().iter().map(|table| table.name);
+        action.tables.extend(names.filter(|name| sql.mentions(*name)));
+    }
     Work::Began { task: statement.task, slot: 0, call: statement.session, action }
 }
 
@@ -168,7 +204,7 @@ pub(super) fn reply(reply: &Reply, statement: &Statement) -> Work {
         (Some(error), _) => Answer { text: error.to_string(), is_failure: true },
         (None, Some(returned)) => {
             let text = match (returned.count, returned.first.iter().len()) {
-                (1, 0) => String::new(),
+                (1, 0) if statement.ops.iter().any(Op::is_write) => String::new(),
                 (count, 0) => plural(count, "row"),
                 (1, _) => returned.first.to_string(),
                 (count, _) => format!("{count} rows, first {}", returned.first),
@@ -181,7 +217,12 @@ pub(super) fn reply(reply: &Reply, statement: &Statement) -> Work {
         _ if reply.status == Status::Committed && statement.ops.is_empty() => {
             Answer { text: String::new(), is_failure: false }
         }
-        _ => answer(&reply.response, &statement.context.fields),
+        _ => match (answer(&reply.response, &statement.context.fields), &statement.ops[..]) {
+            (answer, [Op::Require { .. }]) if answer.text.is_empty() => {
+                Answer { text: "passed".to_owned(), is_failure: false }
+            }
+            (answer, _) => answer,
+        },
     };
     Work::Answered { task: statement.task, slot: 0, answer }
 }

@@ -11,6 +11,7 @@ use super::{
     super::{
         WEIGHT_MIN,
         executions::{Execution, Performed},
+        system::role_of,
         system_steps::{Activity, Event, is_data},
     },
     Mark, Owner, Row, RowKind,
@@ -51,7 +52,10 @@ pub(super) fn owner(activity: &Activity<'_>, step: &Step) -> Option<Owner> {
         let causes = |it: &Performed<'_>| {
             (it.start.at..=it.end()).contains(&step.at)
                 && it.action.kind != ActionKind::Read
-                && it.action.target.is_some_and(|it| role(activity, it) == role(activity, node))
+                && it
+                    .action
+                    .target
+                    .is_some_and(|it| role_of(activity.run, it) == role_of(activity.run, node))
         };
         let tells =
             || activity.execution_steps(*index, &|_, _| 0).iter().any(|it| step.is(&it.step));
@@ -75,11 +79,6 @@ pub(super) fn of(activity: &Activity<'_>, owner: Owner) -> Vec<Row> {
                 .collect()
         }
     }
-}
-
-fn role(activity: &Activity<'_>, node: NodeId) -> &'static str {
-    let catalog = &activity.run.catalog;
-    catalog.roles[usize::from(catalog.role_of[usize::from(node.0)])]
 }
 
 fn client_row(activity: &Activity<'_>, request: OpId) -> Option<Row> {
@@ -155,7 +154,8 @@ fn action_row(
         ..Mark::new(performed.start.at, Some(until), Some(performed.start.event))
     };
     let row = Row::new(activity.run, RowKind::Action, Some(execution.node), label, mark);
-    let target = action.target.map(|target| format!("{} → {}", row.place, role(activity, target)));
+    let target =
+        action.target.map(|target| format!("{} → {}", row.place, role_of(activity.run, target)));
     Row {
         place: target.unwrap_or_else(|| row.place.clone()),
         target: action.target,
@@ -171,7 +171,7 @@ fn event_row(activity: &Activity<'_>, event: &Event) -> Option<Row> {
     let data = event.fields.iter().filter(|(name, _)| is_data(*name));
     let label = describe_event(event.name.as_str(), data.map(|(name, value)| (name, value)));
     let (source, _) = event.name_parts();
-    let identity = (ComponentKind::Topic, source, role(activity, event.node));
+    let identity = (ComponentKind::Topic, source, role_of(activity.run, event.node));
     let mut components = activity.run.catalog.architecture.iter().flat_map(|it| &it.components);
     let mark = Mark::new(event.at, None, Some(event.id));
     Some(Row {

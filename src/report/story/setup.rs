@@ -1,0 +1,85 @@
+//! Chooses what a story says about the scenario's settings.
+//!
+//! ```text
+//!   disabled safeguards of the property ──none──▶ the exceptions to its guarantee, or the settings
+//!   a system's caveats whose occasion is in the story
+//! ```
+//!
+//! The steps show what happened, and the setup why the design allowed it.
+//!
+//! Limits: a sentence states a setting that permits the violation, and no rerun confirms it.
+
+use super::{
+    super::text::{clip, sanitize, wrap},
+    Candidate, Subject, WIDTH,
+};
+use crate::{
+    base::order::Order as _,
+    engine::api::{architecture::Occasion, protocol::StepInfo},
+    report::prelude::*,
+};
+
+/// The width of a line, without its heading.
+const TEXT_WIDTH: usize = WIDTH - 8;
+
+/// Returns the sentences, the likeliest cause first.
+pub(super) fn of(run: &Run, property: &str, subject: &Subject) -> Vec<String> {
+    let steps = (0..).zip(run.catalog.steps).filter(|(index, _)| run.catalog.is_omitted(*index));
+    let (guards, others): (Vec<&StepInfo>, Vec<_>) =
+        steps.map(|(_, step)| step).partition(|step| step.guards == property);
+    let mut sentences: Vec<String> = guards.into_iter().map(safeguard).collect();
+    if sentences.is_empty() {
+        sentences.extend(others.into_iter().map(safeguard));
+        sentences.extend(run.finding(property).setup.iter().cloned());
+    }
+    sentences.extend(caveats(run, subject));
+    sentences.iter().map(|sentence| sanitize(sentence)).collect()
+}
+
+/// Describes an omitted step by the first sentence of its documentation.
+pub(in crate::report) fn safeguard(step: &StepInfo) -> String {
+    let doc = step.doc.split_whitespace().collect::<Vec<_>>().join(" ");
+    let sentence = doc.split_inclusive(". ").next().unwrap_or(step.name);
+    format!("Safeguard disabled in this run: {}", sentence.trim_end())
+}
+
+fn caveats(run: &Run, subject: &Subject) -> Vec<String> {
+    let Some(architecture) = &run.catalog.architecture else { return Vec::new() };
+    let spans = RunSpans::of(run);
+    let outage = |Candidate { step, .. }: &Candidate| {
+        let node = step.node.filter(|_| step.kind == StepKind::Fault)?;
+        let is_down = spans.down.iter().any(|it| (it.subject.node, it.since) == (node, step.at));
+        let is_paused = spans.paused.iter().any(|it| (it.subject, it.since) == (node, step.at));
+        (is_down || is_paused).then(|| (super::system::role_of(run, node), Occasion::Outage))
+    };
+    let outages: Vec<_> = subject.candidates.iter().filter_map(outage).collect();
+    let mut caveats: Vec<_> = architecture.caveats.iter().collect();
+    caveats.retain(|caveat| {
+        subject.occasions.iter().chain(&outages).any(|it| *it == (caveat.role, caveat.occasion))
+            && caveat.harm.is_none_or(|harm| subject.harms.contains(&harm))
+    });
+    caveats.order_by_key(|caveat| caveat.occasion);
+    let mut known = Set::new();
+    caveats.into_iter().filter(|it| known.insert(&it.text)).map(|it| it.text.clone()).collect()
+}
+
+pub(super) fn lines(sentence: &str) -> Vec<String> {
+    wrap(sentence, TEXT_WIDTH)
+}
+
+/// Keeps the sentences that fit into this many lines. Only the first may be shortened.
+pub(super) fn fit(sentences: Vec<String>, mut room: usize) -> Vec<String> {
+    let mut kept = Vec::new();
+    for sentence in sentences {
+        let mut own = lines(&sentence);
+        if own.len() <= room {
+            room -= own.len();
+            kept.push(sentence);
+        } else if kept.is_empty() && 0 < room {
+            let rest = own.split_off(room - 1).join(" ");
+            own.push(clip(&rest, TEXT_WIDTH));
+            return own;
+        }
+    }
+    kept
+}
