@@ -54,7 +54,10 @@ use crate::{
 pub(crate) const LINES_MAX: usize = 12;
 /// A longer run is not recorded again for its story, which then has only faults and cited events.
 const STORY_EVENTS_MAX: u64 = 200_000;
+/// The number of steps that the setup cannot displace.
 const STEPS_MIN: usize = 5;
+const STEP_LINES_MAX: usize = 3;
+/// The setup gets more lines only if the steps leave them.
 const SETUP_LINES_MAX: usize = 3;
 const STEPS_MAX: usize = 9;
 const VIOLATION_LINES_MAX: usize = 5;
@@ -243,19 +246,31 @@ impl Story {
     /// Returns the lines of each step.
     pub(crate) fn step_lines(&self) -> impl Iterator<Item = (StepKind, String)> {
         let width = time_width(&self.steps);
-        let spare = self.room() - self.steps.len();
-        let mut is_wrapped: Vec<bool> =
-            self.steps.iter().map(|it| it.needs_wrapping(width)).collect();
-        is_wrapped.iter_mut().filter(|it| **it).skip(spare).for_each(|it| *it = false);
-        self.steps.iter().zip(is_wrapped).flat_map(move |(step, is_wrapped)| {
-            let room = WIDTH - width - MARK_WIDTH;
-            let mut lines =
-                if is_wrapped { wrap(&step.text, room - 2) } else { vec![step.text.clone()] };
-            let rest = lines.split_off(1).join(" ");
-            let first = step.line(width, &clip_middle(&lines[0], room));
-            let indent = width + MARK_WIDTH + 2;
-            let second = is_wrapped.then(|| " ".repeat(indent) + &clip_middle(&rest, room - 2));
-            std::iter::once(first).chain(second).map(|line| (step.kind, line))
+        let (room, indent) = (WIDTH - width - MARK_WIDTH, width + MARK_WIDTH + 2);
+        let mut spare = self.room() - self.steps.len();
+        let mut counts = vec![1; self.steps.len()];
+        // Every long step gets a second line before any gets a third.
+        for count in 2..=STEP_LINES_MAX {
+            for (own, step) in counts.iter_mut().zip(&self.steps) {
+                let is_long =
+                    step.needs_wrapping(width) && count <= wrap(&step.text, room - 2).len();
+                if is_long && 0 < spare {
+                    (*own, spare) = (count, spare - 1);
+                }
+            }
+        }
+        self.steps.iter().zip(counts).flat_map(move |(step, count)| {
+            if count == 1 {
+                return vec![(step.kind, step.line(width, &clip_middle(&step.text, room)))];
+            }
+            let mut lines = wrap(&step.text, room - 2);
+            let rest = lines.split_off(count - 1).join(" ");
+            lines.push(rest);
+            let format = |(nth, line): (usize, &String)| match nth {
+                0 => step.line(width, &clip_middle(line, room)),
+                _ => " ".repeat(indent) + &clip_middle(line, room - 2),
+            };
+            lines.iter().enumerate().map(format).map(|line| (step.kind, line)).collect()
         })
     }
 

@@ -65,7 +65,12 @@ impl Plan {
             settings => format!("{} [{settings}]", exception.why),
         };
         let voiding = |property: &str| -> Vec<String> {
-            exceptions.iter().filter(|it| it.breaks.contains(&property)).map(sentence).collect()
+            let mut own: Vec<_> =
+                exceptions.iter().filter(|it| it.breaks.contains(&property)).collect();
+            if own.iter().any(|it| !it.faults.is_empty() && !it.faults.contains(&CLIENT_RETRIES)) {
+                own.retain(|it| !it.faults.contains(&CLIENT_RETRIES));
+            }
+            own.into_iter().map(sentence).collect()
         };
         let mut sentences = voiding(property);
         if sentences.is_empty() {

@@ -36,6 +36,26 @@ const COSTLY_SQL: &str = r#"Scenario(
     run: (for: "1s"),
 )"#;
 
+/// A handler computes for longer than its lease lasts. An earlier partition has no part in that.
+const SLOW_HOLDER: &str = r#"Scenario(
+    title: "A handler outlasts its lease",
+    protocol: System(
+        databases: {"db": (tables: {"counters": (key: "account", initial: {"n": 0})})},
+        leases: {"locks": (key: "account", ttl: "1s")},
+        services: {"app": (instances: 2, database: "db", handlers: [(on: Request("next"), do: [
+            Acquire("locks"), Read("counters"), Compute(Fixed("2s")), Add(field: "n", by: 1),
+            Update("counters", {"n": "$n"}), Emit("issued"), Release("locks"),
+        ])])},
+    ),
+    workload: Requests([
+        (at: "1s", ask: Call(to: "app.next", fields: {"account": 1})),
+        (at: "2500ms", ask: Call(to: "app.next", fields: {"account": 1})),
+    ]),
+    faults: [(id: "early", when: At("100ms"), do: Cut(groups: [Nodes(["db1"]), Nodes(["app1"])], for: "100ms"))],
+    checks: [Rules({"unique": AtMostOnce(event: "issued", per: ["account", "n"])})],
+    run: (for: "10s"),
+)"#;
+
 /// Runs a command that must exit with `code`, and returns its stdout and stderr.
 fn call(code: i32, line: &str) -> String {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("story");
@@ -62,6 +82,8 @@ fn story_of(screen: &str) -> String {
 /// Asserts that a shipped scenario's story has these texts, in this order.
 fn assert_tells(scenario: &str, texts: &[&str]) {
     let story = story_of(&call(0, &format!("run {scenario}")));
+    assert!(story.lines().filter(|line| !line.is_empty()).count() <= 12, "{story}");
+    let story = story.split_whitespace().collect::<Vec<_>>().join(" ");
     let mut rest = story.as_str();
     for text in texts {
         let Some((_, after)) = rest.split_once(text) else { panic!("no `{text}` in:\n{story}") };
@@ -95,6 +117,80 @@ fn a_story_has_the_restore_or_the_election_that_mattered() {
 }
 
 #[test]
+fn a_wrong_row_is_traced_to_the_earlier_handler_that_read_it() {
+    let (check, update) = ("ran [require holder Is(0)] → passed", "ran [update seats]");
+    assert_tells("system/double_booking", &["(hold #", check, check, update, update, "taken 2"]);
+    assert_tells("system/event_driven_shop", &["ran SELECT", "ran UPDATE stock", "available -1"]);
+}
+
+#[test]
+fn an_overtaken_event_follows_the_one_that_overtook_it() {
+    assert_tells(
+        "system/webhook_order",
+        &["#40) received the webhook", "#39) received the webhook"],
+    );
+    assert_tells("outbox/id_gap", &["published event 2", "but not event 1", "committed event 1"]);
+}
+
+#[test]
+fn a_lost_write_shows_the_concurrent_calls() {
+    assert_tells("multi_master/the_last_cart_wins", &["m1 to append 2", "m2 to append 3"]);
+}
+
+#[test]
+fn a_decision_without_an_event_is_told() {
+    assert_tells("system/early_acknowledgement", &["acknowledged it at once", "worker1 crashed"]);
+    assert_tells("system/view_graph", &["dropped the edge from user 4 to 3"]);
+    assert_tells("system/view_wide_column", &["overwrote another row"]);
+    assert_tells("raft/endless_elections", &["n2 got no majority", "stepped down"]);
+    assert_tells("cdc/a_crash_loop_makes_a_dead_letter", &["crashed", "dead-lettered an event"]);
+}
+
+#[test]
+fn a_second_lease_holder_shows_the_expiry_and_no_earlier_partition() {
+    let story = story_of(&run_text(1, "lease", SLOW_HOLDER));
+    assert!(story.contains("(next #1) had expired, and app"), "{story}");
+    assert!(story.contains("`ttl: 1s`") && !story.contains("partition"), "{story}");
+}
+
+#[test]
+fn the_setup_names_what_permits_the_violation() {
+    for (scenario, text) in [
+        ("cdc/polling_misses_late_commits", "skips transactions that commit late"),
+        ("soft_delete/what_no_copy_had_is_lost", "Replication is asynchronous"),
+        ("raft/stale_vote_counted", "Safeguard disabled in this run: A candidate counts only"),
+        ("raft/endless_elections", "Raft(pre_vote: false, check_quorum: false)"),
+        ("presets/cassandra", "r: One, w: One"),
+        ("system/tutorial_5", "orders_db has `replication: Asynchronous`"),
+        ("system/soft_deleted_name", "(name, deleted_at) unless a value is NULL"),
+        ("system/view_document", "`resolve: OnWrite`"),
+    ] {
+        assert_tells(scenario, &["setup", text]);
+    }
+}
+
+#[test]
+fn the_setup_leaves_out_what_the_run_did_not_use() {
+    for (scenario, text) in [
+        ("outbox/a_lost_disk_loses_the_order", "retried order"),
+        ("outbox/id_gap", "single disk"),
+        ("system/dual_write", "setup"),
+    ] {
+        let story = story_of(&call(0, &format!("run {scenario}")));
+        assert!(!story.contains(text), "{story}");
+    }
+}
+
+#[test]
+fn a_witness_has_its_query_or_the_fields_that_differ() {
+    assert_tells(
+        "system/early_webhook",
+        &["(id 5)", "SELECT id FROM orders WHERE status <> 'paid'"],
+    );
+    assert_tells("system/view_graph", &["returns (reachable 1)", "gives (reachable 2)"]);
+}
+
+#[test]
 fn a_story_leaves_out_unrelated_faults() {
     for (scenario, fault) in [
         ("system/tutorial_4", "crashed"),
@@ -118,7 +214,10 @@ fn a_repeated_refusal_is_one_step_with_a_count() {
 fn the_violation_comes_first_and_the_rest_needs_verbose() {
     for command in ["run system/dual_write", "sweep system/dual_write -n 2"] {
         let (brief, full) = (call(0, command), call(0, &format!("{command} --verbose")));
-        assert!(brief.lines().take(5).any(|line| line.starts_with("VIOLATED")), "{brief}");
+        for screen in [&brief, &full] {
+            assert!(screen.lines().next().unwrap().contains("A dual write loses"), "{screen}");
+            assert!(screen.lines().take(5).any(|line| line.starts_with("VIOLATED")), "{screen}");
+        }
         assert!(brief.contains("never published") && full.contains("never published"));
         assert!(!brief.contains("writes_kept") && full.contains("writes_kept"), "{brief}");
         assert!(brief.contains("left out"), "{brief}");
@@ -140,6 +239,19 @@ fn the_suggested_follow_command_lists_the_work_on_the_key() {
     let transaction =
         call(0, "run two_phase_commit/coordinator_dies_in_the_window --follow txn=15");
     assert!(transaction.contains("txn.voted") && !transaction.contains("txn 16"), "{transaction}");
+}
+
+#[test]
+fn following_a_key_shows_its_lost_messages_the_verdict_and_the_omissions() {
+    let order = call(0, "run system/tutorial_1 --follow order=2");
+    for text in
+        ["from psp1 to shop1 was lost", "charged_once VIOLATED", "expected  met", "left out"]
+    {
+        assert!(order.contains(text), "{order}");
+    }
+    assert!(!call(0, "run system/tutorial_1 --follow order=1").contains("was lost"));
+    let transaction = call(0, "run two_phase_commit/partition --follow txn=3");
+    assert!(transaction.contains("Yes from p1 to c was blocked by a partition"), "{transaction}");
 }
 
 #[test]

@@ -100,8 +100,11 @@ impl SummaryWriter {
         let others = || run.judgements.iter().filter(|result| Some(result.property) != told);
         let count = |verdict: Verdict| others().filter(|result| result.verdict == verdict).count();
         let is_violated = |result: &&CheckResult| matches!(result.verdict, Verdict::Violated(_));
-        let first = told.or(others().find(is_violated).map(|result| result.property));
-        let mut parts: Vec<String> = first.iter().map(|it| format!("{it} VIOLATED")).collect();
+        let mut parts = match (told, others().filter(is_violated).count()) {
+            (Some(told), _) => vec![format!("{told} VIOLATED")],
+            (None, 0) => Vec::new(),
+            (None, violated) => vec![format!("{violated} VIOLATED")],
+        };
         match count(Verdict::Holds) {
             0 => {}
             1 => parts.push("1 holds".to_owned()),

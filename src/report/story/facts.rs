@@ -34,6 +34,8 @@ const ELECTIONS_MAX: usize = 2;
 const RELATED_MAX: usize = 5;
 /// The number of different remarks that a story proposes. The last ones are kept.
 const REMARKS_MAX: usize = 2;
+/// A story proposes all calls of a run that has no more than these.
+const CALLS_MAX: usize = 6;
 /// Bounds the work on a topic with very many facts. The first and the last are kept.
 const GROUPS_MAX: usize = 50;
 /// Equal facts within this time share a step.
@@ -85,6 +87,11 @@ fn cited<'r>(
     let signals = |citation: &Citation| -> Vec<&Signal> {
         run.signals.iter().filter(|signal| signal.event == citation.event).collect()
     };
+    // A rule cites a fact by the name and fields of an event that is derived from it.
+    let is_derived = |citation: &Citation| {
+        let name = run.cited_event(citation).map(|it| it.name.as_str());
+        property.starts_with("rules.") && run.catalog.derived.iter().any(|it| Some(it.name) == name)
+    };
     for citation in witness.citations.iter().rev().take(4 * CITED_MAX) {
         let mut signals = signals(citation);
         let is_cited = |signal: &&Signal| describe_signal(&run.catalog, signal) == citation.says;
@@ -109,14 +116,14 @@ fn cited<'r>(
             }
             Some(SignalKind::Stated(_, fact)) if signals.len() == 1 => {
                 topics.extend(about(fact).map(|(topic, _)| topic));
-                // A rule cites a fact by the name and fields of an event that is derived from it.
-                let is_derived = |name: &str| run.catalog.derived.iter().any(|it| it.name == name);
-                let says = match run.cited_event(citation) {
-                    Some(it) if is_derived(&it.name) && property.starts_with("rules.") => {
-                        describe_signal(&run.catalog, signals[0])
-                    }
-                    _ => citation.says.clone(),
+                let says = match is_derived(citation) {
+                    true => describe_signal(&run.catalog, signals[0]),
+                    false => citation.says.clone(),
                 };
+                cited_step(run, &Citation { says, ..citation.clone() })
+            }
+            _ if is_derived(citation) && citation.node.is_some() => {
+                let says = format!("emitted {}", citation.says);
                 cited_step(run, &Citation { says, ..citation.clone() })
             }
             _ => cited_step(run, citation),
@@ -150,6 +157,7 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
     add_related(run, related(run, &topics, until), &mut subject);
     let more = [
         payments(run, &topics, until),
+        few_calls(run, &topics, last),
         rival_writes(run, &calls),
         overtaking_events(run, &topics),
         elections(run, until),
@@ -281,7 +289,17 @@ fn payments(run: &Run, topics: &[About], until: Time) -> Vec<Candidate> {
         .collect()
 }
 
-/// Returns the first change of a key by another client that may have replaced the only cited one.
+/// Returns all calls up to a time, if the run has so few that each probably matters.
+fn few_calls(run: &Run, topics: &[About], until: Time) -> Vec<Candidate> {
+    let has_payments = topics.iter().any(|topic| matches!(topic, About::Payment(_)));
+    if CALLS_MAX < run.history.len() || has_payments {
+        return Vec::new();
+    }
+    let step = |call| Step { kind: StepKind::Action, ..call_step(run, call) }.weighing(48);
+    run.history.iter().filter(|call| call.invoked_at <= until).map(step).collect()
+}
+
+/// Returns the first change of a key through another node that may have replaced the only cited one.
 fn rival_writes(run: &Run, calls: &[&HistoryEntry]) -> Vec<Candidate> {
     let changed = |call: &HistoryEntry| match call.operation {
         Operation::Write { key, .. }
@@ -290,9 +308,12 @@ fn rival_writes(run: &Run, calls: &[&HistoryEntry]) -> Vec<Candidate> {
         _ => None,
     };
     let [own] = calls else { return Vec::new() };
+    if run.history.len() <= CALLS_MAX {
+        return Vec::new();
+    }
     let Some((key, (end, _))) = changed(own).zip(own.ending) else { return Vec::new() };
     let is_rival = |call: &&HistoryEntry| {
-        call.op != own.op
+        call.node != own.node
             && changed(call) == Some(key)
             && call.invoked_at <= end
             && call.ending.is_none_or(|(at, _)| own.invoked_at <= at)

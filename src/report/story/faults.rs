@@ -97,6 +97,10 @@ fn weight(run: &Run, subject: &Subject, (first, last): (Time, Time), fault: &Fau
     let is_service =
         |node: &NodeId| super::system::kind_of(run, *node) == Some(ComponentKind::Service);
     let role = |node: NodeId| run.catalog.role_of[usize::from(node.0)];
+    let is_replica = |node: &NodeId| {
+        let peers = run.catalog.role_of.iter().filter(|it| **it == role(*node));
+        !is_service(node) && 1 < peers.count()
+    };
     let is_unanswered = |&(caller, callee, from, to): &(NodeId, NodeId, Time, Time)| {
         fault.nodes.contains(&caller)
             && fault.nodes.iter().any(|node| role(*node) == role(callee))
@@ -114,6 +118,14 @@ fn weight(run: &Run, subject: &Subject, (first, last): (Time, Time), fault: &Fau
             if subject.concerns_delivery && first <= until { 76 } else { 0 }
         }
         _ if since <= last && first <= until => 88,
+        // Only replicas still differ after a partition or a pause of a system.
+        Class::Partition | Class::Pause
+            if run.catalog.architecture.is_some()
+                && until < first
+                && !fault.nodes.iter().any(is_replica) =>
+        {
+            0
+        }
         _ if since <= last => 70,
         _ => 68,
     }

@@ -5,7 +5,7 @@
 //! ```
 
 use super::super::events::events_of;
-use crate::{checkers::rules::Events as _, scenario::run::Run};
+use crate::scenario::run::Run;
 use std::{fmt, str::FromStr};
 
 /// A field and its value, as events print them.

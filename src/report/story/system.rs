@@ -13,7 +13,7 @@ use super::{
     CITED, Candidate, Key, Subject, WEIGHT_MIN,
     executions::{Execution, Performed},
     facts::{call_step, cited_step, omitted, remarks},
-    system_effects::{add_busy_workers, add_occasions, undelivered, view_steps},
+    system_effects::{add_busy_workers, add_occasions, expired_lease, undelivered, view_steps},
     system_steps::{Activity, Event, is_data},
 };
 use crate::{
@@ -54,14 +54,15 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
     let activity = Activity::of(run);
     let cited = &witness.citations[witness.citations.len().saturating_sub(ANCHORS_MAX)..];
     let anchors: Vec<Event> = cited.iter().filter_map(|it| anchor(&activity, it)).collect();
-    let (executions, others) = (Vec::new(), Vec::new());
-    let mut focus = Focus { activity: &activity, anchors, executions, others, table: None };
+    let (finding, executions, others) = (run.finding(property), Vec::new(), Vec::new());
+    let is_unfinished = finding.kind == FindingKind::Unfinished;
+    let mut focus =
+        Focus { activity: &activity, anchors, executions, others, table: None, is_unfinished };
     let mut subject = Subject::default();
     subject.candidates.extend(cited.iter().map(|citation| evidence(&activity, citation)));
     let requests: Vec<OpId> =
         subject.candidates.iter().filter_map(|it| it.step.operation).collect();
     focus.select(&requests);
-    let finding = run.finding(property);
     let mut subjects =
         finding.subjects.iter().map(|(name, value)| (Symbol::new(name), value.clone()));
     let is_key = |key: &(Symbol, EventValue)| {
@@ -71,7 +72,6 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
         subjects.find(is_key).filter(|_| property.starts_with("rules.")).or_else(|| focus.key());
     focus.select_others(key.as_ref());
     // `EndToEnd` cites a commit, which only a later fault loses.
-    let is_unfinished = finding.kind == FindingKind::Unfinished;
     subject.is_complete = !is_unfinished && (1 < cited.len() || property.starts_with("rules."));
     if let [first, last] = cited {
         subject.work.extend(last.node.map(|node| (node, first.at, last.at)));
@@ -94,7 +94,7 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
     for view in cited.iter().filter_map(|it| it.node).filter(|node| is_view(run, Some(*node))) {
         subject.candidates.extend(view_steps(&activity, view, &focus.anchors, key.as_ref()));
     }
-    subject.candidates.extend(missing);
+    subject.candidates.extend(missing.into_iter().chain(expired_lease(&focus)));
     let last = cited.last().map_or(Time::MAX, |it| it.at);
     subject.candidates.extend(omitted(run, last));
     let is_own = |at: Time, node: NodeId, key: Option<Scalar>| match key {
@@ -149,7 +149,7 @@ fn fact_verb(activity: &Activity<'_>, event: &Event) -> &'static str {
         _ if said.decode::<RowCommitted>().is_some() => "committed a row of",
         _ if said.decode::<SagaBegan>().is_some() => "committed the start of",
         _ if said.decode::<Exposed>().is_some() => "made visible",
-        Some(ComponentKind::Database) => "committed a write that owes the event",
+        Some(ComponentKind::Database) => "committed a write for",
         Some(ComponentKind::Queue) => "accepted the job",
         _ => "accepted the event",
     }
@@ -223,6 +223,8 @@ pub(super) struct Focus<'a> {
     pub(super) others: Vec<(usize, u8)>,
     /// The table on which the two sides conflict. Its accesses outweigh other ordinary steps.
     pub(super) table: Option<Symbol>,
+    /// Whether the violation is about what should have followed the anchors.
+    is_unfinished: bool,
 }
 
 impl Focus<'_> {
@@ -260,12 +262,17 @@ impl Focus<'_> {
         self.executions.iter().map(|&index| &self.activity.executions[index])
     }
 
+    /// Returns the key of a row of a keyed table.
+    pub(super) fn row_key(&self, event: &Event) -> Option<(Symbol, EventValue)> {
+        let mut tables = self.activity.run.catalog.tables.iter().flat_map(|it| &it.keyed);
+        let table = tables.find(|table| table.name.as_str() == event.name_parts().0)?;
+        Some((table.key, event.get(table.key)?.clone()))
+    }
+
     /// Returns the key of the cited row, or else the first field that the cited events share.
     fn key(&self) -> Option<(Symbol, EventValue)> {
         let anchor = self.anchors.first()?;
-        let mut tables = self.activity.run.catalog.tables.iter().flat_map(|it| &it.keyed);
-        let table = tables.find(|table| table.name.as_str() == anchor.name_parts().0);
-        let of_table = table.and_then(|table| Some((table.key, anchor.get(table.key)?.clone())));
+        let of_table = self.row_key(anchor);
         let of_input =
             self.own().flat_map(|it| it.fields.iter()).map(|(name, value)| (name, value.into()));
         let all = of_table.into_iter().chain(of_input).chain(anchor.fields.iter().cloned());
@@ -326,7 +333,11 @@ impl Focus<'_> {
             ..70 if self.table.is_some_and(|table| performed.touches(table)) => weight + 8,
             // Work on other tables, or after its cited effect.
             ..70 if self.table.is_some() && performed.action.kind != ActionKind::Commit
-                || anchors().map(|it| it.at).max().is_some_and(|at| at < performed.start.at) =>
+                || !self.is_unfinished
+                    && anchors()
+                        .map(|it| it.at)
+                        .max()
+                        .is_some_and(|at| at < performed.start.at) =>
             {
                 weight.min(50)
             }

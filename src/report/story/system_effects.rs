@@ -4,6 +4,7 @@
 //!   a rejected request ──▶ the work that occupied the instance
 //!   a committed event ───▶ the subscribers that never handled it
 //!   a wrong view ────────▶ the last events of the key, and one that was ignored or applied twice
+//!   two lease holders ───▶ the expiry of the first lease
 //!   all proposed steps ──▶ their occasions at each component
 //! ```
 
@@ -50,6 +51,30 @@ pub(super) fn view_steps(
     events.retain(|event| told.insert((event.id, &event.fields)));
     let steps = events.into_iter().filter_map(|event| activity.event_step(event));
     steps.map(|it| it.step.weighing(it.weight.max(72))).collect()
+}
+
+/// Returns the moment at which a cited execution got a lease that another one had not released.
+pub(super) fn expired_lease(focus: &Focus<'_>) -> Option<Candidate> {
+    let (activity, mut grants) = (focus.activity, Vec::new());
+    for execution in focus.own() {
+        let Some(grant) = execution.actions.iter().find(|it| activity.is_grant(it)) else {
+            continue;
+        };
+        let lease = grant.action.target?;
+        let mut later = execution.actions.iter().filter(|it| grant.start.at < it.start.at);
+        let release = later.find(|it| it.action.target == Some(lease));
+        let until = release.map_or(activity.end_of(execution), |it| it.start.at);
+        grants.push((lease, grant.answer?.0, until, execution));
+    }
+    grants.iter().find_map(|&(lease, note, _, successor)| {
+        let (.., holder) = grants.iter().find(|(own, since, until, _)| {
+            *own == lease && since.at < note.at && note.at < *until
+        })?;
+        let (holder, successor) = (activity.actor(holder), activity.actor(successor));
+        let text = format!("the lease of {holder} had expired, and {successor} got it");
+        let step = Step::new(StepKind::Action, note.at, Some(lease), &text);
+        Some(Step { event: Some(note.event), ..step }.weighing(93))
+    })
 }
 
 /// Lists what happened at each component, for the choice of its caveats.

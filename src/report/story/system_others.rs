@@ -31,6 +31,12 @@ fn has(execution: &Execution<'_>, (name, value): &Field) -> bool {
     execution.all_fields().any(|it| it.get(*name).is_some_and(|own| *value == own.into()))
 }
 
+/// Returns the first field of an execution's data, which is usually its key.
+fn first_field(execution: &Execution<'_>) -> Option<Field> {
+    let (name, value) = execution.fields.iter().find(|(name, _)| is_data(*name))?;
+    Some((name, value.into()))
+}
+
 fn writes(execution: &Execution<'_>) -> bool {
     execution.actions.iter().any(Performed::is_write)
 }
@@ -47,7 +53,8 @@ impl Focus<'_> {
             || actions().any(|it| !it.retries.is_empty());
         let is_repeated = self.executions.iter().any(|&index| self.activity.is_repeated(index));
         let table = self.anchors.last().and_then(Event::table);
-        let row = table.zip(key).filter(|_| !is_explained);
+        let row_key = self.anchors.last().and_then(|it| self.row_key(it));
+        let row = table.zip(row_key.as_ref().or(key)).filter(|_| !is_explained);
         if let Some(other) = row.and_then(|(table, key)| self.overtaker(table, key)) {
             (self.others, self.table) = (vec![(other, 0)], table);
         } else if let Some(pair) = row.and_then(|(table, key)| self.stale_read(table, key)) {
@@ -64,6 +71,7 @@ impl Focus<'_> {
         let all = &self.activity.executions;
         let racer = self.executions.iter().rev().find_map(|&index| self.racer(index, key));
         if let Some(racer) = racer {
+            self.table = self.contested_table(&all[racer]);
             return self.others.push((racer, 0));
         }
         let (Some(key), Some(&first), Some(&last)) =
@@ -71,8 +79,8 @@ impl Focus<'_> {
         else {
             return;
         };
-        let is_other = |index: &usize| !self.executions.contains(index);
-        let is_neighbour = |index: &usize| is_other(index) && has(&all[*index], key);
+        let is_neighbour =
+            |index: &usize| !self.executions.contains(index) && has(&all[*index], key);
         let earlier = || (0..last).rev().filter(is_neighbour);
         // The last writer of a wrong row may only have inherited the result of an earlier race.
         let same_handler = earlier().filter(|&index| all[index].name == all[first].name);
@@ -88,9 +96,14 @@ impl Focus<'_> {
             all[index].actions.iter().any(is_wanted)
         };
         // Another handler checked the row for this work, and the row has changed since.
-        let check = earlier().find(|&index| accesses(index, ActionKind::Read));
+        let subject = first_field(&all[last]);
+        let is_check = |&index: &usize| {
+            accesses(index, ActionKind::Read)
+                && subject.as_ref().is_some_and(|it| has(&all[index], it))
+        };
+        let check = earlier().find(is_check);
         let change = check.and_then(|check| {
-            (check + 1..last).rev().filter(is_other).find(|&it| accesses(it, ActionKind::Write))
+            (check + 1..last).rev().filter(is_neighbour).find(|&it| accesses(it, ActionKind::Write))
         });
         if let (Some(check), Some(change)) = (check, change) {
             (self.others, self.table) = (vec![(check, 0), (change, 0)], table);
@@ -103,6 +116,16 @@ impl Focus<'_> {
         self.others = previous.into_iter().chain(next).map(|index| (index, 6)).collect();
     }
 
+    /// Returns a table that the cited work has read, and that it and `racer` both write.
+    fn contested_table(&self, racer: &Execution<'_>) -> Option<Symbol> {
+        let own: Vec<&Performed<'_>> = self.own().flat_map(|it| &it.actions).collect();
+        let reads = own.iter().filter(|it| !it.is_write());
+        reads.flat_map(|it| it.action.tables.iter().copied()).find(|&table| {
+            own.iter().any(|it| it.is_write() && it.touches(table))
+                && racer.actions.iter().any(|it| it.is_write() && it.touches(table))
+        })
+    }
+
     /// Returns the execution that handled a later request's event for the same key first.
     fn overtaker(&self, table: Symbol, key: &Field) -> Option<usize> {
         let all = &self.activity.executions;
@@ -113,8 +136,7 @@ impl Focus<'_> {
         let &index = self.executions.iter().rfind(is_consumer)?;
         let (own, request) = (&all[index], all[index].request()?);
         // The key of the row may have another name in the event.
-        let first = own.fields.iter().find(|(name, _)| is_data(*name));
-        let key = first.filter(|_| !has(own, key)).map_or(key.clone(), |(it, to)| (it, to.into()));
+        let key = first_field(own).filter(|_| !has(own, key)).unwrap_or_else(|| key.clone());
         let is_later = |it: &Execution<'_>| {
             it.name == own.name && it.request().is_some_and(|it| request < it) && has(it, &key)
         };

@@ -239,15 +239,10 @@ impl<'a> Activity<'a> {
                 return vec![step.weighing(if LONG <= time { 63 } else { 10 })];
             }
             ActionKind::Read if performed.answer.is_some_and(|(_, it)| it.text.is_empty()) => 44,
-            ActionKind::Read | ActionKind::Write => 62,
+            ActionKind::Read => 65,
+            ActionKind::Write => 62,
             ActionKind::Commit => 52,
-            // The grant of a lease, with its token.
-            ActionKind::Call
-                if callee == Some(ComponentKind::Lease)
-                    && performed.answer.is_some_and(|(_, it)| !it.text.is_empty()) =>
-            {
-                66
-            }
+            ActionKind::Call if self.is_grant(performed) => 66,
             ActionKind::Call => 58,
         };
         steps.push(match performed.answer {
@@ -274,6 +269,13 @@ impl<'a> Activity<'a> {
             }
         });
         steps
+    }
+
+    /// Returns whether an action obtained a lease. Of a lease service's answers, only a grant has fields.
+    pub(super) fn is_grant(&self, performed: &Performed<'_>) -> bool {
+        let callee = performed.action.target.and_then(|node| kind_of(self.run, node));
+        callee == Some(ComponentKind::Lease)
+            && performed.answer.is_some_and(|(_, it)| !it.is_failure && !it.text.is_empty())
     }
 
     /// Returns the start of a pause that began while an action was open.
