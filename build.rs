@@ -1,4 +1,4 @@
-//! Embeds the scenarios, the exercises and the pages' files, and tells the code if it is optimized.
+//! Embeds the scenarios, exercises, book and pages' files, and tells the code if it is optimized.
 //!
 //! ```text
 //!   scenarios/**  ──▶  OUT_DIR/scenarios.rs: [("cdc/swarm.ron", "…"), …], and so for each folder
@@ -14,9 +14,13 @@ mod read;
 
 use std::{env, fs, io, path::Path};
 
+/// Only `explain` reads the book, so the WebAssembly build omits it.
+const BOOK: &str = "book/src";
+
 /// Each folder, and the table that it becomes.
-const FOLDERS: [(&str, &str); 5] = [
+const FOLDERS: [(&str, &str); 6] = [
     ("book/course", "course.rs"),
+    (BOOK, "book.rs"),
     ("scenarios", "scenarios.rs"),
     ("src/playground/page", "playground.rs"),
     ("src/report/architecture", "architecture.rs"),
@@ -25,7 +29,8 @@ const FOLDERS: [(&str, &str); 5] = [
 
 fn main() -> io::Result<()> {
     let is = |name: &str, value: &str| env::var_os(name).is_some_and(|it| it == value);
-    let is_live = is("PROFILE", "debug") && !is("CARGO_CFG_TARGET_FAMILY", "wasm");
+    let is_wasm = is("CARGO_CFG_TARGET_FAMILY", "wasm");
+    let is_live = is("PROFILE", "debug") && !is_wasm;
     for (name, is_set) in [("unoptimized", is("OPT_LEVEL", "0")), ("live_assets", is_live)] {
         println!("cargo::rustc-check-cfg=cfg({name})");
         if is_set {
@@ -36,11 +41,12 @@ fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=build.rs");
     let out = env::var_os("OUT_DIR").ok_or(io::ErrorKind::NotFound)?;
     for (folder, table) in FOLDERS {
-        if !is_live {
+        let is_omitted = is_wasm && folder == BOOK;
+        if !is_live && !is_omitted {
             println!("cargo::rerun-if-changed={folder}");
         }
         // Literals, because cargo watches every file that `include_str!` names.
-        let files = read::files_below(Path::new(folder))?;
+        let files = if is_omitted { Vec::new() } else { read::files_below(Path::new(folder))? };
         fs::write(Path::new(&out).join(table), format!("({folder:?}, &{files:?})"))?;
     }
     Ok(())

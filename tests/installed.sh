@@ -52,6 +52,7 @@ use() {
     ls -l "$program" | awk '{ print "program", $5 / 1000000, "MB" }'
     try list
     try list studies
+    try explain system/tutorial.md
     try run two_phase_commit/coordinator_dies_in_the_window
     try sweep two_phase_commit/swarm -n 200
     try study abort_by_loss -n 100

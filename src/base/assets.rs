@@ -1,4 +1,4 @@
-//! The text files that are part of the program: scenarios, exercises and the pages' scripts.
+//! The text files that are part of the program: scenarios, exercises, the book and page scripts.
 //!
 //! ```text
 //!   release build, WebAssembly ──────────────────────────────▶ the copy that `build.rs` embedded
@@ -30,6 +30,8 @@ macro_rules! assets {
     };
 }
 
+/// The hand-written pages of the book. Empty in WebAssembly.
+pub(crate) static BOOK: Assets = assets!("book.rs");
 /// The built-in course.
 pub(crate) static COURSE: Assets = assets!("course.rs");
 /// The shipped scenarios and studies.

@@ -7,6 +7,7 @@ pub(super) mod ci;
 pub(super) mod divergence;
 pub(super) mod embedded;
 pub(super) mod file_io;
+pub(super) mod help;
 pub(super) mod limits;
 pub(super) mod loading;
 pub(super) mod lookup;

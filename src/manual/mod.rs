@@ -6,8 +6,10 @@
 //! ```
 //!
 //! Pages come from the registry, the doc comments of steps and settings, and a glossary of output
-//! labels. A topic without a page is searched for in their text, or gets a spelling suggestion.
+//! labels. A topic without a page is searched for in their text and in the book, or gets a spelling
+//! suggestion.
 
+pub(crate) mod book;
 mod glossary;
 pub(crate) mod preset;
 mod requests;

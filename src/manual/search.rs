@@ -1,4 +1,4 @@
-//! Full-text search of the manual, the commands' help and the shipped scenarios.
+//! Full-text search of the manual, the book, the commands' help and the shipped scenarios.
 //!
 //! ```text
 //!   "split brain" ──synonyms──▶ phrases and names ──match──▶ entries, scored ──▶ grouped by kind
@@ -9,16 +9,18 @@
 //! every search and there is no stored index to go stale.
 
 mod entries;
+mod patterns;
 mod phrase;
 mod synonyms;
 
 use super::{names_match, wrap};
-use crate::base::order::Order as _;
-use crate::{base::text::plural::plural, scenario::registry::Registry};
+use crate::{
+    base::{assets::SCENARIOS, order::Order as _, text::plural::plural},
+    scenario::{catalogue, registry::Registry},
+};
 use entries::{Entry, Kind};
 use phrase::{Phrase, words};
 use std::{cmp::Reverse, collections::BTreeSet, fmt::Write as _};
-pub(super) use synonyms::terms;
 
 /// The number of matches shown per kind in a short listing.
 const SHOWN_MAX: usize = 3;
@@ -70,6 +72,27 @@ pub(crate) fn search(
     let query = without_generic_noun(query);
     let matches = find(&entries, query);
     (!matches.is_empty()).then(|| format_matches(query, &matches, listing))
+}
+
+/// Returns the lines that end the answer for a pattern's name: a section to read and a scenario to
+/// run. They are empty for any other query.
+pub(crate) fn next_steps(query: &str, is_available: &dyn Fn(&str) -> bool) -> String {
+    let Some(pattern) = patterns::find(without_generic_noun(query)) else { return String::new() };
+    let mut text = format!("\nTo read:\n  splitbrain explain {}\n", pattern.section);
+    let name = pattern.scenario.split_once(' ').map_or(pattern.scenario, |(name, _)| name);
+    let path = format!("{name}.ron");
+    let title = SCENARIOS.get(&path).and_then(catalogue::file_title);
+    if let Some(title) = title.filter(|_| is_available(&path)) {
+        let heading = wrap(&format!("To run ({title}):"), "");
+        _ = writeln!(text, "{heading}\n  splitbrain run {}", pattern.scenario);
+    }
+    text
+}
+
+/// Returns the terms of the field that the search knows, as candidates for spelling suggestions.
+pub(super) fn terms() -> impl Iterator<Item = &'static str> {
+    let patterns = patterns::all().flat_map(|(terms, _)| terms.split(", "));
+    synonyms::terms().chain(patterns)
 }
 
 fn without_generic_noun(query: &str) -> &str {
@@ -273,6 +296,18 @@ mod tests {
         };
         let related = synonyms::TABLE.iter().flat_map(|(_, related)| related.split(", "));
         assert_eq!(related.filter(is_dead).collect::<Vec<_>>(), [""; 0]);
+    }
+
+    #[test]
+    fn every_pattern_has_its_own_terms_a_section_and_a_scenario() {
+        for (terms, pattern) in patterns::all() {
+            assert_eq!(crate::manual::book::read(pattern.section).err(), None);
+            let ending = format!("  splitbrain run {}\n", pattern.scenario);
+            for term in terms.split(", ") {
+                assert!(next_steps(term, &|_| true).ends_with(&ending), "{term}");
+                assert!(!next_steps(term, &|_| false).contains("splitbrain run"), "{term}");
+            }
+        }
     }
 
     #[test]

@@ -100,6 +100,22 @@ fn help_lists_the_options_of_a_command_and_all_exit_codes() {
 }
 
 #[test]
+fn every_command_is_in_one_group_of_the_help() {
+    let help = well(&["--help"]);
+    assert!(!help.contains("Other commands:"), "add it to `cli::support::help`:\n{help}");
+    // The completion script is generated from the same commands, without the groups.
+    let script = well(&["completions", "bash"]);
+    let cases = script.lines().filter_map(|line| line.trim().strip_prefix("splitbrain,"));
+    let commands: Vec<&str> = cases.map(|case| case.trim_end_matches(')')).collect();
+    assert!(commands.len() > 20, "{commands:?}");
+    for command in commands.into_iter().filter(|command| *command != "help") {
+        assert_eq!(help.matches(&format!("\n  {command} ")).count(), 1, "{command}:\n{help}");
+    }
+    assert!(help.lines().all(|line| line.chars().count() <= 100), "{help}");
+    assert_eq!(well(&["help"]), help);
+}
+
+#[test]
 fn an_expected_result_exits_with_0_even_if_it_is_a_violation() {
     assert!(well(&["run", HAPPY]).contains("seed 1"));
     let screen = well(&["run", WINDOW]);

@@ -282,8 +282,65 @@ fn a_term_without_a_page_is_searched_for_and_the_offered_pages_exist() {
             }
         }
     }
-    assert!(wrong(&["explain", "zebra crossing"]).contains("but not the book"));
+    assert!(wrong(&["explain", "zebra crossing"]).contains("manual, the book, the"));
     assert!(wrong(&["explain", "thundering hurd"]).contains("did you mean `thundering herd`?"));
+}
+
+#[test]
+fn the_answer_for_a_pattern_ends_with_a_scenario_to_run() {
+    let terms = [
+        ("snapshotting", "event_sourcing/a_snapshot_is_off_by_one"),
+        ("dual writes", "system/dual_write"),
+        ("deploy", "system/dropped_job"),
+        ("reference data", "services/a_copy_is_stale"),
+        ("last write wins", "multi_master/skewed_clocks_lose_the_later_write"),
+        ("upcasting", "event_sourcing/an_old_event_has_no_fee"),
+        ("saga timeout", "saga_orchestration/saga_timeout"),
+        ("N+1", "services/happy_path --set protocol.composition.fetch=OneByOne"),
+        ("Circuit Breaker pattern", "retry_storm/a_breaker_closes_again"),
+        ("webhooks", "system/webhook_order"),
+        ("cache-aside", "system/stale_cache"),
+        ("lost updates", "system/lost_deposit"),
+    ];
+    for (term, scenario) in terms {
+        let answer = well(&["explain", term]);
+        assert!(answer.ends_with(&format!("  splitbrain run {scenario}\n")), "{term}: {answer}");
+        let (found, next) = answer.split_once("\nTo read:\n  splitbrain explain ").unwrap();
+        assert!(found.lines().count() >= 3, "{term}: {answer}");
+        assert!(well(&["explain", next.lines().next().unwrap()]).starts_with('#'), "{term}");
+    }
+    for protocol in Registry::built_in().protocols().map(ProtocolFactory::name) {
+        let has_chapter = !["Relay", "Process"].contains(&protocol);
+        assert_eq!(well(&["explain", protocol]).contains("\nTo run ("), has_chapter, "{protocol}");
+    }
+}
+
+#[test]
+fn n_plus_one_is_not_the_node_n1() {
+    let found = well(&["explain", "--search", "N+1"]);
+    assert!(found.contains("explain Services.composition.fetch\n"), "{found}");
+    assert!(!found.contains("n1"), "{found}");
+}
+
+#[test]
+fn the_book_is_searched_and_its_sections_are_printed() {
+    let address = "protocols/event_sourcing.md#schema-upgrades";
+    assert!(
+        well(&["explain", "upcasting"])
+            .contains(&format!("  splitbrain explain {address}\n      "))
+    );
+    let section = well(&["explain", address]);
+    assert!(section.starts_with("### Schema upgrades\n") && !section.contains("\n#"), "{section}");
+
+    // A section includes its subsections, and its links start at the book's root.
+    let section = well(&["explain", "system/sql.md#actions"]);
+    assert!(section.contains("\n### Errors\n") && !section.contains("\n## "), "{section}");
+    let page = well(&["explain", "book/src/system/sql.md"]);
+    assert!(page.contains("](protocols/system.md") && !page.contains("](../"), "{page}");
+
+    assert!(wrong(&["explain", "sql.md"]).contains("did you mean `system/sql.md`?"));
+    assert!(wrong(&["explain", "system/sql.md#eror"]).contains("it has actions, "));
+    assert!(wrong(&["explain", "reference/checks.md"]).contains("`splitbrain explain` lists"));
 }
 
 #[test]

@@ -9,17 +9,23 @@ use std::{
 
 /// Returns the relative path, with `/`, and the text of each file below `folder`, sorted by path.
 ///
-/// Rust sources, hidden files and editors' backups are left out.
+/// Rust sources, hidden files, editors' backups, and the book's pictures and generated pages are left
+/// out.
 pub(super) fn files_below(folder: &Path) -> io::Result<Vec<(String, String)>> {
     let mut paths = Vec::new();
     gather(folder, &mut paths)?;
+    if folder.ends_with("book/src") {
+        paths.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
+    }
     paths.sort();
     let mut files = Vec::new();
     for path in paths {
         let name = path.strip_prefix(folder).unwrap_or(&path).to_string_lossy().replace('\\', "/");
         let text = fs::read_to_string(&path)
             .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
-        files.push((name, text));
+        if !text.starts_with("<!-- Generated") {
+            files.push((name, text));
+        }
     }
     Ok(files)
 }

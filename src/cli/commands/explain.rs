@@ -1,14 +1,16 @@
-//! `explain`: prints the manual's page for a term, searches for it, or lists all terms.
+//! `explain`: prints the manual's page for a term or a section of the book, searches for a term,
+//! or lists all terms.
 //!
 //! ```text
 //!   explain WORD ──▶ an exit code's table │ the manual's page │ search results │ a suggestion
+//!   explain PAGE.md#SECTION ──▶ that part of the book
 //! ```
 
 use crate::{
     cli::{Environment, exit, support::embedded},
     manual::{
-        self, names_match,
-        search::{HelpText, Listing, search},
+        self, book, names_match,
+        search::{HelpText, Listing, next_steps, search},
         topics, wrap,
     },
 };
@@ -20,7 +22,8 @@ use std::path::Path;
 pub(crate) struct Arguments {
     /// A protocol, step, check, property, workload, fault, setting, metric, output label, or error
     /// code such as SB0101. Any other term, such as `split brain`, is searched for in the manual,
-    /// the commands' help and the shipped scenarios. If omitted, all topics are listed.
+    /// the book, the commands' help and the shipped scenarios. A page or section of the book, such
+    /// as `system/sql.md#errors`, is printed. If omitted, all topics are listed.
     topic: Vec<String>,
     /// List every match for the term, even if it has a page of its own.
     #[arg(long, requires = "topic")]
@@ -33,6 +36,15 @@ pub(crate) fn explain(environment: &Environment<'_>, arguments: &Arguments) -> e
         return exit::Code::AsExpected;
     }
     let (topic, registry) = (&*arguments.topic.join(" "), environment.registry);
+    if book::is_address(topic) && !arguments.search {
+        return match book::read(topic) {
+            Ok(text) => {
+                environment.print(&text);
+                exit::Code::AsExpected
+            }
+            Err(message) => environment.usage_error(&message),
+        };
+    }
     let help = || help_texts(&crate::cli::Arguments::command(), "");
     let find = |listing| search(registry, &help(), topic, listing, &is_available);
     let text = match arguments.search {
@@ -41,16 +53,17 @@ pub(crate) fn explain(environment: &Environment<'_>, arguments: &Arguments) -> e
             .or_else(|| manual::page(registry, topic))
             .or_else(|| find(Listing::Best)),
     };
-    let Some(text) = text else {
+    let text = text.unwrap_or_default() + &next_steps(topic, &is_available);
+    if text.is_empty() {
         return environment.usage_error(&format!(
             "{}\n\
-             searched the built-in manual, the commands' help and the shipped scenarios, but not \
-             the book\n\
+             searched the built-in manual, the book, the commands' help and the shipped \
+             scenarios\n\
              `splitbrain explain` lists all topics",
             manual::no_matches(registry, topic)
         ));
-    };
-    environment.print(&text);
+    }
+    environment.print(text.trim_start_matches('\n'));
     exit::Code::AsExpected
 }
 
@@ -94,7 +107,8 @@ const USAGE: &str = "\
 Usage: splitbrain explain WORD
 
 Explains any term in the output or in a scenario, such as `in doubt`, no_blocking or SB0101.
-Other terms, such as `split brain` or redis, are searched for in the manual, help and scenarios.
+Other terms, such as `split brain` or redis, are searched for in the manual, book and scenarios.
+`splitbrain explain introduction.md` prints a page of the book; its links can be explained too.
 Every setting has a page. The other topics, by kind:
 ";
 

@@ -10,7 +10,7 @@
 //! name. The name is substituted when text is printed, because most commands are formatted in lower
 //! layers that do not know it.
 
-use super::ci::escape_stderr;
+use super::{ci::escape_stderr, help::group_commands};
 use crate::{
     base::quantity::parse_count,
     cli::exit::Code,
@@ -91,7 +91,8 @@ pub(crate) fn count_within<T: TryFrom<u64> + 'static>(
 pub(crate) fn parse_arguments(
     arguments: Vec<OsString>,
 ) -> Result<crate::cli::Arguments, clap::Error> {
-    let mut command = allow_negative_numbers(crate::cli::Arguments::command());
+    let command = allow_negative_numbers(crate::cli::Arguments::command());
+    let mut command = group_commands(command, &program_name(arguments.first()));
     let mut matches = command.try_get_matches_from_mut(arguments)?;
     crate::cli::Arguments::from_arg_matches_mut(&mut matches)
         .map_err(|error| error.format(&mut command))

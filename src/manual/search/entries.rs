@@ -1,7 +1,7 @@
 //! The searchable entries: the text of each page and shipped scenario, split into sentences.
 //!
 //! ```text
-//!   registry · schemas · presets · glossary · scenarios/ ──▶ Entry { name, sentences, command }
+//!   registry · schemas · presets · glossary · book · scenarios/ ──▶ Entry { name, sentences, command }
 //! ```
 //!
 //! Entries are built from the sources of the pages. Rendered pages would repeat the settings of a
@@ -11,7 +11,7 @@ use super::{HelpText, phrase::words};
 use crate::{
     base::assets::SCENARIOS,
     base::{sampler::Distribution, settings::Described as _},
-    manual::{choices, fault_choices, glossary, setting_index, studies},
+    manual::{book, choices, fault_choices, glossary, setting_index, studies},
     scenario::{catalogue, model::TriggerSpec, presets, registry::Registry},
     study::metrics,
 };
@@ -28,6 +28,7 @@ pub(super) enum Kind {
     Workload,
     Metric,
     Glossary,
+    Section,
     Command,
     Scenario,
     Study,
@@ -45,6 +46,7 @@ impl Kind {
             Self::Workload => "Workloads",
             Self::Metric => "Metrics",
             Self::Glossary => "Glossary",
+            Self::Section => "Sections of the book",
             Self::Command => "Commands and flags",
             Self::Scenario => "Scenarios",
             Self::Study => "Studies",
@@ -134,6 +136,7 @@ pub(super) fn all(registry: &Registry, is_available: &dyn Fn(&str) -> bool) -> V
         entries.push(Entry::new(Kind::Glossary, term.names[0], &[term.text, &aliases]));
     }
     entries.extend(studies::TERMS.map(|(name, text, _)| Entry::new(Kind::Glossary, name, &[text])));
+    entries.extend(book::sections().map(|section| section_entry(&section)));
     let files = SCENARIOS.files().iter().filter(|(path, _)| is_available(path));
     entries.extend(files.filter_map(|(path, text)| file_entry(path, text)));
     entries
@@ -152,6 +155,13 @@ fn merge(entries: &mut Vec<Entry>, entry: Entry) {
 pub(super) fn help_entry(help: &HelpText) -> Entry {
     let command = format!("{} --help", help.command).trim_start().to_owned();
     Entry { command, ..Entry::new(Kind::Command, &help.name, &[&help.text]) }
+}
+
+fn section_entry(section: &book::Section) -> Entry {
+    let paragraphs = section.paragraphs();
+    let paragraphs: Vec<&str> = paragraphs.iter().map(String::as_str).collect();
+    let command = format!("explain {}", section.address());
+    Entry { command, ..Entry::new(Kind::Section, section.heading, &paragraphs) }
 }
 
 /// Adds each check, and each property of the checks that have several.

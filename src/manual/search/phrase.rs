@@ -43,7 +43,8 @@ impl Phrase {
     }
 }
 
-/// Splits text into lowercase words, at punctuation and inside `CamelCase`.
+/// Splits text into lowercase words, at punctuation and inside `CamelCase`. A `+` that follows a
+/// word becomes "plus", so that `N+1` differs from the node `n1`.
 pub(super) fn words(text: &str) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     let mut previous = ' ';
@@ -55,6 +56,8 @@ pub(super) fn words(text: &str) -> Vec<String> {
                 Some(word) if continues => word.extend(symbol.to_lowercase()),
                 _ => words.push(symbol.to_lowercase().collect()),
             }
+        } else if symbol == '+' && previous.is_alphanumeric() {
+            words.push("plus".to_owned());
         }
         previous = symbol;
     }
@@ -65,7 +68,14 @@ fn stem(word: &str) -> &str {
     let singular = word.strip_suffix('s').filter(|rest| rest.len() >= 3 && !rest.ends_with('s'));
     let word = singular.unwrap_or(word);
     let mut stems = SUFFIXES.iter().filter_map(|suffix| word.strip_suffix(suffix));
-    stems.find(|stem| stem.len() >= STEM_MIN).unwrap_or(word)
+    let stem = stems.find(|stem| stem.len() >= STEM_MIN).unwrap_or(word);
+    // A suffix may double the last consonant, as in "snapshotting" and "committed".
+    match stem.as_bytes() {
+        [.., first, last] if first == last && b"gmnprt".contains(last) && stem.len() > STEM_MIN => {
+            &stem[..stem.len() - 1]
+        }
+        _ => stem,
+    }
 }
 
 #[cfg(test)]
@@ -82,6 +92,10 @@ mod tests {
             ("postgresql", "PostgreSQL 15", true),
             ("Split-Brain", "a split brain", true),
             ("crdt", "CRDTs", true),
+            ("snapshotting", "a snapshot", true),
+            ("commit", "read committed", true),
+            ("N+1", "the N+1 problem", true),
+            ("N+1", "the node n1", false),
             ("redis", "redistribute", false),
             ("lock", "clock", false),
             ("split brain", "split the brain", false),

@@ -92,6 +92,7 @@ pub(super) const TABLE: &[(&str, &str)] = &[
     ("race condition, concurrency control, mutual exclusion", "Locking, Isolation, lost update"),
     ("load balancer, load balancing", "clients.server"),
     ("reconfiguration, membership change, joint consensus", "OneChangeAtATime, Raft, membership"),
+    ("reference data", "Services.reference, Services, reference data"),
     ("postgres", "postgresql"),
     ("model checking, TLA", "explored"),
     ("Jepsen, Elle, Knossos", "Linearizable, list-append, dependency"),
@@ -107,6 +108,6 @@ pub(super) fn related(query: &str) -> Vec<&'static str> {
 }
 
 /// Returns all search terms of the table, as candidates for spelling suggestions.
-pub(in crate::manual) fn terms<'a>() -> impl Iterator<Item = &'a str> {
+pub(super) fn terms() -> impl Iterator<Item = &'static str> {
     TABLE.iter().flat_map(|(terms, _)| terms.split(", "))
 }
