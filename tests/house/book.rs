@@ -12,7 +12,11 @@
 //! folder with the scenarios. Blocks of RON are loaded by `documents.rs`.
 //!
 //! A transcript is `$ splitbrain …`, what is printed, and `? 1` where the exit code is not 0. A
-//! command may end in `| head -12` or `| tail -5`, which are done here and not by a shell.
+//! command may end in `| head -12`, `| tail -5` or `| grep ^word`, which are done here and not by a
+//! shell.
+//!
+//! A block of RON whose first line is `// NAME.ron` is saved under that name, and each later `diff`
+//! block edits it. The transcripts of such a page run in an empty folder.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
@@ -57,6 +61,15 @@ fn page(name: &str) -> String {
     fs::read_to_string(source().join(name)).unwrap_or_default()
 }
 
+fn empty_folder(name: &str) -> PathBuf {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("book").join(name.replace('/', "_"));
+    if folder.exists() {
+        fs::remove_dir_all(&folder).unwrap();
+    }
+    fs::create_dir_all(&folder).unwrap();
+    folder
+}
+
 /// A new folder with a copy of the scenarios, in which a reader could stand.
 fn folder(name: &str) -> PathBuf {
     fn copy(from: &Path, to: &Path) {
@@ -71,10 +84,7 @@ fn folder(name: &str) -> PathBuf {
             }
         }
     }
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("book").join(name.replace('/', "_"));
-    if folder.exists() {
-        fs::remove_dir_all(&folder).unwrap();
-    }
+    let folder = empty_folder(name);
     copy(&root().join("scenarios"), &folder.join("scenarios"));
     copy(&root().join("book/samples"), &folder);
     copy(&root().join("book/recipes/postgresql"), &folder.join("postgresql"));
@@ -125,7 +135,12 @@ fn transcript(folder: &Path, line: &str) -> String {
         Some(cut) if cut.starts_with("tail -") => {
             lines.drain(..lines.len().saturating_sub(count(cut)));
         }
-        Some(cut) => panic!("{cut} is neither head nor tail"),
+        Some(cut) if cut.starts_with("grep ^") => {
+            lines.retain(|line| line.starts_with(&cut["grep ^".len()..]));
+            // A transcript that is cut to one line stands for a command that succeeds.
+            assert!(code.is_none() && !lines.is_empty(), "{line}:\n{printed}");
+        }
+        Some(cut) => panic!("{cut} is not head, tail or grep"),
         None => {}
     }
     let lines: String = lines.iter().flat_map(|line| [line.trim_end(), "\n"]).collect();
@@ -134,22 +149,51 @@ fn transcript(folder: &Path, line: &str) -> String {
     code.map_or(lines.clone(), |code| format!("{lines}? {code}\n"))
 }
 
-/// A page with what its transcripts print now.
-fn retold(name: &str) -> (String, usize) {
-    let folder = folder(name);
-    let (mut text, mut count, mut inside) = (String::new(), 0, false);
-    for line in page(name).lines() {
-        match line {
-            "```console" => inside = true,
-            "```" => inside = false,
+/// The name of the file that a block of RON stands for, if its first line gives one.
+fn file_name(block: &str) -> Option<&str> {
+    let name = block.lines().next()?.strip_prefix("// ")?;
+    let is_file = Path::new(name).extension().is_some_and(|end| end == "ron");
+    (is_file && !name.contains([' ', '/'])).then_some(name)
+}
+
+/// Applies a diff whose hunks are separated by `@@`. Each hunk must match in exactly one place.
+fn patched(mut text: String, diff: &str) -> String {
+    for hunk in diff.split("@@\n") {
+        let without = |sign: char| -> String {
+            let lines = hunk.lines().filter(|line| !line.starts_with(sign));
+            lines.flat_map(|line| ["\n", &line[1..]]).collect()
+        };
+        let (old, new) = (without('+'), without('-'));
+        assert_eq!(text.matches(&old).count(), 1, "{old}\nin\n{text}");
+        text = text.replace(&old, &new);
+    }
+    text
+}
+
+/// A page with what its transcripts print now, and their number.
+pub(crate) fn retell(name: &str, page: &str) -> (String, usize) {
+    let has_file = page.split("```ron\n").skip(1).any(|block| file_name(block).is_some());
+    let folder = if has_file { empty_folder(name) } else { folder(name) };
+    let (mut text, mut count, mut file) = (String::new(), 0, None::<PathBuf>);
+    let mut lines = page.split_inclusive('\n');
+    while let Some(line) = lines.next() {
+        text += line;
+        let language = line.strip_prefix("```").map(str::trim_end);
+        let Some(language @ ("console" | "ron" | "diff")) = language else { continue };
+        let mut block: String = lines.by_ref().take_while(|line| *line != "```\n").collect();
+        match (language, file_name(&block), file.clone()) {
+            ("ron", Some(name), _) => fs::write(file.insert(folder.join(name)), &block).unwrap(),
+            ("diff", _, Some(file)) => {
+                fs::write(&file, patched(fs::read_to_string(&file).unwrap(), &block)).unwrap();
+            }
+            ("console", ..) => {
+                let commands = block.lines().filter_map(|line| line.strip_prefix("$ "));
+                count += commands.clone().count();
+                block = commands.map(|it| format!("$ {it}\n{}", transcript(&folder, it))).collect();
+            }
             _ => {}
         }
-        if !inside || line == "```console" {
-            text += &format!("{line}\n");
-        } else if let Some(command) = line.strip_prefix("$ ") {
-            count += 1;
-            text += &format!("{line}\n{}", transcript(&folder, command));
-        }
+        text += &format!("{block}```\n");
     }
     (text, count)
 }
@@ -162,7 +206,7 @@ fn every_transcript_is_what_its_command_prints() {
         if !page(&name).contains("```console") {
             continue;
         }
-        let (now, transcripts) = retold(&name);
+        let (now, transcripts) = retell(&name, &page(&name));
         count += transcripts;
         if is_blessing() {
             fs::write(source().join(&name), &now).unwrap();
@@ -317,25 +361,53 @@ fn listed(what: &str) -> Vec<String> {
 
 /// The subcommands that a help text lists.
 fn subcommands(help: &str) -> Vec<String> {
-    let lines = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-    let lines = lines.take_while(|line| !line.is_empty());
+    let lines = help.lines().skip_while(|line| !line.starts_with("Usage:"));
+    let lines = lines.take_while(|line| !["Arguments:", "Options:"].contains(line));
     let lines = lines.filter(|line| line.starts_with("  ") && !line.starts_with("   "));
     let names = lines.map(|line| line.split_whitespace().next().unwrap().to_owned());
     names.filter(|name| name != "help").collect()
 }
 
-fn commands() -> String {
-    fn add(page: &mut String, path: &[&str]) {
-        let help = told(&[path, &["--help"]].concat());
-        let level = "#".repeat(2 + path.len().saturating_sub(1).min(1));
-        let name = [&["splitbrain"], path].concat().join(" ");
-        *page += &format!("{level} `{name}`\n\n{}", block(&help));
-        for name in subcommands(&help) {
-            add(page, &[path, &[name.as_str()]].concat());
+/// Whether a line of a help text begins an option's entry.
+fn is_option(line: &str) -> bool {
+    line.starts_with("  -") || line.starts_with("      --")
+}
+
+/// A help text without the options of `global`, and without the headings that this leaves empty.
+fn without_options(help: &str, global: &str) -> String {
+    let (mut kept, mut is_global) = (Vec::<&str>::new(), false);
+    for line in help.lines() {
+        if is_option(line) {
+            is_global = global.lines().any(|known| known == line);
+        } else if !line.is_empty() && !line.starts_with(' ') {
+            is_global = false;
+        }
+        if !is_global {
+            kept.push(line);
         }
     }
-    let mut page = format!("{MADE}# Commands\n\n");
-    add(&mut page, &[]);
+    let is_empty_heading = |at: usize| {
+        let is_heading = kept[at].ends_with(':') && !kept[at].starts_with(' ');
+        is_heading && kept.get(at + 1).is_none_or(|next| next.starts_with(char::is_uppercase))
+    };
+    (0..kept.len()).filter(|at| !is_empty_heading(*at)).flat_map(|at| [kept[at], "\n"]).collect()
+}
+
+fn commands() -> String {
+    fn add(page: &mut String, path: &[&str], global: &str) {
+        let help = told(&[path, &["--help"]].concat());
+        let shown = if path.is_empty() { help.clone() } else { without_options(&help, global) };
+        let level = "#".repeat(2 + path.len().saturating_sub(1).min(1));
+        let name = [&["splitbrain"], path].concat().join(" ");
+        *page += &format!("{level} `{name}`\n\n{}", block(&shown));
+        for name in subcommands(&help) {
+            add(page, &[path, &[name.as_str()]].concat(), global);
+        }
+    }
+    let mut page =
+        format!("{MADE}# Commands\n\nThe first section's options apply to all commands.\n\n");
+    add(&mut page, &[], &told(&["--help"]));
+    assert_eq!(page.matches("      --color <COLOR>").count(), 1);
     page
 }
 

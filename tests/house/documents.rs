@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   README.md · book/**.md · "//!" and "///" of src ──▶ blocks of RON ──Scenario(…──▶ load
-//!   README.md ──▶ its screen, its picture, its commands, its links
+//!   README.md ──▶ its screens, its picture, its commands, its links
+//!   tutorial.md ──▶ the result of each step      cheat_sheet.md ──▶ every name, its tables load
 //!   five_minutes.md ──▶ commands      beside_others.md ──▶ sources      extending.md ──▶ program
 //! ```
 //!
@@ -13,7 +14,10 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use splitbrain::{
-    base::text::{diagnostic::position, source::EditedText},
+    base::{
+        settings::SettingsSchema,
+        text::{diagnostic::position, source::EditedText},
+    },
     scenario::{load::load, registry::Registry},
 };
 use std::{
@@ -144,7 +148,9 @@ fn readme() -> String {
 fn the_readme_opens_with_a_run_and_shows_its_output() {
     let readme = readme();
     let commands: Vec<&str> = readme.lines().filter_map(|line| line.strip_prefix("$ ")).collect();
-    let [run, "cargo test"] = commands[..] else { panic!("one run, then the tests: {commands:?}") };
+    let [run, "cargo test", ..] = commands[..] else {
+        panic!("one run, then the tests: {commands:?}")
+    };
     let arguments = run.strip_prefix("cargo run -- ").unwrap();
     assert!(page(".ci/run").contains(arguments), "CI runs `{run}` through cargo");
 
@@ -157,14 +163,103 @@ fn the_readme_opens_with_a_run_and_shows_its_output() {
     assert!(output.status.success(), "{run}: {}", String::from_utf8_lossy(&output.stderr));
     let screen = String::from_utf8(output.stdout).unwrap();
     assert!(screen.lines().all(|line| line.chars().count() <= 100), "{screen}");
+    assert!(screen.lines().count() <= 24, "it fits on one screen:\n{screen}");
     let (before, rest) = readme.split_once("```text\n").unwrap();
     let (shown, after) = rest.split_once("```").unwrap();
+    // `book.rs` does not rewrite the README, so that two tests never write one file.
+    // Unoptimized, its `why` takes too long.
+    let after = match cfg!(unoptimized) {
+        true => after.to_owned(),
+        false => crate::book::retell("README.md", after).0,
+    };
+    assert!(after.contains("FOR UPDATE\"),\n"), "`why` finds the row lock:\n{after}");
+    let now = format!("{before}```text\n{screen}```{after}");
     if std::env::var_os("SPLITBRAIN_BLESS").is_some() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
-        fs::write(path, format!("{before}```text\n{screen}```{after}")).unwrap();
+        fs::write(Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md"), now).unwrap();
     } else {
         assert_eq!(shown, screen, "SPLITBRAIN_BLESS=1 writes it anew");
+        assert_eq!(readme, now, "SPLITBRAIN_BLESS=1 writes it anew");
     }
+}
+
+#[test]
+fn each_step_of_the_tutorial_shows_the_result_that_its_text_describes() {
+    let tutorial = page("book/src/system/tutorial.md");
+    let blocks = tutorial.split("```console\n").skip(1);
+    let transcripts: Vec<&str> = blocks.map(|rest| rest.split("```").next().unwrap()).collect();
+    let expected = [
+        "rules.within_capacity  holds",
+        "seed 3\nVIOLATED  rules.within_capacity:",
+        "FOR UPDATE\"),\n",
+        "rules.billed_once      holds",
+        "VIOLATED  rules.billed:",
+        "VIOLATED  rules.billed_once:",
+        "no failure in 300 seeds",
+    ];
+    assert_eq!(transcripts.len(), expected.len());
+    for (transcript, expected) in transcripts.into_iter().zip(expected) {
+        assert!(transcript.contains(expected), "{expected}:\n{transcript}");
+    }
+}
+
+#[test]
+fn the_cheat_sheet_names_every_component_action_and_rule() {
+    let sheet = page("book/src/system/cheat_sheet.md");
+    let names = |path: &[&str], mut form: SettingsSchema| -> Vec<&'static str> {
+        let mut path = path.iter();
+        loop {
+            form = match form {
+                SettingsSchema::List(inner) | SettingsSchema::Map(inner) => inner(),
+                SettingsSchema::Choices(all) => return all.iter().map(|it| it.name).collect(),
+                SettingsSchema::Fields(all) => match path.next() {
+                    Some(name) => (all.iter().find(|it| it.name == *name).unwrap().form)(),
+                    None => return all.iter().map(|it| it.name).collect(),
+                },
+                _ => panic!("{form} has no names"),
+            };
+        }
+    };
+    let registry = Registry::built_in();
+    let system = registry.protocols().find(|it| it.name() == "System").unwrap().settings().unwrap();
+    let rules = splitbrain::checkers::SETTINGS.iter().find(|it| it.name == "Rules").unwrap();
+    let actions = names(&["services", "handlers", "do"], system);
+    for names in [names(&[], system), actions, names(&[], (rules.form)())] {
+        assert!(names.len() >= 9, "{names:?}");
+        for name in names {
+            let is_named = ["`", "("].iter().any(|end| sheet.contains(&format!("`{name}{end}")));
+            assert!(is_named, "the cheat sheet lacks {name}");
+        }
+    }
+}
+
+#[test]
+fn the_components_and_faults_in_the_tables_of_the_cheat_sheet_can_be_loaded() {
+    let sheet = page("book/src/system/cheat_sheet.md");
+    // The code spans of each row of the table with this header.
+    let rows = |header: &str| -> Vec<Vec<&str>> {
+        let lines = sheet.lines().skip_while(|line| !line.starts_with(header)).skip(2);
+        let rows = lines.take_while(|line| line.starts_with('|'));
+        rows.map(|row| row.split('`').skip(1).step_by(2).collect()).collect()
+    };
+    let sections =
+        rows("| section |").into_iter().map(|row| format!("{}: {{{}}}, ", row[0], row[1]));
+    let handlers = r#"[(on: Request("accept"), do: [Transaction([Sql("DELETE FROM rides")])]),
+        (on: Request("paid"), do: [Enqueue(queue: "jobs", job: "J")]), (on: Job("jobs", "J"), do: [])]"#;
+    let system = sections.collect::<String>().replace("[…]", handlers);
+    let system = system.replace('…', "CREATE TABLE rides (ride int PRIMARY KEY)");
+    let triggers =
+        rows("| `when` |").into_iter().map(|row| (row[0], "Pause(node: Any, for: \"1s\")"));
+    let faults = rows("| `do` |").into_iter().map(|row| ("EachMessage(chance: \"1%\")", row[0]));
+    let faults: Vec<String> = (triggers.chain(faults).enumerate())
+        .map(|(id, (when, fault))| format!("(id: \"f{id}\", when: {when}, do: {fault})"))
+        .collect();
+    assert!(faults.len() >= 9, "{faults:?}");
+    let text = format!(
+        r#"Scenario(title: "Tables", protocol: System({system}), faults: [{}], checks: [EndToEnd],
+        workload: Calls([(to: "api.accept", rate: "1/s", fields: {{"ride": Unique}})]), run: (for: "9s"))"#,
+        faults.join(", ").replace("sms1", "psp1")
+    );
+    assert_eq!(mistakes(Path::new("tables"), &Block { line: 1, text }), [""; 0]);
 }
 
 #[test]

@@ -256,7 +256,8 @@ fn a_change_that_removes_the_event_that_a_final_check_reads_is_not_confirmed() {
 
 #[test]
 fn the_story_of_why_omits_a_fault_that_the_failure_does_not_need() {
-    let pause = r#"(id: "idle", when: At("1500ms"), do: Pause(node: Node("orders_db1"), for: "7ms"))"#;
+    let pause =
+        r#"(id: "idle", when: At("1500ms"), do: Pause(node: Node("orders_db1"), for: "7ms"))"#;
     let run = format!("system/dual_write@1 --set 'faults[+1]={pause}'");
     assert!(stdout(&format!("splitbrain run {run} --verbose")).contains("idle"));
     let screen = stdout(&format!("splitbrain why {run} --budget 100"));
