@@ -115,6 +115,7 @@ pub mod study;
 pub mod course;
 
 mod diagnosis;
+mod editor;
 mod manual;
 pub mod playground;
 

@@ -12,6 +12,7 @@ pub(super) mod explain;
 pub(super) mod explore;
 pub(super) mod judge;
 pub(super) mod list;
+pub(super) mod lsp;
 pub(super) mod matrix;
 pub(super) mod merge;
 pub(super) mod new;

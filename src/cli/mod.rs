@@ -127,6 +127,8 @@ enum Command {
     Exercise(commands::exercise::Arguments),
     /// Write a commented scenario, system, study, Python node or crate to start from.
     New(commands::new::Arguments),
+    /// Run a language server, which gives an editor errors, completion and documentation.
+    Lsp(commands::lsp::Arguments),
     /// Write a completion script for a shell.
     Completions(commands::completions::Arguments),
 }
@@ -262,16 +264,19 @@ fn execute(
 
 /// Returns whether a command accepts `--program`. `merge` only repeats it in suggested commands.
 fn takes_program(command: &Command) -> bool {
-    use Command::{Completions, Exercise, Explain, Judge, List, New};
-    !matches!(command, Completions(_) | Exercise(_) | Explain(_) | Judge(_) | List(_) | New(_))
+    use Command::{Completions, Exercise, Explain, Judge, List, Lsp, New};
+    !matches!(
+        command,
+        Completions(_) | Exercise(_) | Explain(_) | Judge(_) | List(_) | Lsp(_) | New(_)
+    )
 }
 
 /// Returns whether a command may run for a long time and reports partial results on Ctrl-C.
 fn is_long_running(command: &Command) -> bool {
-    use Command::{Completions, Explain, List, Merge, New, Replay};
+    use Command::{Completions, Explain, List, Lsp, Merge, New, Replay};
     match command {
         Replay(arguments) => !arguments.is_interactive(),
-        Merge(_) | List(_) | Explain(_) | New(_) | Completions(_) => false,
+        Merge(_) | List(_) | Explain(_) | New(_) | Lsp(_) | Completions(_) => false,
         _ => true,
     }
 }
@@ -301,6 +306,7 @@ fn dispatch(environment: &Environment<'_>, command: Command) -> exit::Code {
         Command::Explain(arguments) => commands::explain::explain(environment, &arguments),
         Command::Exercise(arguments) => commands::exercise::exercise(environment, &arguments),
         Command::New(arguments) => commands::new::new(environment, &arguments),
+        Command::Lsp(_) => commands::lsp::lsp(environment),
         Command::Completions(arguments) => {
             commands::completions::completions(environment, &arguments)
         }

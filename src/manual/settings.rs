@@ -177,7 +177,7 @@ impl SettingsWriter<'_> {
 }
 
 /// Formats a variant with its parameter types, such as `Uniform(a duration, a duration)`.
-pub(super) fn signature(choice: &VariantSchema) -> String {
+pub(crate) fn signature(choice: &VariantSchema) -> String {
     match choice.holds {
         SettingsSchema::Tuple([]) => choice.name.to_owned(),
         SettingsSchema::Fields(_) => format!("{}(…)", choice.name),
@@ -186,7 +186,7 @@ pub(super) fn signature(choice: &VariantSchema) -> String {
 }
 
 /// Describes a setting's type and bounds. Returns `None` for enums and structs.
-pub(super) fn accepted_values(setting: &FieldSchema) -> Option<String> {
+pub(crate) fn accepted_values(setting: &FieldSchema) -> Option<String> {
     let form = (setting.form)();
     let bounds = match (form, form.quantity()) {
         (SettingsSchema::Tuple(_), None) => None,

@@ -20,6 +20,7 @@ mod run;
 mod scenarios;
 mod search;
 mod settings;
+mod typing;
 
 use crate::{
     base::{ids::Seed, text::source::EditedText},
@@ -138,6 +139,8 @@ enum Request {
     Shrink(search::FailureRequest),
     Why(search::FailureRequest),
     Explain { term: String },
+    Complete(typing::CursorRequest),
+    Hover(typing::CursorRequest),
 }
 
 impl Backend<'_> {
@@ -161,6 +164,8 @@ impl Backend<'_> {
             Request::Find(request) => search::find(self, &request)?,
             Request::Shrink(request) => search::shrink(self, &request)?,
             Request::Why(request) => search::why(self, &request)?,
+            Request::Complete(request) => typing::complete(self.registry, &request),
+            Request::Hover(request) => typing::hover(self.registry, &request),
             Request::Explain { term } if term.len() > TERM_BYTES_MAX => {
                 return Err(format!("a term has at most {TERM_BYTES_MAX} bytes"));
             }

@@ -16,6 +16,7 @@ mod aim;
 mod deadlines;
 mod profile;
 
+pub(crate) use self::deadlines::original_offset;
 pub(super) use deadlines::moved_deadlines;
 
 use super::{

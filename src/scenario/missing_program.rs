@@ -14,14 +14,19 @@ pub(super) fn error(span: Span) -> Diagnostic {
         .help("add the command that starts it, such as `--program 'python3 node.py'`")
 }
 
+/// Returns whether a diagnostic is about the missing program.
+pub(crate) fn is_error(diagnostic: &Diagnostic) -> bool {
+    diagnostic.message == MESSAGE
+}
+
 /// If the program is missing, removes the errors about names that it might declare.
 pub(super) fn drop_consequences(errors: &mut Vec<Diagnostic>) {
-    if errors.iter().any(|error| error.message == MESSAGE) {
+    if errors.iter().any(is_error) {
         errors.retain(|error| !matches!(error.code, Code::UnknownStep | Code::UnknownLabel));
     }
 }
 
 /// Returns whether the missing program is a scenario's only error.
 pub(crate) fn is_only_error(error: &LoadError) -> bool {
-    error.mistakes.iter().all(|error| error.message == MESSAGE)
+    error.mistakes.iter().all(is_error)
 }

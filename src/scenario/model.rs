@@ -38,68 +38,70 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::IgnoredAny};
 #[deprecated]
 pub use super::compat::model::*;
 
-/// A scenario file.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Scenario {
-    /// A one-line description of the scenario.
-    pub title: String,
-    /// The protocol and its settings.
-    pub protocol: DeferredValue,
-    /// The network settings.
-    #[serde(default)]
-    pub network: Network,
-    /// The disk settings.
-    #[serde(default)]
-    pub disk: Disk,
-    /// The clock offsets and drift.
-    #[serde(default)]
-    pub clocks: Clocks,
-    /// The service times of nodes.
-    #[serde(default)]
-    pub service: Vec<Service>,
-    /// The client workload and its settings.
-    pub workload: DeferredValue,
-    /// The total time that a client waits for an operation, including retries.
-    #[serde(default = "patience")]
-    #[doc(alias = "timeout")]
-    pub patience: Duration,
-    /// The clients' retry and routing policy. By default they do not retry.
-    #[serde(default)]
-    pub clients: Clients,
-    /// The fault rules.
-    #[serde(default)]
-    pub faults: Vec<Fault>,
-    /// The limit on random faults; by default, the protocol's declared fault tolerance.
-    #[serde(default)]
-    pub budget: Budget,
-    /// Swarm testing: whether each seed enables all fault classes or a random subset.
-    #[serde(default)]
-    pub swarm: Swarm,
-    /// How message latencies are drawn. Defaults to `Measured`, or to `Mixed` with
-    /// `swarm: PerSeed`.
-    #[serde(default)]
-    #[doc(alias = "latency_model")]
-    pub weather: Option<LatencyModel>,
-    /// Fixed outcomes for decisions that would otherwise be random.
-    #[serde(default)]
-    pub script: ScriptText,
-    /// The names of the protocol steps to skip.
-    #[serde(default)]
-    pub ablate: Vec<String>,
-    /// The checks to run.
-    pub checks: Vec<DeferredValue>,
-    /// The expected result of the checks.
-    #[serde(default)]
-    pub expect: Expect,
-    /// The number of seeds in a sweep that must show the expected result.
-    #[serde(default)]
-    pub sweep: Sweep,
-    /// The order of simultaneous events.
-    #[serde(default)]
-    pub ties: TieBreak,
-    /// The duration of the run and of its final fault-free period.
-    pub run: Phases,
+crate::settings! {
+    /// A scenario file.
+    #[derive(Clone, Debug, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct Scenario {
+        /// A one-line description of the scenario.
+        pub title: String,
+        /// The protocol and its settings.
+        pub protocol: DeferredValue,
+        /// The network settings.
+        #[serde(default)]
+        pub network: Network,
+        /// The disk settings.
+        #[serde(default)]
+        pub disk: Disk,
+        /// The clock offsets and drift.
+        #[serde(default)]
+        pub clocks: Clocks,
+        /// The service times of nodes.
+        #[serde(default)]
+        pub service: Vec<Service>,
+        /// The client workload and its settings.
+        pub workload: DeferredValue,
+        /// The total time that a client waits for an operation, including retries.
+        #[serde(default = "patience")]
+        #[doc(alias = "timeout")]
+        pub patience: Duration,
+        /// The clients' retry and routing policy. By default they do not retry.
+        #[serde(default)]
+        pub clients: Clients,
+        /// The fault rules.
+        #[serde(default)]
+        pub faults: Vec<Fault>,
+        /// The limit on random faults; by default, the protocol's declared fault tolerance.
+        #[serde(default)]
+        pub budget: Budget,
+        /// Swarm testing: whether each seed enables all fault classes or a random subset.
+        #[serde(default)]
+        pub swarm: Swarm,
+        /// How message latencies are drawn. Defaults to `Measured`, or to `Mixed` with
+        /// `swarm: PerSeed`.
+        #[serde(default)]
+        #[doc(alias = "latency_model")]
+        pub weather: Option<LatencyModel>,
+        /// Fixed outcomes for decisions that would otherwise be random.
+        #[serde(default)]
+        pub script: ScriptText,
+        /// The names of the protocol steps to skip.
+        #[serde(default)]
+        pub ablate: Vec<String>,
+        /// The checks to run.
+        pub checks: Vec<DeferredValue>,
+        /// The expected result of the checks.
+        #[serde(default)]
+        pub expect: Expect,
+        /// The number of seeds in a sweep that must show the expected result.
+        #[serde(default)]
+        pub sweep: Sweep,
+        /// The order of simultaneous events.
+        #[serde(default)]
+        pub ties: TieBreak,
+        /// The duration of the run and of its final fault-free period.
+        pub run: Phases,
+    }
 }
 
 impl Scenario {
@@ -133,6 +135,20 @@ pub const SECTIONS: &[ArgumentSchema] = &[
 /// A placeholder for a value that serde skips and a registry entry parses later.
 #[derive(Clone, Copy, Debug)]
 pub struct DeferredValue;
+
+/// The registry entry has the schema.
+impl Described for DeferredValue {
+    fn form() -> SettingsSchema {
+        SettingsSchema::Tuple(&[])
+    }
+}
+
+/// `shrink` writes scripts, so their fields are not described.
+impl Described for ScriptText {
+    fn form() -> SettingsSchema {
+        SettingsSchema::Fields(&[])
+    }
+}
 
 impl<'de> Deserialize<'de> for DeferredValue {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -323,16 +339,18 @@ fn no_limit() -> u32 {
     u32::MAX
 }
 
-/// One fault rule.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Fault {
-    /// The rule's name, unique in the file.
-    pub id: String,
-    /// The trigger.
-    pub when: TriggerSpec,
-    /// The fault to inject.
-    pub r#do: FaultSpec,
+crate::settings! {
+    /// One fault rule.
+    #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct Fault {
+        /// The rule's name, unique in the file.
+        pub id: String,
+        /// The trigger.
+        pub when: TriggerSpec,
+        /// The fault to inject.
+        pub r#do: FaultSpec,
+    }
 }
 
 crate::settings! {

@@ -80,6 +80,12 @@ pub const SETTINGS: &[ArgumentSchema] = &[
     ArgumentSchema::of::<Vec<requests::ScriptedRequest>>("Requests"),
 ];
 
+/// The schema of one item, for the workloads that take a list.
+pub(crate) const ITEM_SETTINGS: &[ArgumentSchema] = &[
+    ArgumentSchema::of::<calls::CallStream>("Calls"),
+    ArgumentSchema::of::<requests::ScriptedRequest>("Requests"),
+];
+
 /// Returns all built-in workloads.
 pub fn all() -> Vec<WorkloadEntry> {
     vec![

@@ -1,7 +1,7 @@
 //! The house rules for dependencies between modules.
 //!
 //! ```text
-//!   main → cli → playground → { diagnosis, manual } → { search, explore, study, course, report } → scenario
+//!   main → cli → playground → { diagnosis, editor → manual } → { search, explore, study, course, report } → scenario
 //!     scenario → { protocols, workload } → blocks → vocabulary → engine → base
 //!     scenario → checkers → trackers → vocabulary         { search, study, report } → trackers
 //! ```
@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The allowed imports of each module. A row names only rows above it, so there is no cycle.
-const ARROWS: [(&str, &[&str]); 18] = [
+const ARROWS: [(&str, &[&str]); 19] = [
     ("base", &[]),
     ("sql", &["base"]),
     ("engine", &["base", "sql"]),
@@ -48,6 +48,7 @@ const ARROWS: [(&str, &[&str]); 18] = [
         "manual",
         &["base", "engine", "checkers", "blocks", "protocols", "workload", "scenario", "study"],
     ),
+    ("editor", &["base", "sql", "engine", "checkers", "workload", "scenario", "study", "manual"]),
     (
         "playground",
         &[
@@ -61,6 +62,7 @@ const ARROWS: [(&str, &[&str]); 18] = [
             "report",
             "diagnosis",
             "manual",
+            "editor",
         ],
     ),
 ];

@@ -121,6 +121,16 @@ pub(crate) fn exit_on_interrupt(work: &dyn Fn(), report: &(dyn Fn() -> Code + Sy
     });
 }
 
+/// Calls `work`, and cancels the run that it is in when the time has passed.
+pub(crate) fn with_time_limit<T>(limit: Duration, work: impl FnOnce() -> T) -> T {
+    DEADLINE.set(Some(Deadline::now() + limit));
+    set_stop_check(Some(should_stop));
+    let result = work();
+    set_stop_check(None);
+    DEADLINE.set(None);
+    result
+}
+
 /// Returns whether runs on this thread should stop.
 fn should_stop() -> bool {
     is_interrupted() || DEADLINE.get().is_some_and(|deadline| deadline <= Deadline::now())

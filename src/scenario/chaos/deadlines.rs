@@ -10,6 +10,9 @@
 use super::AIMED_FLAG;
 use crate::{base::text::decode::decode_parsed, scenario::prelude::*};
 
+/// The text that aimed chaos adds to a rule: a prefix, the value and a suffix.
+const AFTER_FAULTS: [&str; 3] = [", after_faults: ", "true", ""];
+
 /// Returns each `LeadsTo` rule that has a deadline, in the order of the text, with that deadline.
 fn rules<'n>(text: &str, root: &'n SyntaxNode) -> Vec<(&'n SyntaxNode, Duration)> {
     let (mut rules, mut rest) = (Vec::new(), Vec::from_iter(root.field(text, "checks")));
@@ -35,10 +38,22 @@ pub(super) fn counted_after_faults(edited: &EditedText, root: &SyntaxNode) -> Op
         if let (None, Some(within)) = (rule.field(text, "after_faults"), rule.field(text, "within"))
         {
             let result: &mut EditedText = result.get_or_insert_with(|| edited.clone());
-            result.insert(within.span.end, [", after_faults: ", "true", ""], AIMED_FLAG);
+            result.insert(within.span.end, AFTER_FAULTS, AIMED_FLAG);
         }
     }
     result
+}
+
+/// Maps an offset in the result of [`counted_after_faults`] to the text before that edit.
+pub(crate) fn original_offset(original: &str, edited: &str, offset: usize) -> usize {
+    let inserted = AFTER_FAULTS.concat();
+    let mut shift = 0;
+    for (at, _) in edited.match_indices(&inserted).take_while(|(at, _)| *at < offset) {
+        if original.get(at - shift..).is_some_and(|rest| !rest.starts_with(&inserted)) {
+            shift += inserted.len().min(offset - at);
+        }
+    }
+    offset - shift
 }
 
 /// Warns that the deadlines of an edited scenario no longer bound the time of work during faults.

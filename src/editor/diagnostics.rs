@@ -1,0 +1,104 @@
+//! The errors and warnings of a file, from the loader for its kind.
+//!
+//! ```text
+//!   Scenario(…) ──▶ as `run` loads it      Rules({…}) ──▶ as `--rules` checks it
+//!   Study(…)    ──▶ as `study` loads it    any other  ──▶ none
+//! ```
+//!
+//! Limits: the warnings that need a run, such as a fault that never fires, come only from `check`.
+
+use super::{
+    context::{RULES, is_scenario},
+    outline::Outline,
+};
+use crate::{
+    base::text::{
+        diagnostic::{Code, Diagnostic, position},
+        source::{EditedText, Span},
+    },
+    checkers::rules::check_file,
+    scenario::{chaos::original_offset, load::load, missing_program, registry::Registry},
+    study::{
+        file::{self, BaseScenario},
+        grid::{self, CellErrors},
+    },
+};
+
+/// Reads a file by its path from the document's folder.
+pub(crate) type ReadFile<'a> = dyn Fn(&str) -> Result<String, String> + 'a;
+
+/// Returns the diagnostics of a text. The registry must have no launcher, or loading would start
+/// the user's program.
+pub(crate) fn diagnostics(registry: &Registry, text: &str, read: &ReadFile<'_>) -> Vec<Diagnostic> {
+    let outline = Outline::parse(text, text.len());
+    let Some(root) = outline.root.children.iter().find(|root| root.inside.is_some()) else {
+        return Vec::new();
+    };
+    match root.name() {
+        "Study" => study(registry, text, read),
+        RULES => check_file(text).err().unwrap_or_default(),
+        _ if is_scenario(root) => scenario(registry, text),
+        _ => Vec::new(),
+    }
+}
+
+fn scenario(registry: &Registry, text: &str) -> Vec<Diagnostic> {
+    let (loaded, mut all) = match load(registry, "scenario", &EditedText::new(text)) {
+        Ok(plan) => (plan.text, plan.warnings),
+        Err(error) => (error.text, error.mistakes),
+    };
+    all.retain(|diagnostic| !missing_program::is_error(diagnostic));
+    if loaded != text {
+        for diagnostic in &mut all {
+            let others = diagnostic.secondary.iter_mut().map(|label| &mut label.span);
+            for span in others.chain([&mut diagnostic.span]) {
+                let [start, end] =
+                    [span.start, span.end].map(|at| original_offset(text, &loaded, at));
+                *span = Span { start, end };
+            }
+        }
+    }
+    all
+}
+
+fn study(registry: &Registry, text: &str, read: &ReadFile<'_>) -> Vec<Diagnostic> {
+    let study = match file::load(text) {
+        Ok(study) => study,
+        Err(errors) => return errors,
+    };
+    let (base, span) = match &study.base {
+        BaseScenario::Inline(span) => (None, *span),
+        BaseScenario::File { path, span } => match read(path) {
+            Ok(base) => (Some(base), *span),
+            Err(message) => return vec![Diagnostic::error(Code::Unreadable, *span, message)],
+        },
+    };
+    let Err(CellErrors { scenario, mut mistakes }) =
+        grid::cells(registry, &study, "scenario", base.as_deref())
+    else {
+        return Vec::new();
+    };
+    mistakes.retain(|diagnostic| !missing_program::is_error(diagnostic));
+    let Some(loaded) = scenario else { return mistakes };
+    for error in &mut mistakes {
+        let (line, _) = position(&loaded, error.span.start);
+        error.secondary.clear();
+        // The values of a cell add no line to the scenario, but they move its columns.
+        error.span = match base {
+            Some(_) => {
+                error.message = format!("line {line} of the scenario: {}", error.message);
+                span
+            }
+            None => same_text_in_line(text, line, error.span.of(&loaded)).unwrap_or(span),
+        };
+    }
+    mistakes
+}
+
+/// Finds a part in a line, which is counted from 1.
+fn same_text_in_line(text: &str, line: usize, part: &str) -> Option<Span> {
+    let mut lines = text.split_inclusive('\n');
+    let line_start: usize = lines.by_ref().take(line - 1).map(str::len).sum();
+    let start = line_start + lines.next()?.find(part)?;
+    Some(Span { start, end: start + part.len() })
+}
