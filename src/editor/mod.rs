@@ -91,12 +91,22 @@ fn candidates(context: &Context<'_>) -> Option<(Span, Vec<Completion>)> {
     if token.is_none() && context.node.is_some_and(is_on_value) {
         return None;
     }
-    Some((span, if context.expects_field() { fields(context) } else { values(context) }))
+    // A new entry that is typed just before another one forms one word with it.
+    let next = &context.text[context.offset..span.end];
+    let is_before_entry = context.fields.iter().any(|field| field.name == next)
+        || context.choices().iter().any(|choice| choice.name == next);
+    let span = if is_before_entry { Span { end: context.offset, ..span } } else { span };
+    // The colon or the brackets of a replaced word stay.
+    let replaced = context.node.filter(|_| token.is_some() && !is_before_entry);
+    let items = match context.expects_field() {
+        true => fields(context, replaced.is_some() && context.is_on_key()),
+        false => values(context, replaced.is_some_and(|node| node.kind == Kind::Parentheses)),
+    };
+    Some((span, items))
 }
 
 /// Lists the fields that the innermost struct does not have yet.
-fn fields(context: &Context<'_>) -> Vec<Completion> {
-    let has_colon = context.is_on_key();
+fn fields(context: &Context<'_>, has_colon: bool) -> Vec<Completion> {
     let own = context.token().map(|token| token.span);
     let siblings = context.steps.last().map_or(&[][..], |step| &step.node.children);
     let is_taken = |name: &str| {
@@ -113,9 +123,7 @@ fn fields(context: &Context<'_>) -> Vec<Completion> {
     items
 }
 
-fn values(context: &Context<'_>) -> Vec<Completion> {
-    let is_typed = context.token().is_some();
-    let has_brackets = is_typed && context.node.is_some_and(|node| node.kind == Kind::Parentheses);
+fn values(context: &Context<'_>, has_brackets: bool) -> Vec<Completion> {
     let mut items = Vec::new();
     for choice in context.choices() {
         let mut item = Completion::plain(choice.name, CompletionKind::Value, docs::choice(&choice));

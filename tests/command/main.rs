@@ -28,6 +28,7 @@ mod kept;
 mod latency;
 mod libraries;
 mod log_formats;
+mod lsp;
 mod malformed;
 mod outside;
 mod pipelines;

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Lints and type-checks the JavaScript node and the playground's page. Needs Node 18.18 or newer, and npm.
+# Lints and type-checks the JavaScript node, the playground's page and the VS Code extension.
+# Needs Node 18.18 or newer, and npm.
 # It works on a copy below `target`, because Node looks for packages beside the files that import them.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -13,10 +14,11 @@ cp src/playground/page/*.js "$TOOLS/page"
 mkdir "$TOOLS/page/static"
 cp book/playground/*.js "$TOOLS/page/static"
 cp tests/javascript/viewer.d.ts "$TOOLS/page/report"
+cp sdk/vscode/extension.js "$TOOLS/extension.cjs"
 cd "$TOOLS"
 
 # A lock file would record the address of the local registry, so package.json pins the tools instead.
 npm install --no-package-lock --ignore-scripts --no-audit --no-fund --prefer-offline --loglevel=error
-node_modules/.bin/eslint --max-warnings 0 ./*.mjs page/*.js page/static/*.js
+node_modules/.bin/eslint --max-warnings 0 ./*.mjs extension.cjs page/*.js page/static/*.js
 node_modules/.bin/tsc --checkJs --strict --noEmit
 node_modules/.bin/tsc --checkJs --strict --noEmit --project tsconfig.page.json

@@ -30,7 +30,7 @@ lint() {
     "$bin/mypy" --config-file "$CONFIG" sdk/python/splitbrain sdk/python/pytest_splitbrain tests/python
     "$bin/ruff" check --no-cache --config "$CONFIG" tests/benches
     "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/benches
-    "$bin/mypy" --config-file "$CONFIG" tests/benches/judge.py tests/benches/growth.py
+    "$bin/mypy" --config-file "$CONFIG" tests/benches/{judge,growth,edits}.py
     # One at a time, because the templates have the same file names.
     for template in sdk/python/templates/*/; do
         "$bin/mypy" --config-file "$CONFIG" "$template"

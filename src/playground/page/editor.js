@@ -1,6 +1,7 @@
 // The scenario's text. Errors are underlined in a copy of the text that lies behind the text area.
 
 import { perform } from "./activity.js";
+import "./assist.js";
 import { assign, button, byId, fill, html, plural, prose } from "./dom.js";
 import { session } from "./session.js";
 import { term } from "./terms.js";

@@ -1,0 +1,55 @@
+//! Completion and documentation in the playground's editor.
+//!
+//! ```text
+//!   keys ──▶ a list ──Enter──▶ the text          F1 or the pointer ──▶ documentation
+//! ```
+
+use super::{
+    alone,
+    playground_page::{ENTER, ESCAPE, Page, on_each_back_end},
+};
+use serde_json::json;
+
+const DOWN: &str = "\u{E015}";
+const F1: &str = "\u{E031}";
+const TABLE: &str = "<img src=x onerror=alert(1)>";
+
+/// Focuses the editor, with the cursor after the first occurrence of a text.
+fn go_after(page: &Page<'_>, text: &str) {
+    let offset = format!("$('#text').value.indexOf({0}) + {0}.length", json!(text));
+    page.eval(&format!("$('#text').focus(), $('#text').setSelectionRange({offset}, {offset})"));
+}
+
+#[test]
+fn the_editor_completes_and_documents_by_keyboard_and_keeps_names_as_text() {
+    let _alone = alone();
+    on_each_back_end(|page| {
+        page.open("#scenario=two_phase_commit/happy_path");
+        page.paste(&format!(
+            r#"Scenario(title: "😀", protocol: System(
+                databases: {{"db": (tables: {{"{TABLE}": (key: "id")}})}},
+                services: {{"app": (workers: 2, handlers: [(on: Request("get"), do: [])])}}))"#
+        ));
+        go_after(page, "work");
+        page.browser.keys(F1);
+        page.wait_for("!$('#assist').hidden");
+        assert!(page.text("#documentation").contains("Default: 64"));
+        page.browser.keys(ESCAPE);
+        assert_eq!(page.eval("$('#assist').hidden"), true);
+
+        go_after(page, "do: [");
+        page.browser.keys("Loc");
+        page.wait_for("!$('#assist').hidden && $('#completions').textContent === 'Lock'");
+        page.browser.keys(ENTER);
+        page.wait_for("!$('#assist').hidden");
+        page.browser.keys(DOWN);
+        assert_eq!(page.text("#completions [aria-selected=true]"), TABLE);
+        assert_eq!(page.count("#assist img"), 0);
+        page.browser.keys(ENTER);
+        assert!(page.scenario().contains(&format!("do: [Lock(\"{TABLE}\")]")));
+        assert_eq!(
+            page.eval("[$('#assist').hidden, document.activeElement.id]"),
+            json!([true, "text"])
+        );
+    });
+}

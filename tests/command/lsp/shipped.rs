@@ -1,0 +1,120 @@
+//! The language server on a seeded sample of the shipped scenarios.
+//!
+//! ```text
+//!   intact                ──▶ no errors; completion offers each setting, variant and declared name
+//!   truncated or mutated  ──▶ an answer at every cursor, and no panic
+//! ```
+
+use super::{Editor, labels};
+use crate::amount::amount;
+use rand::{RngExt, SeedableRng, seq::IndexedRandom};
+use rand_chacha::ChaCha8Rng;
+use splitbrain::base::text::source::{SyntaxNode, SyntaxTree};
+use std::path::Path;
+
+/// The variants whose first value, and the fields whose value, is a declared name.
+const REFERENCES: &str = "Read Lock Insert Update Upsert Delete Outbox Publish Event Job CacheFill \
+    CacheInvalidate Acquire Release Fence Query Connector Node AnyOf Role Step Send Deliver Force \
+    Violates table stream database cache call undo undoes follows any_of first then label preset";
+
+const FRAGMENTS: [&str; 16] =
+    ["\"", "(", ")", "[", "]", "{", "}", ",", ":", "\\", "/*", "r#\"", "'", "$", "é😀", "\r\n"];
+
+/// Returns the checkout and a sample of the other scenarios, of which half are systems.
+fn sample(random: &mut ChaCha8Rng, count: usize) -> Vec<String> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+    let list = |folder: &Path| {
+        let entries = std::fs::read_dir(folder).into_iter().flatten();
+        let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+        paths.sort();
+        paths
+    };
+    let all = list(&root).into_iter().flat_map(|folder| list(&folder));
+    let texts = all.filter_map(|path| std::fs::read_to_string(path).ok());
+    let (systems, others): (Vec<String>, Vec<String>) = texts
+        .filter(|text| text.contains("\nScenario("))
+        .partition(|text| text.contains("protocol: System("));
+    let mut sample = vec![std::fs::read_to_string(root.join("system/checkout.ron")).unwrap()];
+    for group in [systems, others] {
+        sample.extend(group.sample(random, count / 2).cloned());
+    }
+    sample
+}
+
+/// Collects the offset and the text of each word that completion must offer.
+fn words<'t>(text: &'t str, node: &SyntaxNode, found: &mut Vec<(usize, &'t str)>) {
+    let is_reference = |name: &str| REFERENCES.split_whitespace().any(|known| known == name);
+    let string = |node: &SyntaxNode| Some((node.span.start + 1, node.string(text)?));
+    if let Some((span, name)) = node.name.zip(node.name(text)).filter(|(_, name)| *name != "Some") {
+        found.push((span.start, name));
+        found.extend(node.items().first().filter(|_| is_reference(name)).and_then(string));
+    }
+    // Scripts and the operations of listed requests have no complete schema.
+    for field in node.fields().iter().filter(|field| !["script", "ask"].contains(&field.name(text)))
+    {
+        found.push((field.name.start, field.name(text)));
+        found.extend(string(&field.value).filter(|_| is_reference(field.name(text))));
+        words(text, &field.value, found);
+    }
+    if node.fields().is_empty() {
+        node.children().into_iter().for_each(|child| words(text, child, found));
+    }
+}
+
+#[test]
+fn completion_offers_the_words_of_shipped_scenarios() {
+    let mut editor = Editor::new();
+    let mut missing = Vec::new();
+    for text in sample(&mut ChaCha8Rng::seed_from_u64(1), amount(2, 20, 2000)) {
+        assert!(editor.diagnostics(&text).iter().all(|it| it["severity"] == 2), "{text}");
+        let mut found = Vec::new();
+        words(&text, &SyntaxTree::parse(&text).unwrap().root, &mut found);
+        assert!(found.len() >= 10, "{text}");
+        for (offset, word) in found {
+            let before = &text[..offset];
+            if !labels(&editor.ask_after("completion", before)).iter().any(|it| it == word) {
+                missing.push(format!("{}‸{word}", before.rsplit('\n').next().unwrap()));
+            }
+        }
+    }
+    assert!(missing.is_empty(), "{}", missing.join("\n"));
+}
+
+fn boundary(text: &str, random: &mut ChaCha8Rng) -> usize {
+    let offset = random.random_range(0..=text.len());
+    (0..=offset).rfind(|offset| text.is_char_boundary(*offset)).unwrap()
+}
+
+/// Asks for everything that the server offers. [`Editor`] fails if the server reports a panic.
+fn ask_everything(editor: &mut Editor, text: &str, cursors: &[usize]) {
+    editor.diagnostics(text);
+    for before in cursors.iter().map(|cursor| &text[..*cursor]) {
+        for item in editor.ask_after("completion", before).as_array().unwrap() {
+            let range = &item["textEdit"]["range"];
+            assert_eq!(range["start"]["line"], range["end"]["line"], "{before}");
+        }
+        editor.ask_after("hover", before);
+    }
+}
+
+#[test]
+fn no_truncated_or_mutated_scenario_causes_a_panic() {
+    let (mut editor, mut random) = (Editor::new(), ChaCha8Rng::seed_from_u64(2));
+    for text in sample(&mut random, amount(2, 6, 40)) {
+        for (end, _) in text.char_indices().step_by(amount(97, 13, 1)) {
+            ask_everything(&mut editor, &text[..end], &[end]);
+        }
+        for _ in 0..amount(20, 80, 1000) {
+            let start = boundary(&text, &mut random);
+            let removed =
+                text[start..].chars().take(*[0, 1, 1, 5, 40].choose(&mut random).unwrap());
+            let end = start + removed.map(char::len_utf8).sum::<usize>();
+            let fragment = FRAGMENTS.choose(&mut random).filter(|_| random.random()).unwrap_or(&"");
+            let mutated = format!("{}{fragment}{}", &text[..start], &text[end..]);
+            let cursors = [start + fragment.len(), boundary(&mutated, &mut random)];
+            ask_everything(&mut editor, &mutated, &cursors);
+        }
+    }
+    let nested = format!("Scenario(faults: {}", "[(".repeat(10_000));
+    ask_everything(&mut editor, &nested, &[nested.len()]);
+}
