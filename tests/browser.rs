@@ -28,6 +28,8 @@ mod playground;
 mod playground_exercises;
 #[path = "browser/playground_page.rs"]
 mod playground_page;
+#[path = "browser/playground_typing.rs"]
+mod playground_typing;
 
 use driver::Browser;
 use serde_json::{Value, json};

@@ -21,6 +21,7 @@ mod run;
 mod scenarios;
 mod search;
 mod settings;
+mod typing;
 
 use crate::{
     base::{ids::Seed, text::source::EditedText},
@@ -143,6 +144,8 @@ enum Request {
     Exercise { id: String },
     Editable(exercises::PartRequest),
     Verify(exercises::PartRequest),
+    Complete(typing::CursorRequest),
+    Hover(typing::CursorRequest),
 }
 
 impl Backend<'_> {
@@ -170,6 +173,8 @@ impl Backend<'_> {
             Request::Exercise { id } => exercises::open(&id)?,
             Request::Editable(request) => exercises::editable(self, &request)?,
             Request::Verify(request) => exercises::verify(self, &request)?,
+            Request::Complete(request) => typing::complete(self.registry, &request),
+            Request::Hover(request) => typing::hover(self.registry, &request),
             Request::Explain { term } if term.len() > TERM_BYTES_MAX => {
                 return Err(format!("a term has at most {TERM_BYTES_MAX} bytes"));
             }
