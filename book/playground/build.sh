@@ -50,7 +50,7 @@ if command -v wasm-opt >/dev/null; then
     wasm-opt -O1 --enable-{bulk-memory,multivalue,mutable-globals,nontrapping-float-to-int} \
         --enable-{reference-types,sign-ext} "$play/splitbrain.wasm" -o "$play/splitbrain.wasm"
 fi
-cp src/report/page/{page,parts}.css "$play/report"
+cp src/report/page/{page,parts,waterfall}.css "$play/report"
 viewer_module >"$play/report/viewer.js"
 grep -l '^Scenario(' scenarios/*/*.ron | sed 's|^scenarios/||; s|\.ron$||' >"$play/scenarios.txt"
 

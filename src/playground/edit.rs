@@ -3,6 +3,7 @@
 //! ```text
 //!   set · step ────────────▶ the value at a path, as with --set
 //!   crash · pause · cut ───▶ faults: [ …, (id: "crash_c", when: At("1200ms"), do: Crash(…)) ]
+//!                            and a longer `run.for` if the fault would be cut short
 //!   drop ──────────────────▶ script: (messages: [ …, (from: "c", to: "p1", …, fate: Lost) ])
 //! ```
 //!
@@ -17,7 +18,7 @@ use super::{
 use crate::{
     base::{
         ids::EventId,
-        text::source::{EditedText, Span, SyntaxKind, SyntaxTree},
+        text::source::{EditedText, Span, SyntaxKind, SyntaxNode, SyntaxTree},
         time::{Duration, Time},
     },
     engine::{
@@ -37,8 +38,11 @@ use crate::{
     search::freeze::message_line,
 };
 use serde::Deserialize;
+use serde_json::{Value, json};
 
 const MESSAGES_PATH: &str = "script.messages";
+/// The time that a run without a quiet tail goes on after a fault that has lengthened it.
+const RECOVERY: Duration = Duration::from_secs(1);
 
 #[derive(Deserialize)]
 pub(super) struct EditRequest {
@@ -96,9 +100,60 @@ fn one_second() -> DurationSpec {
     DurationSpec::Between(second, second)
 }
 
-/// Returns the scenario's new text.
-pub(super) fn edit(backend: &Backend<'_>, request: &EditRequest) -> Result<String, String> {
+/// Returns the scenario's new text, and a note if the edit does more or less than was asked.
+pub(super) fn edit(backend: &Backend<'_>, request: &EditRequest) -> Result<Value, String> {
     let EditRequest { subject, action } = request;
+    let text = apply(backend, subject, action)?;
+    let (text, note) = match action {
+        // The quiet tail does not restart a node that has crashed forever.
+        Action::Crash { period: Period { duration: DurationSpec::Forever, .. }, .. } => {
+            (text, None)
+        }
+        Action::Crash { period, .. }
+        | Action::Pause { period, .. }
+        | Action::Cut { period, .. } => make_room(&backend.plan(subject)?, text, period)?,
+        _ => (text, None),
+    };
+    Ok(json!({ "text": text, "note": note }))
+}
+
+/// Lengthens the run if its quiet tail or its end would cut a new fault short. `plan` is that of the
+/// scenario without the fault.
+fn make_room(
+    plan: &Plan,
+    text: String,
+    period: &Period,
+) -> Result<(String, Option<String>), String> {
+    let (heal_at, end) = (plan.setup.heal_at, plan.setup.end);
+    let DurationSpec::Between(_, longest) = period.duration else {
+        let note = |at| format!("The quiet tail repairs the nodes at {at}, which ends this fault.");
+        return Ok((text, heal_at.map(note)));
+    };
+    let until = heal_at.unwrap_or(end);
+    let excess = (Time::from_nanos(period.at) + longest).saturating_since(until);
+    if excess.is_zero() {
+        return Ok((text, None));
+    }
+    let (before, step) = (scenario(&text)?.run.r#for, Duration::from_millis(100).as_nanos());
+    let recovery = if heal_at.is_some() { Duration::ZERO } else { RECOVERY };
+    let added = excess.as_nanos().div_ceil(step).saturating_mul(step);
+    let after = before.as_nanos().saturating_add(added).saturating_add(recovery.as_nanos());
+    let after = Duration::from_nanos(after);
+    let mut text = set(&text, "run.for", &format!("\"{after}\""))?;
+    let mut note =
+        format!("`run.for` is now {after} instead of {before}, so that the fault lasts {longest}.");
+    // Chaos spreads its faults up to the quiet tail, so a later tail would move all of them.
+    let root = SyntaxTree::parse(&text).map_err(|error| error.message)?.root;
+    let has_end = |section: &SyntaxNode| section.field(&text, "until").is_some();
+    let is_open = chaos::section(&text, &root).is_some_and(|section| !has_end(section));
+    if is_open && plan.checkers().iter().all(|checker| checker.faults_end().is_none()) {
+        text = set(&text, "chaos.until", &format!("\"{until}\""))?;
+        note += " `chaos.until` keeps the random faults in their period.";
+    }
+    Ok((text, Some(note)))
+}
+
+fn apply(backend: &Backend<'_>, subject: &Subject, action: &Action) -> Result<String, String> {
     let text = &subject.text;
     match action {
         Action::Set { path, value } if path == CHAOS_SWITCH => switch_chaos(text, value == "true"),

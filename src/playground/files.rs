@@ -13,7 +13,9 @@ pub(crate) fn file(name: &str) -> Option<(&'static str, Cow<'static, str>)> {
     let name = if name.is_empty() { "index.html" } else { name };
     let text = match name {
         "report/viewer.js" => viewer_module().into(),
-        "report/page.css" | "report/parts.css" => REPORT.get(name.strip_prefix("report/")?)?.into(),
+        "report/page.css" | "report/parts.css" | "report/waterfall.css" => {
+            REPORT.get(name.strip_prefix("report/")?)?.into()
+        }
         _ => PLAYGROUND.get(name)?.into(),
     };
     let media_type = match name.rsplit_once('.')?.1 {

@@ -20,6 +20,7 @@ mod run;
 mod scenarios;
 mod search;
 mod settings;
+mod story;
 
 use crate::{
     base::{ids::Seed, text::source::EditedText},
@@ -137,6 +138,7 @@ enum Request {
     Find(search::FindRequest),
     Shrink(search::FailureRequest),
     Why(search::FailureRequest),
+    Follow(story::FollowRequest),
     Explain { term: String },
 }
 
@@ -157,7 +159,8 @@ impl Backend<'_> {
             Request::List => json!({ "scenarios": scenarios::list(), "initial": self.initial }),
             Request::Open { name } => json!({ "text": scenarios::text(&name)?, "name": name }),
             Request::Inspect(request) => cards::inspect(self, &request)?,
-            Request::Edit(request) => json!({ "text": edit::edit(self, &request)? }),
+            Request::Edit(request) => edit::edit(self, &request)?,
+            Request::Follow(request) => story::follow(self, &request)?,
             Request::Find(request) => search::find(self, &request)?,
             Request::Shrink(request) => search::shrink(self, &request)?,
             Request::Why(request) => search::why(self, &request)?,

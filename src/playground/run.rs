@@ -7,7 +7,7 @@
 //! A report embeds every node's state after every step, which takes seconds in a long run. Here a
 //! state is computed only when the user looks at it, in `cards.rs`.
 
-use super::{Backend, Subject, faults::faults, settings};
+use super::{Backend, Subject, faults::faults, settings, story::failure};
 use crate::{
     base::{
         text::diagnostic::{Diagnostic, Severity, position},
@@ -15,6 +15,7 @@ use crate::{
     },
     checkers::{CheckResult, Citation, Verdict},
     report::{
+        architecture::outline,
         highlights::{Highlight, highlights},
         page::{PageOptions, ViewerData},
         panic::with_panic,
@@ -130,7 +131,11 @@ fn summary(backend: &Backend<'_>, plan: &Plan, run: &Run) -> Value {
         "expectation": { "met": met, "expected": plan.expect.describe(), "reason": reason },
         "verdicts": run.judgements.iter().map(|result| verdict(plan, result)).collect::<Value>(),
         "highlights": highlights(run).into_iter().map(highlight).collect::<Value>(),
+        "failure": failure(plan, run),
+        "architecture": outline(run),
         "faults": faults(plan, run),
+        "has_random_faults": plan.setup.script.chaos.is_some()
+            || plan.setup.rules.iter().any(|rule| rule.when.is_random()),
         "faults_until": plan.setup.heal_at.unwrap_or(plan.setup.end).as_nanos(),
         "steps": steps.collect::<Value>(),
         "settings": settings::settings(backend.registry, plan),

@@ -9,8 +9,9 @@
 
 mod diagram;
 mod layout;
+mod outline;
 
-pub(super) use diagram::partitioned_nodes;
+pub(crate) use self::{diagram::partitioned_nodes, outline::outline};
 
 use super::story::waterfall::Waterfall;
 use crate::report::prelude::*;

@@ -61,7 +61,7 @@ pub mod story;
 
 pub(crate) mod panic;
 
-mod architecture;
+pub(crate) mod architecture;
 
 mod probes;
 

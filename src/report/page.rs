@@ -21,7 +21,11 @@ mod opening;
 mod states;
 mod strings;
 
-pub(crate) use self::{document::viewer_module, states::snapshot_fields};
+pub(crate) use self::{
+    document::viewer_module,
+    opening::{locate_faults, waterfall_drawings},
+    states::snapshot_fields,
+};
 
 use super::{
     charts,

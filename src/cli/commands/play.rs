@@ -57,7 +57,8 @@ const STACK_BYTES: usize = 8 << 20;
 /// Arguments of `play`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// The scenario to show first: FILE or NAME, optionally followed by @SEED.
+    /// The scenario to show first: FILE or NAME, optionally followed by @SEED, or a link from
+    /// the playground's Share dialog.
     #[arg(value_name = "SCENARIO[@SEED]")]
     scenario: Option<String>,
 
@@ -74,10 +75,16 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn play(environment: &Environment<'_>, arguments: &Arguments) -> Code {
-    if let Err(code) = verify_hash(environment, arguments) {
+    let fragment = arguments.scenario.as_deref().and_then(link_fragment);
+    if let Some(Err(code)) = fragment.is_none().then(|| verify_hash(environment, arguments)) {
         return code;
     }
-    let started = initial_run(arguments).and_then(|initial| Ok((initial, listen(arguments.port)?)));
+    let initial = match fragment {
+        None => initial_run(arguments),
+        Some(_) if arguments.sets.is_empty() => Ok(None),
+        Some(_) => Err("--set and --rules do not apply to a link: edit it in the page".to_owned()),
+    };
+    let started = initial.and_then(|initial| Ok((initial, listen(arguments.port)?)));
     let (initial, (listener, address)) = match started {
         Ok(started) => started,
         Err(error) => return environment.usage_error(&error),
@@ -93,7 +100,7 @@ pub(crate) fn play(environment: &Environment<'_>, arguments: &Arguments) -> Code
         time_limit: std::time::Duration::from_nanos(arguments.time_limit.as_nanos()),
         slots: Default::default(),
     };
-    let url = format!("http://{address}/{}/", server.token);
+    let url = format!("http://{address}/{}/{}", server.token, fragment.unwrap_or_default());
     environment.print(&match environment.format {
         Format::Human => format!("{url}\n"),
         _ => {
@@ -103,6 +110,14 @@ pub(crate) fn play(environment: &Environment<'_>, arguments: &Arguments) -> Code
     environment.eprint("Open this address in a browser. Ctrl-C stops the server.\n");
     server.run(&listener, address);
     Code::Interrupted
+}
+
+/// Returns the fragment of a shared link, from its `#` on. The page decodes it.
+fn link_fragment(argument: &str) -> Option<&str> {
+    let fragment = &argument[argument.find('#')?..];
+    let is_link =
+        fragment.contains("scenario=") && fragment.bytes().all(|it| it.is_ascii_graphic());
+    is_link.then_some(fragment).filter(|_| !Path::new(argument).exists())
 }
 
 /// Rejects an address such as `partition@7-3ce8e2` if its run has another hash.

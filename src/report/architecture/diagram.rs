@@ -126,7 +126,7 @@ fn hits(run: &Run, spans: &RunSpans) -> Vec<Hit> {
 }
 
 /// Returns the endpoints that a partition separates from its largest group.
-pub(in crate::report) fn partitioned_nodes(fault: &FaultAction) -> Vec<NodeId> {
+pub(crate) fn partitioned_nodes(fault: &FaultAction) -> Vec<NodeId> {
     let FaultAction::Cut { groups, .. } = fault else { return Vec::new() };
     let members = || (0..).map(NodeId).zip(groups.iter().copied()).filter(|&(_, it)| it != u8::MAX);
     let size = |group: &u8| members().filter(|(_, other)| other == group).count();
@@ -134,7 +134,7 @@ pub(in crate::report) fn partitioned_nodes(fault: &FaultAction) -> Vec<NodeId> {
     members().filter(|&(_, group)| Some(group) != largest).map(|(node, _)| node).collect()
 }
 
-fn kind_label(component: &Component, nodes: usize) -> String {
+pub(super) fn kind_label(component: &Component, nodes: usize) -> String {
     let kind = match component.kind {
         ComponentKind::Gateway => "entry for clients",
         ComponentKind::Monitor => "elects leaders",
@@ -153,7 +153,7 @@ fn kind_label(component: &Component, nodes: usize) -> String {
     if nodes == 1 { kind.to_owned() } else { format!("{kind} × {nodes}") }
 }
 
-fn link_class(kind: LinkKind) -> &'static str {
+pub(super) fn link_class(kind: LinkKind) -> &'static str {
     match kind {
         LinkKind::Call => "call",
         LinkKind::Transaction => "transaction",
@@ -164,7 +164,7 @@ fn link_class(kind: LinkKind) -> &'static str {
 }
 
 /// Formats a link as `shop → psp: call psp.charge, psp.refund`.
-fn describe(architecture: &Architecture, link: &Link) -> String {
+pub(super) fn describe(architecture: &Architecture, link: &Link) -> String {
     let [from, to] = [link.from, link.to].map(|index| architecture.components[index].name);
     let text = format!("{from} → {to}: {} {}", link_class(link.kind), link.names.join(", "));
     text.trim_end().to_owned()

@@ -22,7 +22,13 @@ use crate::report::{
 /// Returns the run's story, in which each fault has the event with which it begins.
 pub(super) fn story(run: &Run) -> Option<Story> {
     let mut story = Story::of(run)?;
-    for step in story.steps.iter_mut().filter(|step| step.kind == StepKind::Fault) {
+    locate_faults(run, &mut story.steps);
+    Some(story)
+}
+
+/// Gives each fault the event with which it begins.
+pub(crate) fn locate_faults(run: &Run, steps: &mut [Step]) {
+    for step in steps.iter_mut().filter(|step| step.kind == StepKind::Fault) {
         let later = &run.entries[run.entries.partition_point(|entry| entry.at < step.at)..];
         let is_fault = |entry: &&TraceEntry| match step.node {
             Some(node) => {
@@ -34,7 +40,12 @@ pub(super) fn story(run: &Run) -> Option<Story> {
         let entry = later.iter().take_while(|entry| entry.at == step.at).find(is_fault);
         step.event = step.event.or(entry.map(|entry| entry.event));
     }
-    Some(story)
+}
+
+/// Returns the wide and the narrow waterfall of a system as SVG, for a page with their style sheet.
+pub(crate) fn waterfall_drawings(run: &Run, story: Option<&Story>) -> Option<[String; 2]> {
+    let waterfall = Waterfall::of(run, story)?;
+    Some([Width::Wide, Width::Narrow].map(|width| waterfall.inline(width)))
 }
 
 pub(super) fn section(
