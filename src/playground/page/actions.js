@@ -1,6 +1,6 @@
 // The bar that injects a fault into the selected node, link or message at the current time.
 
-import { perform } from "./activity.js";
+import { notify, perform } from "./activity.js";
 import { button, byId, fill, html, seconds } from "./dom.js";
 import { player } from "./player.js";
 import { session } from "./session.js";
@@ -24,8 +24,9 @@ const isTooLate = (trace) => faultTime() >= trace.run.faults_until;
 function inject(action) {
   const at = faultTime(), timed = { ...action, at, duration: duration.value };
   perform("Simulating", async (task) => {
-    await session.edit([timed], task);
+    const [note] = await session.edit([timed], task);
     player.seek(at);
+    if (note) notify(note);
   });
 }
 

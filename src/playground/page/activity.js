@@ -59,7 +59,7 @@ export function hold() {
 /**
  * Queues a command, so that it sees the result of every earlier one. The promise never rejects.
  * @param {string} label
- * @param {(task: Task) => Promise<void>} command
+ * @param {(task: Task) => Promise<unknown>} command
  * @param {{startsIfCancelled?: boolean}} options A command that holds the user's input must start, to store it.
  */
 export function perform(label, command, { startsIfCancelled = false } = {}) {

@@ -57,12 +57,12 @@ export async function encodeFragment({ name, text, seed, shipped }, hash, time) 
 }
 
 /**
- * Decodes the fragment of a URL. Returns null if it names no scenario.
+ * Decodes the fragment of a URL, or of a command that quotes one. Returns null if it names no scenario.
  * @param {string} url
  * @returns {Promise<Link | null>}
  */
 export async function decodeFragment(url) {
-  const fields = new URLSearchParams(url.slice(url.indexOf("#") + 1).trim()), name = fields.get("scenario"), encoded = fields.get("text");
+  const fields = new URLSearchParams(url.slice(url.indexOf("#") + 1).trim().replace(/"$/, "")), name = fields.get("scenario"), encoded = fields.get("text");
   if ((fields.get("v") ?? FORMAT) !== FORMAT) throw new Error("This link has a newer format. Open it with a newer splitbrain.");
   if (!name) return null;
   const text = encoded === null ? null : await decompress(encoded).catch((error) => {

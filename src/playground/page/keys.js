@@ -2,6 +2,7 @@
 
 import { cancel } from "./activity.js";
 import { byId } from "./dom.js";
+import { narration } from "./narration.js";
 import { player } from "./player.js";
 
 /** @type {Record<string, () => void>} */
@@ -9,6 +10,8 @@ const SHORTCUTS = {
   " ": () => player.toggle(),
   ArrowRight: () => player.step(1),
   ArrowLeft: () => player.step(-1),
+  "[": () => narration.back(),
+  "]": () => narration.go(narration.index + 1),
   Home: () => player.seek(0),
   End: () => player.seek(Infinity),
   "?": () => byId("help").click(),

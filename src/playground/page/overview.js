@@ -4,6 +4,7 @@ import { perform } from "./activity.js";
 import { button, byId, fill, html, plural, prose, seconds } from "./dom.js";
 import { player } from "./player.js";
 import { session } from "./session.js";
+import { storyList } from "./story.js";
 import { definePanel, showTab } from "./tabs.js";
 import { term } from "./terms.js";
 
@@ -18,7 +19,7 @@ export const violationsOf = (run) => run?.verdicts.filter(({ verdict }) => verdi
  * Moves to an event that a verdict cites, or to its time if the run has no details there.
  * @param {Verdict["citations"][number]} citation
  */
-export function showCitation({ event, at }) {
+function showCitation({ event, at }) {
   player.seek(at);
   player.seekEvent(event - (player.trace?.events.first ?? 0));
 }
@@ -65,6 +66,7 @@ function renderPanel() {
   const story = html("p", { class: "story-text" }, ...prose(run.story)), isStoryFirst = violationsOf(run).length === 0 && session.draft.shipped;
   fill(
     byId("overview"),
+    storyList,
     isStoryFirst && story,
     html("h2", {}, "Properties"),
     html("ul", { class: "plain" }, ...verdicts.map(verdictItem)),
@@ -104,7 +106,8 @@ function expectationNote({ expectation: { met, expected, reason } }) {
 
 /** @param {Run} run */
 function summaryOf(run) {
-  const [first, ...others] = violationsOf(run), citation = first?.citations.at(-1);
+  const isTold = (/** @type {Verdict} */ { property }) => Number(property === run.failure?.property);
+  const [first, ...others] = violationsOf(run).sort((a, b) => isTold(b) - isTold(a)), citation = first?.citations.at(-1);
   if (first) {
     return [
       html("h2", {}, "✗ ", term(first.property), " is violated", others.length > 0 && ` (and ${others.length} more)`),

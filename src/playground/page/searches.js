@@ -3,15 +3,19 @@
 import { notify, perform } from "./activity.js";
 import { button, byId, fill, html, plural } from "./dom.js";
 import { lockTextDuring } from "./editor.js";
-import { showCitation, violationsOf } from "./overview.js";
+import { narration } from "./narration.js";
+import { violationsOf } from "./overview.js";
 import { backend, session, subjectOf } from "./session.js";
 import { showTab } from "./tabs.js";
 
 /** @import { Task } from "./activity.js" */
+/** @import { Draft } from "./types.js" */
 
 /** @typedef {{change: string, outcome: string, sets: [string, string][], fix: {status: string, seeds: number | null} | null}} Cause */
 
 const SEEDS_MAX = 10_000;
+/** A scenario without random faults is first tried as it is, because a race needs none. */
+const CALM_SEEDS_MAX = 50;
 
 /** @type {Record<string, string>} */
 const FIX_STATUSES = {
@@ -37,30 +41,56 @@ function reporting({ signal, progress }, label) {
 const limitOf = (timedOut) => (timedOut ? "the time limit" : "its limit of runs");
 
 function showViolation() {
-  const citation = violationsOf(session.run)[0]?.citations.at(-1);
-  if (citation) showCitation(citation);
+  narration.showStory();
   showTab("tab-overview");
 }
 
-/** @param {Task} task */
-async function find(task) {
-  const { draft, run } = session;
-  // If this run already fails as the scenario expects, only another failure is of interest.
-  const any = violationsOf(run).length === 0;
+/**
+ * Tries the seeds after that of a draft, up to the first violation.
+ * @param {Draft} draft
+ * @param {{count: number, any: boolean, label: string}} search `any` also accepts an expected violation.
+ * @param {Task} task
+ * @returns {Promise<{tried: number, found: {seed: string, properties: string[]} | null}>}
+ */
+async function trySeeds(draft, { count, any, label }, task) {
+  let tried = 0, found = null;
   // At its time limit, the server returns the seeds tried so far.
-  for (let tried = 0; tried < SEEDS_MAX; ) {
-    const onProgress = ({ done = 0 }) => task.progress(`Searching: ${plural(tried + done, "seed")}`, tried + done, SEEDS_MAX);
+  while (tried < count && !found) {
+    const onProgress = ({ done = 0 }) => task.progress(`${label}: ${plural(tried + done, "seed")}`, tried + done, count);
     onProgress({});
     const from = String(BigInt.asUintN(64, BigInt(draft.seed) + BigInt(tried + 1)));
-    const response = await backend.request({ type: "find", ...subjectOf(draft), from, count: SEEDS_MAX - tried, any }, { signal: task.signal, onProgress });
+    const response = await backend.request({ type: "find", ...subjectOf(draft), from, count: count - tried, any }, { signal: task.signal, onProgress });
     if (response.tried === 0) throw new Error("The first seed did not finish within the time limit.");
     tried += response.tried;
-    if (!response.found) continue;
-    await session.open({ ...draft, seed: response.found.seed, from: undefined }, task);
-    showViolation();
-    return notify(`Seed ${response.found.seed} violates ${response.found.properties.join(", ")}. Tried ${plural(tried, "seed")}.`);
+    found = response.found;
   }
-  notify(`None of ${plural(SEEDS_MAX, "seed")} has ${any ? "a" : "an unexpected"} violation. Add faults or untick a step.`);
+  return { tried, found };
+}
+
+/**
+ * Opens a failing run. Random faults enter the text only with the seed that they make fail.
+ * @param {Task} task
+ */
+async function find(task) {
+  let { draft } = session;
+  // If this run already fails as the scenario expects, only another failure is of interest.
+  const any = violationsOf(session.run).length === 0, isCalm = !session.run?.has_random_faults;
+  let { tried, found } = await trySeeds(draft, { count: isCalm ? CALM_SEEDS_MAX : SEEDS_MAX, any, label: "Searching" }, task);
+  const addsChaos = isCalm && !found;
+  if (addsChaos) {
+    const action = { type: "set", path: "chaos.enabled", value: "true" };
+    const { text } = await backend.request({ type: "edit", ...subjectOf(draft), action }, { signal: task.signal });
+    draft = { ...draft, text, shipped: false };
+    ({ tried, found } = await trySeeds(draft, { count: SEEDS_MAX, any, label: "Searching with random faults" }, task));
+  }
+  if (!found) {
+    const advice = addsChaos ? ", even with random faults. The text is unchanged." : ". Add faults or untick a step.";
+    return notify(`None of ${plural(SEEDS_MAX, "seed")} has ${any ? "a" : "an unexpected"} violation${advice}`);
+  }
+  await session.open({ ...draft, seed: found.seed, from: undefined }, task);
+  showViolation();
+  const added = `${plural(CALM_SEEDS_MAX, "seed")} had no ${any ? "" : "unexpected "}violation, so the text now adds random faults with \`chaos\`. `;
+  notify(`${addsChaos ? added : ""}Seed ${found.seed} violates ${found.properties.join(", ")}. Tried ${plural(tried, "seed")}.`);
 }
 
 /** @param {Task} task */

@@ -77,14 +77,17 @@ class Session {
 
   /**
    * Applies edits as one undo step. Throws, and changes nothing, if the result does not run.
+   * Returns the back end's notes on what else it has changed.
    * @param {Action[]} actions
    * @param {Task} task
    */
   async edit(actions, task) {
     let draft = this.draft;
+    const notes = [];
     for (const action of actions) {
-      const { text } = await backend.request({ type: "edit", ...subjectOf(draft), action }, { signal: task.signal });
+      const { text, note } = await backend.request({ type: "edit", ...subjectOf(draft), action }, { signal: task.signal });
       draft = { ...draft, text, shipped: false };
+      if (note) notes.push(note);
     }
     this.propose(draft);
     try {
@@ -93,6 +96,7 @@ class Session {
       if (error) throw new Error([error.message, ...error.help].join("\n"));
       this.#remember();
       this.#accept(draft, response);
+      return notes;
     } catch (error) {
       this.propose(null);
       throw error;

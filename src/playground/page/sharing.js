@@ -4,6 +4,7 @@ import { notify, perform } from "./activity.js";
 import { openShipped } from "./chooser.js";
 import { byId, html } from "./dom.js";
 import { decodeFragment, encodeFragment } from "./fragment.js";
+import { narration } from "./narration.js";
 import { player } from "./player.js";
 import { backend, session, stemOf } from "./session.js";
 
@@ -24,7 +25,8 @@ export async function openLink(url, task) {
   const { name, text, seed, time, hash } = decoded;
   if (text === null) await openShipped(name, seed, task);
   else await session.open({ name, text, seed, shipped: false }, task);
-  if (time !== null) player.seek(time);
+  if (time === null) narration.showStory();
+  else player.seek(time);
   if (session.run && !session.run.hash.startsWith(hash)) {
     notify("This run has a different hash than the shared one. The link was edited, or made with another version or program.", "error");
   }
@@ -44,9 +46,9 @@ async function share() {
   const { draft, run } = session, fragment = await encodeFragment(draft, run?.hash, player.cursor.time);
   // The server's address contains its token, and is of no use on another machine.
   const isLocal = backend.kind === "server";
-  link.value = isLocal ? fragment : `${location.origin}${location.pathname}${fragment}`;
+  link.value = isLocal ? `splitbrain play "${fragment}"` : `${location.origin}${location.pathname}${fragment}`;
   byId("sharing-hint").textContent = isLocal
-    ? "This link has the scenario, the seed and the current time, but not your server's private address. To open it, paste it into this dialog in any playground."
+    ? "This command opens the scenario, the seed and the current time on any machine with splitbrain. It does not contain your server's private address. It can also be pasted below, in any playground."
     : "This link has the scenario, the seed and the current time.";
   byId("command").textContent = `splitbrain run ${stemOf(draft)}.ron --seed ${draft.seed}`;
   byId("copy").textContent = "Copy";

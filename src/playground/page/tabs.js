@@ -43,10 +43,11 @@ export function showTab(id) {
 
 for (const list of document.querySelectorAll("[role=tablist]")) {
   const ids = [...list.children].map((tab) => tab.id);
-  ids.forEach((id, index) => assign(byId(id), {
+  ids.forEach((id) => assign(byId(id), {
     click: () => showTab(id),
     keydown: (/** @type {KeyboardEvent} */ event) => {
-      const next = { ArrowRight: ids[(index + 1) % ids.length], ArrowLeft: ids.at(index - 1), Home: ids[0], End: ids.at(-1) }[event.key];
+      const shown = ids.filter((tab) => !byId(tab).hidden), index = shown.indexOf(id);
+      const next = { ArrowRight: shown[(index + 1) % shown.length], ArrowLeft: shown.at(index - 1), Home: shown[0], End: shown.at(-1) }[event.key];
       if (!next) return;
       event.preventDefault();
       showTab(next);

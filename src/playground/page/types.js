@@ -63,6 +63,29 @@
  */
 
 /**
+ * @typedef {object} Step A sentence of a story.
+ * @property {number} at
+ * @property {number | null} until
+ * @property {number | null} event
+ * @property {number[]} nodes
+ * @property {number | null} request The number of the client request that it belongs to.
+ * @property {"action" | "fault" | "evidence" | "missing" | "violation"} kind
+ * @property {string} text
+ */
+
+/** @typedef {{key: string, steps: Step[], total: number, waterfall: string[] | null}} Followed Some of a key's `total` steps. */
+
+/** @typedef {[number, number]} Pair */
+
+/**
+ * @typedef {object} Architecture The diagram of a system's report, in its pixels.
+ * @property {Pair} size
+ * @property {Pair} box
+ * @property {{name: string, kind: string, is_topic: boolean, is_storage: boolean, nodes: number[], corner: Pair}[]} components
+ * @property {{from: number, to: number, kind: string, title: string, points: Pair[]}[]} links
+ */
+
+/**
  * @typedef {object} Run
  * @property {string} hash
  * @property {string} title
@@ -72,7 +95,10 @@
  * @property {Verdict[]} verdicts
  * @property {{at: number, until: number | null, symbol: string, text: string}[]} highlights
  * @property {Page} page
+ * @property {{property: string, violation: string, steps: Step[], keys: string[]} | null} failure The story of its violation.
+ * @property {Architecture | null} architecture
  * @property {Fault[]} faults
+ * @property {boolean} has_random_faults
  * @property {{name: string, description: string, guards: string, omitted: boolean}[]} steps
  * @property {number} faults_until The start of the quiet tail, or the end of the run.
  * @property {Setting[]} settings

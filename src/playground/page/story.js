@@ -1,0 +1,92 @@
+// Shows the narration: a caption above the view, the list of steps, and a mark on the nodes involved.
+
+import { announce } from "./activity.js";
+import { assign, button, byId, fill, html, plural, seconds } from "./dom.js";
+import { narration } from "./narration.js";
+import { player } from "./player.js";
+import { session } from "./session.js";
+
+/** @import { Step } from "./types.js" */
+
+/** @type {Record<string, string>} */
+const MARKS = { fault: "✖ ", missing: "∅ ", violation: "✗ " };
+
+/** The story as a list. The overview places it. */
+export const storyList = html("section", { id: "story", "aria-label": "Story" });
+
+/** @param {Step} step */
+const sentence = ({ kind, text }) => `${MARKS[kind] ?? ""}${text}`;
+
+/**
+ * Returns a button that follows a key. It responds to the press, because playback may replace it.
+ * @param {string} key
+ */
+export function keyButton(key, label = key) {
+  const follow = () => narration.follow(key);
+  return button({
+    class: "key", "data-key": key, title: `Follow ${key}`, "aria-pressed": String(narration.followed?.key === key),
+    pointerdown: (/** @type {PointerEvent} */ event) => event.pointerType === "mouse" && event.button === 0 && follow(),
+    click: (/** @type {PointerEvent} */ event) => event.pointerType !== "mouse" && follow(),
+  }, label);
+}
+
+function showList() {
+  const { steps, followed } = narration, failure = session.run?.failure;
+  const items = steps.map((step, index) => html(
+    "li",
+    { class: step.kind },
+    button(
+      { id: `story-step-${index + 1}`, click: () => narration.go(index) },
+      html("span", { class: "number" }, String(index + 1)),
+      html("span", { class: "at" }, seconds(step.at)),
+      html("span", { class: "says" }, sentence(step)),
+    ),
+  ));
+  const heading = followed
+    ? [html("h2", {}, `Following ${followed.key}`), button({ id: "unfollow", class: "link", click: () => narration.unfollow() }, failure ? "Back to the story" : "Stop following")]
+    : [html("h2", {}, "Story"), failure && failure.keys.length > 0 && html("span", { class: "quiet" }, "Follow ", ...failure.keys.map((key) => keyButton(key)))];
+  storyList.hidden = byId("caption").hidden = steps.length === 0;
+  fill(
+    storyList,
+    html("div", { class: "heading" }, ...heading),
+    html("ol", {}, ...items),
+    followed && followed.total > steps.length && html("p", { class: "quiet" }, `These are the nearest of ${plural(followed.total, "step")}. For others, move in time and follow the key again.`),
+  );
+  shown = undefined;
+}
+
+/** @type {string | undefined} What the caption shows, because playback moves the cursor in every frame. */
+let shown;
+
+function showCaption() {
+  const { steps, index, isAtStep, playing, followed } = narration, step = steps[index], state = [index, isAtStep, playing].join();
+  markNodes();
+  if (state === shown) return;
+  shown = state;
+  const subject = followed?.key ?? "Story";
+  byId("caption").dataset.kind = step?.kind ?? "";
+  byId("caption").classList.toggle("past", !isAtStep);
+  byId("caption-place").textContent = step ? `${subject}, step ${index + 1} of ${steps.length}, at ${seconds(step.at)}` : `${subject}, ${plural(steps.length, "step")}`;
+  byId("caption-text").textContent = byId("caption-text").title = step ? sentence(step) : `It begins at ${seconds(steps[0]?.at ?? 0)}.`;
+  fill(byId("caption-keys"), step && step.request !== null && session.run?.architecture && keyButton(`request=${step.request}`));
+  byId("story-play").textContent = playing ? "Stop" : "Play story";
+  byId("story-back").ariaDisabled = String(index < (isAtStep ? 1 : 0));
+  byId("story-next").ariaDisabled = String(index === steps.length - 1);
+  storyList.querySelectorAll("li").forEach((item, nth) => assign(item, { "aria-current": nth === index && "step" }));
+  if (step && isAtStep) announce(`${seconds(step.at)}: ${step.text}`);
+}
+
+export function markNodes() {
+  const names = narration.involved().map((node) => player.trace?.name(node));
+  for (const element of byId("cluster-view").querySelectorAll("[data-node]")) {
+    element.toggleAttribute("data-involved", names.includes(element.getAttribute("data-node") ?? ""));
+  }
+}
+
+narration.loaded.listen(showList);
+narration.moved.listen(showCaption);
+// The view builds its nodes again when its size changes.
+new MutationObserver(markNodes).observe(byId("cluster", SVGSVGElement), { childList: true });
+byId("story-play").addEventListener("click", () => narration.toggle());
+byId("story-back").addEventListener("click", () => narration.back());
+byId("story-next").addEventListener("click", () => narration.go(narration.index + 1));
