@@ -20,6 +20,7 @@
 
 mod broker;
 mod cache;
+mod card;
 mod client;
 mod compile;
 mod consumer;
@@ -48,6 +49,7 @@ use crate::{
     blocks::replicated_log::Monitor,
     engine::{
         api::{
+            card::{Card, CardContext},
             declarations::LoadContext,
             protocol::{CircuitState, FaultTolerance, Protocol},
         },
@@ -314,6 +316,10 @@ impl Protocol for System {
 
     fn topic(message: &Message) -> Topic {
         message.topic()
+    }
+
+    fn card(&self, context: &CardContext<'_, Self>) -> Option<Card> {
+        Some(card::of(self, context))
     }
 
     fn waiting(&self) -> Option<String> {

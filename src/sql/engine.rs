@@ -231,6 +231,24 @@ impl Engine {
         })
     }
 
+    /// Names what an open transaction has locked, such as `accounts id=1`.
+    pub(crate) fn describe_locks(&self, txn: TxnId) -> Vec<String> {
+        let describe = |target: &Target| match *target {
+            Target::Row(table, _) => {
+                let (table, chain) = (&self.schema.tables()[table], self.store.chain(*target));
+                let (name, column) = (table.name, table.key_column());
+                match chain.iter().rev().find_map(|version| version.row.as_ref()) {
+                    Some(row) => format!("{name} {}={}", table.column_names()[column], row[column]),
+                    None => format!("a deleted row of {name}"),
+                }
+            }
+            Target::Key((name, key)) => format!("{name} {key}"),
+            Target::Advisory(key, None) => format!("advisory key {key}"),
+            Target::Advisory(first, Some(second)) => format!("advisory key ({first}, {second})"),
+        };
+        self.store.txn(txn).locks.iter().map(describe).collect()
+    }
+
     /// Returns a transaction whose wait has ended, in the order in which the waits began.
     pub(crate) fn next_ready(&mut self) -> Option<TxnId> {
         self.store.next_ready()

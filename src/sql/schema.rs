@@ -73,6 +73,11 @@ impl Table {
         &self.primary_key
     }
 
+    /// The column that names a row for users: the first of the primary key, or else of the table.
+    pub(crate) fn key_column(&self) -> usize {
+        self.primary_key.first().copied().unwrap_or(0)
+    }
+
     /// The row's columns that are not NULL.
     pub(crate) fn fields(&self, row: &[Value]) -> Fields {
         let columns = self.column_names.iter().zip(row);

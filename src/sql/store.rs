@@ -89,7 +89,7 @@ pub(super) struct Txn {
     redraw: BTreeMap<usize, Vec<i64>>,
     pub(super) changes: Vec<RowChange>,
     pub(super) keys: Vec<Key>,
-    locks: Vec<Target>,
+    pub(super) locks: Vec<Target>,
     conflicts: Conflicts,
 }
 

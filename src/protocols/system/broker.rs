@@ -11,6 +11,7 @@
 //!
 //! Limits: all partitions share one leader.
 
+mod card;
 mod groups;
 
 pub(super) use groups::{Batch, Claim, Holding, Poll};

@@ -10,12 +10,17 @@
 
 use super::{
     Ctx,
+    card::{LISTED_MAX, counted, keyed_cell},
     messages::{ReplyTo, Request, Response},
-    model::Named,
+    model::{Model, Named},
     remote::{HandlerState, RemoteAction},
     values::{Reason, qualified},
 };
-use crate::protocols::prelude::*;
+use crate::{
+    base::order::Order as _,
+    engine::api::card::{Card, Tone},
+    protocols::prelude::*,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -52,6 +57,23 @@ pub(crate) struct Cache {
 impl Cache {
     pub(super) fn new(index: usize) -> Self {
         Self { index, slots: BTreeMap::new() }
+    }
+
+    /// Lists the entries that were filled last.
+    pub(super) fn card(&self, model: &Model) -> Card {
+        let (settings, mut filled) = (&model.caches[self.index].settings, Vec::new());
+        for slot in self.slots.values() {
+            if let Slot::Filled(fields, at) = slot {
+                filled.push((*at, fields));
+            }
+        }
+        filled.order_by_key(|(at, _)| *at);
+        let cells = filled[filled.len().saturating_sub(LISTED_MAX)..].iter().map(|(at, fields)| {
+            let expiry =
+                settings.ttl.map(|ttl| format!("(until {})", (*at + ttl).as_seconds_text(3)));
+            keyed_cell(settings.key, fields, ["", &expiry.unwrap_or_default()])
+        });
+        counted(Card::new(), filled.len(), "cached", Tone::Plain).strip("entries", cells.collect())
     }
 
     pub(super) fn on_request(&mut self, to: ReplyTo, request: CacheRequest, ctx: &mut Ctx<'_>) {

@@ -11,6 +11,7 @@
 //! levels it runs in a session (`sessions.rs`). The primary serves only while it holds the monitor's
 //! lease.
 
+mod card;
 mod changes;
 mod sessions;
 mod state;

@@ -14,12 +14,17 @@ pub(super) use webhooks::{EVENT_ID, webhook_id};
 
 use super::{
     Ctx, Step,
+    card::{self, LISTED_MAX, counted, work_cell},
     messages::{Invocation, Record, ReplyTo, Response, Timer},
     model::{ExternalModel, Model},
     settings::KeyScope,
     values::{Context, Reason, id_of, qualified},
 };
-use crate::{base::debug_text::debug_text, protocols::prelude::*};
+use crate::{
+    base::{debug_text::debug_text, text::plural::plural},
+    engine::api::card::{Card, Tone},
+    protocols::prelude::*,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -114,6 +119,22 @@ impl std::fmt::Debug for External {
 }
 
 impl External {
+    /// Lists the latest calls that had an effect.
+    pub(super) fn card(&self, context: &card::Context<'_>) -> Card {
+        let mut effects = Vec::new();
+        for (record, _) in context.records() {
+            if let super::Record::External(record) = record
+                && record.outcome == Outcome::Effect
+            {
+                effects.push(&record.call);
+            }
+        }
+        let latest = effects[effects.len().saturating_sub(LISTED_MAX)..].iter();
+        let cells = latest.map(|call| work_cell(call.operation, &call.context.fields));
+        let card = Card::new().badge(plural(effects.len(), "effect"), Tone::Plain);
+        counted(card, self.running.len(), "running", Tone::Active).strip("effects", cells.collect())
+    }
+
     pub(super) fn new(index: usize, model: &Model) -> Self {
         let api = &model.externals[index];
         let names = api.settings.operations.names().map(|name| qualified(api.name, name));

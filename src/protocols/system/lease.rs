@@ -9,12 +9,17 @@
 
 use super::{
     Ctx, Step,
+    card::{Context, LISTED_MAX},
     messages::{ReplyTo, Request, Response},
-    model::Named,
+    model::{Model, Named},
     remote::{HandlerState, RemoteAction},
     values::{Reason, TOKEN, qualified},
 };
-use crate::protocols::prelude::*;
+use crate::{
+    base::order::Order as _,
+    engine::api::card::{Card, CardCell},
+    protocols::prelude::*,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -56,6 +61,19 @@ impl LeaseService {
 
     pub(super) fn apply(&mut self, record: LeaseRecord) {
         self.leases.insert(record.key, record);
+    }
+
+    /// Lists the grants that end last.
+    pub(super) fn card(&self, model: &Model, context: &Context<'_>) -> Card {
+        let name = model.leases[self.index].settings.key;
+        let mut leases: Vec<&LeaseRecord> = self.leases.values().collect();
+        leases.order_by_key(|lease| lease.until);
+        let cells = leases[leases.len().saturating_sub(LISTED_MAX)..].iter().map(|lease| {
+            let (holder, until) = (context.name(lease.request.0), lease.until.as_seconds_text(3));
+            let text = format!("{holder} has token {} until {until}", lease.token);
+            CardCell::new(text).caption(format!("{name}={}", lease.key))
+        });
+        Card::new().strip("leases", cells.collect())
     }
 
     pub(super) fn on_request(&mut self, to: ReplyTo, request: LeaseRequest, ctx: &mut Ctx<'_>) {

@@ -17,6 +17,7 @@ pub(super) use jobs::QueueRecord;
 use super::{
     Ctx, Step,
     broker::Produce,
+    card::{self, LISTED_MAX, counted, keyed_cell},
     messages::{ReplyTo, Request, Response, Timer},
     model::{LONG_POLL, Named},
     settings::{JobOrder, QueueSettings},
@@ -25,6 +26,7 @@ use super::{
 use crate::{
     base::debug_text::debug_text,
     blocks::rpc::Backoff,
+    engine::api::card::{Card, Tone},
     protocols::prelude::*,
     vocabulary::system::{AwaitsRetry, Deferred, GivenUp, Merged},
 };
@@ -109,6 +111,33 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
+    /// Counts the jobs by their state, and lists the oldest.
+    pub(super) fn card(&self, context: &card::Context<'_>) -> Card {
+        let (mut waiting, mut held, mut cells) = (0, 0, Vec::new());
+        for (_, job) in self.jobs.iter() {
+            let (count, state, tone) = match job.state {
+                State::Ready => (&mut waiting, "ready".to_owned(), Tone::Plain),
+                State::Delayed(_) => (&mut waiting, "delayed".to_owned(), Tone::Muted),
+                State::Held { worker, .. } => {
+                    (&mut held, format!("held by {}", context.name(worker)), Tone::Active)
+                }
+                State::Taken => (&mut held, "acknowledged".to_owned(), Tone::Muted),
+            };
+            *count += 1;
+            if cells.len() < LISTED_MAX {
+                let note = match job.deliveries {
+                    0 => format!("({state})"),
+                    delivery => format!("({state}, delivery {delivery})"),
+                };
+                let name = format!("{}:", job.event.name);
+                let texts = [name.as_str(), note.as_str()];
+                cells.push(keyed_cell(*REQUEST, &job.event.context.fields, texts).tone(tone));
+            }
+        }
+        let card = counted(Card::new(), waiting, "waiting", Tone::Warning);
+        counted(card, held, "in flight", Tone::Active).strip("jobs", cells)
+    }
+
     pub(super) fn new(index: usize) -> Self {
         let (parked, connections) = (VecDeque::new(), Table::new());
         Self { index, jobs: Jobs::default(), parked, connections, is_probing: false }

@@ -17,7 +17,11 @@ use super::{
     messages::{Record, Request, Response, Timer},
     model::{self, Feed, FeedMode},
 };
-use crate::{blocks::replicated_log::Position, protocols::prelude::*};
+use crate::{
+    blocks::replicated_log::Position,
+    engine::api::card::{Card, Tone},
+    protocols::prelude::*,
+};
 use serde::Serialize;
 
 /// The pause after a failed poll of a database or a broker.
@@ -134,6 +138,14 @@ impl Relay {
             }
             (_, Response::Gap, _) => self.is_stopped = true,
             _ => ctx.set_timer(POLL_BACKOFF, Timer::Poll(0)),
+        }
+    }
+
+    pub(super) fn card(&self) -> Card {
+        match (self.is_stopped, self.is_publishing) {
+            (true, _) => Card::new().badge("stopped at a gap", Tone::Bad),
+            (false, true) => Card::new().badge("publishing", Tone::Active),
+            (false, false) => Card::new(),
         }
     }
 

@@ -11,6 +11,7 @@
 //! events are delivered again, and sagas are resumed from the database.
 
 mod actions;
+mod card;
 mod connections;
 mod dual_writes;
 mod events;

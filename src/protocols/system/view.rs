@@ -11,6 +11,7 @@
 use super::{
     Ctx, Step,
     broker::{Batch, Claim, Holding, Poll},
+    card::{LISTED_MAX, keyed_cell},
     client::Client,
     messages::{Record, ReplyTo, Request, Response, Timer},
     model::Model,
@@ -18,11 +19,12 @@ use super::{
     values::{Event, EventKind, Reason, Shared, qualified, to_json},
 };
 use crate::{
-    base::debug_text::debug_text,
+    base::{debug_text::debug_text, text::plural::plural},
     blocks::{
         replicated_log::Position,
         view_store::{OnSnapshot, ViewEvent, ViewSettings, ViewStore},
     },
+    engine::api::card::{Card, Tone},
     protocols::prelude::*,
     vocabulary::system::{Consumed, ViewDefined, ViewRow},
 };
@@ -246,6 +248,18 @@ impl View {
                 .map_or(Response::Refused(Reason::NotFound), |found| Response::Done(found.into())),
             ctx,
         );
+    }
+
+    /// Lists the last rows, with the first field of their query as the key.
+    pub(super) fn card(&self) -> Card {
+        let rows = self.store.rows(&self.settings);
+        let cells = rows[rows.len().saturating_sub(LISTED_MAX)..].iter().map(|(query, result)| {
+            let mut fields = query.clone();
+            fields.overlay(result);
+            keyed_cell(query.iter().next().map_or(self.name, |(key, _)| key), &fields, ["", ""])
+        });
+        let count = plural(rows.len(), "row");
+        Card::new().badge(&count, Tone::Plain).strip(&count, cells.collect())
     }
 
     /// Lists the result of each query.

@@ -105,6 +105,11 @@ debug_text!(GroupState {
 });
 
 impl GroupState {
+    /// Returns the sum of the committed offsets.
+    pub(super) fn consumed(&self) -> u32 {
+        self.0.iter().filter_map(|(_, offset)| *offset).sum()
+    }
+
     pub(super) fn is_expired(&self) -> bool {
         self.0.iter().all(|partition| *partition == (None, None))
     }

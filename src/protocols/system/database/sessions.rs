@@ -10,6 +10,7 @@
 //! Sessions and locks live only in the memory of one term's primary. A transaction that arrives as
 //! one request, from a program or a saga, has a session too, so that it respects the locks.
 
+mod card;
 mod commit;
 mod execution;
 

@@ -56,7 +56,7 @@ fn pause(policy: &rpc::Settings, failures: u16) -> Delay {
 /// A saga that this instance runs.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct RunningSaga {
-    row: SagaRow,
+    pub(super) row: SagaRow,
     /// The calls whose outcome is outstanding. Empty while the progress is being stored.
     calls: List<SagaCall>,
     /// The number of failed attempts of each of these calls that is being repeated, by its index.

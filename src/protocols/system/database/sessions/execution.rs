@@ -78,7 +78,7 @@ pub(super) enum JournalEntry {
 pub(super) struct Work {
     pub(super) journal: Vec<JournalEntry>,
     /// The changes of the keyed operations, for the transaction's own reads.
-    provisional: Vec<Change>,
+    pub(super) provisional: Vec<Change>,
     /// The `once_per` key that it has inserted.
     pub(super) once_key: Option<Key>,
     /// Whether an error has aborted it.
