@@ -26,6 +26,8 @@ mod hostile;
 mod playground;
 #[path = "browser/playground_page.rs"]
 mod playground_page;
+#[path = "browser/playground_story.rs"]
+mod playground_story;
 
 use driver::Browser;
 use serde_json::{Value, json};

@@ -17,12 +17,12 @@ const CHECKOUT: &str = "#scenario=system/checkout";
 const PANELS: [&str; 6] = ["overview", "state", "faults", "steps", "settings", "text"];
 const VIEWS: [&str; 3] = ["diagram", "charts", "cluster"];
 
-fn test(story: impl Fn(&Page<'_>)) {
+pub(crate) fn test(story: impl Fn(&Page<'_>)) {
     let _alone = alone();
     on_each_back_end(story);
 }
 
-fn outcome(page: &Page<'_>) -> String {
+pub(crate) fn outcome(page: &Page<'_>) -> String {
     page.string("$('#outcome').dataset.outcome")
 }
 
@@ -32,7 +32,7 @@ fn crash(page: &Page<'_>, node: &str) {
 }
 
 /// Opens a tab and waits for the requests of its panel.
-fn show(page: &Page<'_>, tab: &str) {
+pub(crate) fn show(page: &Page<'_>, tab: &str) {
     page.click(&format!("#tab-{tab}"));
     page.wait_for("!$('[aria-busy=true]')");
 }
@@ -204,7 +204,8 @@ fn the_link_and_the_downloaded_file_reproduce_the_run() {
         let (hash, link) = (page.hash(), page.shared_link());
         assert_ne!(hash, unedited);
         let (address, fragment) = link.split_at(link.find('#').expect("a fragment"));
-        let public = if page.is_static { page.address.as_str() } else { "" };
+        let public = if page.is_static { page.address.as_str() } else { "splitbrain play \"" };
+        let fragment = fragment.trim_end_matches('"');
         assert_eq!(address, public, "the server's address contains its token");
         page.wait_for("location.hash.includes('text=')");
         for fragment in [&page.string("location.hash"), fragment] {
@@ -244,7 +245,7 @@ fn the_link_and_the_downloaded_file_reproduce_the_run() {
             assert!(page.text("#notice-text").contains(error), "{error}");
         }
         page.click("#share");
-        page.enter("#pasted", fragment);
+        page.enter("#pasted", &link);
         assert_eq!(page.hash(), hash);
     });
 }

@@ -217,7 +217,7 @@ impl Page<'_> {
         self.press(TAB);
     }
 
-    /// Returns the link in the Share dialog.
+    /// Returns the link or the command in the Share dialog.
     pub(crate) fn shared_link(&self) -> String {
         self.click("#share");
         let link = self.string("$('#link').value");

@@ -4,6 +4,7 @@
 //!   cards       what the nodes' cards show
 //!   guards      the token, Host, Origin, and the limits of size and time
 //!   requests    every request of the page, compared with the command line
+//!   stories     stories, keys, the length of faults, links, and the cards of a `System`
 //! ```
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
@@ -11,6 +12,7 @@
 mod cards;
 mod guards;
 mod requests;
+mod stories;
 
 use serde_json::{Value, json};
 use std::{

@@ -1,0 +1,137 @@
+//! The playground's stories, searches and view of a `System`, in a real browser.
+//!
+//! ```text
+//!   a failing run ──▶ story ──▶ caption · cursor · nodes      a row ──click──▶ its key's waterfall
+//! ```
+
+use super::{
+    hostile::EVIL,
+    playground::{outcome, show, test},
+    playground_page::Page,
+};
+use serde_json::json;
+
+const BLOCKED: &str = "#scenario=two_phase_commit/coordinator_dies_in_the_window";
+const HAPPY: &str = "#scenario=two_phase_commit/happy_path";
+const LOST_DEPOSIT: &str = "#scenario=system/lost_deposit";
+
+fn involved(page: &Page<'_>) -> String {
+    page.string("$$('[data-involved]').map((node) => node.dataset.node).join(' ')")
+}
+
+#[test]
+fn a_failing_run_opens_on_its_story_and_plays_it() {
+    test(|page| {
+        page.open(BLOCKED);
+        assert_eq!(page.text("#caption-place"), "Story, step 1 of 4, at 0.193 s");
+        assert!(page.text("#caption-text").contains("voted yes on t15"));
+        assert!(page.string("$('#clock').value").starts_with("0.193"));
+        assert_eq!(involved(page), "p1 p2 p3");
+
+        page.click("#story-next");
+        assert_eq!((involved(page), page.status("c")), ("c".into(), "down".into()));
+        assert!(page.text("#story [aria-current]").contains("c crashed"));
+        page.press("[");
+        assert_eq!(page.status("c"), "up");
+        page.enter("#clock", "1");
+        assert!(page.text("#caption-text").contains("c crashed"), "the caption follows the cursor");
+
+        page.click("#story-play");
+        page.wait_for("$('#caption').dataset.kind === 'violation'");
+        assert_eq!(page.text("#story-play"), "Play story");
+        page.open(&format!("{BLOCKED}&v=1&t=1000000000"));
+        assert_eq!(page.string("$('#clock').value"), "1.0000", "a link's time comes first");
+        page.open(HAPPY);
+        assert_eq!(page.eval("$('#caption').hidden && $('#tab-waterfall').hidden"), true);
+    });
+}
+
+#[test]
+fn a_late_fault_lengthens_the_run_and_a_search_adds_random_faults() {
+    test(|page| {
+        page.open(HAPPY);
+        page.enter("#clock", "3.88");
+        page.click("[data-node=p1]");
+        page.click("#pause");
+        assert!(page.text("#notice-text").starts_with("run.for is now"));
+        page.enter("#clock", "5.8");
+        assert_eq!(page.status("p1"), "paused");
+        page.enter("#clock", "5.9");
+        assert_eq!(page.status("p1"), "up");
+
+        page.open(HAPPY);
+        page.click("#find");
+        assert!(page.text("#notice-text").contains("adds random faults"));
+        assert!(page.scenario().contains("chaos: (mode: Aimed)"));
+        assert_eq!(outcome(page), "violated");
+        assert!(page.text("#caption-place").starts_with("Story, step 1 of"));
+        let (hash, link) = (page.hash(), page.shared_link());
+        page.click("#undo");
+        assert!(!page.scenario().contains("chaos"));
+        page.open(&link[link.find('#').expect("a fragment")..]);
+        assert_eq!(page.hash(), hash);
+    });
+}
+
+#[test]
+fn a_lost_update_shows_in_the_tables_and_a_click_follows_its_row() {
+    test(|page| {
+        page.open(LOST_DEPOSIT);
+        page.eval(
+            "$$('#story button').find((it) => it.textContent.includes('balance = 322')).click()",
+        );
+        page.wait_for(
+            "$('#contents').textContent.includes('balance 319 (uncommitted, request 10)')",
+        );
+        assert!(page.text("#contents [data-owner=bank1]").contains("balance 322"));
+        assert!(page.text("#contents [data-owner=db1]").contains("accounts id=1"));
+
+        page.click("#contents [data-key='id=1']");
+        assert_eq!(page.text("#story h2"), "Following id=1");
+        page.wait_for("$('#waterfall-view .wide')?.textContent.includes('SET balance = 322')");
+        page.click("#waterfall-view .wide .step");
+        assert!(page.text("#caption-place").starts_with("id=1, step "));
+        page.click("#unfollow");
+        page.click("#story [data-key='account=1']");
+        assert!(page.text("#story ol").contains("ran SELECT balance"));
+    });
+}
+
+#[test]
+fn the_checkout_is_drawn_as_its_architecture() {
+    test(|page| {
+        page.open("#scenario=system/checkout");
+        for (width, axis) in [(1280, "x"), (400, "y")] {
+            page.browser.size(width, 800);
+            let flow = format!(
+                "['gateway', 'shop', 'orders_db', 'shop_relay', 'orders', 'order_status'].map((name) => \
+                 $(`[data-component=${{name}}]`).getBoundingClientRect().{axis})"
+            );
+            page.wait_for(&format!(
+                "{flow}.every((at, nth, all) => nth === 0 || all[nth - 1] + 40 < at)"
+            ));
+            let is_inside = "((node, box) => box.left <= node.left && node.right <= box.right && \
+                 box.top <= node.top && node.bottom <= box.bottom)(...['[data-node=orders_db3]', \
+                 '[data-component=orders_db]'].map((it) => $(it).getBoundingClientRect()))";
+            assert_eq!(page.eval(is_inside), true, "at {width} px");
+        }
+        page.enter("#clock", "2.5");
+        page.wait_for("$('#contents').textContent.includes('shop: lag')");
+    });
+}
+
+#[test]
+fn markup_in_a_value_stays_text_in_tables_stories_and_waterfalls() {
+    test(|page| {
+        page.open(LOST_DEPOSIT);
+        let field = format!("\"account\": Is(1), \"memo\": Is({})", json!(EVIL));
+        page.paste(&page.scenario().replace("\"account\": Is(1)", &field));
+        show(page, "overview");
+        page.click("#story-step-2");
+        page.wait_for("$('#contents').textContent.includes('<img')");
+        page.click("#caption-keys button");
+        page.wait_for("$('#waterfall-view .wide')?.textContent.includes('<img')");
+        assert_eq!(page.count("body script, [onerror], [onload], img"), 0);
+        assert_eq!(page.eval("typeof window.pwned"), "undefined");
+    });
+}
