@@ -9,6 +9,7 @@ import "./player.js";
 import "./actions.js";
 import "./charts.js";
 import "./cluster.js";
+import "./contents.js";
 import "./diagram.js";
 import "./editor.js";
 import "./faults.js";

@@ -76,7 +76,7 @@ function showCaption() {
   if (step && isAtStep) announce(`${seconds(step.at)}: ${step.text}`);
 }
 
-export function markNodes() {
+function markNodes() {
   const names = narration.involved().map((node) => player.trace?.name(node));
   for (const element of byId("cluster-view").querySelectorAll("[data-node]")) {
     element.toggleAttribute("data-involved", names.includes(element.getAttribute("data-node") ?? ""));

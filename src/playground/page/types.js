@@ -76,12 +76,13 @@
 /** @typedef {{key: string, steps: Step[], total: number, waterfall: string[] | null}} Followed Some of a key's `total` steps. */
 
 /** @typedef {[number, number]} Pair */
+/** @typedef {{name: string, kind: string, is_topic: boolean, is_storage: boolean, nodes: number[], corner: Pair}} Component */
 
 /**
  * @typedef {object} Architecture The diagram of a system's report, in its pixels.
  * @property {Pair} size
  * @property {Pair} box
- * @property {{name: string, kind: string, is_topic: boolean, is_storage: boolean, nodes: number[], corner: Pair}[]} components
+ * @property {Component[]} components
  * @property {{from: number, to: number, kind: string, title: string, points: Pair[]}[]} links
  */
 

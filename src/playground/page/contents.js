@@ -1,0 +1,64 @@
+// The contents of a system's components at the cursor, below its diagram: handlers, rows, locks and backlogs.
+//
+// Each strip of a card is a table. A cell's caption is a key, which a click follows.
+
+import { representatives } from "./architecture.js";
+import { cards } from "./cards.js";
+import { byId, fill, html } from "./dom.js";
+import { narration } from "./narration.js";
+import { player } from "./player.js";
+import { keyButton } from "./story.js";
+
+/** @import { Cell, Strip } from "./card.js" */
+/** @import { Trace } from "./trace.js" */
+
+/** The number of settled rows in a table of a node that is not selected. */
+const ROWS_MAX = 4;
+const LEGEND = { call: "call", transaction: "transaction", feed: "outbox, change stream or publish", subscription: "subscription", webhook: "webhook" };
+
+const legend = html("p", { id: "connections" }), tables = html("div", { id: "contents" });
+
+/** @param {Cell} cell */
+const row = ({ caption, text, tone, is_tentative: isTentative }) => html(
+  "li",
+  { class: `tone-${tone} ${isTentative ? "tentative" : ""}` },
+  caption && keyButton(caption),
+  html("span", {}, text),
+);
+
+/**
+ * @param {Trace} trace
+ * @param {number} node
+ * @param {Strip} strip
+ * @param {boolean} isSelected
+ */
+function table(trace, node, { label, cells }, isSelected) {
+  const name = trace.name(node), isDown = trace.active("down", player.cursor.time).some((span) => span.node === node);
+  const older = isSelected ? [] : cells.filter(({ tone }) => tone === "plain").slice(0, -ROWS_MAX);
+  return html(
+    "section",
+    { "data-owner": name },
+    html("h3", {}, html("b", {}, name), isDown && " (crashed)", ` ${label}`),
+    html("ul", {}, older.length > 0 && html("li", { class: "quiet" }, "…"), ...cells.filter((cell) => !older.includes(cell)).map(row)),
+  );
+}
+
+function render() {
+  const { trace, selection } = player, architecture = trace?.run.architecture;
+  legend.hidden = tables.hidden = !architecture;
+  if (!trace || !architecture) return;
+  const selected = selection?.kind === "node" ? selection.node : -1, told = narration.steps.flatMap(({ nodes }) => nodes);
+  const rank = (/** @type {number} */ node) => (node === selected ? 0 : told.includes(node) ? 1 : 2);
+  const nodes = [...new Set(architecture.components.flatMap(representatives))].sort((a, b) => rank(a) - rank(b));
+  const strips = (/** @type {number} */ node) => cards.current[node]?.strips.filter(({ cells }) => cells.length > 0) ?? [];
+  fill(tables, ...nodes.flatMap((node) => strips(node).map((strip) => table(trace, node, strip, node === selected))));
+}
+
+byId("cluster-view").append(legend, tables);
+player.loaded.listen(() => {
+  const links = player.trace?.run.architecture?.links ?? [], used = Object.entries(LEGEND).filter(([kind]) => links.some((link) => link.kind === kind));
+  fill(legend, ...used.map(([kind, text]) => html("span", { class: `connection ${kind}` }, text)));
+});
+cards.changed.listen(render);
+player.selected.listen(render);
+narration.loaded.listen(render);
