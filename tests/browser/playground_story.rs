@@ -86,6 +86,9 @@ fn a_lost_update_shows_in_the_tables_and_a_click_follows_its_row() {
         assert!(page.text("#contents [data-owner=bank1]").contains("balance 322"));
         assert!(page.text("#contents [data-owner=db1]").contains("accounts id=1"));
 
+        let playhead = page.eval("parseFloat($('#playhead').style.left)");
+        assert!(playhead.as_f64() > Some(50.0), "the timeline omits the idle end: {playhead}");
+
         page.click("#contents [data-key='id=1']");
         assert_eq!(page.text("#story h2"), "Following id=1");
         page.wait_for("$('#waterfall-view .wide')?.textContent.includes('SET balance = 322')");

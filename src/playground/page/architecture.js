@@ -146,13 +146,14 @@ function layOut(trace, area) {
   return { boxes, size: { width: xs.length, height: ys.length }, backdrop };
 }
 
-/** Writes the most urgent figure of each component: a topic's lag, or a badge of its nodes. */
+/** Writes the most urgent figure of each component: a warning, or else the sum of its gauges, or else a badge. */
 function showSummaries() {
   for (const { component, element, letters } of summaries) {
     const own = representatives(component).flatMap((node) => cards.current[node] ?? []);
-    const figures = own.flatMap(({ badges, strips }) => (component.is_topic ? strips.find(({ label }) => label === component.name)?.cells ?? [] : badges.slice(0, 1)));
+    const figures = own.flatMap(({ badges, strips }) => (component.is_topic ? strips.find(({ label }) => label === component.name)?.cells ?? [] : badges));
     const urgent = figures.find(({ tone }) => tone === "warning" || tone === "bad");
-    const text = urgent?.text ?? (component.is_topic ? figures[0]?.text ?? "" : figures.map((figure) => figure.text).join(", "));
+    const gauges = own.flatMap(({ gauge }) => gauge ?? []), total = gauges.reduce((sum, { value }) => sum + value, 0);
+    const text = urgent?.text ?? (total > 0 ? `${total} ${gauges[0].label}` : figures[0]?.text ?? "");
     element.textContent = player.trace?.viewer.clip(text, letters) ?? "";
     element.classList.toggle("urgent", Boolean(urgent));
   }

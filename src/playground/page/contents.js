@@ -4,7 +4,7 @@
 
 import { representatives } from "./architecture.js";
 import { cards } from "./cards.js";
-import { byId, fill, html } from "./dom.js";
+import { byId, fill, html, plural } from "./dom.js";
 import { narration } from "./narration.js";
 import { player } from "./player.js";
 import { keyButton } from "./story.js";
@@ -14,9 +14,10 @@ import { keyButton } from "./story.js";
 
 /** The number of settled rows in a table of a node that is not selected. */
 const ROWS_MAX = 4;
+const NAMES_MAX = 3;
 const LEGEND = { call: "call", transaction: "transaction", feed: "outbox, change stream or publish", subscription: "subscription", webhook: "webhook" };
 
-const legend = html("p", { id: "connections" }), tables = html("div", { id: "contents" });
+const legend = html("p", { id: "connections" }), partitions = html("p", { id: "partitions" }), tables = html("div", { id: "contents" });
 
 /** @param {Cell} cell */
 const row = ({ caption, text, tone, is_tentative: isTentative }) => html(
@@ -54,7 +55,28 @@ function render() {
   fill(tables, ...nodes.flatMap((node) => strips(node).map((strip) => table(trace, node, strip, node === selected))));
 }
 
-byId("cluster-view").append(legend, tables);
+/** Names the smaller side of each partition, and marks its nodes. */
+function showPartitions() {
+  const { trace, cursor } = player;
+  if (!trace?.run.architecture) return;
+  const list = (/** @type {number[]} */ side) => (side.length > NAMES_MAX ? plural(side.length, "node") : side.map((node) => trace.name(node)).join(", "));
+  const marked = new Set(), sentences = new Set();
+  for (const { about } of trace.active("cuts", cursor.time)) {
+    const links = trace.run.faults.find(({ id }) => id === about)?.links ?? [];
+    if (links.length === 0) continue;
+    const [first, second] = links[0];
+    const from = links.filter(([, to]) => to === second).map(([node]) => node), to = links.filter(([node]) => node === first).map(([, node]) => node);
+    const [few, many] = from.length <= to.length ? [from, to] : [to, from], isMutual = links.some(([a, b]) => a === second && b === first);
+    few.forEach((node) => marked.add(trace.name(node)));
+    sentences.add(isMutual ? `${list(few)} cut off from ${list(many)}` : `no messages from ${list(from)} to ${list(to)}`);
+  }
+  partitions.textContent = [...sentences].map((sentence) => `≠ ${sentence}`).join(" · ");
+  for (const node of byId("cluster-view").querySelectorAll("[data-node]")) node.toggleAttribute("data-cut", marked.has(node.getAttribute("data-node")));
+}
+
+byId("cluster-view").append(partitions, legend, tables);
+player.moved.listen(showPartitions);
+new MutationObserver(showPartitions).observe(byId("cluster", SVGSVGElement), { childList: true });
 player.loaded.listen(() => {
   const links = player.trace?.run.architecture?.links ?? [], used = Object.entries(LEGEND).filter(([kind]) => links.some((link) => link.kind === kind));
   fill(legend, ...used.map(([kind, text]) => html("span", { class: `connection ${kind}` }, text)));

@@ -34,7 +34,7 @@ function showList() {
   const { steps, followed } = narration, failure = session.run?.failure;
   const items = steps.map((step, index) => html(
     "li",
-    { class: step.kind },
+    { "data-kind": step.kind },
     button(
       { id: `story-step-${index + 1}`, click: () => narration.go(index) },
       html("span", { class: "number" }, String(index + 1)),

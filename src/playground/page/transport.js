@@ -26,6 +26,12 @@ function describe({ viewer, events }, event) {
   return [viewer.wayOf(event), isMessage && name, viewer.isLoss(event) ? text.replace(/^(.*?) {2}(lost: .*)$/, "$2: $1") : text].filter(Boolean).join(" ");
 }
 
+/**
+ * Returns the time at the timeline's right edge. The overview leaves out an idle end of the run.
+ * @param {Trace} trace
+ */
+const spanOf = ({ run }) => Math.max(1, run.page.overview.until);
+
 function showCursor() {
   const { trace, cursor, playing } = player;
   if (!trace) return;
@@ -33,8 +39,8 @@ function showCursor() {
   byId("play").textContent = playing ? "Pause" : "Play";
   clock.value = truncated(cursor.time, 4);
   assign(byId("event"), { title: event, "data-event": trace.number(cursor.event) }).textContent = event;
-  byId("playhead").style.left = `${(100 * cursor.time) / trace.end}%`;
-  scrub.valueAsNumber = (Number(scrub.max) * cursor.time) / trace.end;
+  byId("playhead").style.left = `${Math.min(100, (100 * cursor.time) / spanOf(trace))}%`;
+  scrub.valueAsNumber = (Number(scrub.max) * cursor.time) / spanOf(trace);
   scrub.setAttribute("aria-valuetext", time);
   if (!playing) announce(`${time}: ${event}`);
 }
@@ -46,7 +52,7 @@ export function paintTimeline() {
 
 function showTrace() {
   if (!player.trace) return;
-  const { events, run, end } = player.trace, { total } = run.page.about;
+  const { events, run } = player.trace, end = spanOf(player.trace), { total } = run.page.about;
   byId("tail").hidden = run.faults_until >= end;
   byId("tail").style.left = `${(100 * run.faults_until) / end}%`;
   byId("window").hidden = events.n === total;
@@ -70,7 +76,7 @@ clock.addEventListener("change", () => {
   else notify(`"${clock.value.slice(0, 40)}" is not a time. Write seconds, such as 0.5, or add a unit, such as 500ms.`, "error");
   player.seek(number ? Math.round(Number(number) * NANOSECONDS_PER_UNIT[unit]) : player.cursor.time);
 });
-scrub.addEventListener("input", () => player.seek(Math.round(((player.trace?.end ?? 0) * scrub.valueAsNumber) / Number(scrub.max))));
+scrub.addEventListener("input", () => player.seek(Math.round(((player.trace ? spanOf(player.trace) : 0) * scrub.valueAsNumber) / Number(scrub.max))));
 speed.addEventListener("change", () => {
   player.speed = speed.value === "real" ? "real" : Number(speed.value);
 });

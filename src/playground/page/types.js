@@ -49,6 +49,7 @@
  * @property {{end: number, total: number, nodes: number}} about
  * @property {{name: string, role: string}[]} ends The nodes, then the clients.
  * @property {Record<"doubts" | "locks" | "down" | "paused" | "cuts", Span[]> & {rules: {id: string, events: number[]}[]}} background
+ * @property {{until: number}} overview
  * @property {object[]} charts
  */
 

@@ -8,7 +8,11 @@
 //!
 //! A cell's caption is a key, written as `--follow` takes it, so that the playground can follow it.
 
-use super::{System, model::Model, values::REQUEST};
+use super::{
+    System,
+    model::Model,
+    values::{REQUEST, ROWS},
+};
 use crate::{
     blocks::replicated_log::Replica,
     engine::api::card::{Card, CardCell, CardContext, Tone},
@@ -49,8 +53,8 @@ pub(super) fn replica_card<E: Clone + PartialEq + 'static>(
 
 /// Returns a cell with the field `key` as its caption, and the other fields between two texts.
 pub(super) fn keyed_cell(key: Symbol, fields: &Fields, [before, after]: [&str; 2]) -> CardCell {
-    let others: Fields =
-        fields.iter().filter(|(name, _)| *name != key && *name != *REQUEST).collect();
+    let hidden = [key, *REQUEST, *ROWS];
+    let others: Fields = fields.iter().filter(|(name, _)| !hidden.contains(name)).collect();
     let cell = CardCell::new(format!("{before} {others} {after}").trim());
     match fields.get(key) {
         Some(value) => cell.caption(format!("{key}={value}")),

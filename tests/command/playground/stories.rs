@@ -178,6 +178,22 @@ fn the_cards_of_a_lost_update_show_the_row_its_lock_and_both_handlers() {
 }
 
 #[test]
+fn an_outbox_fills_and_drains() {
+    let server = Server::start(&[]);
+    let text = server.open("system/dual_write_repaired");
+    let run = server.run(&text);
+    let components = array(&run["architecture"]["components"]);
+    let database = components.iter().find(|it| it["kind"] == "database").unwrap();
+    let node = first_node(&run, &string(&database["name"]));
+    let has_backlog = |event: u64| {
+        let cards = server.call(json!({ "type": "cards", "text": text, "event": event }));
+        cards["cards"][node]["badges"].to_string().contains("in outbox")
+    };
+    assert!((10..400).step_by(10).any(has_backlog));
+    assert!(!has_backlog(run["page"]["about"]["total"].as_u64().unwrap()));
+}
+
+#[test]
 fn the_other_components_show_their_contents() {
     let server = Server::start(&[]);
     for (name, component, expected) in [

@@ -10,7 +10,7 @@
 use super::{
     super::{
         card::{Context, LISTED_MAX, counted, keyed_cell, replica_card},
-        model::Model,
+        model::{FeedMode, Model},
         values::REQUEST,
     },
     Database,
@@ -104,6 +104,27 @@ impl Tables {
 }
 
 impl Database {
+    /// Counts the events that no polling relay has marked as published.
+    fn outbox_length(&self, model: &Model) -> usize {
+        let mut unpublished = Vec::<(u16, u32)>::new();
+        for (position, entry) in self.data.replica.log().after(0) {
+            for change in &entry.changes {
+                match *change {
+                    Change::Feed(feed, _)
+                        if matches!(model.feeds[usize::from(feed)].mode, FeedMode::Polling(_)) =>
+                    {
+                        unpublished.push((feed, position.index));
+                    }
+                    Change::Published(feed, upto) => {
+                        unpublished.retain(|&(own, index)| own != feed || upto < index);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        unpublished.len()
+    }
+
     pub(in super::super) fn card(&self, model: &Model, context: &Context<'_>) -> Card {
         let (replica, schema) = (&self.data.replica, model.schemas[self.index].as_deref());
         let (mut tables, mut uncommitted) = (Tables::seeded(self.index, model), Vec::new());
@@ -121,6 +142,7 @@ impl Database {
             }
         }
         let mut card = replica_card(replica, ["primary", "standby"]);
+        card = counted(card, self.outbox_length(model), "in outbox", Tone::Warning);
         if let Some(sessions) = &self.sessions {
             uncommitted.extend(sessions.uncommitted(model, schema));
             card = counted(card, sessions.waiting_count(), "blocked", Tone::Warning);
@@ -129,7 +151,9 @@ impl Database {
             plural(tables.rows.values().map(BTreeMap::len).sum::<usize>(), "row"),
             Tone::Plain,
         );
-        for (table, rows) in tables.rows.iter() {
+        let mut by_name: Vec<_> = tables.rows.iter().collect();
+        by_name.order_by_key(|(table, _)| table.as_str());
+        for (table, rows) in by_name {
             let mut latest: Vec<&(usize, RowWrite)> = rows.values().collect();
             latest.order_by_key(|(order, _)| *order);
             let latest = &latest[latest.len().saturating_sub(LISTED_MAX)..];

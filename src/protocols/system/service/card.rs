@@ -7,7 +7,7 @@
 use super::{
     super::{
         card::{LISTED_MAX, counted, work_cell},
-        model::Model,
+        model::{Model, ServiceModel},
     },
     Service,
     actions::{Phase, Task},
@@ -16,7 +16,7 @@ use crate::engine::api::card::{Card, Tone};
 
 impl Service {
     pub(in super::super) fn card(&self, model: &Model) -> Card {
-        let handlers = &model.services[self.index].handlers;
+        let ServiceModel { handlers, settings, .. } = &model.services[self.index];
         let task = |task: &Task| {
             let tone = if task.phase == Phase::Actions { Tone::Plain } else { Tone::Bad };
             work_cell(handlers[task.handler].name, &task.context.fields).tone(tone)
@@ -30,8 +30,8 @@ impl Service {
             card = card.role("stopping", Tone::Warning);
         }
         card = counted(card, self.queue.len(), "queued", Tone::Warning);
-        card = counted(card, self.tasks.len() + self.sagas.len(), "running", Tone::Active);
-        card.strip("handlers", self.tasks.values().take(LISTED_MAX).map(task).collect())
+        card.gauge("running", self.tasks.len() as u64, settings.workers.into(), Tone::Active)
+            .strip("handlers", self.tasks.values().take(LISTED_MAX).map(task).collect())
             .strip("sagas", sagas.collect())
     }
 }
