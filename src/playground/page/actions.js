@@ -12,6 +12,9 @@ import { term } from "./terms.js";
 
 const DURATIONS = ["10ms", "100ms", "500ms", "1s", "2s", "5s", "forever"];
 
+const HINT = "Click a node to crash or pause it, a link to partition it, or a message to drop it.";
+const SYSTEM_HINT = "Click a node to crash, pause or partition it, a message to drop it, or a key to follow it.";
+
 const duration = html("select", { id: "duration" }, ...DURATIONS.map((value) => html("option", { selected: value === "2s" }, value)));
 
 /** Returns the next whole microsecond, because a fault precedes the events of its own instant. */
@@ -104,7 +107,7 @@ function render() {
   if (selection?.kind === "node") fill(bar, ...nodeActions(trace, selection.node));
   else if (selection?.kind === "link") fill(bar, ...linkActions(trace, selection));
   else if (selection?.kind === "message") fill(bar, ...messageActions(trace, selection.message));
-  else fill(bar, html("span", { class: "quiet" }, "Click a node to crash or pause it, a link to partition it, or a message to drop it."));
+  else fill(bar, html("span", { class: "quiet" }, trace.run.architecture ? SYSTEM_HINT : HINT));
   if (hadFocus && !bar.contains(document.activeElement)) byId("play").focus({ preventScroll: true });
 }
 

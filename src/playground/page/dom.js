@@ -76,6 +76,16 @@ export function fill(parent, ...children) {
 }
 
 /**
+ * Scrolls a panel, but never the page, until an element in it is visible.
+ * @param {Element} panel
+ * @param {Element | null} element
+ */
+export function reveal(panel, element) {
+  const outer = panel.getBoundingClientRect(), inner = element?.getBoundingClientRect();
+  if (inner?.height) panel.scrollTop += Math.min(inner.top - outer.top, Math.max(0, inner.bottom - outer.bottom));
+}
+
+/**
  * Returns a description with its `backticked` parts as code elements.
  * @param {string} text
  */

@@ -1,7 +1,7 @@
 // Shows the narration: a caption above the view, the list of steps, and a mark on the nodes involved.
 
 import { announce } from "./activity.js";
-import { assign, button, byId, fill, html, plural, seconds } from "./dom.js";
+import { assign, button, byId, fill, html, plural, reveal, seconds } from "./dom.js";
 import { narration } from "./narration.js";
 import { player } from "./player.js";
 import { session } from "./session.js";
@@ -21,13 +21,13 @@ const sentence = ({ kind, text }) => `${MARKS[kind] ?? ""}${text}`;
  * Returns a button that follows a key. It responds to the press, because playback may replace it.
  * @param {string} key
  */
-export function keyButton(key, label = key) {
+export function keyButton(key) {
   const follow = () => narration.follow(key);
   return button({
     class: "key", "data-key": key, title: `Follow ${key}`, "aria-pressed": String(narration.followed?.key === key),
     pointerdown: (/** @type {PointerEvent} */ event) => event.pointerType === "mouse" && event.button === 0 && follow(),
     click: (/** @type {PointerEvent} */ event) => event.pointerType !== "mouse" && follow(),
-  }, label);
+  }, key);
 }
 
 function showList() {
@@ -73,7 +73,9 @@ function showCaption() {
   byId("story-back").ariaDisabled = String(index < (isAtStep ? 1 : 0));
   byId("story-next").ariaDisabled = String(index === steps.length - 1);
   storyList.querySelectorAll("li").forEach((item, nth) => assign(item, { "aria-current": nth === index && "step" }));
-  if (step && isAtStep) announce(`${seconds(step.at)}: ${step.text}`);
+  if (!step || !isAtStep) return;
+  announce(`${seconds(step.at)}: ${step.text}`);
+  reveal(byId("overview"), storyList.querySelector("[aria-current]"));
 }
 
 function markNodes() {

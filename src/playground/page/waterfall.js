@@ -2,7 +2,7 @@
 // the slowest request. It is requested only while its tab is open.
 
 import { messageOf } from "./activity.js";
-import { byId, fill, html } from "./dom.js";
+import { byId, fill, html, reveal } from "./dom.js";
 import { narration } from "./narration.js";
 import { player } from "./player.js";
 import { backend, session, subjectOf } from "./session.js";
@@ -38,6 +38,7 @@ async function render() {
 
 function markStep() {
   for (const badge of panel.querySelectorAll(".step")) badge.classList.toggle("current", Number(badge.textContent) === narration.index + 1);
+  if (narration.isAtStep) panel.querySelectorAll(".row:has(.current)").forEach((row) => reveal(panel, row));
 }
 
 const invalidate = definePanel("waterfall-view", render);
