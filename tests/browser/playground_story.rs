@@ -120,6 +120,8 @@ fn the_checkout_is_drawn_as_its_architecture() {
         }
         page.enter("#clock", "2.5");
         page.wait_for("$('#contents').textContent.includes('shop: lag')");
+        assert!(page.text("#partitions").contains("shop1, orders_db1 cut off from 14 nodes"));
+        assert!(page.text("#partitions").contains("no messages from psp1 to"));
     });
 }
 

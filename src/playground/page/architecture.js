@@ -21,8 +21,6 @@ const LETTER_WIDTH = 6.7, SMALL_LETTER_WIDTH = 5.7;
 /** The room for a role beside a node's name. */
 const ROLE_WIDTH = 56;
 const FRAME_WIDTH = { min: 84, max: 170 };
-/** With more nodes, messages are drawn as dots. */
-const LABELLED_NODES_MAX = 8;
 
 /** @type {{component: Component, element: SVGTextElement, letters: number}[]} */
 let summaries = [];
@@ -114,7 +112,7 @@ function drawFrame({ viewer }, component, { x, y, width, height }) {
  */
 function layOut(trace, area) {
   const { architecture } = trace.run, isNarrow = area.width < NARROW_WIDTH, view = byId("cluster-view");
-  view.dataset.layout = architecture ? (isNarrow ? "system narrow" : "system") + (trace.nodes > LABELLED_NODES_MAX ? " large" : "") : "";
+  view.dataset.layout = architecture ? (isNarrow ? "system narrow" : "system") : "";
   summaries = [];
   if (!architecture) return null;
   const { components, links, box, size } = architecture, members = membersOf(trace, architecture), [across, down] = isNarrow ? [1, 0] : [0, 1];

@@ -3,6 +3,7 @@
 // Each strip of a card is a table. A cell's caption is a key, which a click follows.
 
 import { representatives } from "./architecture.js";
+import { roleOf } from "./card.js";
 import { cards } from "./cards.js";
 import { byId, fill, html, plural } from "./dom.js";
 import { narration } from "./narration.js";
@@ -14,6 +15,8 @@ import { keyButton } from "./story.js";
 
 /** The number of settled rows in a table of a node that is not selected. */
 const ROWS_MAX = 4;
+/** In a system of at most this many nodes, standbys and followers show their tables too. */
+const SMALL_NODES_MAX = 8;
 const NAMES_MAX = 3;
 const LEGEND = { call: "call", transaction: "transaction", feed: "outbox, change stream or publish", subscription: "subscription", webhook: "webhook" };
 
@@ -36,10 +39,11 @@ const row = ({ caption, text, tone, is_tentative: isTentative }) => html(
 function table(trace, node, { label, cells }, isSelected) {
   const name = trace.name(node), isDown = trace.active("down", player.cursor.time).some((span) => span.node === node);
   const older = isSelected ? [] : cells.filter(({ tone }) => tone === "plain").slice(0, -ROWS_MAX);
+  const role = roleOf({ name, role: "", status: isDown ? "down" : "up" }, cards.current[node]);
   return html(
     "section",
     { "data-owner": name },
-    html("h3", {}, html("b", {}, name), isDown && " (crashed)", ` ${label}`),
+    html("h3", {}, html("b", {}, name), role && ` (${role.text})`, ` ${label}`),
     html("ul", {}, older.length > 0 && html("li", { class: "quiet" }, "…"), ...cells.filter((cell) => !older.includes(cell)).map(row)),
   );
 }
@@ -50,7 +54,8 @@ function render() {
   if (!trace || !architecture) return;
   const selected = selection?.kind === "node" ? selection.node : -1, told = narration.steps.flatMap(({ nodes }) => nodes);
   const rank = (/** @type {number} */ node) => (node === selected ? 0 : told.includes(node) ? 1 : 2);
-  const nodes = [...new Set(architecture.components.flatMap(representatives))].sort((a, b) => rank(a) - rank(b));
+  const shown = architecture.components.flatMap((component) => (trace.nodes <= SMALL_NODES_MAX ? component.nodes : representatives(component)));
+  const nodes = [...new Set(shown)].sort((a, b) => rank(a) - rank(b));
   const strips = (/** @type {number} */ node) => cards.current[node]?.strips.filter(({ cells }) => cells.length > 0) ?? [];
   fill(tables, ...nodes.flatMap((node) => strips(node).map((strip) => table(trace, node, strip, node === selected))));
 }

@@ -38,7 +38,7 @@ function showList() {
     button(
       { id: `story-step-${index + 1}`, click: () => narration.go(index) },
       html("span", { class: "number" }, String(index + 1)),
-      html("span", { class: "at" }, seconds(step.at)),
+      html("span", { class: "at" }, step.kind !== "violation" && seconds(step.at)),
       html("span", { class: "says" }, sentence(step)),
     ),
   ));
@@ -64,9 +64,10 @@ function showCaption() {
   if (state === shown) return;
   shown = state;
   const subject = followed?.key ?? "Story";
+  const time = step && step.kind !== "violation" ? `, at ${seconds(step.at)}` : "";
   byId("caption").dataset.kind = step?.kind ?? "";
   byId("caption").classList.toggle("past", !isAtStep);
-  byId("caption-place").textContent = step ? `${subject}, step ${index + 1} of ${steps.length}, at ${seconds(step.at)}` : `${subject}, ${plural(steps.length, "step")}`;
+  byId("caption-place").textContent = step ? `${subject}, step ${index + 1} of ${steps.length}${time}` : `${subject}, ${plural(steps.length, "step")}`;
   byId("caption-text").textContent = byId("caption-text").title = step ? sentence(step) : `It begins at ${seconds(steps[0]?.at ?? 0)}.`;
   fill(byId("caption-keys"), step && step.request !== null && session.run?.architecture && keyButton(`request=${step.request}`));
   byId("story-play").textContent = playing ? "Stop" : "Play story";
