@@ -28,6 +28,8 @@ mod playground;
 mod playground_exercises;
 #[path = "browser/playground_page.rs"]
 mod playground_page;
+#[path = "browser/playground_story.rs"]
+mod playground_story;
 #[path = "browser/playground_typing.rs"]
 mod playground_typing;
 

@@ -1,6 +1,6 @@
 // The bar that injects a fault into the selected node, link or message at the current time.
 
-import { perform } from "./activity.js";
+import { notify, perform } from "./activity.js";
 import { button, byId, fill, html, seconds } from "./dom.js";
 import { player } from "./player.js";
 import { session } from "./session.js";
@@ -11,6 +11,9 @@ import { term } from "./terms.js";
 /** @import { Action } from "./types.js" */
 
 const DURATIONS = ["10ms", "100ms", "500ms", "1s", "2s", "5s", "forever"];
+
+const HINT = "Click a node to crash or pause it, a link to partition it, or a message to drop it.";
+const SYSTEM_HINT = "Click a node to crash, pause or partition it, a message to drop it, or a key to follow it.";
 
 const duration = html("select", { id: "duration" }, ...DURATIONS.map((value) => html("option", { selected: value === "2s" }, value)));
 
@@ -24,8 +27,9 @@ const isTooLate = (trace) => faultTime() >= trace.run.faults_until;
 function inject(action) {
   const at = faultTime(), timed = { ...action, at, duration: duration.value };
   perform("Simulating", async (task) => {
-    await session.edit([timed], task);
+    const [note] = await session.edit([timed], task);
     player.seek(at);
+    if (note) notify(note);
   });
 }
 
@@ -103,7 +107,7 @@ function render() {
   if (selection?.kind === "node") fill(bar, ...nodeActions(trace, selection.node));
   else if (selection?.kind === "link") fill(bar, ...linkActions(trace, selection));
   else if (selection?.kind === "message") fill(bar, ...messageActions(trace, selection.message));
-  else fill(bar, html("span", { class: "quiet" }, "Click a node to crash or pause it, a link to partition it, or a message to drop it."));
+  else fill(bar, html("span", { class: "quiet" }, trace.run.architecture ? SYSTEM_HINT : HINT));
   if (hadFocus && !bar.contains(document.activeElement)) byId("play").focus({ preventScroll: true });
 }
 

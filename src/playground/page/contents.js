@@ -1,0 +1,91 @@
+// The contents of a system's components at the cursor, below its diagram: handlers, rows, locks and backlogs.
+//
+// Each strip of a card is a table. A cell's caption is a key, which a click follows.
+
+import { representatives } from "./architecture.js";
+import { roleOf } from "./card.js";
+import { cards } from "./cards.js";
+import { byId, fill, html, plural } from "./dom.js";
+import { narration } from "./narration.js";
+import { player } from "./player.js";
+import { keyButton } from "./story.js";
+
+/** @import { Cell, Strip } from "./card.js" */
+/** @import { Trace } from "./trace.js" */
+
+/** The number of settled rows in a table of a node that is not selected. */
+const ROWS_MAX = 4;
+/** In a system of at most this many nodes, standbys and followers show their tables too. */
+const SMALL_NODES_MAX = 8;
+const NAMES_MAX = 3;
+const LEGEND = { call: "call", transaction: "transaction", feed: "outbox, change stream or publish", subscription: "subscription", webhook: "webhook" };
+
+const legend = html("p", { id: "connections" }), partitions = html("p", { id: "partitions" }), tables = html("div", { id: "contents" });
+
+/** @param {Cell} cell */
+const row = ({ caption, text, tone, is_tentative: isTentative }) => html(
+  "li",
+  { class: `tone-${tone} ${isTentative ? "tentative" : ""}` },
+  caption && keyButton(caption),
+  html("span", {}, text),
+);
+
+/**
+ * @param {Trace} trace
+ * @param {number} node
+ * @param {Strip} strip
+ * @param {boolean} isSelected
+ */
+function table(trace, node, { label, cells }, isSelected) {
+  const name = trace.name(node), isDown = trace.active("down", player.cursor.time).some((span) => span.node === node);
+  const older = isSelected ? [] : cells.filter(({ tone }) => tone === "plain").slice(0, -ROWS_MAX);
+  const role = roleOf({ name, role: "", status: isDown ? "down" : "up" }, cards.current[node]);
+  return html(
+    "section",
+    { "data-owner": name },
+    html("h3", {}, html("b", {}, name), role && ` (${role.text})`, ` ${label}`),
+    html("ul", {}, older.length > 0 && html("li", { class: "quiet" }, "…"), ...cells.filter((cell) => !older.includes(cell)).map(row)),
+  );
+}
+
+function render() {
+  const { trace, selection } = player, architecture = trace?.run.architecture;
+  legend.hidden = tables.hidden = !architecture;
+  if (!trace || !architecture) return;
+  const selected = selection?.kind === "node" ? selection.node : -1, told = narration.steps.flatMap(({ nodes }) => nodes);
+  const rank = (/** @type {number} */ node) => (node === selected ? 0 : told.includes(node) ? 1 : 2);
+  const shown = architecture.components.flatMap((component) => (trace.nodes <= SMALL_NODES_MAX ? component.nodes : representatives(component)));
+  const nodes = [...new Set(shown)].sort((a, b) => rank(a) - rank(b));
+  const strips = (/** @type {number} */ node) => cards.current[node]?.strips.filter(({ cells }) => cells.length > 0) ?? [];
+  fill(tables, ...nodes.flatMap((node) => strips(node).map((strip) => table(trace, node, strip, node === selected))));
+}
+
+/** Names the smaller side of each partition, and marks its nodes. */
+function showPartitions() {
+  const { trace, cursor } = player;
+  if (!trace?.run.architecture) return;
+  const list = (/** @type {number[]} */ side) => (side.length > NAMES_MAX ? plural(side.length, "node") : side.map((node) => trace.name(node)).join(", "));
+  const marked = new Set(), sentences = new Set();
+  for (const { about } of trace.active("cuts", cursor.time)) {
+    const links = trace.run.faults.find(({ id }) => id === about)?.links ?? [];
+    if (links.length === 0) continue;
+    const [first, second] = links[0];
+    const from = links.filter(([, to]) => to === second).map(([node]) => node), to = links.filter(([node]) => node === first).map(([, node]) => node);
+    const [few, many] = from.length <= to.length ? [from, to] : [to, from], isMutual = links.some(([a, b]) => a === second && b === first);
+    few.forEach((node) => marked.add(trace.name(node)));
+    sentences.add(isMutual ? `${list(few)} cut off from ${list(many)}` : `no messages from ${list(from)} to ${list(to)}`);
+  }
+  partitions.textContent = [...sentences].map((sentence) => `≠ ${sentence}`).join(" · ");
+  for (const node of byId("cluster-view").querySelectorAll("[data-node]")) node.toggleAttribute("data-cut", marked.has(node.getAttribute("data-node")));
+}
+
+byId("cluster-view").append(partitions, legend, tables);
+player.moved.listen(showPartitions);
+new MutationObserver(showPartitions).observe(byId("cluster", SVGSVGElement), { childList: true });
+player.loaded.listen(() => {
+  const links = player.trace?.run.architecture?.links ?? [], used = Object.entries(LEGEND).filter(([kind]) => links.some((link) => link.kind === kind));
+  fill(legend, ...used.map(([kind, text]) => html("span", { class: `connection ${kind}` }, text)));
+});
+cards.changed.listen(render);
+player.selected.listen(render);
+narration.loaded.listen(render);
