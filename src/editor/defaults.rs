@@ -53,9 +53,8 @@ pub(super) fn of(context: &Context<'_>, field: &FieldSchema) -> Option<Omitted> 
             let item = workload::ITEM_SETTINGS.iter().find(|one| one.name == *name)?;
             listed(&(item.defaults)(), inner, field)
         }
-        ([SCENARIO, "workload", name, ..], [_, inner @ ..])
-        | ([SCENARIO, "checks", name, ..], [_, _, inner @ ..])
-        | ([SCENARIO, name @ "chaos", _, ..], [_, inner @ ..]) => {
+        ([SCENARIO, "workload", name, ..] | [SCENARIO, name @ "chaos", _, ..], [_, inner @ ..])
+        | ([SCENARIO, "checks", name, ..], [_, _, inner @ ..]) => {
             let all = [workload::SETTINGS, checkers::SETTINGS, SECTIONS];
             let entry = all.into_iter().flatten().find(|one| one.name == *name)?;
             listed(&(entry.defaults)(), inner, field)

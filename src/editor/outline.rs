@@ -284,6 +284,6 @@ impl<'t> Parser<'t> {
     }
 }
 
-fn leaf<'t>(kind: Kind, head: Option<Token<'t>>, span: Span) -> Node<'t> {
+fn leaf(kind: Kind, head: Option<Token<'_>>, span: Span) -> Node<'_> {
     Node { key: None, head, kind, span, inside: None, children: Vec::new() }
 }

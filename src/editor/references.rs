@@ -80,8 +80,21 @@ fn in_system(trail: &[&str]) -> Option<NameKind> {
         [.., "Query", "0"] => Component(&["views"]),
         [.., "to" | "call" | "undo" | "follows"] | [.., "Program", "calls"] => Operation,
         [.., "undoes" | "reads"] => OwnOperation,
-        [.., "key" | "once_per" | "idempotency_key" | "undo_idempotency_key" | "field" | "per"]
-        | [.., "cluster_by" | "sum" | "index" | "edge_to" | "deduplicate_by" | "parameters"]
+        [
+            ..,
+            "key"
+            | "once_per"
+            | "idempotency_key"
+            | "undo_idempotency_key"
+            | "field"
+            | "per"
+            | "cluster_by"
+            | "sum"
+            | "index"
+            | "edge_to"
+            | "deduplicate_by"
+            | "parameters",
+        ]
         | [.., "join", "on"]
         | [.., "PerGroup", "0"]
         | [.., "Set" | "Let", "0", KEY]

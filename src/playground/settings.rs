@@ -44,6 +44,7 @@ const EXAMPLE_VALUES: ExampleValues<'_> = &[
 pub(super) const CHAOS_SWITCH: &str = "chaos.enabled";
 
 #[derive(Serialize)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct Setting {
     pub(super) path: String,
     description: String,

@@ -37,11 +37,12 @@ fn story_of(plan: &Plan, run: &Run) -> Option<Story> {
 }
 
 pub(super) fn failure(plan: &Plan, run: &Run) -> Option<Value> {
-    let Story { property, violation, steps, keys, .. } = story_of(plan, run)?;
+    let Story { property, violation, steps, keys, setup } = story_of(plan, run)?;
     Some(json!({
         "property": property,
         "violation": violation,
         "steps": steps_json(run, &steps),
+        "setup": setup,
         "keys": keys.iter().map(Key::to_string).collect::<Value>(),
     }))
 }
@@ -105,7 +106,8 @@ pub(super) fn follow(backend: &Backend<'_>, request: &FollowRequest) -> Result<V
     let total = steps.len();
     keep_nearest(&mut steps, Time::from_nanos(request.at));
     locate_faults(&run, &mut steps);
-    let story = Story { property: "", violation: String::new(), steps, keys: vec![key] };
+    let (violation, setup) = (String::new(), Vec::new());
+    let story = Story { property: "", violation, steps, keys: vec![key], setup };
     Ok(json!({
         "steps": steps_json(&run, &story.steps),
         "total": total,

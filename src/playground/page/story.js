@@ -50,6 +50,7 @@ function showList() {
     storyList,
     html("div", { class: "heading" }, ...heading),
     html("ol", {}, ...items),
+    !followed && failure && failure.setup.length > 0 && html("p", { id: "story-setup", class: "quiet" }, failure.setup.join(" ")),
     followed && followed.total > steps.length && html("p", { class: "quiet" }, `These are the nearest of ${plural(followed.total, "step")}. For others, move in time and follow the key again.`),
   );
   shown = undefined;

@@ -97,7 +97,7 @@
  * @property {Verdict[]} verdicts
  * @property {{at: number, until: number | null, symbol: string, text: string}[]} highlights
  * @property {Page} page
- * @property {{property: string, violation: string, steps: Step[], keys: string[]} | null} failure The story of its violation.
+ * @property {{property: string, violation: string, steps: Step[], setup: string[], keys: string[]} | null} failure The story of its violation.
  * @property {Architecture | null} architecture
  * @property {Fault[]} faults
  * @property {boolean} has_random_faults

@@ -23,7 +23,7 @@ impl Broker {
             match &**entry {
                 Entry::TermStart => {}
                 Entry::Group(subscription, state) => {
-                    _ = offsets.insert(*subscription, state.consumed())
+                    offsets.insert(*subscription, state.consumed());
                 }
                 Entry::Events { batch, .. } => {
                     for event in &batch.events {
