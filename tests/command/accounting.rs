@@ -1,4 +1,4 @@
-//! A pass covers everything that the scenario asks for.
+//! A run passes only if it covered everything that the scenario specifies.
 //!
 //! ```text
 //!   requests · deadlines · rules · checks · faults · seeds ──▶ unknown with a reason, or a warning
@@ -151,7 +151,7 @@ fn clients_that_start_in_the_quiet_tail_send_their_calls() {
 }
 
 #[test]
-fn every_kind_of_workload_can_send_in_the_quiet_tail() {
+fn every_workload_can_send_requests_in_the_quiet_tail() {
     let invoked = |protocol: &str, workload: &str| {
         let text = format!(
             r#"Scenario(title: "t", protocol: {protocol}(), workload: {workload}, checks: [],
@@ -175,7 +175,7 @@ fn every_kind_of_workload_can_send_in_the_quiet_tail() {
 }
 
 #[test]
-fn requests_after_the_end_make_a_pass_inconclusive() {
+fn requests_scheduled_after_the_run_ends_make_a_pass_inconclusive() {
     let late = Scenario::new("late", &AUDIT.replace(r#"from: "4s""#, r#"from: "7s""#));
     late.assert_run_and_sweep_report(3, &["the workload ends at 6s, before clients start at 7s"]);
     let listed = r#"Scenario(title: "t", protocol: Quorum(), checks: [Linearizable], run: (for: "1s"),
@@ -187,7 +187,7 @@ fn requests_after_the_end_make_a_pass_inconclusive() {
 }
 
 #[test]
-fn an_audit_that_the_quiet_tail_cuts_short_is_inconclusive_only_if_it_would_fail() {
+fn clients_stopped_by_the_quiet_tail_are_inconclusive_only_if_hiding_a_violation() {
     let cut = Scenario::new("cut", &AUDIT.replace(r#"from: "4s""#, r#"from: "2850ms""#));
     let warning = "the quiet tail stops these clients after 2 of their 3 requests";
     cut.assert_run_and_sweep_report(3, &[warning, "it is violated if clients continue"]);
@@ -196,7 +196,7 @@ fn an_audit_that_the_quiet_tail_cuts_short_is_inconclusive_only_if_it_would_fail
 }
 
 #[test]
-fn an_audit_that_outlasts_the_run_is_inconclusive_only_if_it_would_fail() {
+fn clients_stopped_by_the_run_end_are_inconclusive_only_if_hiding_a_violation() {
     let cut = Scenario::new("outlasts", &AUDIT.replace(r#"from: "4s""#, r#"from: "5850ms""#));
     let warning = "the run ends after 2 of these clients";
     cut.assert_run_and_sweep_report(3, &[warning, "if clients send all their requests"]);
@@ -205,14 +205,14 @@ fn an_audit_that_outlasts_the_run_is_inconclusive_only_if_it_would_fail() {
 }
 
 #[test]
-fn an_audit_that_its_until_cuts_short_is_inconclusive_only_if_it_would_fail() {
+fn clients_stopped_by_until_are_inconclusive_only_if_hiding_a_violation() {
     let text = AUDIT.replace(r#"from: "4s""#, r#"from: "4s", until: "4150ms""#);
     let cut = Scenario::new("until", &text);
     let warning = "`until` is reached after 2 of these clients";
     cut.assert_run_and_sweep_report(3, &[warning, "all their requests: raise or remove"]);
     cut.with("[Reply]", r#"[Insert("orders", {})]"#).assert_reports(0, "run s.ron", &[warning]);
     cut.with("4150ms", "5s").assert_no_gaps(1);
-    // Without a count, `until` is all that the scenario asks for.
+    // Without `operations_max`, stopping at `until` leaves no request unsent.
     cut.with("operations_max: 3, from", "from").assert_no_gaps(0);
     // The workload as a whole ends with the last `until`.
     let all = cut.with(r#"think: "10ms""#, r#"think: "10ms", until: "1s""#);
@@ -220,7 +220,7 @@ fn an_audit_that_its_until_cuts_short_is_inconclusive_only_if_it_would_fail() {
 }
 
 #[test]
-fn clients_that_happen_to_send_nothing_give_no_pass_that_their_requests_would_break() {
+fn a_run_is_inconclusive_if_idle_clients_would_have_caused_a_violation() {
     let audit = r#"think: "100ms", operations_max: 3, from: "4s""#;
     let silent = AUDIT.replace(audit, r#"rate: "10/s", from: "1s", until: "1000001us""#);
     let (silent, warning) = (Scenario::new("silent", &silent), "happen to send no request");
@@ -233,7 +233,7 @@ fn clients_that_happen_to_send_nothing_give_no_pass_that_their_requests_would_br
 }
 
 #[test]
-fn an_obligation_that_stopped_clients_would_have_met_is_inconclusive() {
+fn a_leads_to_rule_unmet_only_because_clients_stopped_is_inconclusive() {
     let reader = Scenario::new("reader", READER);
     let texts = ["`until` is 9s, but clients stop at 3s", "is met only if clients continue"];
     reader.assert_run_and_sweep_report(3, &texts);
@@ -245,7 +245,7 @@ fn an_obligation_that_stopped_clients_would_have_met_is_inconclusive() {
 }
 
 #[test]
-fn an_unmet_obligation_whose_deadline_lies_after_the_run_is_inconclusive() {
+fn an_unmet_leads_to_rule_with_a_deadline_after_the_run_is_inconclusive() {
     let shipping = Scenario::new("shipping", SHIPPING);
     shipping.assert_run_and_sweep_report(3, &["unmet and not yet due"]);
     shipping.call(3, "sweep s.ron -n 2 --require-exercised 100%");
@@ -254,7 +254,7 @@ fn an_unmet_obligation_whose_deadline_lies_after_the_run_is_inconclusive() {
 }
 
 #[test]
-fn only_recent_obligations_count_as_work_in_progress() {
+fn a_pending_leads_to_rule_passes_only_if_its_trigger_is_recent() {
     let text = SHIPPING.replace(r#"refuses: "25%""#, r#"latency: Fixed("300ms")"#);
     let busy = Scenario::new("busy", &text.replace(r#"until: "2s", "#, "").replace("1min", "2s"));
     let note = busy.json(0, "run s.ron")["checks"][0]["note"].take();
@@ -264,7 +264,7 @@ fn only_recent_obligations_count_as_work_in_progress() {
 }
 
 #[test]
-fn a_scenario_that_expects_a_violation_stays_conclusive_beside_a_late_deadline() {
+fn a_deadline_after_the_run_does_not_make_an_expected_violation_inconclusive() {
     let rules =
         r#"expect: Violates("rules.free"), checks: [Rules({"free": Never(event: "psp.charge"), "#;
     let expected = Scenario::new("expected", &SHIPPING.replace("checks: [Rules({", rules));
@@ -272,7 +272,7 @@ fn a_scenario_that_expects_a_violation_stays_conclusive_beside_a_late_deadline()
 }
 
 #[test]
-fn a_built_in_check_with_a_deadline_after_the_run_is_inconclusive_if_work_is_unfinished() {
+fn unfinished_work_is_inconclusive_if_the_check_deadline_is_after_the_run() {
     let text = r#"Scenario(title: "t", protocol: TwoPhaseCommit(), budget: Unlimited,
         workload: Transfers(rate: "50/s", until: "500ms"),
         faults: [(id: "x", when: After(event: Deliver("Yes"), node: "c", nth: 5), do: Crash(node: Node("c"), down: "forever"))],
@@ -286,7 +286,7 @@ fn a_built_in_check_with_a_deadline_after_the_run_is_inconclusive_if_work_is_unf
 }
 
 #[test]
-fn a_filter_compares_with_another_field_of_the_event() {
+fn a_rule_filter_can_compare_two_fields_of_an_event() {
     for (filter, code, verdict) in [
         (r#""copy": Is("$amount")"#, 1, "violated"),
         (r#""copy": IsNot("$amount")"#, 0, "holds"),
@@ -302,7 +302,7 @@ fn a_filter_compares_with_another_field_of_the_event() {
 }
 
 #[test]
-fn a_filter_on_a_log_matches_a_field_or_the_text_with_its_dollar() {
+fn a_dollar_name_in_a_log_filter_matches_the_field_or_the_literal_text() {
     let rules = r#"Rules({"x": Never(event: (name: "paid", where: {"sum": Is("$limit")}))})"#;
     let folder = Scenario::new("log", rules);
     for (fields, code) in [
@@ -334,7 +334,7 @@ fn a_check_that_does_not_apply_has_no_verdict() {
 }
 
 #[test]
-fn goodput_passes_a_sweep_of_a_system_unless_attempts_are_asked_for() {
+fn a_goodput_sweep_of_a_system_passes_unless_attempts_is_set() {
     let text = r#"Scenario(title: "t", checks: [Goodput(within: "200ms")], run: (for: "2s"),
         protocol: System(services: {"api": (handlers: [(on: Request("get"), do: [Reply])])}),
         workload: Calls([(to: "api.get", rate: "50/s", until: "1s")]),
@@ -360,7 +360,7 @@ fn a_fault_that_no_seed_injects_makes_a_sweep_inconclusive() {
 }
 
 #[test]
-fn the_bound_of_a_sweep_counts_the_seeds_that_exercised_the_property() {
+fn the_failure_rate_bound_counts_only_seeds_that_exercised_the_property() {
     let text = r#"Scenario(title: "t", run: (for: "1s"),
         protocol: System(services: {"api": (handlers: [(on: Request("get"), do: [Emit("got")])])}),
         workload: Calls([(to: "api.get", rate: "1/s", fields: {"id": Unique})]),
@@ -393,7 +393,7 @@ fn the_bound_of_a_sweep_counts_the_seeds_that_exercised_the_property() {
 }
 
 #[test]
-fn a_merged_sweep_has_the_same_gaps_and_omissions() {
+fn merge_reports_the_same_coverage_gaps_and_model_limits_as_the_sweep() {
     let reader = Scenario::new("merged", READER);
     let (part, _) = reader.call(3, "sweep s.ron -n 2 --format jsonl");
     fs::write(reader.0.join("part.jsonl"), part).unwrap();
@@ -402,7 +402,7 @@ fn a_merged_sweep_has_the_same_gaps_and_omissions() {
 }
 
 #[test]
-fn presets_and_components_say_what_they_leave_out() {
+fn run_and_sweep_list_what_presets_and_components_do_not_model() {
     let text = r#"Scenario(title: "t", checks: [], run: (for: "100ms"), workload: Calls([]),
         protocol: System(
             databases: {"db": (preset: PostgreSql, tables: {"orders": (key: "order")})},
@@ -450,7 +450,7 @@ fn presets_and_components_say_what_they_leave_out() {
 }
 
 #[test]
-fn a_rate_beyond_the_limits_is_reported_before_the_run() {
+fn an_excessive_request_rate_is_a_warning_or_error_at_load_time() {
     let diagnostics = |pace: &str| {
         let text = AUDIT.replace(r#"think: "10ms", operations_max: 3"#, pace);
         let loaded = load(&Registry::built_in(), "s", &EditedText::new(&text));

@@ -1,11 +1,11 @@
 //! Advice: the corrections that error messages suggest are valid.
 //!
 //! ```text
-//!   a mistake ──▶ "… write \"4.5s\"" ──followed to the letter──▶ understood
+//!   invalid input ──▶ "… write \"4.5s\"" ──substituted verbatim──▶ accepted
 //! ```
 //!
-//! Advice that is rejected when followed is worse than none. Every case enters invalid input, reads
-//! the suggestion from the output and substitutes it for that input.
+//! Every case enters invalid input, reads the suggestion from the output and substitutes it for
+//! that input.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
@@ -55,7 +55,7 @@ const CASES: [Case; 28] = [
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn advice_that_is_printed_is_accepted_when_it_is_followed() {
+fn corrections_suggested_by_error_messages_are_valid_input() {
     for (command, typed, [before, after]) in CASES {
         let with =
             |word: &str| command.iter().map(|part| part.replace("{}", word)).collect::<Vec<_>>();
@@ -71,7 +71,7 @@ fn advice_that_is_printed_is_accepted_when_it_is_followed() {
 }
 
 #[test]
-fn no_advice_suggests_escaping_an_invalid_argument() {
+fn an_invalid_argument_error_does_not_suggest_escaping_with_a_double_dash() {
     for word in ["--foo", "-5"] {
         let refused = call(&["run", HAPPY, word].map(str::to_owned));
         let said = String::from_utf8(refused.stderr).unwrap();

@@ -43,7 +43,7 @@ splitbrain::steps! {
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Config {
-    /// How long its timer runs, if it has one.
+    /// The timer interval; `None` sets no timer.
     interval: Option<Duration>,
     /// Whether b panics.
     panics: bool,
@@ -111,7 +111,7 @@ impl Protocol for Unfinished {
     fn facts((): &(), _: &mut Facts) {}
 }
 
-/// A program with that protocol; the tests below call it.
+/// The command line with this protocol registered; the tests below start it as a subprocess.
 #[test]
 #[ignore = "it ends its process"]
 #[expect(clippy::disallowed_methods, reason = "whoever started it says what it is called with")]
@@ -122,7 +122,7 @@ fn program_with_an_unfinished_protocol() {
     std::process::exit(i32::from(splitbrain::cli::call(&registry, arguments) as u8));
 }
 
-/// Calls it with a command for a scenario with these settings.
+/// Runs a command of that program on a scenario with these protocol settings.
 fn told(name: &str, settings: &str, command: &str) -> Output {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let text = format!(

@@ -31,7 +31,7 @@ fn printed<'a>(output: &'a str, part: &str) -> Vec<&'a str> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_failure_of_chaos_is_reproduced_explained_and_shrunk() {
+fn a_violation_found_with_chaos_is_reproduced_explained_and_shrunk() {
     let folder = folder("chaos_workflow");
     let sweep = folder.expect(1, &["sweep", "s.ron", "--chaos", "-n", "300"]);
     let run = printed(&sweep, "run s.ron");
@@ -54,7 +54,7 @@ fn a_failure_of_chaos_is_reproduced_explained_and_shrunk() {
 }
 
 #[test]
-fn the_flag_and_the_section_are_the_same_run() {
+fn the_chaos_flag_and_the_chaos_section_give_the_same_trace_hash() {
     let folder = folder("chaos_section");
     let section =
         |settings: &str| SCENARIO.replace("checks:", &format!("chaos: {settings}, checks:"));
@@ -75,7 +75,7 @@ fn the_flag_and_the_section_are_the_same_run() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_sweep_with_chaos_does_not_depend_on_the_threads() {
+fn a_chaos_sweep_gives_the_same_results_for_any_thread_count() {
     let folder = folder("chaos_threads");
     let sweep =
         |threads| folder.expect(1, &["sweep", "s.ron", "--chaos", "-n", "300", "-j", threads]);
@@ -85,7 +85,7 @@ fn a_sweep_with_chaos_does_not_depend_on_the_threads() {
 }
 
 #[test]
-fn an_error_in_the_section_has_a_position_and_a_fix() {
+fn an_error_in_the_chaos_section_reports_its_position_and_a_fix() {
     let folder = folder("chaos_mistakes");
     let check = |set| folder.expect(2, &["check", "s.ron", "--set", set]);
     assert_says(&check("chaos.crashes=false"), &["s.ron:7:", "`crash`"]);
@@ -96,7 +96,7 @@ fn an_error_in_the_section_has_a_position_and_a_fix() {
 }
 
 #[test]
-fn run_names_the_exception_for_a_fault_that_chaos_draws() {
+fn run_reports_when_a_chaos_fault_is_outside_the_protocol_guarantees() {
     let dual_write = "protocol=Outbox(publish: DualWrite(order: DatabaseFirst))";
     let run = ["run", "outbox/swarm@2", "--chaos", "--set", "faults=[]", "--set", dual_write];
     let output = Folder::new("chaos_exception").expect(1, &run);
@@ -104,7 +104,7 @@ fn run_names_the_exception_for_a_fault_that_chaos_draws() {
 }
 
 #[test]
-fn the_aimed_flag_is_printed_in_commands_and_equals_its_section() {
+fn chaos_aimed_appears_in_suggested_commands_and_equals_mode_aimed() {
     let folder = folder("chaos_aimed");
     let sweep = folder.expect(1, &["sweep", "s.ron", "--chaos=aimed", "-n", "100", "-j", "1"]);
     let run = printed(&sweep, "run s.ron");
@@ -133,7 +133,7 @@ fn the_aimed_flag_is_printed_in_commands_and_equals_its_section() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_failure_of_aimed_chaos_is_explained_and_shrunk() {
+fn a_violation_found_with_aimed_chaos_is_explained_and_shrunk() {
     let folder = folder("chaos_aimed_workflow");
     let flags = ["--chaos=aimed", "--set", "faults=[]"];
     let sweep = ["sweep", "system/expired_lease", "-n", "100", "--set", "expect=Holds"];

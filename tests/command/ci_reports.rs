@@ -24,7 +24,7 @@ pub(super) fn failures(home: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_command_that_cannot_run_replaces_the_report_with_a_failed_case() {
+fn a_command_that_cannot_run_writes_a_junit_report_with_a_failed_case() {
     let home = folder("ci_errors");
     fs::write(home.join("broken.ron"), "// A comment.\nScenario(title: 1\n").unwrap();
     fs::write(
@@ -52,7 +52,7 @@ fn a_command_that_cannot_run_replaces_the_report_with_a_failed_case() {
 }
 
 #[test]
-fn a_history_has_a_failed_case_if_and_only_if_judge_fails() {
+fn judge_writes_a_failed_junit_case_exactly_when_its_exit_code_is_nonzero() {
     let home = folder("ci_judge");
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("book/samples");
     for (code, line, message) in [
@@ -73,7 +73,7 @@ fn a_history_has_a_failed_case_if_and_only_if_judge_fails() {
 }
 
 #[test]
-fn a_report_is_well_formed_for_any_title() {
+fn a_junit_report_is_well_formed_xml_for_any_scenario_title() {
     let home = folder("ci_characters");
     let title = r#"\u{0}\u{1b}[1m\u{b}\u{7f}\u{85}\u{fffe}\u{ffff}]]><&\"\n end"#;
     fs::write(home.join("odd.ron"), SHORT.replace("TITLE", title)).unwrap();
@@ -86,7 +86,7 @@ fn a_report_is_well_formed_for_any_title() {
 }
 
 #[test]
-fn annotations_name_files_from_the_root_of_the_repository() {
+fn github_annotations_use_paths_relative_to_the_repository_root() {
     let home = folder("ci_paths");
     fs::create_dir_all(home.join("shop/tests")).unwrap();
     fs::write(home.join("shop/broken.ron"), "Scenario(").unwrap();
@@ -105,7 +105,7 @@ fn annotations_name_files_from_the_root_of_the_repository() {
 }
 
 #[test]
-fn every_subset_of_shards_is_merged_and_names_what_it_lacks() {
+fn merge_accepts_any_subset_of_shards_and_lists_the_missing_ones() {
     let home = folder("ci_shards");
     fs::write(home.join("short.ron"), SHORT).unwrap();
     // Two blocks of seeds, so that the last two of four shards are empty.
@@ -139,7 +139,7 @@ fn every_subset_of_shards_is_merged_and_names_what_it_lacks() {
 }
 
 #[test]
-fn a_shrunk_file_loads_whatever_its_values_contain() {
+fn a_shrunk_scenario_with_control_characters_in_its_values_loads() {
     let home = folder("shrunk_text");
     let scenario = r#"Scenario(
         title: "Two\nlines",

@@ -1,7 +1,7 @@
 //! The command line, end to end: arguments in; stdout, stderr and an exit code out.
 //!
 //! ```text
-//!   arguments ──▶ splitbrain ──▶ stdout: results     stderr: mistakes     exit code: the answer
+//!   arguments ──▶ splitbrain ──▶ stdout: results     stderr: errors     exit code: the verdict
 //! ```
 //!
 //! Every test starts the binary. The golden files of the reports cover the layout of screens. These
@@ -78,7 +78,7 @@ fn folder(name: &str) -> PathBuf {
     folder
 }
 
-/// The happy path with a part replaced, as a file.
+/// Writes the happy-path scenario with `old` replaced by `new`, and returns its path.
 fn altered(name: &str, old: &str, new: &str) -> String {
     let text = fs::read_to_string(PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(HAPPY)).unwrap();
     assert!(text.contains(old), "{old}");
@@ -100,7 +100,7 @@ fn help_lists_the_options_of_a_command_and_all_exit_codes() {
 }
 
 #[test]
-fn every_command_is_in_one_group_of_the_help() {
+fn help_lists_every_command_in_exactly_one_group() {
     let help = well(&["--help"]);
     assert!(!help.contains("Other commands:"), "add it to `cli::support::help`:\n{help}");
     // The completion script is generated from the same commands, without the groups.
@@ -137,7 +137,7 @@ fn an_unexpected_violation_exits_with_1() {
 }
 
 #[test]
-fn a_run_that_exercises_nothing_exits_with_3() {
+fn a_run_that_exercises_no_check_exits_with_3() {
     let run = |checks: &str| splitbrain(&["run", HAPPY, "--set", &format!("checks={checks}")]);
     let told = run("[Durability]");
     assert_eq!(told.code, Some(3), "{}", told.stdout);
@@ -175,7 +175,7 @@ fn a_scenario_may_expect_a_minimum_set_of_violations() {
 }
 
 #[test]
-fn a_usage_error_exits_with_2_and_suggests_a_similar_word() {
+fn a_usage_error_exits_with_2_and_suggests_a_correction() {
     assert!(wrong(&["run"]).contains("SCENARIO"));
     assert!(wrong(&["rum", HAPPY]).contains("'run'"));
     assert!(wrong(&["run", HAPPY, "--sede", "4"]).contains("--seed"));
@@ -185,7 +185,7 @@ fn a_usage_error_exits_with_2_and_suggests_a_similar_word() {
 }
 
 #[test]
-fn a_rule_that_never_fires_exits_with_2() {
+fn a_fault_rule_that_never_fires_exits_with_2() {
     let rule = r#"faults: [(id: "late", when: Before(event: Step("ForceDecision"), nth: 9999), do: Crash(node: Actor, down: "1s"))], run:"#;
     let path = altered("never_fires", "run:", rule);
     for subcommand in ["run", "check"] {
@@ -206,7 +206,7 @@ fn an_empty_folder_exits_with_4() {
 }
 
 #[test]
-fn one_bad_file_among_good_ones_keeps_all_of_them_from_running() {
+fn one_invalid_file_prevents_all_given_scenarios_from_running() {
     let told = splitbrain(&["run", HAPPY, "tests/malformed/unknown_step.ron"]);
     assert_eq!((told.code, told.stdout.as_str()), (Some(2), ""));
     assert!(told.stderr.ends_with("1 of 2 files cannot be run\n"), "{}", told.stderr);
@@ -216,7 +216,7 @@ fn one_bad_file_among_good_ones_keeps_all_of_them_from_running() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_same_seed_twice_gives_the_same_bytes_and_another_seed_does_not() {
+fn run_output_is_identical_for_the_same_seed_and_differs_for_another() {
     for format in ["human", "json", "jsonl"] {
         let run =
             |seed| splitbrain(&["run", WINDOW, "--trace", "--format", format, "--seed", seed]);
@@ -227,7 +227,7 @@ fn the_same_seed_twice_gives_the_same_bytes_and_another_seed_does_not() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn determinism_is_verified_on_request() {
+fn all_shipped_scenarios_pass_verify_determinism() {
     well(&["run", "scenarios", "--verify-determinism"]);
 }
 
@@ -277,7 +277,7 @@ fn has_the_shape_of_a_check(check: &Value) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn json_lines_are_one_object_for_each_run() {
+fn jsonl_output_has_one_object_per_run() {
     let lines = well(&["run", "scenarios", "--format", "jsonl"]);
     let runs: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(runs.len() >= 13, "{}", runs.len());
@@ -286,7 +286,7 @@ fn json_lines_are_one_object_for_each_run() {
 }
 
 #[test]
-fn json_is_one_document_with_the_same_runs() {
+fn json_output_is_an_array_of_the_same_runs_as_jsonl() {
     let document: Value =
         serde_json::from_str(&well(&["run", HAPPY, WINDOW, "-f", "json"])).unwrap();
     let lines = well(&["run", HAPPY, WINDOW, "-f", "jsonl"]);
@@ -295,7 +295,7 @@ fn json_is_one_document_with_the_same_runs() {
 }
 
 #[test]
-fn a_large_seed_loses_no_digit() {
+fn json_output_preserves_a_64_bit_seed() {
     let seed = u64::MAX.to_string();
     let line: Value =
         serde_json::from_str(&well(&["run", HAPPY, "-s", &seed, "-f", "jsonl"])).unwrap();
@@ -305,7 +305,7 @@ fn a_large_seed_loses_no_digit() {
 // Settings.
 
 #[test]
-fn a_part_of_the_file_is_set_from_the_command_line() {
+fn the_set_flag_overrides_a_scenario_setting() {
     let lossy = well(&["run", HAPPY, "--set", "network.loss=5%", "-f", "jsonl"]);
     assert_ne!(lossy, well(&["run", HAPPY, "-f", "jsonl"]));
     let screen = well(&["run", HAPPY, "--set", "network.loss=5%"]);
@@ -313,7 +313,7 @@ fn a_part_of_the_file_is_set_from_the_command_line() {
 }
 
 #[test]
-fn a_wrong_path_lists_the_valid_ones() {
+fn an_unknown_set_path_is_an_error_that_lists_the_valid_paths() {
     let said = wrong(&["run", HAPPY, "--set", "network.los=5%"]);
     assert!(said.contains("--set network.los=5%") && said.contains("`loss`"), "{said}");
     let said = wrong(&["run", WINDOW, "--set", "faults.windw.do.down=1s"]);
@@ -321,7 +321,7 @@ fn a_wrong_path_lists_the_valid_ones() {
 }
 
 #[test]
-fn a_wrong_value_is_shown_at_its_position_with_the_flag_it_came_from() {
+fn an_invalid_set_value_is_an_error_that_names_the_flag() {
     let said = wrong(&["run", HAPPY, "--set", "network.loss=101%"]);
     assert!(said.contains("error[SB0302]"), "{said}");
     assert!(said.contains("this part comes from `--set network.loss=101%`"), "{said}");
@@ -329,7 +329,7 @@ fn a_wrong_value_is_shown_at_its_position_with_the_flag_it_came_from() {
 }
 
 #[test]
-fn a_run_can_be_stopped_early() {
+fn the_until_flag_stops_a_run_early() {
     let events = |arguments: &[&str]| {
         let line: Value = serde_json::from_str(&well(arguments)).unwrap();
         line["counters"]["events"].as_u64().unwrap()
@@ -353,7 +353,7 @@ fn reports_are_written_to_the_requested_location() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_kind_of_thing_is_listed_for_people_and_for_programs() {
+fn list_prints_every_category_as_text_and_as_json() {
     for kind in ["scenarios", "protocols", "workloads", "checks", "mistakes"] {
         let listed = well(&["list", kind]);
         assert!(listed.lines().all(|line| line.chars().count() <= 100), "{listed}");
@@ -374,7 +374,7 @@ fn every_kind_of_thing_is_listed_for_people_and_for_programs() {
 }
 
 #[test]
-fn an_empty_list_says_so() {
+fn listing_a_folder_without_scenarios_exits_with_4() {
     let empty = folder("empty_list");
     let told = splitbrain(&["list", "scenarios", empty.to_str().unwrap()]);
     assert_eq!((told.code, told.stdout.as_str()), (Some(4), ""));
@@ -395,7 +395,7 @@ fn protocols() -> Vec<String> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_starter_of_every_protocol_is_valid_and_runs_as_expected() {
+fn the_starter_scenario_of_every_protocol_is_valid_and_passes() {
     let folder = folder("starters");
     for protocol in protocols() {
         let path = folder.join("below").join(format!("{protocol}.ron"));
@@ -413,7 +413,7 @@ fn the_starter_of_every_protocol_is_valid_and_runs_as_expected() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn each_starter_holds_and_without_one_step_it_fails_and_why_names_the_fix() {
+fn each_starter_scenario_fails_with_a_step_ablated_and_why_names_the_step() {
     let folder = folder("starter_fails");
     // The bug of a system is in its architecture: see `system.rs`.
     for protocol in protocols().into_iter().filter(|name| name != "System") {
@@ -446,7 +446,7 @@ fn each_starter_holds_and_without_one_step_it_fails_and_why_names_the_fix() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_saved_failure_guards_against_its_bug() {
+fn shrink_guard_writes_a_regression_scenario_that_fails_until_the_bug_is_fixed() {
     let folder = folder("guards");
     let guard = folder.join("guard.ron");
     let guard = guard.to_str().unwrap();
@@ -455,7 +455,7 @@ fn a_saved_failure_guards_against_its_bug() {
     well(&["shrink", swarm, bug[0], bug[1], "--guard", "-o", guard]);
     assert_eq!(splitbrain(&["run", guard]).code, Some(1), "it fails while the bug exists");
     well(&["run", guard, "--set", "ablate=[]"]);
-    // Without `--guard` it is the other way round, and the file says how to change that.
+    // Without `--guard`, the file expects the violation, and explains how to change that.
     well(&["shrink", swarm, bug[0], bug[1], "-o", guard]);
     well(&["run", guard]);
     let text = fs::read_to_string(guard).unwrap();
@@ -464,7 +464,7 @@ fn a_saved_failure_guards_against_its_bug() {
 }
 
 #[test]
-fn many_scenarios_end_with_a_list_of_those_that_failed() {
+fn running_several_scenarios_ends_with_a_summary_of_the_failed_ones() {
     let folder = folder("summary");
     for name in ["a", "b", "c"] {
         let text = fs::read_to_string(HAPPY).unwrap();
@@ -483,7 +483,7 @@ fn many_scenarios_end_with_a_list_of_those_that_failed() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_rules_that_a_starter_offers_as_comments_are_valid_too() {
+fn the_commented_out_fault_rules_in_starter_scenarios_are_valid() {
     let folder = folder("starter_rules");
     for protocol in protocols() {
         let path = folder.join(format!("{protocol}.ron"));
@@ -528,7 +528,7 @@ fn the_settings_that_explain_prints_can_be_written_into_a_scenario() {
 }
 
 #[test]
-fn a_starter_is_never_written_over_a_file() {
+fn new_scenario_does_not_overwrite_an_existing_file() {
     let path = folder("refuses").join("mine.ron");
     fs::write(&path, "mine").unwrap();
     let said = wrong(&["new", "scenario", path.to_str().unwrap()]);
@@ -537,7 +537,7 @@ fn a_starter_is_never_written_over_a_file() {
 }
 
 #[test]
-fn a_starter_for_an_unknown_protocol_suggests_one_and_writes_nothing() {
+fn new_scenario_with_an_unknown_protocol_suggests_a_name_and_writes_no_file() {
     let path = folder("unknown_protocol").join("mine.ron");
     let said = wrong(&["new", "scenario", path.to_str().unwrap(), "--protocol", "TwoPhaseComit"]);
     assert!(said.contains("did you mean `TwoPhaseCommit`?"), "{said}");
@@ -545,7 +545,7 @@ fn a_starter_for_an_unknown_protocol_suggests_one_and_writes_nothing() {
 }
 
 #[test]
-fn there_are_completions_for_every_common_shell() {
+fn completions_are_generated_for_bash_zsh_and_fish() {
     for shell in ["bash", "zsh", "fish"] {
         assert!(well(&["completions", shell]).contains("splitbrain"), "{shell}");
     }
@@ -598,7 +598,7 @@ fn a_closed_pipe_changes_neither_the_exit_code_nor_the_saved_files() {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn results_that_cannot_be_written_are_an_error() {
+fn a_write_error_on_stdout_exits_with_2() {
     let full = fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
     let mut call = command(&["list", "mistakes"]);
     let told: Told = call.stdout(full).output().unwrap().into();
@@ -656,7 +656,7 @@ mod shaky {
     }
 }
 
-/// A program with a protocol of its own; the test after this one calls it.
+/// The command line with `Shaky` registered; the next test starts it as a subprocess.
 #[test]
 #[ignore = "it ends its process"]
 fn program_with_a_shaky_protocol() {
@@ -668,7 +668,7 @@ fn program_with_a_shaky_protocol() {
 }
 
 #[test]
-fn an_uncaught_panic_exits_with_70_and_says_what_to_do() {
+fn an_uncaught_panic_exits_with_70_and_asks_for_a_bug_report() {
     let mut program = Command::new(std::env::current_exe().unwrap());
     program.args(["--exact", "cli::program_with_a_shaky_protocol", "--ignored", "--nocapture"]);
     let told: Told = program.output().unwrap().into();

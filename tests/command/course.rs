@@ -71,7 +71,7 @@ fn write(path: &Path, text: &str) {
     fs::write(path, text).unwrap();
 }
 
-/// A folder with all exercises as they are handed out.
+/// Creates a folder with the starter files of all exercises.
 fn desk(name: &str) -> PathBuf {
     let root = folder(name);
     let (code, _, stderr) = call(&root, &["init"]);
@@ -96,7 +96,7 @@ fn replace(path: &Path, old: &str, new: &str) {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn starting_files_fail_solutions_pass_and_typical_wrong_answers_fail() {
+fn in_every_exercise_the_solution_passes_and_the_starter_and_wrong_answers_fail() {
     let (code, stdout, stderr) = call(&folder("audit"), &["audit", "--seeds", "200"]);
     assert_eq!(code, Some(0), "{stdout}{stderr}");
     assert_eq!(stdout.matches(": sound").count(), course().exercises.len(), "{stdout}");
@@ -104,7 +104,7 @@ fn starting_files_fail_solutions_pass_and_typical_wrong_answers_fail() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_audit_finds_a_solution_that_fails_a_start_that_passes_and_a_wrong_answer_that_does() {
+fn audit_detects_a_failing_solution_and_a_passing_starter_or_wrong_answer() {
     let root = folder("audit_of_bad_ones");
     for (path, text) in built_in() {
         if path.starts_with("01_") || path == "course.ron" {
@@ -139,7 +139,7 @@ fn an_audit_finds_a_solution_that_fails_a_start_that_passes_and_a_wrong_answer_t
 }
 
 #[test]
-fn the_list_says_what_is_there_and_what_is_still_to_come() {
+fn exercise_list_shows_available_and_planned_exercises() {
     let desk = desk("list");
     let (code, stdout, _) = call(&desk, &["list"]);
     assert_eq!(code, Some(0));
@@ -160,7 +160,7 @@ fn the_list_says_what_is_there_and_what_is_still_to_come() {
 }
 
 #[test]
-fn the_first_exercise_is_solved_by_a_seed_a_word_and_a_number() {
+fn following_the_task_of_the_first_exercise_solves_it() {
     let desk = desk("first");
     let (code, stdout, _) = call(&desk, &["verify"]);
     assert_eq!(code, Some(1));
@@ -184,7 +184,7 @@ fn the_first_exercise_is_solved_by_a_seed_a_word_and_a_number() {
 }
 
 #[test]
-fn only_the_fenced_region_may_change() {
+fn verify_rejects_edits_outside_the_editable_paths_and_reset_restores_the_file() {
     let desk = desk("fence");
     let scenario = desk.join("01_two_phase_blocking/scenario.ron");
     replace(&scenario, "down: \"5s\"", "down: \"9s\"");
@@ -200,7 +200,7 @@ fn only_the_fenced_region_may_change() {
 }
 
 #[test]
-fn an_error_is_shown_on_its_line() {
+fn verify_reports_a_scenario_error_with_its_line_number() {
     let desk = desk("mistake");
     replace(&desk.join("01_two_phase_blocking/scenario.ron"), "At(\"1s\")", "Bfore(\"1s\")");
     let (code, stdout, stderr) = call(&desk, &["verify", "1"]);
@@ -212,7 +212,7 @@ fn an_error_is_shown_on_its_line() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_wrong_answer_shows_the_trace_of_a_reproducible_seed() {
+fn verify_prints_a_violation_and_a_reproduce_command_for_a_wrong_answer() {
     let desk = desk("story");
     replace(&desk.join("12_quorum/availability.ron"), "r: One, w: One", "r: Quorum, w: Quorum");
     let (code, stdout, _) = call(&desk, &["verify", "quorum"]);
@@ -230,7 +230,7 @@ fn a_wrong_answer_shows_the_trace_of_a_reproducible_seed() {
 }
 
 #[test]
-fn there_are_three_hints_one_at_a_time() {
+fn exercise_hint_reveals_three_hints_one_at_a_time() {
     let desk = desk("hints");
     for shown in 1..=3 {
         let (_, stdout, _) = call(&desk, &["hint", "quorum"]);
@@ -242,7 +242,7 @@ fn there_are_three_hints_one_at_a_time() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn watch_checks_again_when_a_file_is_saved_and_ends_when_all_is_solved() {
+fn exercise_watch_verifies_on_save_and_exits_when_all_exercises_are_solved() {
     let desk = desk("watch");
     let mut ids: Vec<String> = course().exercises.into_iter().map(|one| one.id).collect();
     let last = ids.pop().unwrap();
@@ -258,7 +258,7 @@ fn watch_checks_again_when_a_file_is_saved_and_ends_when_all_is_solved() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn a_grade_counts_parts_and_is_deterministic_for_a_salt() {
+fn grade_awards_points_per_part_and_is_deterministic_for_a_salt() {
     let desk = desk("grade");
     solve(&desk, "two_phase_blocking");
     let scenario = desk.join("00_hello_drop/scenario.ron");
@@ -293,7 +293,7 @@ fn a_grade_counts_parts_and_is_deterministic_for_a_salt() {
 #[cfg(unix)]
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_interrupted_grade_has_what_was_graded_and_leaves_the_rest_open() {
+fn an_interrupted_grade_keeps_finished_parts_and_marks_the_rest_not_graded() {
     let desk = desk("interrupted");
     solve(&desk, "two_phase_blocking");
     // The second exercise has too many seeds to finish.
@@ -327,7 +327,7 @@ fn an_interrupted_grade_has_what_was_graded_and_leaves_the_rest_open() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_answer_that_fits_only_the_visible_seeds_gets_no_points() {
+fn an_answer_that_passes_only_the_visible_seeds_gets_no_points() {
     // A course of one exercise with a single visible seed, which a fixed time can hit by luck.
     let root = folder("lucky");
     for (path, text) in built_in() {
@@ -357,7 +357,7 @@ fn an_answer_that_fits_only_the_visible_seeds_gets_no_points() {
 }
 
 #[test]
-fn the_pages_of_the_book_match_the_exercises() {
+fn the_course_pages_of_the_book_match_the_exercise_definitions() {
     let course = course();
     let mut pages = vec![("exercises.md".to_owned(), page::index(&course))];
     for exercise in &course.exercises {
@@ -376,7 +376,7 @@ fn the_pages_of_the_book_match_the_exercises() {
 }
 
 #[test]
-fn no_page_gives_a_solution_away_before_its_third_hint() {
+fn no_exercise_page_reveals_the_solution_before_the_second_hint() {
     for exercise in &course().exercises {
         let page = page::exercise(exercise);
         let (before, _) = page.split_once("<summary>Hint 2").unwrap();

@@ -1,4 +1,4 @@
-//! An empty folder: the program has scenarios, studies and exercises inside it, and needs nothing else.
+//! The built-in scenarios, studies and exercises work without any files on disk.
 //!
 //! ```text
 //!   nothing here ──▶ list · run NAME · run NAME@SEED-HASH · sweep · study · new --from · check
@@ -39,7 +39,7 @@ fn well(home: &Path, line: &str) -> String {
 }
 
 #[test]
-fn a_program_that_was_just_installed_has_its_scenarios_and_studies() {
+fn built_in_scenarios_and_studies_work_in_an_empty_folder() {
     let home = folder("installed");
     assert!(well(&home, "list").contains("splitbrain list scenarios"));
     let scenarios = well(&home, "list scenarios");
@@ -78,7 +78,7 @@ fn a_program_that_was_just_installed_has_its_scenarios_and_studies() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn run_takes_the_addresses_that_it_prints_and_names_the_next_step() {
+fn run_accepts_the_run_address_it_prints_and_suggests_the_next_command() {
     let home = folder("addresses");
     let last = |text: &str| text.lines().last().unwrap().to_owned();
     let first = well(&home, &format!("run {WINDOW} --seed 2"));
@@ -89,7 +89,7 @@ fn run_takes_the_addresses_that_it_prints_and_names_the_next_step() {
     assert_eq!(next, format!("next      splitbrain why scenarios/{WINDOW}.ron@2"));
     assert!(well(&home, next.split_once("splitbrain ").unwrap().1).contains("without the crash"));
 
-    // Several scenarios have this name, and a setting is changed: what is printed is the same run.
+    // The printed address reproduces the run, even with an ambiguous name and an override.
     let edited = well(&home, "run two_phase_commit/swarm --seed 18 --set network.loss=5%");
     let typed = edited.lines().find_map(|line| line.strip_prefix("run       ")).unwrap();
     let typed = typed.split(" · ").next().unwrap().replace('\'', "");
@@ -116,7 +116,7 @@ fn run_takes_the_addresses_that_it_prints_and_names_the_next_step() {
 }
 
 #[test]
-fn a_folder_on_disk_hides_the_shipped_one() {
+fn a_local_scenario_folder_shadows_the_built_in_folder_of_the_same_name() {
     let home = folder("hides");
     well(&home, "new scenario scenarios/wal/mine.ron --protocol Wal");
     assert_eq!(well(&home, "list wal").lines().count(), 1);
@@ -127,7 +127,7 @@ fn a_folder_on_disk_hides_the_shipped_one() {
 }
 
 #[test]
-fn shipped_studies_remain_beside_a_first_scenario() {
+fn built_in_studies_stay_available_after_a_local_scenario_is_created() {
     let home = folder("beside");
     well(&home, "new scenario scenarios/mine.ron --protocol two_phase_commit");
     assert!(well(&home, "list studies").contains("abort_by_loss"));
@@ -136,7 +136,7 @@ fn shipped_studies_remain_beside_a_first_scenario() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_scenario_that_is_shrunk_onto_itself_is_preserved() {
+fn shrink_backs_up_the_input_scenario_before_overwriting_it() {
     let home = folder("onto");
     well(&home, "new scenario mine.ron --from two_phase_commit/partition");
     let before = fs::read(home.join("mine.ron")).unwrap();
@@ -146,7 +146,7 @@ fn a_scenario_that_is_shrunk_onto_itself_is_preserved() {
 }
 
 #[test]
-fn the_terms_of_an_anomaly_are_explained() {
+fn explain_has_pages_for_isolation_anomalies() {
     let home = folder("anomalies");
     for word in ["G2-item", "write skew", "rw", "G-single-realtime", "lost-update", "internal"] {
         assert!(well(&home, &format!("explain {word}")).contains("Example:"), "{word}");

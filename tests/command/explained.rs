@@ -1,4 +1,4 @@
-//! `explain`: every term that a screen, a scenario or a study can show has a page.
+//! `explain`: every term in command output, scenarios and studies has a page.
 //!
 //! ```text
 //!   screens of run, sweep, ablate, explore, shrink ──labels──▶ explain LABEL ──▶ a page with an example
@@ -44,7 +44,7 @@ fn wrong(arguments: &[&str]) -> String {
     stderr
 }
 
-/// The labels in the margin of a screen: lowercase letters, then a gap.
+/// Returns the labels in the left margin of the output: lowercase words before two spaces.
 fn labels(screen: &str) -> Vec<String> {
     let is_label = |word: &&str| {
         word.starts_with(|c: char| c.is_ascii_lowercase())
@@ -68,7 +68,7 @@ fn cells(line: &str) -> impl Iterator<Item = String> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_term_in_a_table_has_a_page() {
+fn explain_has_a_page_for_every_term_in_ablate_and_matrix_tables() {
     let ablated = call(&["ablate", "two_phase_commit", "-n", "5", "--step", "RestoreLocks"]).1;
     let heading = ablated.lines().find(|line| line.contains("omitted step")).unwrap();
     let mut words: Vec<String> = cells(heading).collect();
@@ -85,7 +85,7 @@ fn every_term_in_a_table_has_a_page() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_label_on_a_screen_has_a_page_with_an_example() {
+fn explain_has_a_page_with_an_example_for_every_output_label() {
     let window = "two_phase_commit/coordinator_dies_in_the_window";
     let happy = "two_phase_commit/happy_path";
     let screens = [
@@ -113,7 +113,7 @@ fn every_label_on_a_screen_has_a_page_with_an_example() {
 }
 
 #[test]
-fn every_setting_has_a_page_by_its_name_and_by_its_path() {
+fn explain_finds_a_setting_by_name_and_by_path() {
     for (topic, shown) in [
         ("quiet_tail", "run.quiet_tail: None"),
         ("network.loss", "network.loss: \"0"),
@@ -131,7 +131,7 @@ fn every_setting_has_a_page_by_its_name_and_by_its_path() {
 }
 
 #[test]
-fn exit_codes_are_explained_however_they_are_written() {
+fn explain_accepts_several_spellings_of_an_exit_code_query() {
     for topic in [&["3"][..], &["exit", "3"], &["exit", "code", "3"], &["exit-codes"]] {
         let page = well(&[&["explain"], topic].concat());
         assert!(page.contains("3    inconclusive"), "{topic:?}: {page}");
@@ -246,7 +246,7 @@ fn explain_prints_the_meaning_of_every_setting() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_unknown_term_gets_a_suggestion() {
+fn explain_suggests_a_correction_for_a_misspelt_term() {
     let missed = wrong(&["explain", "no_blokcing"]);
     assert!(missed.contains("did you mean `NoBlocking`?"));
     assert_eq!(missed.lines().count(), 3, "{missed}");
@@ -256,7 +256,7 @@ fn an_unknown_term_gets_a_suggestion() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_term_without_a_page_is_searched_for_and_the_offered_pages_exist() {
+fn explain_falls_back_to_search_and_suggests_only_valid_commands() {
     assert_eq!(well(&["explain", "split", "brain"]), well(&["explain", "split brain"]));
     for (term, command) in [
         ("redis", "explain redis_aof"),
@@ -287,7 +287,7 @@ fn a_term_without_a_page_is_searched_for_and_the_offered_pages_exist() {
 }
 
 #[test]
-fn the_answer_for_a_pattern_ends_with_a_scenario_to_run() {
+fn explain_for_a_design_pattern_ends_with_a_scenario_to_run() {
     let terms = [
         ("snapshotting", "event_sourcing/a_snapshot_is_off_by_one"),
         ("dual writes", "system/dual_write"),
@@ -316,14 +316,14 @@ fn the_answer_for_a_pattern_ends_with_a_scenario_to_run() {
 }
 
 #[test]
-fn n_plus_one_is_not_the_node_n1() {
+fn searching_for_n_plus_one_does_not_match_the_node_name_n1() {
     let found = well(&["explain", "--search", "N+1"]);
     assert!(found.contains("explain Services.composition.fetch\n"), "{found}");
     assert!(!found.contains("n1"), "{found}");
 }
 
 #[test]
-fn the_book_is_searched_and_its_sections_are_printed() {
+fn explain_searches_the_book_and_prints_its_sections() {
     let address = "protocols/event_sourcing.md#schema-upgrades";
     assert!(
         well(&["explain", "upcasting"])
@@ -344,7 +344,7 @@ fn the_book_is_searched_and_its_sections_are_printed() {
 }
 
 #[test]
-fn search_can_be_forced_for_a_term_that_has_a_page() {
+fn explain_search_searches_even_if_the_term_has_a_page() {
     assert!(well(&["explain", "write skew"]).starts_with("write skew\n"));
     let found = well(&["explain", "--search", "write skew"]);
     assert!(found.contains("splitbrain explain ValidateReads\n"), "{found}");

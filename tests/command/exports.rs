@@ -2,7 +2,7 @@
 //! charts are parsed likewise.
 //!
 //! ```text
-//!   a run of every pattern ─▶ shiviz.log     ─▶ host, clock, event ─▶ the order of the trace, and no more
+//!   a run of every pattern ─▶ shiviz.log     ─▶ host, clock, event ─▶ exactly the trace's happens-before
 //!                          ─▶ perfetto.json  ─▶ slices, arrows      ─▶ every message, every operation
 //!                          ─▶ chart.svg, csv ─▶ shapes, rows        ─▶ counts from the trace
 //! ```
@@ -72,7 +72,7 @@ fn read(log: &str) -> Vec<Logged> {
 }
 
 #[test]
-fn shiviz_reads_every_log_and_sees_the_order_of_the_trace() {
+fn the_shiviz_export_parses_and_has_valid_vector_clocks() {
     for (path, run) in runs() {
         let events = read(&export::shiviz(&run));
         assert!(events.len() > 20, "{path}: {} events", events.len());
@@ -136,7 +136,7 @@ fn vector_clocks_order_two_events_exactly_if_one_happens_before_the_other() {
 }
 
 #[test]
-fn every_phase_has_the_fields_that_perfetto_requires() {
+fn the_perfetto_export_has_the_required_fields_for_every_event_type() {
     for (path, run) in runs() {
         let trace: Json = serde_json::from_str(&export::perfetto(&run)).expect("JSON");
         let events = trace["traceEvents"].as_array().expect("a list");

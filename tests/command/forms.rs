@@ -1,7 +1,7 @@
-//! One file as different editors and systems save it, and folders with their stray files.
+//! Input files in different encodings and line endings, and folders that contain unrelated files.
 //!
 //! ```text
-//!   kind of file × form ──▶ the result of the clean file │ the cause, where it stands
+//!   kind of file × encoding ──▶ the result of the clean file │ an error with its position
 //!   scenario · study · settings · history · answers · part · recording
 //! ```
 //!
@@ -163,7 +163,7 @@ fn blanks(text: &str) -> Vec<u8> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_kind_of_file_means_the_same_however_it_was_saved() {
+fn input_files_give_the_same_result_for_any_encoding_and_line_ending() {
     let home = folder("same");
     let typed: [Form; 2] =
         [("quantities with a blank", spaced), ("tabs", |text| text.replace("    ", "\t").into())];
@@ -188,7 +188,7 @@ fn unreadable_input_is_reported_with_its_cause_and_position() {
         let said = |bytes: Vec<u8>| {
             fs::write(&path, bytes).unwrap();
             let (code, stdout, stderr) = call(&home, &command);
-            let is_grade = command[0] == "exercise"; // It grades, whatever it is given.
+            let is_grade = command[0] == "exercise"; // Invalid input only loses points.
             assert_eq!(code == Some(0), is_grade, "{file}: {stdout}{stderr}");
             stdout + &stderr
         };
@@ -219,7 +219,7 @@ fn unreadable_input_is_reported_with_its_cause_and_position() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_command_that_is_shown_can_be_pasted_whatever_the_name() {
+fn suggested_commands_quote_file_names_for_the_shell() {
     let home = folder("names");
     let mut paths = vec![Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap().to_owned()];
     paths.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap()));
@@ -243,7 +243,7 @@ fn a_command_that_is_shown_can_be_pasted_whatever_the_name() {
 }
 
 #[test]
-fn a_sweep_names_a_file_that_begins_with_a_dash_as_a_file() {
+fn sweep_prefixes_a_file_name_that_starts_with_a_dash_with_dot_slash() {
     let home = folder("dashes");
     let window = "scenarios/two_phase_commit/coordinator_dies_in_the_window.ron";
     let window = Path::new(env!("CARGO_MANIFEST_DIR")).join(window);
@@ -259,7 +259,7 @@ fn a_sweep_names_a_file_that_begins_with_a_dash_as_a_file() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn user_text_cannot_reverse_the_direction_of_the_output() {
+fn bidi_overrides_and_escape_codes_in_user_text_are_not_printed() {
     let home = folder("turned");
     let turned = "a\u{202e}b\u{1b}[31m";
     let title = |text: &str| text.replacen("title: \"", &format!("title: \"{turned}"), 1);
@@ -284,7 +284,7 @@ fn user_text_cannot_reverse_the_direction_of_the_output() {
 }
 
 #[test]
-fn shrink_starts_with_the_story_of_the_failure_that_it_keeps() {
+fn shrink_output_starts_with_the_violation_selected_by_keep() {
     let home = folder("kept_story");
     let text = r#"Scenario(title: "t", workload: Calls([(to: "s.a", operations_max: 3)]), run: (for: "1s"),
         protocol: System(services: {"s": (handlers: [(on: Request("a"), do: [Emit("x"), Emit("y")])])}),
@@ -313,7 +313,7 @@ fn a_shrunk_scenario_is_reported_even_if_it_cannot_be_written() {
 
 #[cfg(unix)]
 #[test]
-fn a_folder_is_read_without_what_editors_and_systems_leave_in_it() {
+fn folder_scans_skip_hidden_files_symlink_loops_and_non_scenario_files() {
     use std::os::unix::fs::symlink;
     let home = folder("folders");
     let inside = home.join("mine/deeper");
@@ -341,10 +341,10 @@ fn a_folder_is_read_without_what_editors_and_systems_leave_in_it() {
     assert!(nothing.2.contains("except 1 hidden"), "{}", nothing.2);
 }
 
-// Users' own work.
+// Preserving users' files.
 
 #[test]
-fn unreadable_answers_are_preserved_and_never_treated_as_missing() {
+fn unreadable_exercise_and_progress_files_are_backed_up_before_replacement() {
     let home = folder("kept");
     assert_eq!(call(&home, &["exercise", "init"]).0, Some(0));
     let file = home.join("course/01_two_phase_blocking/scenario.ron");
@@ -367,7 +367,7 @@ fn unreadable_answers_are_preserved_and_never_treated_as_missing() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn gradescope_gets_its_file_whatever_was_handed_in() {
+fn grade_writes_gradescope_results_even_for_invalid_submissions() {
     let home = folder("gradescope");
     let course = Course::read(&built_in()).map_err(|wrong| wrong.file).unwrap();
     let exercise = course.find("two_phase_blocking").unwrap();

@@ -1,8 +1,8 @@
 //! Fuzzing: our parsers neither panic nor hang on generated inputs.
 //!
 //! ```text
-//!   samples ──cut, copied, swapped, spoilt──▶ scenario · study · quantity · history · facts · part
-//!                                                              └──▶ value │ mistake, and soon
+//!   samples ──delete, duplicate, insert─────▶ scenario · study · quantity · history · facts · part
+//!                                                              └──▶ value │ error, within the timeout
 //! ```
 //!
 //! The inputs are seeded, so a failure is reproducible. A parser that hangs never returns, so a
@@ -218,12 +218,12 @@ fn meets(count: usize) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn generated_inputs_are_read_or_refused() {
+fn parsers_neither_panic_nor_hang_on_fuzzed_input() {
     meets(8_000);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "takes minutes; run it with --release")]
-fn a_million_generated_inputs_are_read_or_refused() {
+fn parsers_neither_panic_nor_hang_on_a_million_fuzzed_inputs() {
     meets(1_000_000);
 }

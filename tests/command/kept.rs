@@ -1,9 +1,9 @@
-//! A scenario's saved files are keyed by its path, however spelt, and a folder holds one run.
+//! Saved files are keyed by the scenario's normalized path, and each output folder holds one run.
 //!
 //! ```text
 //!   a/happy_path.ron  b/happy_path.ron ──▶ reports/…/happy_path/1 twice      alone: reports/happy_path/1
-//!   failed.json · quarantine: as typed, with ./ and //, whole, by a link ──▶ the same scenario
-//!   fingerprints of the first release ──▶ still set aside
+//!   failed.json · quarantine: as typed, with ./ and //, absolute, by a symlink ──▶ the same scenario
+//!   fingerprints of the first release ──▶ still quarantined
 //! ```
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
@@ -44,7 +44,7 @@ fn files(folder: &Path) -> BTreeSet<String> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn scenarios_with_the_same_name_have_separate_folders() {
+fn scenarios_with_the_same_name_get_separate_output_folders() {
     let out = folder("names");
     let told = call(&["run", "scenarios", "--export", "history", "--out", out.to_str().unwrap()]).1;
     let runs = told.lines().filter(|line| line.starts_with("reports ")).count();
@@ -65,7 +65,7 @@ fn histories(folder: &Path) -> usize {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_folder_holds_the_files_of_one_run_and_those_that_users_added() {
+fn a_new_run_replaces_old_report_files_and_keeps_user_files() {
     let run = |out: &Path, more: &[&str]| {
         let told = call(&[&["run", "--out", out.to_str().unwrap()], more].concat());
         assert_eq!(told.0, Some(0), "{}", told.1);
@@ -93,7 +93,7 @@ fn a_folder_holds_the_files_of_one_run_and_those_that_users_added() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn saved_failures_are_found_however_the_path_is_typed() {
+fn sweep_failed_finds_saved_seeds_for_any_spelling_of_the_scenario_path() {
     let out = folder("failed");
     let broken = ["--set", "ablate=[\"ForceDecision\"]", "-f", "json", "--out"];
     let sweep = |scenario: &str, more: &[&str]| {
@@ -120,7 +120,7 @@ fn saved_failures_are_found_however_the_path_is_typed() {
     }
     let kept = fs::read_to_string(out.join("failed.json")).unwrap();
     assert_eq!(kept.matches("swarm.ron").count(), 1, "{kept}");
-    // As the first release saved it, for a path that was typed differently.
+    // The first release saved the path without normalizing it.
     fs::write(out.join("failed.json"), kept.replace(SWARM, &format!("./{SWARM}"))).unwrap();
     assert_eq!(sweep(SWARM, &["--failed"]), failed);
 }

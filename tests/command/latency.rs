@@ -37,7 +37,7 @@ fn quantiles(home: &Path, text: &str, options: &str) -> String {
 }
 
 #[test]
-fn samples_are_summarized_by_nearest_rank() {
+fn latency_samples_are_converted_to_nearest_rank_quantiles() {
     let text: String = (1..=1_000).rev().map(|sample| format!("{sample}\n")).collect();
     let found = quantiles(&folder("ranks"), &text, "--unit ms");
     let points = [r#"[("0%","1ms")"#, r#"("50%","500ms")"#, r#"("99.9%","999ms"),("100%","1s"),]"#];
@@ -45,7 +45,7 @@ fn samples_are_summarized_by_nearest_rank() {
 }
 
 #[test]
-fn the_same_samples_in_other_forms_give_the_same_distribution() {
+fn the_same_samples_in_different_csv_dialects_give_the_same_distribution() {
     let home = folder("forms");
     let forms = [
         ("1.5\n20\n", "--unit ms"),
@@ -65,7 +65,7 @@ fn the_same_samples_in_other_forms_give_the_same_distribution() {
 }
 
 #[test]
-fn a_histogram_keeps_its_buckets_and_skips_the_empty_ones() {
+fn histogram_import_keeps_bucket_bounds_and_skips_empty_buckets() {
     let home = folder("histogram");
     assert_eq!(
         quantiles(&home, HISTOGRAM, r#"--unit s --series rpc_seconds{route="/pay"}"#),
@@ -76,7 +76,7 @@ fn a_histogram_keeps_its_buckets_and_skips_the_empty_ones() {
 }
 
 #[test]
-fn quoted_names_and_other_metrics_do_not_change_a_histogram() {
+fn histogram_import_handles_quoted_names_and_ignores_other_metrics() {
     let home = folder("exposition");
     let buckets = |line: &str| {
         let line = |(bound, count)| line.replace("LE", bound).replace("COUNT", count) + "\n";
@@ -102,7 +102,7 @@ fn quoted_names_and_other_metrics_do_not_change_a_histogram() {
 }
 
 #[test]
-fn a_unit_that_contradicts_the_name_is_a_warning() {
+fn a_unit_flag_that_contradicts_the_column_or_metric_name_gives_a_warning() {
     let home = folder("units");
     let histogram =
         |name: &str| format!("{name}_bucket{{le=\"1\"}} 5\n{name}_bucket{{le=\"+Inf\"}} 5\n");
@@ -124,7 +124,7 @@ fn a_unit_that_contradicts_the_name_is_a_warning() {
 }
 
 #[test]
-fn ambiguous_or_broken_input_is_refused_with_the_fix() {
+fn ambiguous_or_invalid_latency_data_is_rejected_with_a_suggested_fix() {
     let home = folder("refused");
     let cases = [
         ("", "--unit ms", "there are no samples"),

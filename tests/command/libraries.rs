@@ -171,7 +171,7 @@ fn assert_contains(text: &str, parts: &[&str]) {
 }
 
 #[test]
-fn replay_restores_the_library_at_any_event() {
+fn replay_restores_the_state_of_a_wrapped_library_at_any_event() {
     let folder = folder("replay", "");
     let items = |time: &str| {
         let text = call(&folder, &format!("replay x.ron@1 --to {time}"), 0);
@@ -184,7 +184,7 @@ fn replay_restores_the_library_at_any_event() {
 }
 
 #[test]
-fn a_panic_has_a_page_with_its_message_and_location() {
+fn the_html_report_of_a_panic_shows_its_message_and_location() {
     let folder = folder("page", "bug: AssumesOrder");
     call(&folder, "report x.ron@1 -o report.html", 0);
     let screen = call(&folder, "run x.ron --report=run.html --export history", 1);
@@ -198,7 +198,7 @@ fn a_panic_has_a_page_with_its_message_and_location() {
 }
 
 #[test]
-fn a_panic_in_the_first_boot_has_a_page() {
+fn a_panic_during_the_first_boot_still_produces_an_html_report() {
     let folder = folder("boot", "bug: PanicsAtBoot");
     call(&folder, "run x.ron --report", 1);
     call(&folder, "report x.ron@1 -o report.html", 0);
@@ -231,13 +231,13 @@ fn explore_distinguishes_the_orders_in_which_the_library_was_updated() {
 }
 
 #[test]
-fn explore_refuses_a_random_generator() {
+fn explore_rejects_a_protocol_that_uses_a_random_number_generator() {
     let refusal = call(&folder("explore_rng", "emits_draws: true"), "explore x.ron", 2);
     assert_contains(&refusal, &["`Ctx::rng`", "`Ctx::choose`"]);
 }
 
 #[test]
-fn nondeterminism_is_blamed_on_the_library() {
+fn global_state_in_a_library_is_reported_as_nondeterminism() {
     let folder = folder("global", "bug: UsesGlobalState");
     assert_contains(&call(&folder, "report x.ron@1", 5), &["Relay is not deterministic"]);
     let registry = registry();
@@ -255,7 +255,7 @@ fn draws(scenario: &str, seed: u64) -> BTreeSet<String> {
 }
 
 #[test]
-fn generators_differ_by_seed_node_and_call() {
+fn random_number_generators_differ_by_seed_node_and_call() {
     let seeded = scenario("emits_draws: true");
     assert_eq!(draws(&seeded, 1), draws(&seeded, 1));
     assert_eq!(draws(&seeded, 1).union(&draws(&seeded, 2)).count(), 8);
@@ -265,7 +265,7 @@ fn generators_differ_by_seed_node_and_call() {
 }
 
 #[test]
-fn a_test_fails_with_the_seed_and_a_shrunk_regression_test() {
+fn a_failing_test_sweep_returns_the_seed_and_a_shrunk_regression_scenario() {
     let (registry, folder) = (registry(), folder("testing", ""));
     let sweep = Sweep::file(&registry, folder.join("x.ron")).seeds(1..=20);
     sweep.assert();
@@ -287,14 +287,14 @@ fn a_test_fails_with_the_seed_and_a_shrunk_regression_test() {
 
 #[test]
 #[should_panic(expected = "seed 1: no_blocking: ")]
-fn assert_panics_with_the_witness() {
+fn sweep_assert_panics_with_the_seed_and_the_violation() {
     let (registry, path) =
         (registry(), "scenarios/two_phase_commit/coordinator_dies_in_the_window.ron");
     Sweep::file(&registry, path).set("expect", "Holds").seeds(1..=3).assert();
 }
 
 #[test]
-fn a_test_does_not_pass_without_evidence() {
+fn a_test_sweep_fails_on_invalid_input_low_coverage_or_an_unmet_expectation() {
     let registry = registry();
     let sweep = Sweep::text(&registry, scenario("")).seeds(1..=3);
     for (sweep, reason) in [

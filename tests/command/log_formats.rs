@@ -168,7 +168,7 @@ fn judge(home: &Path, log: &str, options: &[&str]) -> (Vec<Value>, String) {
 }
 
 #[test]
-fn one_log_gets_one_verdict_in_every_format() {
+fn a_log_gets_the_same_verdicts_in_every_log_format() {
     let home = home("log_formats");
     for (log, description) in forms(&EVENTS) {
         let (results, verdicts) = judge(&home, &log, &[]);
@@ -190,7 +190,7 @@ fn one_log_gets_one_verdict_in_every_format() {
 }
 
 #[test]
-fn an_unmet_obligation_is_unknown_if_the_log_ends_before_every_deadline() {
+fn an_unmet_leads_to_rule_is_unknown_if_the_log_ends_before_every_deadline() {
     let home = home("short_log");
     let short = [(1, "charged", 7), (3, "shipped", 7), (50, "charged", 8)];
     assert_eq!(judge(&home, &lines(&short, plain), &[]).1, "holds unknown holds holds");
@@ -199,7 +199,7 @@ fn an_unmet_obligation_is_unknown_if_the_log_ends_before_every_deadline() {
 }
 
 #[test]
-fn a_record_of_an_indented_batch_is_cited_by_its_own_line() {
+fn a_witness_cites_the_line_of_the_record_in_pretty_printed_otlp() {
     let log = format!("{:#}", otlp(&EVENTS));
     let (results, _) = judge(&home("log_batch"), &log, &[]);
     let cited = results[1]["witness"]["events"][1].as_u64().unwrap() as usize;
@@ -208,7 +208,7 @@ fn a_record_of_an_indented_batch_is_cited_by_its_own_line() {
 }
 
 #[test]
-fn an_unread_line_with_an_event_makes_its_rules_unknown_in_every_output() {
+fn an_unparsed_line_that_mentions_an_event_makes_the_rules_on_it_unknown() {
     let (home, good) = (home("log_unread"), lines(&CORRECT, plain));
     for unread in [
         "12:00:04 order 7 was charged again",
@@ -241,7 +241,7 @@ fn an_unread_line_with_an_event_makes_its_rules_unknown_in_every_output() {
 }
 
 #[test]
-fn any_other_unread_line_is_a_warning_in_every_output() {
+fn an_unparsed_line_without_a_relevant_event_is_a_warning_in_every_format() {
     let home = home("log_warning");
     let log = lines(&CORRECT, plain) + "the battery is discharged\n{\"charged\":true}\n";
     let (results, verdicts) = judge(&home, &log, &[]);
@@ -259,7 +259,7 @@ fn any_other_unread_line_is_a_warning_in_every_output() {
 }
 
 #[test]
-fn a_name_that_only_contains_an_event_is_a_warning() {
+fn an_event_name_that_nearly_matches_a_rule_gives_a_warning() {
     let home = home("log_similar");
     for name in ["CHARGED", "charged.", "order 7 charged"] {
         let (results, _) = judge(&home, &lines(&[EVENTS[1], (2, name, 7)], plain), &[]);
@@ -269,7 +269,7 @@ fn a_name_that_only_contains_an_event_is_a_warning() {
 }
 
 #[test]
-fn the_name_field_is_chosen_for_the_whole_file() {
+fn the_event_name_field_is_detected_from_the_whole_log_file() {
     let home = home("log_names");
     let first = r#"{"time":1772366400000,"msg":"charged","order_id":7}"#;
     let hidden = r#"{"time":1772366401000,"msg":"charged","event":"payment","order_id":7}"#;
@@ -291,7 +291,7 @@ fn the_name_field_is_chosen_for_the_whole_file() {
 }
 
 #[test]
-fn the_time_field_is_chosen_for_the_whole_file() {
+fn the_timestamp_field_is_detected_from_the_whole_log_file() {
     let home = home("log_times");
     let log = |other: [Value; 2]| {
         let line = |at: u64, name: &str, other: &Value| json!({"ts": START + at, "msg": name, "order_id": 7, "date": "2026-03-01", "timestamp": other});
@@ -309,7 +309,7 @@ fn the_time_field_is_chosen_for_the_whole_file() {
     assert_eq!(results[2]["verdict"], "holds");
     assert_eq!(judge(&home, &ambiguous, &["--time-field", "ts"]).0[1]["verdict"], "violated");
     assert_eq!(judge(&home, &ambiguous, &["--time-field", "timestamp"]).0[1]["verdict"], "holds");
-    // A field that is no time on some lines loses to one that is, and is never used in part.
+    // A field that is a valid time on every line is preferred, and fields are never mixed.
     let damaged = ambiguous.replace(&(START + 5).to_string(), "\"soon\"");
     let (results, _) = judge(&home, &damaged, &[]);
     assert_eq!(results[1]["verdict"], "violated", "{results:?}");
@@ -317,7 +317,7 @@ fn the_time_field_is_chosen_for_the_whole_file() {
 }
 
 #[test]
-fn equal_times_of_a_log_that_is_newest_first_are_reversed() {
+fn events_with_equal_timestamps_are_reversed_in_a_newest_first_log() {
     let home = home("log_newest_first");
     let paid = |events: &[Event]| {
         let rows = lines(events, |(at, name, order)| format!("{},{name},{order}", date(at)));

@@ -120,7 +120,7 @@ impl Editor {
         self.diagnostics(text).iter().map(|it| covered(text, &it["range"])).collect()
     }
 
-    /// Asks about the end of `before`, with which the current text starts.
+    /// Sends a request for the position at the end of `before`, a prefix of the current text.
     fn ask_after(&mut self, feature: &str, before: &str) -> Value {
         let character = before.rsplit('\n').next().unwrap().encode_utf16().count();
         let position = json!({ "line": before.matches('\n').count(), "character": character });
@@ -168,7 +168,7 @@ fn library(old: &str, new: &str) -> String {
 }
 
 #[test]
-fn the_server_follows_the_protocols_lifecycle() {
+fn the_server_follows_the_lsp_lifecycle() {
     let mut editor = Editor::start();
     let error_of = |editor: &mut Editor, method: &str| {
         editor.request(method, &json!({}))["error"]["code"].take()
@@ -191,7 +191,7 @@ fn the_server_follows_the_protocols_lifecycle() {
 }
 
 #[test]
-fn an_error_underlines_its_token_and_clears() {
+fn a_diagnostic_underlines_the_invalid_token_and_clears_after_the_fix() {
     let mut editor = Editor::new();
     for (old, new, token) in [
         ("workers", "wrokers", "wrokers"),
@@ -224,7 +224,7 @@ fn warnings_keep_their_positions_when_chaos_edits_the_rules() {
 }
 
 #[test]
-fn completion_offers_what_belongs_at_the_cursor_of_an_unfinished_file() {
+fn completion_offers_context_specific_items_in_an_incomplete_file() {
     let mut editor = Editor::new();
     for (old, new, offered, absent) in [
         ("workers: 8,", "workers: 8, ‸", "instances", "workers"),
@@ -310,7 +310,7 @@ fn hover_shows_the_description_and_the_default() {
 }
 
 #[test]
-fn other_kinds_of_files_get_no_scenario_errors() {
+fn non_scenario_ron_files_get_no_scenario_diagnostics() {
     let mut editor = Editor::new();
     for text in ["", "Config(width: 3", "(protocol: Http, port: 80)", "[1, 2]", "Answers(a: 1)"] {
         assert_eq!(editor.underlined(text), [""; 0], "{text}");
@@ -325,7 +325,7 @@ fn other_kinds_of_files_get_no_scenario_errors() {
 }
 
 #[test]
-fn a_study_finds_its_scenario_in_its_own_folder() {
+fn the_scenario_path_in_a_study_is_resolved_relative_to_the_study_file() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("lsp é");
     std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(folder.join("good.ron"), LIBRARY).unwrap();
@@ -348,7 +348,7 @@ fn a_study_finds_its_scenario_in_its_own_folder() {
 }
 
 #[test]
-fn a_program_is_refused() {
+fn lsp_rejects_the_program_flag() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     let output = command.args(["lsp", "--program", "true"]).output().unwrap();
     assert_eq!(output.status.code(), Some(2));

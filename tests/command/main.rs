@@ -1,10 +1,10 @@
-//! The program as a user meets it: arguments and files in; texts, files and exit codes out.
+//! End-to-end tests of the command line: arguments and files in; output, files and exit codes out.
 //!
 //! ```text
-//!   run · sweep · replay · check · course ──▶ what is said, what is written, how it ends
-//!   forms · signals · recipes · generated ──▶ the same as people have them
-//!   advice                                ──▶ what is printed as right is right
-//!   outside                               ──▶ the same from a crate that only uses the library
+//!   run · sweep · replay · check · course ──▶ output, written files, exit codes
+//!   forms · signals · recipes · generated ──▶ encodings, signals, CI files, fuzzed input
+//!   advice                                ──▶ suggested corrections are valid
+//!   outside                               ──▶ the same commands in an external crate
 //! ```
 
 mod accounting;

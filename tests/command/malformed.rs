@@ -108,7 +108,7 @@ fn judge(path: &Path) -> Result<(), String> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_malformed_file_is_refused_with_each_error_at_its_token() {
+fn every_malformed_scenario_is_rejected_with_errors_at_the_marked_tokens() {
     let files = files();
     assert!(files.len() >= 20, "only {} files", files.len());
     let wrong: Vec<String> = files.iter().filter_map(|path| judge(path).err()).collect();
@@ -116,7 +116,7 @@ fn every_malformed_file_is_refused_with_each_error_at_its_token() {
 }
 
 #[test]
-fn no_golden_text_is_left_without_its_scenario() {
+fn every_golden_error_file_has_a_matching_scenario() {
     let golden = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(FOLDER)).unwrap();
     for path in golden.map(|entry| entry.unwrap().path()) {
         assert!(path.with_extension("ron").exists(), "{} tells of nothing", path.display());
@@ -124,7 +124,7 @@ fn no_golden_text_is_left_without_its_scenario() {
 }
 
 #[test]
-fn a_check_of_the_folder_shows_all_errors_of_all_files() {
+fn check_on_a_folder_prints_all_errors_of_all_files() {
     if blesses() {
         return; // The golden texts are being written.
     }
@@ -143,7 +143,7 @@ fn a_check_of_the_folder_shows_all_errors_of_all_files() {
 }
 
 #[test]
-fn errors_as_json_are_one_document_with_the_same_positions() {
+fn json_errors_have_the_same_positions_as_text_errors() {
     let path = format!("{FOLDER}/three_shapes.ron");
     let output = splitbrain(&["check", &path, "--format", "json"]);
     assert_eq!(output.status.code(), Some(2));

@@ -57,7 +57,7 @@ fn new_protocol(path: &Path) -> Told {
     told(command.args(["new", "protocol"]).arg(path).arg("--source").arg(root()))
 }
 
-/// The crate as it is written into a folder.
+/// Generates the crate in a new folder, and returns its path.
 fn written(name: &str) -> PathBuf {
     let home = folder(name).join("box_office");
     let written = new_protocol(&home);
@@ -76,7 +76,7 @@ fn build(home: &Path, arguments: &[&str]) -> String {
     built.stderr
 }
 
-/// The crate as it was written, and its program.
+/// Returns the paths of the generated crate and of its binary.
 fn built() -> &'static (PathBuf, PathBuf) {
     static BUILT: OnceLock<(PathBuf, PathBuf)> = OnceLock::new();
     BUILT.get_or_init(|| {
@@ -90,7 +90,7 @@ fn built() -> &'static (PathBuf, PathBuf) {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "compiles the library once more; run it with --release")]
-fn cargo_builds_it_as_a_crate_of_its_own() {
+fn the_generated_crate_builds_standalone_without_warnings() {
     let home = written("alone");
     fs::copy(root().join("Cargo.lock"), home.join("Cargo.lock")).unwrap();
     let said = build(&home, &["--config", "profile.dev.package.splitbrain.opt-level=0"]);
@@ -122,14 +122,14 @@ fn planted() -> String {
 }
 
 #[test]
-fn the_crate_in_this_folder_is_what_new_protocol_writes() {
+fn new_protocol_generates_the_checked_in_example_crate() {
     let home = folder("written").join("box_office");
     assert_eq!(new_protocol(&home).code, Some(0));
     let mut files = Vec::new();
     gather(&home, &mut files);
     let mut kept = Vec::new();
     gather(&root().join("tests/outside"), &mut kept);
-    // Cargo takes a whole folder of sources for one package, so the second manifest has another name.
+    // A nested `Cargo.toml` would make the folder a separate package, so it is stored as `.txt`.
     let relative = |files: &[PathBuf], from: &Path| -> Vec<PathBuf> {
         let files = files.iter().map(|file| file.strip_prefix(from).unwrap());
         files.map(|file| file.to_str().unwrap().trim_end_matches(".txt").into()).collect()
@@ -158,7 +158,7 @@ fn gather(folder: &Path, files: &mut Vec<PathBuf>) {
 }
 
 #[test]
-fn an_invalid_name_is_refused() {
+fn new_protocol_rejects_an_invalid_crate_name() {
     let home = folder("refused");
     for (name, said) in
         [("quorum", "already"), ("7up", "must start with a letter"), ("std", "is reserved")]
@@ -171,7 +171,7 @@ fn an_invalid_name_is_refused() {
 }
 
 #[test]
-fn its_protocol_check_and_workload_are_listed_explained_and_suggested() {
+fn a_custom_protocol_check_and_workload_appear_in_list_explain_and_suggestions() {
     for (kind, name) in
         [("protocols", "BoxOffice"), ("checks", "seats.sold_once"), ("workloads", "Visitors")]
     {
@@ -187,7 +187,7 @@ fn its_protocol_check_and_workload_are_listed_explained_and_suggested() {
 }
 
 #[test]
-fn its_protocol_runs_in_the_playground() {
+fn a_custom_protocol_runs_in_the_playground() {
     let (home, program) = built();
     let mut command = Command::new(program);
     let server =
@@ -199,7 +199,7 @@ fn its_protocol_runs_in_the_playground() {
 }
 
 #[test]
-fn it_runs_with_reports_and_holds_under_faults() {
+fn the_example_protocol_writes_reports_and_passes_under_faults() {
     let out = folder("reports").to_str().unwrap().to_owned();
     let screen = well(&["run", UNDER_FAULTS, "--report", "--out", &out, "--verify-determinism"]);
     assert!(screen.contains("seats.sold_once"), "{screen}");
@@ -212,7 +212,7 @@ fn it_runs_with_reports_and_holds_under_faults() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn omitting_any_of_its_steps_is_detected() {
+fn ablate_detects_each_omitted_step_of_the_example_protocol() {
     let json = well(&["ablate", "box_office", "-n", "300", "-f", "json"]);
     for (step, property) in
         [("ForceSale", "seats.sold_once"), ("RecogniseRetry", "seats.refused_unsold")]
@@ -223,7 +223,7 @@ fn omitting_any_of_its_steps_is_detected() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn its_planted_bug_is_found_shrunk_explained_and_fixed() {
+fn the_bug_in_the_example_protocol_is_found_shrunk_explained_and_fixed() {
     let seed = planted();
     let address = format!("{PLANTED}@{seed}");
     let shrunk = folder("shrunk").join("found.ron").to_str().unwrap().to_owned();
@@ -239,7 +239,7 @@ fn its_planted_bug_is_found_shrunk_explained_and_fixed() {
 }
 
 #[test]
-fn explore_finds_its_planted_bug_and_nothing_once_it_is_fixed() {
+fn explore_finds_the_example_bug_and_no_violation_after_the_fix() {
     let found = call(&["explore", PLANTED]);
     assert_eq!(found.code, Some(1), "{}{}", found.stdout, found.stderr);
     assert!(found.stdout.contains("seats.refused_unsold"), "{}", found.stdout);
@@ -252,7 +252,7 @@ fn explore_finds_its_planted_bug_and_nothing_once_it_is_fixed() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_commands_in_the_book_lead_to_its_bug_and_to_the_fix() {
+fn the_commands_in_the_extending_chapter_find_the_example_bug_and_its_fix() {
     let page = fs::read_to_string(root().join("book/src/extending.md")).unwrap();
     let (_, commands) = page.split_once("```sh\n").unwrap();
     let (commands, _) = commands.split_once("```").unwrap();
@@ -273,7 +273,7 @@ fn the_commands_in_the_book_lead_to_its_bug_and_to_the_fix() {
 }
 
 #[test]
-fn a_failing_sweep_of_it_writes_a_test_report() {
+fn a_failing_sweep_of_a_custom_protocol_writes_a_junit_report() {
     let junit = folder("junit").join("report.xml").to_str().unwrap().to_owned();
     let told = call(&["sweep", PLANTED, "-n", "1000", "--junit", &junit]);
     assert_eq!(told.code, Some(1));

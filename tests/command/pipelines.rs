@@ -97,7 +97,7 @@ fn named<'a>(cases: &[Node<'a, 'a>], name: &str) -> Node<'a, 'a> {
     *cases.iter().find(is_named).unwrap_or_else(|| panic!("no case {name}"))
 }
 
-/// What every JUnit consumer relies on.
+/// Asserts the structure and counts that JUnit consumers rely on.
 fn is_sound(report: &Document<'_>) {
     let root = report.root_element();
     assert_eq!(root.tag_name().name(), "testsuites");
@@ -125,7 +125,7 @@ fn is_sound(report: &Document<'_>) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_violated_check_is_a_failure_with_its_trace_and_its_command() {
+fn a_violation_is_a_junit_failure_with_a_trace_and_a_reproduce_command() {
     let home = folder("violated");
     let junit = path(&home, "deep/report.xml");
     let told = call(&home, &["sweep", SWARM, "-n", "300", "--junit", &junit, BROKEN[0], BROKEN[1]]);
@@ -163,7 +163,7 @@ fn a_violated_check_is_a_failure_with_its_trace_and_its_command() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn equal_sweeps_write_equal_reports_and_a_merge_writes_the_same() {
+fn junit_reports_are_identical_across_thread_counts_and_merged_shards() {
     let home = folder("merged");
     let fixed = ["sweep", SWARM, "-n", "600", "--vary", "network.loss=0%,5%"];
     let fixed = [&fixed[..], &BROKEN].concat();
@@ -197,7 +197,7 @@ fn equal_sweeps_write_equal_reports_and_a_merge_writes_the_same() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_report_fails_if_and_only_if_the_command_does() {
+fn a_junit_report_has_a_failure_exactly_when_the_exit_code_is_nonzero() {
     let home = folder("red");
     let junit = path(&home, "report.xml");
     let unmet = ["--set", "expect=Violates(\"durability\")"];
@@ -225,7 +225,7 @@ fn a_report_fails_if_and_only_if_the_command_does() {
 }
 
 #[test]
-fn a_failed_run_is_reported_with_its_screen() {
+fn the_junit_failure_of_a_run_includes_its_terminal_output() {
     let home = folder("run");
     let junit = path(&home, "report.xml");
     let told = call(&home, &["run", WINDOW, "--set", "expect=Holds", "--junit", &junit]);
@@ -243,7 +243,7 @@ fn a_failed_run_is_reported_with_its_screen() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_distinct_failure_is_one_annotation_and_a_page_in_the_summary() {
+fn each_distinct_failure_gets_one_github_annotation_and_a_step_summary_entry() {
     let home = folder("github");
     let summary = path(&home, "summary.md");
     fs::write(&summary, "what came before\n").unwrap();
@@ -273,7 +273,7 @@ fn every_distinct_failure_is_one_annotation_and_a_page_in_the_summary() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn without_a_summary_file_and_without_failures_nothing_is_annotated() {
+fn the_github_format_equals_plain_output_if_nothing_fails() {
     let home = folder("quiet");
     let plain = call(&home, &["sweep", WINDOW, "-n", "100"]);
     let github = call(&home, &["sweep", WINDOW, "-n", "100", "--format", "github"]);
@@ -297,7 +297,7 @@ fn user_text_cannot_inject_a_github_workflow_command() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn names_and_titles_cannot_inject_a_command_on_either_stream() {
+fn file_names_and_titles_cannot_inject_workflow_commands_on_stdout_or_stderr() {
     let home = folder("obeyed");
     let scenario = path(&home, "::error::c.ron");
     fs::copy(Path::new(env!("CARGO_MANIFEST_DIR")).join(HAPPY), &scenario).unwrap();
@@ -348,7 +348,7 @@ fn names_and_titles_cannot_inject_a_command_on_either_stream() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_file_that_cannot_be_written_hides_no_failure() {
+fn an_unwritable_output_file_does_not_hide_a_violation() {
     let home = folder("beside");
     fs::write(home.join("taken"), "a file, and no folder").unwrap();
     let (file, taken) = (path(&home, "taken/file"), path(&home, "taken"));
@@ -416,7 +416,7 @@ fn a_profile_supplies_the_options_that_the_command_line_omits() {
 }
 
 #[test]
-fn a_missing_profile_is_reported_with_the_file_to_write() {
+fn the_error_for_a_missing_profile_shows_the_config_to_add() {
     let home = folder("no_profile");
     let sweep = || {
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
@@ -442,7 +442,7 @@ fn profiles_are_listed_with_their_settings() {
 }
 
 #[test]
-fn errors_in_settings_are_shown_at_their_positions() {
+fn errors_in_the_config_file_are_reported_with_their_positions() {
     let home = folder("mistakes");
     let file = settings(&home, "Pipelines(\n    profiles: [(name: \"a\", cuont: 3)],\n)");
     for arguments in [&["sweep", WINDOW, "--config", &file][..], &["check", &file]] {
@@ -459,7 +459,7 @@ fn errors_in_settings_are_shown_at_their_positions() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_unmet_floor_is_inconclusive_and_a_floor_on_nothing_is_an_error() {
+fn require_exercised_exits_with_3_if_unmet_and_with_2_for_an_unknown_name() {
     let home = folder("floors");
     let sweep =
         |floor: &str| call(&home, &["sweep", WINDOW, "-n", "100", "--require-exercised", floor]);
@@ -477,7 +477,7 @@ fn an_unmet_floor_is_inconclusive_and_a_floor_on_nothing_is_an_error() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_known_failure_does_not_count_until_its_expiry_date_has_passed() {
+fn a_quarantined_failure_is_ignored_until_its_expiry_date_has_passed() {
     let home = folder("quarantine");
     let fixed = ["sweep", SWARM, "-n", "300", BROKEN[0], BROKEN[1]];
     let json = call(&home, &[&fixed[..], &["-f", "json"]].concat()).stdout;

@@ -24,7 +24,7 @@ fn run(name: &str, sets: &[&str]) -> (Option<i32>, String) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn documented_guarantees_hold_because_of_the_preset() {
+fn presets_provide_the_documented_guarantees_and_overrides_break_them() {
     let riak = "protocol=Quorum(preset: \"riak\", quorum: Strict, coordinators: 1)";
     let (no_anti_entropy, no_repair) = ("protocol.anti_entropy=Never", "protocol.read_repair=Off");
     for (name, with, without) in [
@@ -55,7 +55,7 @@ fn sqs_deletes_unread_messages_after_four_days() {
 }
 
 #[test]
-fn behaviour_that_is_not_modelled_is_stated_with_the_result() {
+fn run_and_explain_list_the_behaviour_that_a_preset_does_not_model() {
     for (name, preset, statement) in [
         ("debezium_connector_crashes", "debezium_outbox", "offset flushes are not modelled"),
         ("kafka_3_offsets_expire", "kafka_3", "Offset expiry is not modelled"),

@@ -93,7 +93,7 @@ pub(crate) fn assert_says(text: &str, parts: &[&str]) {
 }
 
 #[test]
-fn no_file_starts_a_program() {
+fn scenario_config_and_recording_files_cannot_start_a_program() {
     let folder = Folder::with_script("files", ": > started", ANSWER);
     let (command, marker) = (PROGRAM[1], folder.0.join("started"));
     folder.expect_with_script(0, &["run", "s.ron", "--record", "run.json"]);
@@ -135,7 +135,7 @@ fn no_file_starts_a_program() {
 }
 
 #[test]
-fn check_without_a_program_validates_all_but_the_programs_names() {
+fn check_without_a_program_validates_all_but_program_defined_names() {
     let folder = Folder::with_script("check", "", ANSWER);
     let fault = |event: &str, node: &str| {
         format!(
@@ -161,7 +161,7 @@ fn check_without_a_program_validates_all_but_the_programs_names() {
 }
 
 #[test]
-fn a_program_that_does_not_start_is_an_error_in_the_arguments() {
+fn a_program_that_fails_to_start_is_a_usage_error() {
     let folder = Folder::with_script("start", "", ANSWER);
     let greeting =
         |reply: &str| format!("sh -c \"read -r line; echo '{}'\"", reply.replace('"', "\\\""));
@@ -181,7 +181,7 @@ fn a_program_that_does_not_start_is_an_error_in_the_arguments() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_bad_reply_stops_the_sweep_and_names_the_seed() {
+fn an_invalid_program_reply_stops_the_sweep_and_names_the_seed() {
     let zero_timer = r#"echo '[{"do":"set_timer","type":"tick","after":0}]'"#;
     let many = r#"yes '{"do":"print","text":""},' | head -n 10001 | tr -d '\n' | sed 's/^/[/; s/,$/]/'; echo"#;
     for (index, (action, reason)) in [
@@ -215,7 +215,7 @@ fn output_after_the_last_reply_is_an_invalid_reply() {
 }
 
 #[test]
-fn an_exit_fails_only_its_seed_and_the_suggested_command_repeats_it() {
+fn a_program_exit_fails_only_its_seed_and_the_suggested_command_reproduces_it() {
     let action = format!("if [ -e ok ]; then {ANSWER}; else : > ok; echo bye >&2; exit 3; fi");
     let folder = Folder::with_script("exit", "", &action);
     let swept = folder.expect_with_script(5, &["sweep", "s.ron", "-n", "9", "-j", "1"]);
@@ -232,7 +232,7 @@ fn an_exit_fails_only_its_seed_and_the_suggested_command_repeats_it() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_short_sweep_uses_all_threads_and_prints_the_same_with_any_number() {
+fn a_short_sweep_uses_all_threads_and_its_output_is_independent_of_their_count() {
     let folder = Folder::with_script("threads", "", &format!("echo $$ >> pids; {ANSWER}"));
     let sweep = |more: &[&str]| folder.expect_with_script(0, &[&["sweep", "s.ron"], more].concat());
     let parallel = sweep(&["-n", "50", "-j", "2", "-f", "jsonl"]);
@@ -255,7 +255,7 @@ fn a_short_sweep_uses_all_threads_and_prints_the_same_with_any_number() {
 /// Runs a sweep whose program ignores signals and starts a process of its own, and returns what it
 /// printed. Asserts that all of these processes end with it.
 fn assert_no_survivor(name: &str, on_request: &str, timeout: &str, signal: Option<&str>) -> String {
-    // Each process inherits the FIFO, so it reaches its end only when all are gone.
+    // Each process inherits the FIFO, so the reader sees EOF only when all have exited.
     let on_start = "exec 3> alive; trap '' TERM HUP INT PIPE; sleep 100 &";
     let folder = Folder::with_script(name, on_start, &format!("echo >&3; {on_request}"));
     let fifo = folder.0.join("alive");

@@ -76,7 +76,7 @@ fn smallest_seed(sweep: &str) -> &str {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_starters_bug_is_found_shrunk_explained_and_fixed() {
+fn the_bug_in_the_starter_node_is_found_shrunk_explained_and_fixed() {
     let Some(project) = Project::new("starter", &[]) else { return };
     let swept = project.expect(1, "sweep register.ron -n 20 -j 2");
     assert_eq!(swept, project.expect(1, "sweep register.ron -n 20 -j 1"));
@@ -107,7 +107,7 @@ fn the_starters_bug_is_found_shrunk_explained_and_fixed() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_exception_has_a_seed_a_traceback_and_a_page_and_shrinks() {
+fn an_exception_is_reported_with_its_seed_and_traceback_and_can_be_shrunk() {
     let Some(project) = Project::faulty("exception") else { return };
     let summary = "the program failed: KeyError: 'exception' (in misbehave)";
     assert_says(&project.expect(1, "sweep s.ron -n 2"), &["in 2 of 2 seeds (95 %", summary]);
@@ -140,7 +140,7 @@ fn the_playground_runs_the_latest_code_of_a_node() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_hang_shows_where_the_program_is_stuck() {
+fn a_program_timeout_reports_the_function_that_hangs() {
     let Some(project) = Project::faulty("hang") else { return };
     let said = project.expect(1, "run s.ron --program-timeout 2s");
     assert_says(&said, &["did not reply within 2s", "in seed 1", "in misbehave"]);
@@ -148,7 +148,7 @@ fn a_hang_shows_where_the_program_is_stuck() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn nondeterminism_is_reported_with_its_first_event() {
+fn nondeterminism_is_reported_with_the_first_differing_event() {
     for (fault, run) in [("entropy", "s.ron@1"), ("library", "")] {
         let Some(project) = Project::faulty(fault) else { return };
         let parts = ["first differ at event #", "`send note {\"value\":", "process ids"];
@@ -176,7 +176,7 @@ fn printing_does_not_change_a_run() {
 }
 
 #[test]
-fn every_workload_reaches_its_handlers() {
+fn the_requests_of_every_workload_map_to_python_handlers() {
     let Some(project) = Project::new("workloads", &[]) else { return };
     let signatures = [
         "read(key)",

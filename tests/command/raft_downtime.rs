@@ -50,7 +50,7 @@ fn measure(text: &str, seeds: u64) -> BTreeMap<String, Vec<f64>> {
 }
 
 #[test]
-fn downtime_runs_from_a_leaders_crash_to_the_next_election_or_the_end() {
+fn leader_downtime_lasts_from_a_crash_to_the_next_election_or_the_run_end() {
     let study = format!(
         r#"Study(title: "t", finding: "f", scenario: {}, seeds: 2, measure: [
             (name: "shorter", metric: LeaderDowntime(at: "25%")),
@@ -65,7 +65,7 @@ fn downtime_runs_from_a_leaders_crash_to_the_next_election_or_the_end() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_study_shows_the_effects_of_figure_16() {
+fn the_downtime_study_reproduces_figure_16_of_the_raft_paper() {
     let results = measure(include_str!("../../scenarios/studies/raft_downtime.ron"), 40);
     for disk in ["15 ms per sync", "15 ms per election", "fitted"] {
         let median = |timeout: &str| results[&format!("{disk}, {timeout}")][0];

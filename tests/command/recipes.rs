@@ -62,10 +62,10 @@ fn whole(folder: &Path) -> String {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_slurm_array_reports_what_one_machine_would() {
+fn the_slurm_recipe_writes_the_same_report_as_a_single_machine() {
     let home = folder("slurm");
     fs::create_dir(home.join("tools")).unwrap();
-    // It runs the tasks of an array one after the other, and then whatever depends on them.
+    // This fake `sbatch` runs the array tasks sequentially, and then the dependent job.
     let sbatch = "#!/bin/bash
         for word; do case $word in --array=1-*) tasks=${word#--array=1-}; shift ;; --*) shift ;; esac; done
         [ -z \"${tasks:-}\" ] && exec \"$@\"
@@ -83,7 +83,7 @@ fn a_slurm_array_reports_what_one_machine_would() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn terminated_parts_are_merged_as_far_as_they_got() {
+fn the_slurm_recipe_merges_the_partial_results_of_killed_tasks() {
     let home = folder("ended");
     fs::create_dir(home.join("tools")).unwrap();
     // The first task runs out of time, and the second one's machine is preempted.
@@ -113,7 +113,7 @@ fn terminated_parts_are_merged_as_far_as_they_got() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_kubernetes_job_reports_what_one_machine_would() {
+fn the_kubernetes_recipe_writes_the_same_report_as_a_single_machine() {
     let home = folder("kubernetes");
     // Parts of an earlier run are in the same folder, and must not be merged into this one.
     fs::create_dir_all(home.join("parts/1")).unwrap();
@@ -161,7 +161,7 @@ fn a_kubernetes_job_reports_what_one_machine_would() {
 #[test]
 #[expect(clippy::disallowed_methods, reason = "it waits for another process")]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_kubernetes_part_forwards_sigterm_to_its_sweep() {
+fn the_kubernetes_recipe_forwards_sigterm_to_the_sweep() {
     let home = folder("terminated");
     let job = Yaml::deserialize(Deserializer::from_str(&recipe("kubernetes.yml")).next().unwrap());
     let script = &job.unwrap()["spec"]["template"]["spec"]["containers"][0]["command"][2];
@@ -183,7 +183,7 @@ fn commands(recipe: &str) -> Vec<String> {
     let lines = recipe.lines().filter_map(|line| {
         let line = line.trim().trim_start_matches("- ").trim_start_matches("run: ");
         let line = ["timeout 50m ", "timeout 45m "].iter().fold(line, |line, limit| {
-            line.strip_prefix(limit).unwrap_or(line) // It is the system's.
+            line.strip_prefix(limit).unwrap_or(line) // `timeout` is an external command.
         });
         line.starts_with("splitbrain ").then_some(line)
     });
@@ -198,7 +198,7 @@ fn commands(recipe: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_commands_of_every_service_are_commands_of_this_program() {
+fn the_github_and_gitlab_recipes_use_only_valid_commands_and_options() {
     let home = folder("services");
     let call = |words: &[&str]| {
         let mut command = command("splitbrain", &home);
@@ -224,12 +224,12 @@ fn the_commands_of_every_service_are_commands_of_this_program() {
                 assert!(text(&call(&words)).contains("failed to read parts/1.jsonl"), "{command}");
             }
             if words[0] != "sweep" {
-                continue; // That all scenarios are as they expect is for other tests.
+                continue; // Other tests run the scenarios.
             }
             let mut kept = words.clone();
             for option in ["--artifacts", "--junit"] {
                 if let Some(place) = kept.iter().position(|word| *word == option) {
-                    kept.drain(place..place + 2); // It writes, and a rehearsal does not.
+                    kept.drain(place..place + 2); // A dry run writes no files.
                 }
             }
             let told = call(&[&kept[..], &["--dry-run"]].concat());

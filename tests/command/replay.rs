@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   run --record ──▶ replay: identical trace      a changed file ──▶ 5, and the first event that differs
-//!   stepper: there and back ──▶ the same state  drop the decisive message ──▶ the other verdict, kept
+//!   stepper: back and forth ──▶ the same state  drop the decisive message ──▶ the other verdict, saved
 //! ```
 //!
 //! The first difference that a replay reports is compared with one that is computed here from the
@@ -159,7 +159,7 @@ fn verdict(run: &Run, property: &str) -> &'static str {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_scenario_replays_to_the_same_bits() {
+fn every_recorded_scenario_replays_with_an_identical_trace() {
     let mut files = Vec::new();
     scenarios(&Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"), &mut files);
     assert!(files.len() > 10);
@@ -173,7 +173,7 @@ fn every_scenario_replays_to_the_same_bits() {
 }
 
 #[test]
-fn edits_and_an_early_end_are_part_of_a_recording() {
+fn a_recording_includes_the_set_and_until_flags() {
     let more = ["--set", "network.loss=5%", "--until", "2s"];
     let (code, told) = replayed(&recorded("edited.run", PARTITION, &more));
     assert_eq!((code, &told["same"]), (Some(0), &Value::from(true)), "{told}");
@@ -181,7 +181,7 @@ fn edits_and_an_early_end_are_part_of_a_recording() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_address_reproduces_the_run_of_its_hash() {
+fn replay_exits_with_5_unless_the_given_trace_hash_matches() {
     let hash = format!("{:032x}", run(&plan(PARTITION, &[]), 7).hash);
     let address = |digits: &str| format!("partition@7-{digits}");
     assert_eq!(splitbrain(&["replay", &address(&hash[..6])]).code, Some(0));
@@ -201,7 +201,7 @@ fn an_address_reproduces_the_run_of_its_hash() {
 }
 
 #[test]
-fn the_address_that_a_replay_prints_names_the_same_run() {
+fn the_command_suggested_by_replay_reproduces_the_same_run() {
     let first = splitbrain(&["replay", "partition@2", "--set", "network.loss=5%"]);
     let next = first.stdout.lines().last().unwrap().trim_start_matches("next").trim();
     let words: Vec<&str> = next.split(' ').skip(1).map(|word| word.trim_matches('\'')).collect();
@@ -240,7 +240,7 @@ fn a_changed_scenario_diverges_at_the_first_event_that_differs() {
 }
 
 #[test]
-fn a_changed_event_is_named_even_if_its_text_is_the_same() {
+fn replay_locates_a_changed_event_even_if_its_printed_text_is_the_same() {
     let file = recorded("word.run", PARTITION, &[]);
     let event = {
         let run = run(&plan(PARTITION, &[]), 1);
@@ -259,7 +259,7 @@ fn a_changed_event_is_named_even_if_its_text_is_the_same() {
 }
 
 #[test]
-fn a_recording_of_another_epoch_or_with_another_verdict_is_reported_as_such() {
+fn replay_reports_a_different_engine_epoch_or_verdict() {
     let file = recorded("epoch.run", PARTITION, &[]);
     let epoch = tampered(&file, "epoch1.run", |value| {
         value["epoch"] = 1.into();
@@ -282,7 +282,7 @@ fn a_recording_of_another_epoch_or_with_another_verdict_is_reported_as_such() {
 }
 
 #[test]
-fn a_scenario_file_that_changed_since_is_mentioned_and_not_run() {
+fn replay_uses_the_recorded_scenario_and_notes_that_the_file_has_changed() {
     let scenario = place("mine.ron");
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(PARTITION)).unwrap();
     fs::write(&scenario, &text).unwrap();
@@ -299,7 +299,7 @@ fn a_scenario_file_that_changed_since_is_mentioned_and_not_run() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn input_that_is_not_a_run_is_refused_with_a_reason() {
+fn invalid_recordings_and_run_addresses_are_rejected_with_a_reason() {
     let file = recorded("damaged.run", HELPS, &[]);
     let columns = tampered(&file, "damaged1.run", |value| {
         value["at"].as_array_mut().unwrap().pop();
@@ -375,7 +375,7 @@ fn stepping_back_and_forth_gives_the_same_state_as_stepping_forward() {
 }
 
 #[test]
-fn the_states_at_an_event_are_shown_after_the_timeline_up_to_it() {
+fn replay_to_an_event_prints_the_timeline_and_then_the_node_states() {
     let told = splitbrain(&["replay", "cooperative_termination_helps@1", "--to", "21"]);
     assert_eq!(told.code, Some(0), "{}", told.stderr);
     let (timeline, states) = told.stdout.split_once("\nafter #21").unwrap();
@@ -384,7 +384,7 @@ fn the_states_at_an_event_are_shown_after_the_timeline_up_to_it() {
 }
 
 #[test]
-fn the_states_call_nodes_by_their_names() {
+fn printed_node_states_use_node_names_instead_of_indices() {
     let told = splitbrain(&["replay", "primary_replica/a_node_never_returns@1", "--to", "3s"]);
     assert_eq!(told.code, Some(0), "{}", told.stderr);
     let states = told.stdout.split_once("\nafter #").unwrap().1;
@@ -395,7 +395,7 @@ fn the_states_call_nodes_by_their_names() {
 
 // Branches.
 
-/// The Decide of c to p1, on which everything depends in a run where c dies right after it.
+/// Returns the event in which c sends `Decide` to p1, just before c crashes.
 fn decisive(run: &Run) -> EventId {
     let to = |entry: &&TraceEntry| {
         entry.kind == TraceKind::Send
@@ -434,7 +434,7 @@ fn dropping_the_decisive_message_flips_the_verdict_and_saves_a_scenario() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_branch_differs_from_its_origin_from_the_decision_on() {
+fn a_branch_diverges_from_the_original_run_only_after_the_changed_event() {
     let origin = plan(WINDOW, &[]);
     let was = run(&origin, 1);
     let registry = Registry::built_in();
@@ -481,7 +481,7 @@ fn a_branch_differs_from_its_origin_from_the_decision_on() {
 }
 
 #[test]
-fn a_crash_is_aimed_at_steps_handlers_and_instants() {
+fn a_branch_can_crash_a_node_right_after_a_send_step_delivery_or_boot() {
     let origin = plan(HELPS, &[]);
     let was = run(&origin, 1);
     let registry = Registry::built_in();
@@ -503,7 +503,7 @@ fn a_crash_is_aimed_at_steps_handlers_and_instants() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_message_that_is_delivered_first_is_what_happens_next() {
+fn a_branch_can_make_an_in_flight_message_the_next_delivery() {
     let origin = plan(PARTITION, &[]);
     let was = run(&origin, 1);
     let registry = Registry::built_in();
@@ -526,7 +526,7 @@ fn a_message_that_is_delivered_first_is_what_happens_next() {
 }
 
 #[test]
-fn a_branch_can_be_branched_again_and_a_scripted_message_decided_anew() {
+fn a_branch_of_a_branch_can_deliver_a_previously_dropped_message() {
     let origin = plan(HELPS, &[]);
     let registry = Registry::built_in();
     let was = run(&origin, 1);
@@ -580,14 +580,14 @@ fn an_interactive_session_prints_the_expected_transcript() {
 }
 
 #[test]
-fn a_session_about_a_run_that_diverged_says_so_and_ends_with_5() {
+fn an_interactive_replay_of_a_diverged_run_reports_it_and_exits_with_5() {
     let told = said(&["replay", "partition@1-0000", "-i"], "q\n");
     assert_eq!(told.code, Some(5));
     assert!(told.stdout.contains("diverged"), "{}", told.stdout);
 }
 
 #[test]
-fn nothing_is_overwritten_by_a_branch() {
+fn saving_a_branch_does_not_overwrite_an_existing_file() {
     let saved = place("kept.ron");
     fs::write(&saved, "mine").unwrap();
     let lines = format!("find Prepare\ndrop\nsave {saved}\nsave {saved}.txt\n");
@@ -601,7 +601,7 @@ fn nothing_is_overwritten_by_a_branch() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_comparison_names_the_first_event_that_differs() {
+fn diff_names_the_first_event_that_differs() {
     let edit = [("network.loss", "1%")];
     let (one, other) = (run(&plan(PARTITION, &[]), 1), run(&plan(PARTITION, &edit), 1));
     let (a, b) = first_difference(&one, &other);
@@ -624,7 +624,7 @@ fn a_comparison_names_the_first_event_that_differs() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn equal_runs_differ_in_nothing_and_seeds_in_what_happens_first() {
+fn diff_reports_equal_runs_as_equal_and_the_first_divergence_of_two_seeds() {
     let told = splitbrain(&["diff", "partition@4", PARTITION_AT_4]);
     assert!(told.stdout.contains("the same ") && told.stdout.contains("are equal"));
     let told = splitbrain(&["diff", "partition@4", "partition@5", "-f", "json"]);
@@ -637,7 +637,7 @@ fn equal_runs_differ_in_nothing_and_seeds_in_what_happens_first() {
 const PARTITION_AT_4: &str = "scenarios/two_phase_commit/partition.ron@4";
 
 #[test]
-fn runs_that_no_longer_reproduce_are_not_compared() {
+fn diff_exits_with_5_if_a_run_no_longer_matches_its_trace_hash() {
     let file = recorded("compared.run", HELPS, &[]);
     let changed = tampered(&file, "compared1.run", |value| {
         value["trace_hash"] = "0".repeat(32).into();
@@ -651,7 +651,7 @@ fn runs_that_no_longer_reproduce_are_not_compared() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_recording_whose_hash_differs_is_neither_shrunk_nor_explained() {
+fn shrink_and_why_exit_with_5_if_a_recording_does_not_match_its_trace_hash() {
     let failing = "scenarios/two_phase_commit/coordinator_dies_in_the_window.ron";
     let file = recorded("shrunk.run", failing, &[]);
     assert_eq!(splitbrain(&["shrink", &file, "-o", "-"]).code, Some(0));

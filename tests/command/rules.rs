@@ -106,7 +106,7 @@ fn every_listed_event_occurs_in_a_shipped_scenario_of_its_protocol() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn exported_events_get_the_verdicts_of_their_run() {
+fn judge_gives_exported_events_the_same_verdicts_as_the_run() {
     let folder = Folder::new("export");
     let scenario =
         fs::read_to_string(format!("{ROOT}/scenarios/rules/every_kind_of_rule.ron")).unwrap();
@@ -144,7 +144,7 @@ fn exported_events_get_the_verdicts_of_their_run() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn printed_commands_keep_the_rules_file_from_sweep_to_shrunk_scenario() {
+fn suggested_commands_keep_the_rules_flag_from_sweep_to_shrink() {
     let folder = Folder::new("commands");
     folder.write("ci.ron", r#"Rules({"one_each": AtMostOnce(event: "txn.voted", per: "node")})"#);
     let swept =
@@ -159,7 +159,7 @@ fn printed_commands_keep_the_rules_file_from_sweep_to_shrunk_scenario() {
 }
 
 #[test]
-fn an_error_in_a_rules_file_is_shown_at_its_position_there() {
+fn an_error_in_a_rules_file_is_reported_with_its_position_in_that_file() {
     let folder = Folder::new("errors");
     for (rule, position) in
         [("Never(event: \"txn.votd\")", "ci.ron:3:19"), ("Nevr()", "ci.ron:3:6")]
@@ -185,7 +185,7 @@ fn a_sweep_is_inconclusive_unless_some_seed_reaches_a_sometimes_rule() {
 }
 
 #[test]
-fn explore_checks_safety_rules_and_names_the_others() {
+fn explore_checks_safety_rules_and_lists_the_rules_it_cannot_check() {
     let folder = Folder::new("explore");
     folder.write(
         "ci.ron",
@@ -200,7 +200,7 @@ fn explore_checks_safety_rules_and_names_the_others() {
 }
 
 #[test]
-fn a_log_gives_the_same_verdicts_in_every_form() {
+fn a_log_gives_the_same_verdicts_in_every_encoding_and_layout() {
     let folder = Folder::new("forms");
     let reversed: String = SHOP_LOG.lines().rev().map(|line| format!("{line}\r\n\r\n")).collect();
     let utf_16: Vec<u8> =
@@ -230,7 +230,7 @@ fn a_log_gives_the_same_verdicts_in_every_form() {
 }
 
 #[test]
-fn source_code_in_a_python_traceback_is_not_a_damaged_record() {
+fn source_code_in_a_python_traceback_is_not_a_malformed_record() {
     let folder = Folder::new("traceback");
     let log = |source: &str, after: &str| {
         format!(
@@ -249,7 +249,7 @@ fn source_code_in_a_python_traceback_is_not_a_damaged_record() {
 }
 
 #[test]
-fn an_unreadable_line_is_an_error_with_its_number_and_a_fix() {
+fn a_malformed_log_line_is_an_error_with_its_line_number_and_a_fix() {
     let folder = Folder::new("unreadable");
     folder.write("rules.ron", SHOP_RULES);
     for (line, fix) in [
@@ -266,7 +266,7 @@ fn an_unreadable_line_is_an_error_with_its_number_and_a_fix() {
 }
 
 #[test]
-fn a_misspelt_rule_does_not_pass_on_a_log() {
+fn a_rule_with_a_misspelt_event_or_field_is_inconclusive_on_a_log() {
     let folder = Folder::new("misspelt");
     for (rule, note) in [
         (
@@ -287,7 +287,7 @@ fn a_misspelt_rule_does_not_pass_on_a_log() {
 }
 
 #[test]
-fn equal_times_have_an_order_only_within_a_file() {
+fn events_with_equal_timestamps_are_ordered_only_within_one_file() {
     let folder = Folder::new("ties");
     let rules = r#"{"r": Precedes(first: "a", then: "b")}"#;
     let [a, b] = ["a", "b"].map(|name| format!("{{\"time_ms\":5,\"event\":\"{name}\"}}\n"));
@@ -297,7 +297,7 @@ fn equal_times_have_an_order_only_within_a_file() {
 }
 
 #[test]
-fn the_ten_recipes_of_the_book_hold_on_a_correct_log() {
+fn the_ten_example_rules_in_the_book_hold_on_a_correct_log() {
     let page = include_str!("../../book/src/rules.md");
     let recipes = page.split("```ron\n").nth(2).unwrap().split("```").next().unwrap();
     let line = |(time, event, order): (u32, &str, u32)| {

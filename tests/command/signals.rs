@@ -60,7 +60,7 @@ fn a_duplicate_sigterm_does_not_suppress_the_report() {
 }
 
 #[test]
-fn a_later_signal_ends_a_command_that_is_stuck() {
+fn a_repeated_signal_terminates_a_blocked_command() {
     for signal in ["-INT", "-TERM"] {
         let mut child = start_blocked();
         let began = Instant::now();
@@ -129,7 +129,7 @@ fn every_long_command_stops_promptly_and_reports_partial_results() {
 }
 
 #[test]
-fn why_stops_between_its_experiments() {
+fn sigterm_interrupts_why_with_exit_code_130() {
     // The budget lets it try every change on a long run.
     let why =
         ["why", "scenarios/cdc/swarm.ron@1", "--set", "workload.rate=600/s", "--budget", "1e9"];
@@ -156,7 +156,7 @@ const TWO_HOLDERS: &str =
 {:process 1 :type :invoke :f :acquire} {:process 1 :type :ok :f :acquire}";
 
 #[test]
-fn judge_reports_the_histories_that_it_has_checked() {
+fn an_interrupted_judge_reports_the_histories_checked_so_far() {
     let first = out("lock.edn");
     std::fs::create_dir_all(out("")).unwrap();
     std::fs::write(&first, TWO_HOLDERS).unwrap();

@@ -1,4 +1,4 @@
-//! A violation is told as a short story that contains its cause.
+//! The failure summary (story) of a violation is short and contains its cause.
 //!
 //! ```text
 //!   run · sweep ──▶ VIOLATED, steps, commands        --verbose ──▶ the rest        --follow ──▶ one key
@@ -36,7 +36,7 @@ const COSTLY_SQL: &str = r#"Scenario(
     run: (for: "1s"),
 )"#;
 
-/// A handler computes for longer than its lease lasts. An earlier partition has no part in that.
+/// A handler computes for longer than its lease lasts. The earlier partition is unrelated.
 const SLOW_HOLDER: &str = r#"Scenario(
     title: "A handler outlasts its lease",
     protocol: System(
@@ -92,39 +92,39 @@ fn assert_tells(scenario: &str, texts: &[&str]) {
 }
 
 #[test]
-fn a_dual_write_shows_the_crash_and_the_publish_that_never_happened() {
+fn the_dual_write_summary_shows_the_crash_and_the_missing_publish() {
     assert_tells("system/dual_write", &["✖ shop1 crashed", "∅", "never published OrderPlaced"]);
 }
 
 #[test]
-fn a_race_shows_both_sides() {
+fn the_summary_of_a_race_shows_both_transactions() {
     assert_tells("system/lost_deposit", &["#10) ran SELECT", "#12) ran SELECT", "#10) ran COMMIT"]);
     assert_tells("system/write_skew", &["#2) ran SELECT", "#1) ran SELECT", "doctor bob"]);
     assert_tells("system/opposite_transfers", &["for a lock of", "for a lock of", "deadlock"]);
 }
 
 #[test]
-fn a_repeated_effect_shows_the_retry_or_the_redelivery() {
+fn the_summary_of_a_duplicate_effect_shows_the_retry_or_redelivery() {
     assert_tells("system/tutorial_1", &["psp.charge", "so it retried", "psp.charge"]);
     assert_tells("system/visibility_timeout", &["unacknowledged job", "received the job again"]);
 }
 
 #[test]
-fn a_story_has_the_restore_or_the_election_that_mattered() {
+fn the_summary_includes_the_restore_or_election_that_caused_the_violation() {
     assert_tells("system/restored_database", &["was restored from a backup"]);
     assert_tells("system/unclean_election", &["kafka2 crashed", "kafka2 became the leader"]);
     assert_tells("raft/deposed_leader_reads", &["a partition", "became the leader", "read key 0"]);
 }
 
 #[test]
-fn a_wrong_row_is_traced_to_the_earlier_handler_that_read_it() {
+fn the_summary_of_an_invalid_row_includes_the_earlier_handler_that_read_it() {
     let (check, update) = ("ran [require holder Is(0)] → passed", "ran [update seats]");
     assert_tells("system/double_booking", &["(hold #", check, check, update, update, "taken 2"]);
     assert_tells("system/event_driven_shop", &["ran SELECT", "ran UPDATE stock", "available -1"]);
 }
 
 #[test]
-fn an_overtaken_event_follows_the_one_that_overtook_it() {
+fn the_summary_shows_reordered_events_in_arrival_order() {
     assert_tells(
         "system/webhook_order",
         &["#40) received the webhook", "#39) received the webhook"],
@@ -133,12 +133,12 @@ fn an_overtaken_event_follows_the_one_that_overtook_it() {
 }
 
 #[test]
-fn a_lost_write_shows_the_concurrent_calls() {
+fn the_summary_of_a_lost_write_shows_the_concurrent_requests() {
     assert_tells("multi_master/the_last_cart_wins", &["m1 to append 2", "m2 to append 3"]);
 }
 
 #[test]
-fn a_decision_without_an_event_is_told() {
+fn the_summary_includes_internal_decisions_that_emit_no_event() {
     assert_tells("system/early_acknowledgement", &["acknowledged it at once", "worker1 crashed"]);
     assert_tells("system/view_graph", &["dropped the edge from user 4 to 3"]);
     assert_tells("system/view_wide_column", &["overwrote another row"]);
@@ -147,14 +147,14 @@ fn a_decision_without_an_event_is_told() {
 }
 
 #[test]
-fn a_second_lease_holder_shows_the_expiry_and_no_earlier_partition() {
+fn the_lease_summary_shows_the_expiry_and_omits_an_unrelated_partition() {
     let story = story_of(&run_text(1, "lease", SLOW_HOLDER));
     assert!(story.contains("(next #1) had expired, and app"), "{story}");
     assert!(story.contains("`ttl: 1s`") && !story.contains("partition"), "{story}");
 }
 
 #[test]
-fn the_setup_names_what_permits_the_violation() {
+fn the_setup_line_names_the_settings_that_permit_the_violation() {
     for (scenario, text) in [
         ("cdc/polling_misses_late_commits", "skips transactions that commit late"),
         ("soft_delete/what_no_copy_had_is_lost", "Replication is asynchronous"),
@@ -170,7 +170,7 @@ fn the_setup_names_what_permits_the_violation() {
 }
 
 #[test]
-fn the_setup_leaves_out_what_the_run_did_not_use() {
+fn the_setup_line_omits_settings_that_the_run_did_not_use() {
     for (scenario, text) in [
         ("outbox/a_lost_disk_loses_the_order", "retried order"),
         ("outbox/id_gap", "single disk"),
@@ -182,7 +182,7 @@ fn the_setup_leaves_out_what_the_run_did_not_use() {
 }
 
 #[test]
-fn a_witness_has_its_query_or_the_fields_that_differ() {
+fn the_summary_of_a_sql_or_view_violation_shows_the_query_or_differing_fields() {
     assert_tells(
         "system/early_webhook",
         &["(id 5)", "SELECT id FROM orders WHERE status <> 'paid'"],
@@ -191,7 +191,7 @@ fn a_witness_has_its_query_or_the_fields_that_differ() {
 }
 
 #[test]
-fn a_story_leaves_out_unrelated_faults() {
+fn the_summary_omits_unrelated_faults_unless_verbose() {
     for (scenario, fault) in [
         ("system/tutorial_4", "crashed"),
         ("system/tutorial_5", "shop1 crashed"),
@@ -204,14 +204,14 @@ fn a_story_leaves_out_unrelated_faults() {
 }
 
 #[test]
-fn a_repeated_refusal_is_one_step_with_a_count() {
+fn the_summary_collapses_repeated_refusals_into_one_step_with_a_count() {
     let story = story_of(&run_text(1, "saga", STUCK_SAGA));
     let refusals: Vec<&str> = story.lines().filter(|line| line.contains("→ refused")).collect();
     assert!(matches!(refusals[..], [line] if line.contains(" times, to ")), "{story}");
 }
 
 #[test]
-fn the_violation_comes_first_and_the_rest_needs_verbose() {
+fn the_violation_is_printed_first_and_passing_checks_only_with_verbose() {
     for command in ["run system/dual_write", "sweep system/dual_write -n 2"] {
         let (brief, full) = (call(0, command), call(0, &format!("{command} --verbose")));
         for screen in [&brief, &full] {
@@ -225,12 +225,12 @@ fn the_violation_comes_first_and_the_rest_needs_verbose() {
 }
 
 #[test]
-fn a_run_without_faults_does_not_say_that_they_are_repaired() {
+fn a_run_without_faults_prints_no_fault_repair_message() {
     assert!(!call(0, "run system/view_search --verbose").contains("faults are repaired"));
 }
 
 #[test]
-fn the_suggested_follow_command_lists_the_work_on_the_key() {
+fn the_suggested_follow_command_lists_only_the_events_of_its_key() {
     let screen = call(0, "run system/tutorial_1");
     let command = screen.lines().find_map(|line| line.strip_prefix("follow    splitbrain "));
     let followed = call(0, &command.unwrap().replace('\'', ""));
@@ -242,7 +242,7 @@ fn the_suggested_follow_command_lists_the_work_on_the_key() {
 }
 
 #[test]
-fn following_a_key_shows_its_lost_messages_the_verdict_and_the_omissions() {
+fn follow_shows_lost_messages_the_verdict_and_the_model_limits() {
     let order = call(0, "run system/tutorial_1 --follow order=2");
     for text in
         ["from psp1 to shop1 was lost", "charged_once VIOLATED", "expected  met", "left out"]
@@ -255,20 +255,20 @@ fn following_a_key_shows_its_lost_messages_the_verdict_and_the_omissions() {
 }
 
 #[test]
-fn following_an_unknown_key_names_the_known_ones() {
+fn follow_with_an_unknown_field_or_value_lists_the_valid_ones() {
     assert!(call(0, "run system/dual_write --follow ordr=2").contains("try one of"));
     assert!(call(0, "run system/dual_write --follow order=99").contains("its values are 1, 2"));
     assert!(call(2, "run system/dual_write --follow order").contains("such as order=8"));
 }
 
 #[test]
-fn aimed_chaos_says_that_it_moves_a_deadline() {
+fn aimed_chaos_warns_that_deadlines_count_from_the_end_of_faults() {
     let screen = call(0, "check system/opposite_transfers_repaired --chaos=aimed");
     assert!(screen.contains("`within` counts from the end of faults"), "{screen}");
 }
 
 #[test]
-fn a_statement_past_the_work_limit_makes_its_run_inconclusive() {
+fn a_sql_statement_over_the_step_limit_makes_the_run_inconclusive() {
     let screen = run_text(3, "costly", COSTLY_SQL);
     assert!(screen.contains("takes more than 2000000 steps"), "{screen}");
 }

@@ -82,7 +82,7 @@ fn wrong(arguments: &[&str]) -> String {
 // Identical output.
 
 #[test]
-fn an_unoptimized_build_says_once_how_to_get_a_fast_one() {
+fn an_unoptimized_build_suggests_release_mode_once_for_a_large_sweep() {
     let notes = |seeds| {
         let short = ["--set", "run.for=1ms", "--set", "run.quiet_tail=0s"];
         let told = call("note", &[&["sweep", HAPPY, HAPPY, "-n", seeds], &short[..]].concat());
@@ -96,7 +96,7 @@ fn an_unoptimized_build_says_once_how_to_get_a_fast_one() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn one_two_and_seven_threads_give_the_same_bytes() {
+fn sweep_output_is_identical_for_one_two_and_seven_threads() {
     for format in ["human", "json", "jsonl"] {
         let with = |threads| {
             let fixed =
@@ -114,7 +114,7 @@ fn one_two_and_seven_threads_give_the_same_bytes() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn three_parts_merged_give_the_bytes_of_the_whole() {
+fn three_merged_shards_give_the_same_output_as_an_unsharded_sweep() {
     let fixed = ["sweep", SWARM, HAPPY, "-n", THREE_BLOCKS, "--vary", "network.loss=0%,5%"];
     let fixed = [&fixed[..], &["--set", "ablate=[\"StayInDoubt\"]"]].concat();
     let whole = |format| call("whole", &[&fixed[..], &["-f", format]].concat());
@@ -142,7 +142,7 @@ fn three_parts_merged_give_the_bytes_of_the_whole() {
 }
 
 #[test]
-fn merge_names_the_scenarios_that_no_part_reached() {
+fn merge_lists_the_scenarios_that_no_shard_reached() {
     let sweep = ["sweep", WINDOW, SWARM, HAPPY, "-n", "2", "-f", "jsonl"];
     let text = call("unreached", &sweep).stdout;
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
@@ -155,7 +155,7 @@ fn merge_names_the_scenarios_that_no_part_reached() {
         call("unreached", &["merge", path, "--junit", junit, "-f", format])
     };
     let note = |scenario: &str| format!("{scenario}: no shard reached this scenario");
-    // The part is killed during the second scenario, or just before it.
+    // The shard is killed during the second scenario, or just before it.
     for (length, misses_second) in [(second + 1, false), (second, true)] {
         let merged = merge(&lines[..length], "human");
         assert_eq!(merged.code, Some(3), "{}{}", merged.stdout, merged.stderr);
@@ -170,7 +170,7 @@ fn merge_names_the_scenarios_that_no_part_reached() {
 }
 
 #[test]
-fn merge_shows_the_error_of_a_part_whose_scenario_did_not_load() {
+fn merge_shows_the_error_of_a_shard_whose_scenario_did_not_load() {
     let part = call("mistyped", &["sweep", HAPPY, "--set", "network.los=1%", "-f", "jsonl"]);
     let path = folder("mistyped").join("part.jsonl");
     fs::write(&path, part.stdout).unwrap();
@@ -182,7 +182,7 @@ fn merge_shows_the_error_of_a_part_whose_scenario_did_not_load() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn parts_of_different_sweeps_are_not_merged() {
+fn merge_rejects_shards_of_different_sweeps() {
     let part = |name: &str, more: &[&str]| {
         let arguments = ["sweep", HAPPY, "-n", "300", "-f", "jsonl"];
         let path = folder("strangers").join(name);
@@ -215,7 +215,7 @@ fn parts_of_different_sweeps_are_not_merged() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_part_without_blocks_is_valid() {
+fn a_shard_without_seeds_exits_with_0() {
     for part in ["1", "2", "3", "4"] {
         let slice = format!("slice:{part}/4");
         let told = call("empty", &["sweep", HAPPY, "-n", "600", "--partition", &slice]);
@@ -225,7 +225,7 @@ fn a_part_without_blocks_is_valid() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_part_that_was_damaged_is_refused_with_its_line() {
+fn merge_rejects_a_corrupted_shard_and_names_the_line() {
     let sweep = ["sweep", SWARM, "-n", "300", "-f", "jsonl", "--set", "ablate=[\"HoldLocks\"]"];
     let text = call("damaged", &sweep).stdout;
     let merged = |name: &str, text: &str| {
@@ -245,7 +245,7 @@ fn a_part_that_was_damaged_is_refused_with_its_line() {
         for (path, number) in numbers(&values, String::new()) {
             let is_shared = path == "/epoch" || path == "/seeds/Range/first";
             if is_shared || path.ends_with("_min") || path.ends_with("/hash") {
-                continue; // What only other parts could contradict, and the hash of one seed.
+                continue; // These values cannot be validated from one shard alone.
             }
             for other in [number.wrapping_sub(1), number.wrapping_add(1), u64::MAX, 6] {
                 if other == number {
@@ -295,7 +295,7 @@ fn numbers(value: &Value, path: String) -> Vec<(String, u64)> {
 }
 
 #[test]
-fn a_list_of_seeds_sums_to_the_hashes_of_its_seeds() {
+fn the_sweep_hash_is_the_sum_of_the_trace_hashes_of_its_seeds() {
     let told = call("list", &["sweep", HAPPY, "--seeds", "5,9..11", "-f", "json"]);
     let object: Value = serde_json::from_str(&told.stdout).unwrap();
     let sum = object[0]["counts"]["hashes"].as_str().unwrap();
@@ -312,7 +312,7 @@ fn a_list_of_seeds_sums_to_the_hashes_of_its_seeds() {
 // Expectations.
 
 #[test]
-fn an_expected_violation_must_show_in_as_many_seeds_as_the_scenario_says() {
+fn a_sweep_fails_if_an_expected_violation_occurs_in_too_few_seeds() {
     let needs = |seeds: &str| {
         let sweep = format!("sweep=(in: {seeds})");
         call("needs", &["sweep", WINDOW, "-n", "20", "--set", &sweep])
@@ -340,7 +340,7 @@ fn a_property_that_too_few_seeds_exercise_is_inconclusive() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_passing_sweep_states_its_bound_and_that_it_is_no_proof() {
+fn a_passing_sweep_prints_a_failure_rate_bound_and_that_it_is_not_a_proof() {
     let told = call("bound", &["sweep", SWARM, "-n", "300"]);
     assert_eq!(told.code, Some(0), "{}", told.stdout);
     // Only 52 seeds exercise `atomic_commit.nontriviality`, and 1 - 0.05^(1/52) is 5.6 %.
@@ -363,7 +363,7 @@ fn the_last_line_reproduces_the_smallest_failing_seed() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn failing_seeds_are_remembered_and_run_again() {
+fn sweep_failed_reruns_the_saved_failing_seeds() {
     fresh("memory");
     let sweep =
         |more: &[&str]| call("memory", &[&["sweep", SWARM, "-f", "json"][..], more].concat());
@@ -399,7 +399,7 @@ fn kept(folder: &Path) -> Vec<PathBuf> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_failure_of_a_grid_is_saved_and_runs_again() {
+fn every_failure_of_a_vary_sweep_is_saved_as_a_reproducing_scenario() {
     let home = fresh("artifacts").join("finds");
     let vary = ["--vary", "protocol.presume=Abort,Nothing", "--artifacts", home.to_str().unwrap()];
     let ablate = ["--set", "ablate=[\"AwaitEveryVote\"]"];
@@ -419,7 +419,7 @@ fn every_failure_of_a_grid_is_saved_and_runs_again() {
 }
 
 #[test]
-fn shrinking_stops_at_the_time_limit_too() {
+fn the_sweep_time_limit_also_stops_shrinking() {
     let broken = ["--set", "ablate=[\"AwaitEveryVote\"]", "--shrink", "--time-limit"];
     let told =
         call("stopped", &[&["sweep", SWARM, "-n", "100000000"][..], &broken, &["1s"]].concat());
@@ -429,7 +429,7 @@ fn shrinking_stops_at_the_time_limit_too() {
 }
 
 #[test]
-fn a_grid_sweeps_every_variant() {
+fn vary_sweeps_every_combination_of_values() {
     let told = call(
         "grid",
         &[
@@ -479,7 +479,7 @@ fn bad_flags_and_impossible_combinations_are_refused_with_a_reason() {
 }
 
 #[test]
-fn a_sweep_that_runs_out_of_time_counts_what_is_complete() {
+fn a_sweep_stopped_by_the_time_limit_reports_its_completed_seeds() {
     let told = call("late", &["sweep", HAPPY, "-n", "100000000", "--time-limit", "0s"]);
     assert_eq!(told.code, Some(3), "{}", told.stdout);
     assert!(told.stdout.contains("stopped at the time limit, after 0 of"), "{}", told.stdout);
@@ -488,7 +488,7 @@ fn a_sweep_that_runs_out_of_time_counts_what_is_complete() {
 #[cfg(unix)]
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_interrupt_prints_what_is_complete_and_exits_with_130() {
+fn an_interrupted_sweep_prints_completed_results_and_exits_with_130() {
     let mut child = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .args(["sweep", HAPPY, "-n", "100000000", "-f", "jsonl", "--out"])
@@ -515,7 +515,7 @@ fn an_interrupt_prints_what_is_complete_and_exits_with_130() {
     );
 }
 
-// Planted: a protocol that panics, one that leaks state, and where a sweep stops.
+// Faulty protocols that panic or leak state, and the limit on failures.
 
 fn plan(protocol: &str) -> Plan {
     let text = format!(
@@ -540,7 +540,7 @@ fn swept(plan: &Plan, seeds: &Seeds, failures_max: Option<u64>) -> SweepResult {
 }
 
 #[test]
-fn a_panic_is_a_finding_with_a_seed_and_does_not_end_the_sweep() {
+fn a_panic_is_reported_with_its_seed_and_does_not_stop_the_sweep() {
     let plan = plan("Panics");
     let seeds = Seeds::range(1, 600).unwrap();
     let swept = swept(&plan, &seeds, None);
@@ -567,7 +567,7 @@ fn a_protocol_that_leaks_state_across_runs_is_caught() {
 }
 
 #[test]
-fn enough_distinct_failures_end_a_sweep_between_two_blocks() {
+fn max_failures_stops_a_sweep_at_the_end_of_a_seed_block() {
     let plan = plan("Panics");
     let seeds = Seeds::range(1, 10_000).unwrap();
     let one = swept(&plan, &seeds, Some(1));

@@ -67,7 +67,7 @@ fn architecture(home: &Path, run: &str) -> String {
 }
 
 #[test]
-fn a_sweep_finds_the_bug_of_the_starter_and_one_line_fixes_it() {
+fn a_sweep_finds_the_bug_in_the_starter_system_and_an_idempotency_key_fixes_it() {
     let home = folder("starter");
     assert_has(&call(&home, 0, "new system shop"), &["splitbrain sweep shop.ron"]);
     assert_eq!(call(&home, 0, "check shop.ron"), "1 scenario without errors\n");
@@ -88,7 +88,7 @@ fn a_sweep_finds_the_bug_of_the_starter_and_one_line_fixes_it() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn why_names_a_setting_of_a_component() {
+fn why_names_the_component_setting_that_fixes_the_violation() {
     let home = folder("why");
     call(&home, 0, "run failover.ron");
     let report = call(&home, 0, &format!("why failover.ron@1 {ASYNCHRONOUS} --budget 600 -f json"));
@@ -141,7 +141,7 @@ fn output_uses_the_names_of_the_scenario() {
 }
 
 #[test]
-fn set_reaches_unwritten_settings_and_adds_components() {
+fn set_can_override_default_settings_and_add_components() {
     let home = folder("set");
     let nodes = |sets: &str| call(&home, 0, &format!("run failover.ron {sets}"));
     assert_has(&nodes("--set protocol.services.shop.instances=3"), &["8 nodes"]);
@@ -151,7 +151,7 @@ fn set_reaches_unwritten_settings_and_adds_components() {
 }
 
 #[test]
-fn the_page_follows_the_request_of_the_witness_and_marks_the_faults() {
+fn the_html_report_shows_the_violating_request_and_marks_the_faults() {
     let home = folder("witness");
     let lost = call(&home, 1, &format!("run failover.ron {ASYNCHRONOUS} -f jsonl"));
     let request = lost.split_once(" request ").unwrap().1.split([',', ')']).next().unwrap();
@@ -168,7 +168,7 @@ fn the_page_follows_the_request_of_the_witness_and_marks_the_faults() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_page_of_the_checkout_has_every_kind_of_link() {
+fn the_architecture_section_of_the_checkout_report_has_every_link_type() {
     let section = architecture(&folder("links"), "system/checkout@1");
     let links = [
         "gateway → shop: call shop.checkout",
@@ -188,7 +188,7 @@ fn the_page_of_the_checkout_has_every_kind_of_link() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_matrix_leaves_out_the_idle_time_and_explore_refuses() {
+fn matrix_skips_idle_time_and_explore_rejects_a_system() {
     let home = folder("matrix");
     let cells = |run_for: &str| {
         let line = format!("matrix failover.ron -k 1 -f json --set run.for={run_for}");

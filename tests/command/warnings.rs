@@ -66,7 +66,7 @@ fn idle_clients_file(name: &str) -> String {
 }
 
 #[test]
-fn a_fault_that_no_request_follows_is_reported() {
+fn a_fault_after_the_last_request_gives_a_warning() {
     let file = idle_clients_file("idle");
     assert_warnings(&file, &[], &["warning[SB0501]: no request follows the fault `second`"]);
     let only_first =
@@ -77,7 +77,7 @@ fn a_fault_that_no_request_follows_is_reported() {
 }
 
 #[test]
-fn checks_that_do_not_apply_are_reported() {
+fn a_check_that_does_not_apply_to_the_protocol_gives_a_warning() {
     let saga = "scenarios/saga_orchestration/happy_path.ron";
     let expected = ["Idempotency", "Publication", "ReadModels"].map(|check| {
         format!("warning[SB0401]: the check `{check}` does not apply to SagaOrchestration")
@@ -88,7 +88,7 @@ fn checks_that_do_not_apply_are_reported() {
 }
 
 #[test]
-fn a_fault_without_effect_is_reported_once() {
+fn a_fault_without_effect_gives_exactly_one_warning() {
     let file = idle_clients_file("effect");
     for (fault, expected) in [
         (
@@ -145,7 +145,7 @@ const FALSE_ALARMS: [(&str, &str); 13] = [
 ];
 
 #[test]
-fn checks_that_would_fail_on_correct_runs_are_reported_and_inconclusive() {
+fn inapplicable_checks_are_inconclusive_instead_of_false_positives() {
     for (protocol, check) in FALSE_ALARMS {
         let workload = match protocol {
             "Services" => "Shoppers",
@@ -168,7 +168,7 @@ fn checks_that_would_fail_on_correct_runs_are_reported_and_inconclusive() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn no_swarm_exercises_a_check_that_is_reported_as_inapplicable() {
+fn no_swarm_scenario_exercises_a_check_that_is_reported_as_inapplicable() {
     let with_settings = |name: &str| match name {
         "NoBlocking" | "CopyLag" => format!("{name}(limit: \"1s\")"),
         "Staleness" => format!("{name}(k: 1)"),
@@ -194,7 +194,7 @@ fn no_swarm_exercises_a_check_that_is_reported_as_inapplicable() {
         // Raft does not report the values that it stores, so this check holds without testing it.
         reported.retain(|check| plan.protocol != "Raft" || *check != "ConcurrentWrites");
         assert!(reported.len() > 10, "{}: {reported:?}", plan.protocol);
-        // The runner withholds the verdicts of these checks, so this asks the checkers directly.
+        // The runner withholds the verdicts of these checks, so this calls the checkers directly.
         let plan = with(reported.join(", "));
         let run = plan.runner().run(Seed(1), Recording::Full);
         let end = EndOfRun { end: &run.end, waiting: &run.waiting, history: &run.history };

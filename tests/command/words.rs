@@ -2,9 +2,9 @@
 //! by name on every screen, in every export and in every file made from its runs.
 //!
 //! ```text
-//!   client ── Put key 1 value 5 seen [3] ──▶ n1   holds it beside what the client has not seen
+//!   client ── Put key 1 value 5 seen [3] ──▶ n1   keeps values unseen by the client as siblings
 //!          ◀─ Siblings values [4, 5] ───────┤
-//!          ◀─ Elsewhere node n2 ────────────┘     where the key is odd and n1 is asked
+//!          ◀─ Elsewhere node n2 ────────────┘     if n1 does not own the key
 //! ```
 //!
 //! No code outside this file knows these types; the tests show that none needs to.
@@ -224,7 +224,7 @@ fn run(plan: &Plan) -> Run {
 const ASKED: &str = "Put key 1 value 70 seen [4, 5]";
 
 #[test]
-fn every_screen_and_picture_shows_the_requests_and_responses() {
+fn timelines_diagrams_and_charts_show_custom_requests_and_responses() {
     let run = run(&plan(REQUESTS));
     let story = timeline(&run, &TimelineOptions::default());
     let picture = space_time(&run, SpaceTimeOptions::default());
@@ -237,7 +237,7 @@ fn every_screen_and_picture_shows_the_requests_and_responses() {
 }
 
 #[test]
-fn a_witness_cites_a_fact_by_the_names_of_its_fields() {
+fn a_witness_cites_a_custom_fact_with_its_field_names() {
     let run = run(&plan(REQUESTS));
     let Verdict::Violated(witness) = &run.judgements[0].verdict else { panic!("{run:?}") };
     let says = "reported Kept key 1 value 70 by odd replaces 4";
@@ -245,7 +245,7 @@ fn a_witness_cites_a_fact_by_the_names_of_its_fields() {
 }
 
 #[test]
-fn every_export_names_the_fields() {
+fn every_export_format_includes_the_field_names_of_custom_types() {
     let run = run(&plan(REQUESTS));
     assert!(shiviz(&run).contains(ASKED) && perfetto(&run).contains(ASKED));
     let lines: Vec<serde_json::Value> =
@@ -258,7 +258,7 @@ fn every_export_names_the_fields() {
 }
 
 #[test]
-fn a_frozen_run_sends_the_same_custom_requests_and_behaves_the_same() {
+fn a_frozen_scenario_keeps_custom_requests_and_gives_the_same_verdicts() {
     let plan = plan(REQUESTS);
     let run = run(&plan);
     let text = freeze(&plan, &run).text();
@@ -267,7 +267,7 @@ fn a_frozen_run_sends_the_same_custom_requests_and_behaves_the_same() {
 }
 
 #[test]
-fn every_order_is_explored_and_reported_with_the_custom_types() {
+fn explore_reports_violations_with_custom_requests_and_facts() {
     let plan =
         plan(r#"Requests([(at: "0ms", node: "odd", ask: Put(key: 1, value: 70, seen: [4, 5]))])"#);
     let model = WorldModel::new(&plan, WorldOptions::default());

@@ -1,4 +1,4 @@
-//! `new exercise`, the fences within a `System`, and the spelling of answers.
+//! `new exercise`, the editable paths of a `System`, and the spelling of answers.
 //!
 //! ```text
 //!   new exercise ──▶ audit ──▶ sound          an edit outside a handler ──▶ refused
@@ -9,7 +9,7 @@ use splitbrain::course::verify::apply_edits;
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_new_exercise_passes_the_audit_and_can_be_handed_out() {
+fn new_exercise_writes_an_exercise_that_passes_audit_and_init() {
     let root = folder("new_exercise");
     let (code, stdout, stderr) = shell(&root, "splitbrain new exercise stale_reads");
     assert_eq!(code, Some(0), "{stderr}");
@@ -41,7 +41,7 @@ const FORBIDDEN: [(&str, &str, &str, &str); 9] = [
 ];
 
 #[test]
-fn only_the_named_parts_of_a_system_may_change() {
+fn verify_rejects_edits_outside_the_editable_paths_of_a_system() {
     let (desk, course) = (desk("fenced_systems"), course());
     for (id, old, new, reason) in FORBIDDEN {
         let exercise = course.find(id).unwrap();
@@ -55,7 +55,7 @@ fn only_the_named_parts_of_a_system_may_change() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn comments_in_a_map_and_line_endings_are_no_edits() {
+fn verify_does_not_count_comments_or_line_endings_as_edits() {
     let (desk, course) = (desk("commented_system"), course());
     let text = course.find("22").unwrap().start("scenario.ron");
     let text = text.replace("\"latest\":", "/* mine */ \"latest\":").replace('\n', "\r\n");
@@ -65,7 +65,7 @@ fn comments_in_a_map_and_line_endings_are_no_edits() {
 }
 
 #[test]
-fn a_choice_may_be_written_in_any_case() {
+fn multiple_choice_answers_are_case_insensitive() {
     let (desk, course) = (desk("spelling"), course());
     let starter = course.find("21").unwrap().start("answers.ron");
     let field = &course.find("21").unwrap().file.answers[0].questions[0].field;

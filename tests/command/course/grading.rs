@@ -118,7 +118,7 @@ fn every_solution_passes_and_every_wrong_answer_fails_under_every_salt() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn a_marginal_answer_gets_the_same_result_from_verify_and_under_every_salt() {
+fn a_rarely_failing_answer_fails_in_verify_and_under_every_salt() {
     let desk = desk("marginal");
     solve(&desk, "retry_storm");
     // With this timeout, about one seed in 300 does not recover.
@@ -138,7 +138,7 @@ fn a_marginal_answer_gets_the_same_result_from_verify_and_under_every_salt() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn solved_files_of_the_releases_are_accepted() {
+fn verify_accepts_solved_exercise_files_from_earlier_releases() {
     let registry = Registry::built_in();
     let catch = |run: &mut dyn FnMut()| -> Result<(), String> {
         run();
@@ -169,13 +169,13 @@ fn assert_released_folder_passes(name: &str, exercise: &Exercise) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_released_folder_with_other_titles_passes() {
+fn a_solved_exercise_from_an_earlier_release_passes_despite_changed_titles() {
     assert_released_folder_passes("released", course().find("coordinator_recovery").unwrap());
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_solved_folder_of_the_releases_passes() {
+fn every_solved_exercise_from_earlier_releases_passes_verify() {
     for exercise in course().exercises.iter().filter(|one| one.number <= LAST_RELEASED) {
         assert_released_folder_passes("all_released", exercise);
     }
@@ -197,7 +197,7 @@ fn class_with_broken_submissions(name: &str) -> std::path::PathBuf {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_folder_of_submissions_gives_one_row_each_in_every_format() {
+fn grade_writes_one_row_per_submission_in_every_format() {
     let root = class_with_broken_submissions("class");
     let files =
         ["--json", "g.json", "--csv", "g.csv", "--junit", "g.xml", "--gradescope", "s.json"];
@@ -248,7 +248,7 @@ fn names_with_wide_characters_keep_the_columns_aligned() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_folder_with_one_submission_is_a_class_only_on_request() {
+fn grade_treats_a_folder_as_one_submission_unless_each_is_given() {
     let root = class_with_broken_submissions("class_of_one");
     let single = grade_json(&root, &["1", "--in", "class/ada"]);
     assert_eq!((&single["schema"], &single["score"]), (&"splitbrain.grade/1".into(), &10.into()));
@@ -259,7 +259,7 @@ fn a_folder_with_one_submission_is_a_class_only_on_request() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_wrong_answer_has_a_reason_in_the_table_and_the_csv_but_no_error() {
+fn grade_reports_a_wrong_answer_as_a_failure_reason_not_as_an_error() {
     let (root, course) = (folder("class_wrong"), course());
     let unsolved = course.find("1").unwrap().start("scenario.ron");
     write(&root.join("class/bob/01_two_phase_blocking/scenario.ron"), unsolved);

@@ -58,7 +58,7 @@ fn every_command_of_a_task_or_hint_runs_and_every_cited_file_exists() {
                 seed = rest.split(|c: char| !c.is_ascii_digit()).nth(1).map(str::to_owned);
             }
         }
-        // A task lies next to its files, but a hint is read in the course folder.
+        // Paths in a task are relative to its exercise; those in a hint, to the course folder.
         let own = desk.join(&exercise.folder);
         for (text, home) in [(task, &own), (&hints, &desk)] {
             for file in cited_files(text) {
@@ -137,7 +137,7 @@ fn assert_passes(id: &str, file: &str, phrase: &str, variants: &[Vec<(&str, &str
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn the_values_that_hints_allow_pass() {
+fn the_alternative_values_mentioned_in_hints_pass_verify() {
     for (id, file, phrase, path, values) in ALTERNATIVES {
         let variants: Vec<_> = values.iter().map(|value| vec![(path, *value)]).collect();
         assert_passes(id, file, phrase, &variants);
@@ -146,7 +146,7 @@ fn the_values_that_hints_allow_pass() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_sample_breaker_passes_in_place_of_the_budget() {
+fn the_retry_storm_exercise_passes_with_a_circuit_breaker_instead_of_a_budget() {
     let variants = ["150ms", "230ms"].map(|timeout| {
         let budget = ("protocol.front.budget", "Unlimited");
         vec![budget, ("protocol.front.breaker", BREAKER), ("protocol.front.timeout", timeout)]

@@ -161,7 +161,7 @@ impl Drawn {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_chart_has_a_count_a_table_and_fault_bands() {
+fn every_chart_has_a_sample_size_a_csv_table_and_shaded_fault_periods() {
     let over_time = [
         "in_doubt",
         "locks",
@@ -198,7 +198,7 @@ fn every_chart_has_a_count_a_table_and_fault_bands() {
             assert!(chart.csv.lines().count() > 1, "{path}: {name} has a table");
             let bands = chart.svg.matches("opacity=\"0.08\" fill=\"#C0392B\"").count();
             let partitions = chart.svg.matches("opacity=\"0.12\" fill=\"#667085\"").count();
-            // The legend of time in doubt has one more of each kind that occurs.
+            // The legend of the in-doubt chart adds one band for each kind of fault that occurs.
             let own = |count| usize::from(*name == "in_doubt" && count > 0);
             let panels = if ["backlog", "lag"].contains(name) { 2 } else { 1 };
             if over_time.contains(name) {
@@ -214,7 +214,7 @@ fn every_chart_has_a_count_a_table_and_fault_bands() {
 }
 
 #[test]
-fn the_tail_counts_the_requests_still_unanswered_at_each_latency() {
+fn the_tail_latency_chart_counts_requests_unanswered_at_each_latency() {
     for path in [WINDOW, SLOW] {
         let tail = drawn(path, "tail");
         let (all, mut never) = (tail.run.history.len(), 0);
@@ -256,7 +256,7 @@ fn the_tail_counts_the_requests_still_unanswered_at_each_latency() {
 }
 
 #[test]
-fn a_key_is_locked_from_prepare_to_decision_and_conflicts_get_a_no() {
+fn the_lock_chart_shows_locks_from_prepare_to_decision_and_their_conflicts() {
     let locks = drawn(SLOW, "locks");
     let run = &locks.run;
     let mut open: BTreeMap<(NodeId, u32, String), u64> = BTreeMap::new();
@@ -339,7 +339,7 @@ fn a_key_is_locked_from_prepare_to_decision_and_conflicts_get_a_no() {
 }
 
 #[test]
-fn every_step_and_compensation_of_a_saga_is_a_mark_in_its_row() {
+fn the_saga_chart_marks_every_step_and_compensation_in_the_row_of_its_saga() {
     let strips = drawn(BREAKER, "saga_strips");
     let run = &strips.run;
     let mut expected: BTreeSet<Vec<String>> = BTreeSet::new();
@@ -407,7 +407,7 @@ fn every_step_and_compensation_of_a_saga_is_a_mark_in_its_row() {
 }
 
 #[test]
-fn a_breaker_is_open_from_a_timeout_to_its_timer_and_admits_no_call() {
+fn the_circuit_breaker_chart_shows_open_periods_in_which_no_call_is_sent() {
     let strips = drawn(BREAKER, "breakers");
     let run = &strips.run;
     let spells = |state: &str| -> Vec<(u64, u64, NodeId)> {
@@ -460,7 +460,7 @@ fn a_breaker_is_open_from_a_timeout_to_its_timer_and_admits_no_call() {
 }
 
 #[test]
-fn the_backlog_is_what_was_accepted_and_had_no_effect_yet() {
+fn the_backlog_chart_counts_items_accepted_but_not_yet_processed() {
     let backlog = drawn(RELAY, "backlog");
     let run = &backlog.run;
     let mut items: BTreeMap<u64, (u64, Option<u64>)> = BTreeMap::new();
@@ -501,12 +501,12 @@ fn the_backlog_is_what_was_accepted_and_had_no_effect_yet() {
 }
 
 #[test]
-fn an_inbox_holds_the_messages_that_a_slow_node_has_not_handled_yet() {
+fn the_inbox_chart_matches_the_message_queue_length_of_each_node() {
     let inboxes = drawn(SLOW, "inboxes");
     let mut stepper = Stepper::new(&inboxes.plan, Seed(1));
     let names = &inboxes.run.catalog.nodes;
     let mut most = 0;
-    // After an event the world has not changed until the next one.
+    // The state after an event lasts until the next event.
     for event in (300..inboxes.run.entries.len()).step_by(97) {
         stepper.go(stepper.stop_of(splitbrain::base::ids::EventId(event as u32)));
         let latest = stepper.world().trace().latest().0 as usize;
@@ -529,7 +529,7 @@ fn an_inbox_holds_the_messages_that_a_slow_node_has_not_handled_yet() {
 }
 
 #[test]
-fn replica_lag_is_what_was_logged_and_not_yet_applied() {
+fn the_replica_lag_chart_counts_records_logged_but_not_yet_applied() {
     let lag = drawn(STANDBY, "lag");
     let run = &lag.run;
     let crash = run.signals.iter().find(|signal| matches!(signal.what, SignalKind::Crashed(_)));
@@ -566,7 +566,7 @@ fn replica_lag_is_what_was_logged_and_not_yet_applied() {
 }
 
 #[test]
-fn every_sync_of_the_trace_is_counted_in_its_window() {
+fn the_fsync_chart_counts_every_fsync_in_its_time_window() {
     for path in [STANDBY, WINDOW, "scenarios/wal/a_failed_sync_that_is_retried_loses.ron"] {
         let syncs = drawn(path, "syncs");
         let from: Vec<u64> = syncs.rows.iter().map(|row| number(&row[0])).collect();
@@ -601,7 +601,7 @@ fn every_sync_of_the_trace_is_counted_in_its_window() {
 }
 
 #[test]
-fn a_clock_that_is_set_back_is_wrong_from_then_on() {
+fn the_clock_chart_shows_a_constant_offset_after_a_clock_jump() {
     let clocks = drawn(SKEW, "clocks");
     let run = &clocks.run;
     let jump =

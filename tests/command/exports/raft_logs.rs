@@ -49,7 +49,7 @@ fn labels(chart: &Chart) -> String {
 }
 
 #[test]
-fn the_chart_of_figure_8_shows_the_commit_and_the_overwrite() {
+fn the_raft_log_chart_of_figure_8_shows_the_committed_entry_being_overwritten() {
     let chart = chart(include_str!("../../../scenarios/raft/figure_8.ron"), 1).unwrap();
     assert!(chart.title.starts_with("n0 committed entry 2 (term 1) as leader of term 3, but n4"));
     let leaders: Vec<_> =
@@ -72,7 +72,7 @@ fn the_chart_of_figure_8_shows_the_commit_and_the_overwrite() {
 }
 
 #[test]
-fn a_users_own_events_are_charted_and_a_long_prefix_is_folded() {
+fn the_raft_log_chart_supports_custom_protocols_and_collapses_long_prefixes() {
     let chart = chart(scripted_raft::SCENARIO, 1).unwrap();
     assert_eq!(chart.title, "Raft logs: committed up to index 102 by term 2 (n = 2 elections)");
     assert_eq!(log(&chart, "b", "b"), [vec![1; 100], vec![2; 2]].concat());
@@ -84,7 +84,7 @@ fn a_users_own_events_are_charted_and_a_long_prefix_is_folded() {
 }
 
 #[test]
-fn committed_prefixes_agree_in_healthy_runs_with_snapshots_and_crashes() {
+fn charted_committed_prefixes_agree_in_runs_with_snapshots_and_crashes() {
     let mut compared = 0;
     for seed in 1..=10 {
         let chart = chart(include_str!("../../../scenarios/raft/swarm.ron"), seed).unwrap();
@@ -103,6 +103,6 @@ fn committed_prefixes_agree_in_healthy_runs_with_snapshots_and_crashes() {
 }
 
 #[test]
-fn other_protocols_have_no_such_chart() {
+fn a_protocol_other_than_raft_has_no_raft_log_chart() {
     assert_eq!(chart(include_str!("../../../scenarios/quorum/small_register.ron"), 1), None);
 }

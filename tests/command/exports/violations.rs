@@ -92,7 +92,7 @@ fn a_run_without_a_violation_has_no_violation_chart() {
 }
 
 #[test]
-fn a_lease_expires_during_the_pause_and_its_holder_writes_after_the_next_one() {
+fn the_chart_shows_lease_expiry_during_a_pause_and_the_stale_write_after_it() {
     let chart = shown("locking/a_paused_holder_writes_late");
     let pause = chart.find("faults", "w1 paused for 600ms");
     assert_eq!((pause.since, pause.until), (20 * MS, Some(620 * MS)));
@@ -109,7 +109,7 @@ fn a_lease_expires_during_the_pause_and_its_holder_writes_after_the_next_one() {
 }
 
 #[test]
-fn value_lanes_show_deleted_values_returning() {
+fn the_chart_shows_deleted_values_reappearing() {
     let cart = shown("multi_master/an_emptied_cart_is_full_again");
     assert_eq!(cart.values("key 0 at m1"), ["value 1", "values 1, 2", "deleted", "values 1, 2, 3"]);
     let names = shown("soft_delete/a_name_is_taken_twice");
@@ -118,7 +118,7 @@ fn value_lanes_show_deleted_values_returning() {
 }
 
 #[test]
-fn a_migration_shows_the_phase_in_which_the_delayed_copy_arrives() {
+fn the_migration_chart_shows_the_phase_in_which_a_delayed_copy_arrives() {
     let chart = shown("migration/a_copy_brings_a_deleted_row_back");
     assert_eq!(chart.values("key 1 at new"), ["value 7", "deleted", "value 7"]);
     let returned = chart.lane("key 1 at new")[2].since;
@@ -130,14 +130,14 @@ fn a_migration_shows_the_phase_in_which_the_delayed_copy_arrives() {
 }
 
 #[test]
-fn an_event_stream_shows_its_running_balance() {
+fn the_event_sourcing_chart_shows_the_running_balance() {
     let chart = shown("event_sourcing/two_withdrawals_at_once");
     let last = ["balance 2.00 (version 3)", "balance -6.00 (version 4)"];
     assert_eq!(chart.values("account 1 at store")[2..], last);
 }
 
 #[test]
-fn as_many_writes_are_marked_lost_as_the_checker_counts() {
+fn the_chart_marks_as_many_lost_writes_as_the_checker_reports() {
     for (scenario, property, lane) in [
         (
             "wal/an_asynchronous_standby_loses_the_lag",
@@ -159,7 +159,7 @@ fn as_many_writes_are_marked_lost_as_the_checker_counts() {
 }
 
 #[test]
-fn each_copy_has_its_own_lag() {
+fn the_data_sync_chart_has_one_lag_curve_per_copy() {
     let chart = shown("data_sync/each_at_its_own_pace");
     let peak = |copy| chart.curve(copy, 0).into_iter().max().expect("a curve");
     assert!(peak("analytics") > 3 * peak("search").max(peak("feed")));
@@ -168,7 +168,7 @@ fn each_copy_has_its_own_lag() {
 }
 
 #[test]
-fn a_retry_storm_shows_a_growing_queue_and_no_goodput() {
+fn the_retry_storm_chart_shows_a_growing_queue_and_zero_goodput() {
     let chart = shown("retry_storm/the_outage_ends_and_the_storm_stays");
     let sum = |name| chart.curve(name, 5_000 * MS).into_iter().sum::<u64>();
     assert_eq!(sum("successful responses (goodput)"), 0);
@@ -186,7 +186,7 @@ fn a_retry_storm_shows_a_growing_queue_and_no_goodput() {
 }
 
 #[test]
-fn a_flow_without_an_end_stays_open_next_to_complete_ones() {
+fn the_chart_draws_unpublished_events_and_stuck_sagas_as_open_ended_bars() {
     let outbox = shown("outbox/dual_write_database_first");
     assert_eq!(outbox.find("event 4", "never published").until, None);
     assert!(outbox.rows.iter().any(|row| row.value == "published at broker"));
@@ -199,7 +199,7 @@ fn a_flow_without_an_end_stays_open_next_to_complete_ones() {
 }
 
 #[test]
-fn a_copy_that_misses_a_change_is_shown_with_the_crash_after_the_commit() {
+fn the_cdc_chart_shows_the_connector_crash_and_the_stale_replica() {
     let chart = shown("cdc/offset_stored_before_publish");
     assert_eq!(chart.values("faults"), ["connector down for 50ms"]);
     assert_eq!(chart.values("key 1 at source"), ["value -2", "value 7"]);
@@ -213,7 +213,7 @@ fn a_copy_that_misses_a_change_is_shown_with_the_crash_after_the_commit() {
 }
 
 #[test]
-fn the_header_has_the_scenarios_title_and_only_the_styles_in_use() {
+fn the_chart_header_has_the_scenario_title_and_only_used_legend_entries() {
     let chart = shown("event_sourcing/two_withdrawals_at_once");
     assert!(chart.shows(&chart.run.title) && chart.shows("overdrawn"));
     assert!(!chart.shows("fault") && !chart.shows("failed request"));
@@ -221,7 +221,7 @@ fn the_header_has_the_scenarios_title_and_only_the_styles_in_use() {
 }
 
 #[test]
-fn flows_and_stacked_labels_read_downwards_in_the_order_of_time() {
+fn chart_rows_and_stacked_labels_are_ordered_top_down_by_time() {
     let relay = shown("relay/disks_that_forget");
     let accepted = relay.rows.iter().filter(|row| row.value == "accepted at producer");
     let starts: Vec<u64> = accepted.map(|row| row.since).collect();
@@ -234,7 +234,7 @@ fn flows_and_stacked_labels_read_downwards_in_the_order_of_time() {
 }
 
 #[test]
-fn a_stale_read_names_the_nodes_that_served_it() {
+fn the_chart_names_the_nodes_that_served_a_stale_read() {
     let quorum = shown("quorum/partial_quorums_are_stale");
     quorum.find("client1", "read key 10: c2 returns 16 after r3 replies");
     shown("services/a_lost_invalidation").find("client1", "read key 0: gateway returns 0");
@@ -244,7 +244,7 @@ fn a_stale_read_names_the_nodes_that_served_it() {
 }
 
 #[test]
-fn a_second_charge_is_traced_to_the_retry_after_the_crash() {
+fn the_double_charge_chart_shows_the_retry_after_the_crash() {
     let chart = shown("idempotency_key/key_after_the_charge");
     let down = chart.find("faults", "server1 down for 50ms");
     assert!(chart.find("server1", "receives Front.Request from front1").since < down.since);
@@ -255,7 +255,7 @@ fn a_second_charge_is_traced_to_the_retry_after_the_crash() {
 }
 
 #[test]
-fn a_restore_shows_where_its_backup_ends_on_an_axis_that_covers_the_data() {
+fn the_restore_chart_marks_the_end_of_the_backup_and_its_axis_covers_the_data() {
     let chart = shown("backup_restore/recent_transfers_are_lost");
     let end = chart.find("backup", "the restored backup ends here").since;
     // The vault starts the restored backup at 441 ms, and has both snapshots at 479 ms.
@@ -264,7 +264,7 @@ fn a_restore_shows_where_its_backup_ends_on_an_axis_that_covers_the_data() {
 }
 
 #[test]
-fn a_dirty_read_shows_the_stock_fall_twice_and_rise_once() {
+fn the_dirty_read_chart_shows_two_stock_decrements_and_one_increment() {
     let chart = shown("saga_orchestration/dirty_read");
     let points = chart.lane("free stock of item 0");
     let change = |it: &[&Row]| {
@@ -275,7 +275,7 @@ fn a_dirty_read_shows_the_stock_fall_twice_and_rise_once() {
 }
 
 #[test]
-fn raft_shows_the_terms_of_the_cited_entry_and_the_commit_that_the_witness_names() {
+fn the_raft_chart_shows_the_conflicting_terms_and_the_commit_of_an_entry() {
     let shown = shown("raft/figure_8");
     assert_eq!(shown.values("entry 2 at n0"), ["term 1"]);
     assert_eq!(shown.values("entry 2 at n4"), ["term 2"]);

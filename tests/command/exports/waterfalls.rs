@@ -1,4 +1,4 @@
-//! A report opens on the story of its failure, beside a picture that has every step of it.
+//! A report starts with the failure summary and a waterfall that shows each of its steps.
 //!
 //! ```text
 //!   scenario ──run──▶ report.html, waterfall.csv ──▶ numbers in the list = numbers in the picture
@@ -44,7 +44,7 @@ fn marks(chart: &Chart, text: &str) -> Vec<(String, u64, u64)> {
 }
 
 #[test]
-fn each_step_of_a_systems_story_is_in_its_waterfall_once() {
+fn each_step_of_a_failure_summary_appears_once_in_the_waterfall() {
     for name in ["dual_write", "lost_deposit", "reconciliation_race", "unclean_election"] {
         let (run, plan) = recorded(&format!("system/{name}"));
         let page = page(&run, &plan, &PageOptions::default());
@@ -62,7 +62,7 @@ fn each_step_of_a_systems_story_is_in_its_waterfall_once() {
 }
 
 #[test]
-fn a_dual_write_shows_the_publish_that_the_crash_prevented() {
+fn the_dual_write_waterfall_shows_the_publish_that_the_crash_prevented() {
     let chart = chart("system/dual_write", "waterfall");
     let (handler, missing) =
         (marks(&chart, "cut off by a crash"), marks(&chart, "never published"));
@@ -72,14 +72,14 @@ fn a_dual_write_shows_the_publish_that_the_crash_prevented() {
 }
 
 #[test]
-fn both_sides_of_a_race_overlap_on_one_axis() {
+fn the_waterfall_shows_racing_handlers_overlapping_in_time() {
     let chart = chart("system/write_skew", "waterfall");
     let [one, other] = &marks(&chart, "handler clinic.leave")[..] else { panic!("{}", chart.csv) };
     assert!(one.0 != other.0 && one.1 < other.2 && other.1 < one.2, "{one:?} {other:?}");
 }
 
 #[test]
-fn a_time_axis_ends_with_the_activity_and_not_with_the_last_heartbeat() {
+fn the_time_axis_ends_after_the_last_request_not_the_last_heartbeat() {
     let (run, plan) = recorded("system/tutorial_5");
     let answers = charts::all(&run, &plan).into_iter().find(|(name, _)| *name == "answers");
     let csv = answers.expect("clients send requests").1.csv;

@@ -62,7 +62,7 @@ fn words<'t>(text: &'t str, node: &SyntaxNode, found: &mut Vec<(usize, &'t str)>
 }
 
 #[test]
-fn completion_offers_the_words_of_shipped_scenarios() {
+fn completion_offers_every_setting_and_name_used_in_shipped_scenarios() {
     let mut editor = Editor::new();
     let mut missing = Vec::new();
     for text in sample(&mut ChaCha8Rng::seed_from_u64(1), amount(2, 20, 2000)) {
@@ -85,7 +85,7 @@ fn boundary(text: &str, random: &mut ChaCha8Rng) -> usize {
     (0..=offset).rfind(|offset| text.is_char_boundary(*offset)).unwrap()
 }
 
-/// Asks for everything that the server offers. [`Editor`] fails if the server reports a panic.
+/// Requests diagnostics, completion and hover. [`Editor`] fails if the server reports a panic.
 fn ask_everything(editor: &mut Editor, text: &str, cursors: &[usize]) {
     editor.diagnostics(text);
     for before in cursors.iter().map(|cursor| &text[..*cursor]) {

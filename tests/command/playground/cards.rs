@@ -60,7 +60,7 @@ fn recorded_role(protocol: &str, node: &str, view: &NodeView) -> Option<&'static
 }
 
 #[test]
-fn each_role_matches_the_recorded_state_after_every_event() {
+fn the_role_on_each_node_card_matches_the_node_state_after_every_event() {
     let server = Server::start(&[]);
     let protocols = ["Raft", "PrimaryReplica", "Wal", "TwoPhaseCommit", "RetryStorm"];
     let mut seen = BTreeSet::new();
@@ -100,7 +100,7 @@ fn each_role_matches_the_recorded_state_after_every_event() {
 }
 
 #[test]
-fn every_protocol_has_cards_without_debug_syntax() {
+fn node_cards_contain_no_rust_debug_syntax_for_any_protocol() {
     let server = Server::start(&[]);
     let mut scenarios = shipped(&server);
     if amount(true, true, false) {
@@ -138,7 +138,7 @@ fn texts(items: &Value) -> Vec<String> {
 }
 
 #[test]
-fn a_deposed_leader_and_its_successor_are_both_leaders() {
+fn cards_show_both_the_deposed_and_the_new_raft_leader_as_leaders() {
     let server = Server::start(&[]);
     let cards = cards_at(&server, &server.open("raft/deposed_leader_reads"), "1", 230);
     let summary = |node: usize| {
@@ -148,7 +148,7 @@ fn a_deposed_leader_and_its_successor_are_both_leaders() {
 }
 
 #[test]
-fn a_blocked_commit_shows_prepared_participants_and_no_decision() {
+fn cards_of_a_blocked_commit_show_prepared_participants_and_no_decision() {
     let server = Server::start(&[]);
     let text = server.open("two_phase_commit/coordinator_dies_in_the_window");
     let cards = cards_at(&server, &text, "1", 450);
@@ -162,7 +162,7 @@ fn a_blocked_commit_shows_prepared_participants_and_no_decision() {
 }
 
 #[test]
-fn a_torn_log_shows_its_gap_until_recovery() {
+fn the_wal_card_shows_a_torn_write_until_recovery() {
     let server = Server::start(&[]);
     let text = server.open("wal/a_torn_tail_is_cut");
     let crashed = &cards_at(&server, &text, "5", 65)[0];
@@ -174,7 +174,7 @@ fn a_torn_log_shows_its_gap_until_recovery() {
 }
 
 #[test]
-fn a_stale_read_shows_beside_the_newer_value() {
+fn quorum_cards_show_a_stale_read_and_the_newer_replica_value() {
     let server = Server::start(&[]);
     let cards = cards_at(&server, &server.open("quorum/wiped_disk_breaks_intersection"), "1", 850);
     let values = [0, 1, 2].map(|node| texts(&cards[node]["strips"][0]["cells"]).concat());
@@ -183,7 +183,7 @@ fn a_stale_read_shows_beside_the_newer_value() {
 }
 
 #[test]
-fn both_sagas_show_a_failed_step_and_its_compensations() {
+fn saga_cards_show_the_failed_step_and_the_compensations() {
     let server = Server::start(&[]);
     let at_end = |name| cards_at(&server, &server.open(name), "1", 3_000);
     let last = |strip: &Value| texts(&strip["cells"]).pop().unwrap();
@@ -197,7 +197,7 @@ fn both_sagas_show_a_failed_step_and_its_compensations() {
 }
 
 #[test]
-fn a_retry_storm_shows_a_long_queue_of_duplicates() {
+fn the_server_card_in_a_retry_storm_shows_a_long_queue_of_duplicates() {
     let server = Server::start(&[]);
     let text = server.open("retry_storm/the_outage_ends_and_the_storm_stays");
     let (calm, storm) =
@@ -209,7 +209,7 @@ fn a_retry_storm_shows_a_long_queue_of_duplicates() {
 }
 
 #[test]
-fn a_state_is_a_tree_of_words() {
+fn inspect_returns_node_state_as_a_tree_of_readable_names_and_values() {
     let server = Server::start(&[]);
     let text = server.open("raft/deposed_leader_reads");
     let response =

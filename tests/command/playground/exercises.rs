@@ -16,7 +16,7 @@ use splitbrain::{
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_editable_path_has_a_control_and_no_control_leaves_the_fence() {
+fn exercise_controls_cover_every_editable_path_and_edit_nothing_else() {
     let server = Server::start(&[]);
     for exercise in Course::read(&built_in()).map_err(|error| error.file).unwrap().exercises {
         for part in &exercise.file.scenarios {
@@ -50,7 +50,7 @@ fn every_editable_path_has_a_control_and_no_control_leaves_the_fence() {
 }
 
 #[test]
-fn verification_reports_progress_and_a_time_limit_is_no_verdict() {
+fn verify_streams_progress_and_returns_an_error_at_the_time_limit() {
     let verify = |server: &Server, id: &str| {
         let opened = server.call(json!({ "type": "exercise", "id": id }));
         let text = &opened["files"]["scenario.ron"];

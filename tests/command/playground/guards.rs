@@ -43,7 +43,7 @@ fn a_request_needs_the_token_of_this_server() {
 }
 
 #[test]
-fn another_host_or_origin_is_refused() {
+fn a_request_with_a_foreign_host_or_origin_header_is_rejected() {
     let server = Server::start(&[]);
     let host = &server.host;
     assert_eq!(status_with(&server, "127.0.0.1", "localhost"), 200);
@@ -169,7 +169,7 @@ fn a_run_with_too_many_events_is_refused() {
 }
 
 #[test]
-fn a_long_term_is_refused_and_diagnostics_are_capped() {
+fn an_oversized_explain_term_is_rejected_and_diagnostics_are_capped() {
     let server = Server::start(&[]);
     let error = server.error(json!({ "type": "explain", "term": "x".repeat(900_000) }));
     assert_eq!(error, "a term has at most 200 bytes");
@@ -182,13 +182,13 @@ fn a_long_term_is_refused_and_diagnostics_are_capped() {
 }
 
 #[test]
-fn a_search_stops_when_its_client_leaves() {
+fn a_seed_search_stops_when_the_client_disconnects() {
     let server = Server::start(&["--time-limit", "1000s"]);
     let text = server.open("two_phase_commit/happy_path");
     let find = json!({ "type": "find", "text": text, "from": "1", "count": 100_000 });
     let mut stream = BufReader::new(server.connect(&server.post(&find)));
     assert!((&mut stream).lines().any(|line| line.unwrap().contains("progress")));
-    // The server sees the same as for a closed connection, but its response still arrives.
+    // A half-close looks like a disconnect to the server, but lets the test read the response.
     stream.get_ref().shutdown(Shutdown::Write).unwrap();
     let mut rest = String::new();
     stream.read_to_string(&mut rest).unwrap();
@@ -214,7 +214,7 @@ fn a_port_in_use_and_an_unknown_scenario_are_usage_errors() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_address_with_another_hash_is_refused() {
+fn play_exits_with_5_if_the_given_trace_hash_does_not_match() {
     let server = Server::start(&["two_phase_commit/happy_path@3"]);
     let hash = server.run_initial()["run"]["hash"].take();
     let address = |seed| format!("two_phase_commit/happy_path@{seed}-{}", hash.as_str().unwrap());

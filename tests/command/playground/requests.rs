@@ -39,7 +39,7 @@ fn command_line_hash(name: &str, text: &str, seed: &str) -> Value {
 }
 
 #[test]
-fn the_list_has_scenarios_and_the_run_of_the_command_line() {
+fn list_returns_the_scenarios_and_the_run_named_on_the_command_line() {
     let server =
         Server::start(&["two_phase_commit/happy_path@18446744073709551615", "--set", "run.for=3s"]);
     let list = server.call(json!({ "type": "list" }));
@@ -55,7 +55,7 @@ fn the_list_has_scenarios_and_the_run_of_the_command_line() {
 }
 
 #[test]
-fn an_error_has_its_position_in_utf16() {
+fn diagnostic_offsets_are_in_utf16_code_units() {
     let server = Server::start(&[]);
     let text = format!("// 🦀é\n{}", server.open(HAPPY).replace("participants:", "participant:"));
     let response = server.call(json!({ "type": "run", "text": text }));
@@ -133,7 +133,7 @@ fn faults_are_added_and_removed_without_losing_comments() {
 }
 
 #[test]
-fn an_impossible_action_is_an_error() {
+fn an_invalid_edit_or_shrink_request_returns_an_error() {
     let server = Server::start(&[]);
     let text = server.open(HAPPY);
     for (action, message) in [
@@ -174,7 +174,7 @@ fn exactly_the_chosen_message_is_dropped() {
 }
 
 #[test]
-fn a_setting_has_its_schema_and_changes_nothing_else() {
+fn settings_include_their_schema_and_setting_one_leaves_the_others_unchanged() {
     let server = Server::start(&[]);
     let text = server.open(HAPPY);
     let settings = &server.run(&text)["settings"];
@@ -200,7 +200,7 @@ fn a_setting_has_its_schema_and_changes_nothing_else() {
 /// Sets every setting to the value that its control shows, which must not change any value.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "runs two scenarios of every group; run it with --release")]
-fn every_control_shows_a_value_that_can_be_set() {
+fn setting_every_control_to_its_displayed_value_keeps_the_trace_hash() {
     let server = Server::start(&[]);
     let list = server.call(json!({ "type": "list" }));
     for group in array(&list["scenarios"]).chunk_by(|a, b| a["group"] == b["group"]) {
@@ -219,7 +219,7 @@ fn every_control_shows_a_value_that_can_be_set() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_omitted_step_is_found_shrunk_and_explained() {
+fn the_violation_from_an_omitted_step_is_found_shrunk_and_explained() {
     let server = Server::start(&[]);
     let step = |text: &str, omitted| {
         server.edit(text, json!({ "type": "step", "name": "ForcePromise", "omitted": omitted }))
@@ -257,7 +257,7 @@ fn an_omitted_step_is_found_shrunk_and_explained() {
 }
 
 #[test]
-fn chaos_is_switched_listed_edited_shrunk_and_explained() {
+fn chaos_faults_can_be_toggled_listed_edited_shrunk_and_explained() {
     let server = Server::start(&[]);
     let set = |text: &str, path: &Value, value: &str| {
         server.edit(text, json!({ "type": "set", "path": path, "value": value }))
@@ -295,7 +295,7 @@ fn chaos_is_switched_listed_edited_shrunk_and_explained() {
 }
 
 #[test]
-fn a_window_and_charts_are_available() {
+fn a_run_request_can_select_a_time_window_and_include_charts() {
     let server = Server::start(&[]);
     let text = server.open(HAPPY);
     let request = json!({ "type": "run", "text": text, "from": SECOND, "detailed_events": 100, "charts": true });

@@ -60,7 +60,7 @@ fn first_node(run: &Value, component: &str) -> usize {
 }
 
 #[test]
-fn a_failing_run_has_the_story_of_the_terminal() {
+fn a_failing_run_returns_the_same_failure_summary_as_the_command_line() {
     let server = Server::start(&[]);
     for name in ["two_phase_commit/coordinator_dies_in_the_window", LOST_DEPOSIT] {
         let failure = &server.run(&server.open(name))["failure"];
@@ -73,7 +73,7 @@ fn a_failing_run_has_the_story_of_the_terminal() {
 }
 
 #[test]
-fn a_key_is_followed_through_the_requests_near_the_cursor() {
+fn follow_returns_the_requests_on_a_key_near_the_given_time() {
     let server = Server::start(&[]);
     let text = server.open(LOST_DEPOSIT);
     assert_eq!(server.run(&text)["failure"]["keys"], json!(["account=1"]));
@@ -93,7 +93,7 @@ fn a_key_is_followed_through_the_requests_near_the_cursor() {
 }
 
 #[test]
-fn a_fault_lasts_as_long_as_asked() {
+fn an_added_fault_keeps_its_duration_by_extending_the_run_if_needed() {
     let server = Server::start(&[]);
     let calm = server.open(HAPPY).replace("\"50/s\"", "\"5/s\"");
     let set =
@@ -178,7 +178,7 @@ fn the_cards_of_a_lost_update_show_the_row_its_lock_and_both_handlers() {
 }
 
 #[test]
-fn an_outbox_fills_and_drains() {
+fn the_database_card_shows_an_outbox_backlog_until_it_is_drained() {
     let server = Server::start(&[]);
     let text = server.open("system/dual_write_repaired");
     let run = server.run(&text);
@@ -194,7 +194,7 @@ fn an_outbox_fills_and_drains() {
 }
 
 #[test]
-fn the_other_components_show_their_contents() {
+fn queue_cache_lease_and_topic_cards_show_their_contents() {
     let server = Server::start(&[]);
     for (name, component, expected) in [
         ("system/visibility_timeout", "jobs", "(held by "),

@@ -38,7 +38,7 @@ fn parts(grade: &Value) -> &[Value] {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_solutions_get_full_marks() {
+fn the_lab_solutions_get_full_marks() {
     for (lab, points) in [(CONSUMER, 50), ("quorum-register", 60), ("two-phase-commit", 50)] {
         let Some(project) = Project::new(&format!("grade-{lab}"), &["--lab", lab]) else { return };
         project.folder.write("node.py", &solution(lab));
@@ -79,7 +79,7 @@ fn a_wrong_program_loses_points_and_its_failure_is_reproduced() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_timeout_is_not_graded_in_any_format_and_does_not_stop_the_class() {
+fn a_timed_out_submission_is_marked_not_graded_and_grading_continues() {
     let Some(project) = Project::new("grade-class", &[]) else { return };
     fs::remove_file(project.folder.0.join("node.py")).unwrap();
     let (correct, check) = (solution(CONSUMER), "if payment not in self.seen:");
@@ -111,7 +111,7 @@ fn a_timeout_is_not_graded_in_any_format_and_does_not_stop_the_class() {
 }
 
 #[test]
-fn a_program_that_the_machine_cannot_run_is_not_graded() {
+fn a_missing_or_killed_interpreter_marks_the_submission_not_graded() {
     let Some(project) = Project::new("grade-machine", &["--lab", CONSUMER]) else { return };
     let grade = ["exercise", "grade", "--lab", CONSUMER, "--program"];
     for (program, reason) in
@@ -126,7 +126,7 @@ fn a_program_that_the_machine_cannot_run_is_not_graded() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn a_timeout_at_the_start_is_no_verdict() {
+fn a_timeout_during_program_startup_is_inconclusive() {
     let Some(project) = Project::new("grade-start", &["--lab", CONSUMER]) else { return };
     // Only the first start is fast: in a sweep, that of loading the scenario.
     let slow =

@@ -63,7 +63,7 @@ fn service(name: &str, body: &str) -> Option<Project> {
 }
 
 #[test]
-fn uuids_and_dates_repeat_across_processes_and_differ_across_boots() {
+fn uuids_and_dates_are_deterministic_and_uuids_differ_after_a_restart() {
     let body = "self.emit('seen', value=str(uuid.uuid4()))\n\
                 logging.info('year %s', datetime.datetime.now().year)";
     let Some(project) = node("ordinary_values", body) else { return };
@@ -74,7 +74,7 @@ fn uuids_and_dates_repeat_across_processes_and_differ_across_boots() {
 }
 
 #[test]
-fn a_thread_fails_the_seed_even_if_the_error_is_caught() {
+fn starting_a_thread_fails_the_seed_even_if_the_error_is_caught() {
     let body = "try: threading.Thread(target=print).start()\nexcept Exception: pass";
     let Some(project) = node("ordinary_thread", body) else { return };
     assert_says(&project.expect(1, "run s.ron"), &["threads, sockets and subprocesses", "in go"]);
@@ -102,7 +102,7 @@ fn the_monotonic_clock_of_a_service_counts_from_its_boot() {
 }
 
 #[test]
-fn a_breakpoint_stops_once_on_the_terminal_and_has_no_timeout() {
+fn a_breakpoint_opens_pdb_once_and_disables_the_program_timeout() {
     let body =
         "self.emit('seen', value=0)\nsecret = 6 * 7\nif self.incarnation: breakpoint()\npass";
     let Some(project) = node("ordinary_debugger", body) else { return };

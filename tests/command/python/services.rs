@@ -39,7 +39,7 @@ fn write_handler(project: &Project, body: &str) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_checkout_holds_and_needs_its_program() {
+fn the_checkout_example_passes_and_requires_the_program_flag() {
     let Some(project) = project("service_checkout") else { return };
     let swept = project.expect(0, &format!("sweep checkout.ron -n {SEEDS}"));
     assert!(!swept.contains("warning"), "{swept}");
@@ -48,7 +48,7 @@ fn the_checkout_holds_and_needs_its_program() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_rule_finds_the_duplicate_without_durable_deduplication() {
+fn a_rule_detects_duplicates_if_deduplication_is_missing_or_not_durable() {
     for variant in ["no_deduplication", "global_deduplication"] {
         let Some(project) = project(variant) else { return };
         project.folder.write("node.py", &fixture(&format!("services/{variant}.py")));
@@ -58,7 +58,7 @@ fn a_rule_finds_the_duplicate_without_durable_deduplication() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_kind_of_request_returns_its_result() {
+fn every_service_api_call_returns_its_result() {
     let Some(project) = project("service_bank") else { return };
     project.folder.write("node.py", &fixture("services/bank.py"));
     project.folder.write("s.ron", &fixture("services/bank.ron"));
@@ -67,7 +67,7 @@ fn every_kind_of_request_returns_its_result() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_crash_at_a_step_erases_the_globals() {
+fn a_crash_resets_python_global_variables() {
     let Some(project) = project("service_globals") else { return };
     write_handler(
         &project,
@@ -92,7 +92,7 @@ fn an_exception_fails_the_seed_with_its_traceback() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_invalid_request_names_the_mistake() {
+fn an_invalid_service_api_call_fails_with_a_specific_message() {
     let Some(project) = project("service_requests") else { return };
     for (body, message) in [
         ("await ctx.db.get('row', 1)", "unknown table `row`; did you mean `rows`?"),
@@ -125,7 +125,7 @@ fn misspelt_names_are_errors_at_load_time() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_effect_of_a_lost_commit_is_an_orphan() {
+fn a_call_after_a_commit_lost_in_failover_violates_no_orphans() {
     let Some(project) = project("service_failover") else { return };
     let commit = "async with ctx.db.transaction() as tx: tx.insert('rows', ctx.fields['id'])";
     write_handler(&project, &format!("{commit}\n    await ctx.call('psp.charge')"));

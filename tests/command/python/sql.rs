@@ -64,7 +64,7 @@ fn check(handler: &str) {
 }
 
 #[test]
-fn an_update_is_lost_without_for_update() {
+fn omitting_select_for_update_causes_a_lost_update() {
     let Some(project) = project("sql_lost_update", "statements") else { return };
     project.expect(0, "sweep s.ron -n 2");
     project.replace("id = 1 FOR UPDATE", "id = 1");
@@ -82,7 +82,7 @@ fn an_error_has_its_sqlstate_and_an_exception_rolls_back() {
 }
 
 #[test]
-fn each_isolation_level_has_its_anomalies() {
+fn each_isolation_level_permits_the_expected_anomalies() {
     check("isolation");
 }
 
@@ -97,13 +97,13 @@ fn an_outbox_event_commits_with_its_transaction() {
 }
 
 #[test]
-fn a_task_continues_after_its_handler() {
+fn a_background_task_continues_after_its_handler_returns() {
     check("background");
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn what_cannot_be_simulated_fails_the_seed_even_if_it_is_caught() {
+fn unsupported_sql_fails_the_seed_even_if_the_error_is_caught() {
     let Some(project) = small("sql_unsupported") else { return };
     for (code, message) in [
         ("await ctx.execute('SELECT $1', 1.5)", "$1 has the unsupported type float"),
@@ -126,7 +126,7 @@ fn what_cannot_be_simulated_fails_the_seed_even_if_it_is_caught() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_reset_tells_whether_the_transaction_may_have_committed() {
+fn the_sqlstate_of_a_connection_reset_shows_if_the_commit_outcome_is_unknown() {
     let Some(project) = small("sql_reset") else { return };
     let cut = r#"faults: [(id: "f", when: Before(event: Step("app.go.here")),
         do: Cut(groups: [Nodes(["db1"]), Rest], for: "15s"))], run:"#;
@@ -147,7 +147,7 @@ fn a_reset_tells_whether_the_transaction_may_have_committed() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_poller_starts_again_after_a_crash_and_holds_no_worker() {
+fn a_poller_restarts_after_a_crash_and_does_not_occupy_a_worker() {
     let Some(project) = project("poller_crash", "poller") else { return };
     project.expect(0, "sweep s.ron -n 2");
     edit_scenario(
@@ -190,7 +190,7 @@ fn only_a_running_handler_renews_a_lease() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_lost_commit_makes_orphans_only_in_its_round_of_a_poller() {
+fn a_lost_commit_orphans_only_effects_of_the_same_poller_iteration() {
     let Some(project) = small("poller_failover") else { return };
     let standby = r#"standbys: 1, replication: Asynchronous, failover: After("500ms"), schema:"#;
     let cut = r#"faults: [(id: "f", when: Before(event: Step("app.go.here")),
@@ -221,7 +221,7 @@ fn a_webhook_enqueues_a_delayed_job_which_is_retried() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_repeated_webhook_repeats_its_job_without_deduplication() {
+fn a_duplicate_webhook_runs_its_job_twice_without_deduplication() {
     let Some(project) = project("python_webhooks", "jobs") else { return };
     project.replace(" AND paid_at IS NULL", "");
     assert_says(&project.expect(1, "run s.ron"), &["one_reminder VIOLATED"]);
@@ -229,7 +229,7 @@ fn a_repeated_webhook_repeats_its_job_without_deduplication() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_job_must_be_declared_and_enqueued() {
+fn an_undeclared_job_or_queue_and_publishing_to_a_queue_are_errors() {
     let Some(project) = project("python_job_names", "jobs") else { return };
     project.replace(r#""Remind", {"#, r#""Remnid", {"#);
     assert_says(&project.expect(1, "run s.ron"), &["did you mean `Remind`?"]);
@@ -240,7 +240,7 @@ fn a_job_must_be_declared_and_enqueued() {
 }
 
 #[test]
-fn the_clock_of_a_service_agrees_with_sql() {
+fn python_time_agrees_with_sql_now() {
     let Some(project) = small("sql_clock") else { return };
     write_handler(
         &project,
@@ -250,7 +250,7 @@ fn the_clock_of_a_service_agrees_with_sql() {
 }
 
 #[test]
-fn an_unsupported_key_fails_the_seed_even_if_the_error_is_caught() {
+fn a_float_idempotency_key_fails_the_seed_even_if_the_error_is_caught() {
     let Some(project) = small("sql_key") else { return };
     write_handler(
         &project,
