@@ -36,7 +36,7 @@ fn two_leaders_are_drawn_and_no_card_overflows() {
 }
 
 #[test]
-fn a_one_way_cut_names_its_direction() {
+fn a_one_way_partition_is_labelled_with_its_direction() {
     test(|page| {
         page.open("#scenario=wal/a_lease_is_counted_from_before_it_was_asked_for&t=300000000");
         assert_eq!(
@@ -50,7 +50,7 @@ fn a_one_way_cut_names_its_direction() {
 }
 
 #[test]
-fn markup_on_a_card_stays_text() {
+fn html_on_a_node_card_is_rendered_as_text() {
     test(|page| {
         page.open("#scenario=saga_orchestration/happy_path");
         page.paste(&format!(

@@ -34,7 +34,7 @@ impl Browser {
     /// Starts a browser. If there is no driver, prints the reason and returns `None`.
     ///
     /// # Panics
-    /// Where there is none and there must be one.
+    /// If there is no driver and `SPLITBRAIN_BROWSER_TESTS` requires one.
     pub(crate) fn open() -> Option<Self> {
         let must = std::env::var(MANDATORY).is_ok_and(|value| value != "0");
         if cfg!(unoptimized) && !must {
@@ -141,7 +141,7 @@ impl Browser {
         self.script_with(script, &json!([]))
     }
 
-    /// The same with arguments.
+    /// Runs a script in the page, with arguments.
     pub(crate) fn script_with(&self, script: &str, arguments: &Value) -> Value {
         self.command("execute/sync", &json!({"script": script, "args": arguments}))
     }

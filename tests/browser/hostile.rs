@@ -1,7 +1,7 @@
 //! Hostile: names, messages and states that would run code if they were interpreted as markup.
 //!
 //! ```text
-//!   "</script><script>…"  ── Say("<img onerror=…>") ──▶  "<b>"      a page may only show them
+//!   "</script><script>…"  ── Say("<img onerror=…>") ──▶  "<b>"      a page must render them as text
 //! ```
 
 use serde::{Deserialize, Serialize};
@@ -25,7 +25,7 @@ use splitbrain::{
 /// Text that sets a marker in the page if any of it is executed.
 pub(crate) const EVIL: &str =
     "</script><script>window.pwned=1</script><img src=x onerror=window.pwned=2>";
-/// The same for the value of an attribute.
+/// Like [`EVIL`], for an attribute value.
 pub(crate) const QUOTED: &str = "\"><svg/onload=window.pwned=3> ' & <!--";
 
 splitbrain::steps! {

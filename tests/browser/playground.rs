@@ -119,7 +119,7 @@ fn messages_are_dropped_links_are_cut_and_nodes_are_paused_by_clicking() {
 }
 
 #[test]
-fn an_omitted_step_has_a_failing_seed_that_shrinks() {
+fn omitting_a_step_leads_to_a_failing_seed_that_can_be_shrunk() {
     test(|page| {
         page.open("");
         page.click("#choose");
@@ -155,7 +155,7 @@ fn an_omitted_step_has_a_failing_seed_that_shrinks() {
 }
 
 #[test]
-fn under_more_load_the_retry_storm_outlasts_the_outage() {
+fn raising_the_request_rate_makes_the_retry_storm_outlast_the_outage() {
     test(|page| {
         page.open("#scenario=retry_storm/the_outage_ends_and_the_storm_stays");
         show(page, "settings");
@@ -177,7 +177,7 @@ fn under_more_load_the_retry_storm_outlasts_the_outage() {
 }
 
 #[test]
-fn the_checkout_database_fails_over() {
+fn crashing_the_checkout_database_primary_promotes_a_standby() {
     test(|page| {
         page.open(CHECKOUT);
         let standbys = || [page.status("orders_db2"), page.status("orders_db3")];
@@ -251,7 +251,7 @@ fn the_link_and_the_downloaded_file_reproduce_the_run() {
 }
 
 #[test]
-fn an_error_in_the_text_is_marked_in_place() {
+fn a_scenario_error_is_highlighted_in_the_editor() {
     test(|page| {
         page.open(TWO_PHASE_COMMIT);
         let (text, hash) = (page.scenario(), page.hash());
@@ -278,7 +278,7 @@ fn an_error_in_the_text_is_marked_in_place() {
 }
 
 #[test]
-fn shared_markup_stays_text_and_nothing_is_loaded_from_elsewhere() {
+fn html_in_a_shared_link_is_escaped_and_no_external_resource_is_loaded() {
     test(|page| {
         page.open(TWO_PHASE_COMMIT);
         page.paste(&format!(
@@ -321,7 +321,7 @@ fn shared_markup_stays_text_and_nothing_is_loaded_from_elsewhere() {
 }
 
 #[test]
-fn the_keyboard_plays_steps_crashes_and_undoes() {
+fn playback_stepping_crashes_and_undo_work_by_keyboard() {
     test(|page| {
         let tab_to = |selector: &str| {
             let is_focused = format!("document.activeElement.matches({})", json!(selector));
@@ -361,7 +361,7 @@ fn the_keyboard_plays_steps_crashes_and_undoes() {
 }
 
 #[test]
-fn a_search_shows_progress_and_can_be_cancelled() {
+fn a_seed_search_shows_progress_and_can_be_cancelled() {
     test(|page| {
         // No seed of this scenario fails, and searching them all takes many minutes.
         page.open(CHECKOUT);
@@ -418,7 +418,7 @@ fn intercept(page: &Page<'_>, function: &str) {
 }
 
 #[test]
-fn it_fits_a_phone_and_follows_the_colour_scheme() {
+fn the_layout_fits_a_phone_screen_and_follows_the_colour_scheme() {
     test(|page| {
         page.browser.size(400, 800);
         page.open(CHECKOUT);

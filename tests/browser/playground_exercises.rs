@@ -49,7 +49,7 @@ fn assert_same_as_command_line(page: &Page<'_>, folder: &str, code: i32) {
 }
 
 #[test]
-fn an_exercise_is_solved_from_its_task_with_the_results_of_the_command_line() {
+fn an_exercise_solved_in_the_browser_gets_the_same_results_as_exercise_verify() {
     test(|page| {
         page.open("");
         page.click("#exercises");
@@ -126,7 +126,7 @@ fn unfinished_work_survives_a_reload_and_verification_can_be_cancelled() {
 }
 
 #[test]
-fn markup_in_a_task_an_answer_and_a_refused_edit_stays_text() {
+fn html_in_a_task_an_answer_or_a_rejected_edit_is_rendered_as_text() {
     test(|page| {
         page.open("#exercise=hello_drop");
         page.enter("[data-path=silent] input", QUOTED);

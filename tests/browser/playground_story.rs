@@ -20,7 +20,7 @@ fn involved(page: &Page<'_>) -> String {
 }
 
 #[test]
-fn a_failing_run_opens_on_its_story_and_plays_it() {
+fn a_failing_run_opens_at_its_failure_summary_and_can_play_its_steps() {
     test(|page| {
         page.open(BLOCKED);
         assert_eq!(page.text("#caption-place"), "Story, step 1 of 4, at 0.193 s");
@@ -47,7 +47,7 @@ fn a_failing_run_opens_on_its_story_and_plays_it() {
 }
 
 #[test]
-fn a_late_fault_lengthens_the_run_and_a_search_adds_random_faults() {
+fn a_late_fault_extends_the_run_and_a_seed_search_enables_chaos() {
     test(|page| {
         page.open(HAPPY);
         page.enter("#clock", "3.88");
@@ -74,7 +74,7 @@ fn a_late_fault_lengthens_the_run_and_a_search_adds_random_faults() {
 }
 
 #[test]
-fn a_lost_update_shows_in_the_tables_and_a_click_follows_its_row() {
+fn tables_show_a_lost_update_and_clicking_a_row_follows_its_key() {
     test(|page| {
         page.open(LOST_DEPOSIT);
         page.eval(
@@ -101,7 +101,7 @@ fn a_lost_update_shows_in_the_tables_and_a_click_follows_its_row() {
 }
 
 #[test]
-fn the_checkout_is_drawn_as_its_architecture() {
+fn the_checkout_system_is_laid_out_by_component_in_data_flow_order() {
     test(|page| {
         page.open("#scenario=system/checkout");
         for (width, axis) in [(1280, "x"), (400, "y")] {
@@ -126,7 +126,7 @@ fn the_checkout_is_drawn_as_its_architecture() {
 }
 
 #[test]
-fn markup_in_a_value_stays_text_in_tables_stories_and_waterfalls() {
+fn html_in_a_value_is_rendered_as_text_in_tables_summaries_and_waterfalls() {
     test(|page| {
         page.open(LOST_DEPOSIT);
         let field = format!("\"account\": Is(1), \"memo\": Is({})", json!(EVIL));

@@ -21,7 +21,7 @@ fn go_after(page: &Page<'_>, text: &str) {
 }
 
 #[test]
-fn the_editor_completes_and_documents_by_keyboard_and_keeps_names_as_text() {
+fn editor_completion_and_docs_work_by_keyboard_and_escape_html() {
     let _alone = alone();
     on_each_back_end(|page| {
         page.open("#scenario=two_phase_commit/happy_path");
