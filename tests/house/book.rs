@@ -70,7 +70,7 @@ fn empty_folder(name: &str) -> PathBuf {
     folder
 }
 
-/// A new folder with a copy of the scenarios, in which a reader could stand.
+/// Creates a working directory with copies of the scenarios and samples.
 fn folder(name: &str) -> PathBuf {
     fn copy(from: &Path, to: &Path) {
         fs::create_dir_all(to).unwrap();
@@ -91,7 +91,7 @@ fn folder(name: &str) -> PathBuf {
     folder
 }
 
-/// Words as a shell takes them apart: blanks part them, single and double quotes do not.
+/// Splits a line into arguments as a shell does: at spaces outside of quotes.
 fn words(line: &str) -> Vec<String> {
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     for c in line.chars() {
@@ -137,7 +137,7 @@ fn transcript(folder: &Path, line: &str) -> String {
         }
         Some(cut) if cut.starts_with("grep ^") => {
             lines.retain(|line| line.starts_with(&cut["grep ^".len()..]));
-            // A transcript that is cut to one line stands for a command that succeeds.
+            // A transcript filtered by `grep` must come from a successful command.
             assert!(code.is_none() && !lines.is_empty(), "{line}:\n{printed}");
         }
         Some(cut) => panic!("{cut} is not head, tail or grep"),
@@ -170,7 +170,7 @@ fn patched(mut text: String, diff: &str) -> String {
     text
 }
 
-/// A page with what its transcripts print now, and their number.
+/// Returns the page with its transcripts regenerated, and their number.
 pub(crate) fn retell(name: &str, page: &str) -> (String, usize) {
     let has_file = page.split("```ron\n").skip(1).any(|block| file_name(block).is_some());
     let folder = if has_file { empty_folder(name) } else { folder(name) };
@@ -200,7 +200,7 @@ pub(crate) fn retell(name: &str, page: &str) -> (String, usize) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_transcript_is_what_its_command_prints() {
+fn every_console_transcript_matches_the_output_of_its_command() {
     let (mut wrong, mut count) = (Vec::new(), 0);
     for name in files(".md").into_iter().filter(|name| !name.starts_with("reference/")) {
         if !page(&name).contains("```console") {
@@ -246,7 +246,7 @@ fn figures() -> Vec<(String, String, String, String)> {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_figure_is_what_its_run_draws() {
+fn every_figure_matches_the_chart_generated_from_its_scenario() {
     let folder = folder("figures");
     let figures = figures();
     assert!(figures.len() >= 3, "{} figures", figures.len());
@@ -301,7 +301,7 @@ fn anchors(text: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn every_page_is_in_the_summary_and_every_link_leads_somewhere() {
+fn every_page_is_in_the_summary_and_no_link_is_broken() {
     let pages: BTreeSet<String> = files(".md").into_iter().collect();
     let listed = links(&page("SUMMARY.md"));
     let distinct: BTreeSet<&String> = listed.iter().collect();

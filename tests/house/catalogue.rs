@@ -40,7 +40,7 @@ fn assert_in_order<'a>(
 }
 
 #[test]
-fn every_built_in_protocol_is_in_one_group() {
+fn every_built_in_protocol_is_in_exactly_one_catalogue_group() {
     let mut registered: Vec<&str> =
         Registry::built_in().protocols().map(ProtocolFactory::name).collect();
     let mut listed: Vec<&str> = GROUPS.iter().flat_map(|group| group.protocols).copied().collect();
@@ -50,13 +50,13 @@ fn every_built_in_protocol_is_in_one_group() {
 }
 
 #[test]
-fn protocols_of_other_crates_come_last_in_their_own_order() {
+fn external_protocols_are_listed_last_in_their_given_order() {
     let groups = grouped(vec!["Mine", "Cqrs", "Also", "wal"], |name| name);
     assert_eq!(groups, [(GROUPS[3].title, vec!["wal", "Cqrs"]), (OTHERS, vec!["Mine", "Also"])]);
 }
 
 #[test]
-fn the_readme_and_the_summary_show_the_groups() {
+fn the_readme_and_the_book_summary_list_protocols_in_catalogue_order() {
     let mark = |name: &str| format!("protocols/{name}.md");
     assert_grouped(include_str!("../../README.md"), mark);
     // The book puts the reader's own system before the patterns, without the group's letter.
@@ -68,7 +68,7 @@ fn the_readme_and_the_summary_show_the_groups() {
 }
 
 #[test]
-fn lists_show_the_groups() {
+fn the_list_command_prints_protocols_in_catalogue_order() {
     for arguments in [&["list"][..], &["list", "protocols"]] {
         let output = Command::new(env!("CARGO_BIN_EXE_splitbrain")).args(arguments).output();
         let printed = String::from_utf8(output.expect("it starts").stdout).expect("it is text");
@@ -77,7 +77,7 @@ fn lists_show_the_groups() {
 }
 
 #[test]
-fn every_group_has_an_exercise_and_every_exercise_a_group() {
+fn every_catalogue_group_has_an_exercise_and_every_exercise_has_a_group() {
     let index = page::index(&Course::read(&built_in()).expect("it is sound"));
     assert!(GROUPS.iter().all(|group| index.contains(group.title)), "{index}");
     assert!(!index.contains(OTHERS), "{index}");

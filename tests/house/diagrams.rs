@@ -78,7 +78,7 @@ impl Diagram {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_protocols_failure_fits_a_screen_with_its_witness_and_cited_events_in_full() {
+fn every_violation_diagram_fits_a_screen_and_shows_its_witness_and_cited_events() {
     for name in FAILURES {
         let diagram = Diagram::of(name);
         assert!(diagram.height <= 1_200.0, "{name} is {} px high", diagram.height);
@@ -93,7 +93,7 @@ fn every_protocols_failure_fits_a_screen_with_its_witness_and_cited_events_in_fu
         for cited in &witness.citations {
             let entry = &diagram.run.entries[cited.event.0 as usize - 1];
             assert!(diagram.shows(&cited.says), "{name}: {cited:?}");
-            // An event's own text leaves out what its citation has already said.
+            // An event's label omits the fields that its citation already shows.
             let line = formatter.line(entry);
             let (_, description) = line.split_once("  ").unwrap();
             let fields = cited.says.find(" (").map_or("\n", |start| &cited.says[start..]);
@@ -122,7 +122,7 @@ fn the_fault_behind_a_violation_is_drawn_and_an_unrelated_one_is_not() {
 }
 
 #[test]
-fn a_blocked_transaction_is_drawn_alone_with_its_waiting_time_folded() {
+fn a_blocked_transaction_is_drawn_alone_with_its_waiting_time_collapsed() {
     let diagram = Diagram::of("two_phase_commit/coordinator_dies_in_the_window");
     assert_eq!(diagram.texts_of("status"), ["down", "in doubt", "in doubt", "in doubt"]);
     assert!(diagram.texts_of("folded").contains(&"3.0s, 1598 events omitted"));
@@ -142,7 +142,7 @@ fn an_omitted_step_is_marked_and_executed_steps_are_left_out() {
 }
 
 #[test]
-fn a_passing_run_shows_a_write_reaching_its_copy_with_inner_message_names() {
+fn a_passing_run_shows_a_write_being_replicated_with_unwrapped_message_names() {
     let diagram = Diagram::of("data_sync/small_data_sync");
     let labels = diagram.texts_of("label");
     assert!(["o1", "Publish", "Batch"].iter().all(|name| labels.contains(name)), "{labels:?}");
@@ -184,7 +184,7 @@ fn an_election_shows_its_majority_and_every_outage_has_its_crash() {
 }
 
 #[test]
-fn something_that_never_happened_is_marked_at_the_end_of_the_run() {
+fn a_liveness_violation_is_marked_at_the_end_of_the_run() {
     let diagram = Diagram::of("saga_choreography/textbook_subscription_table");
     assert_eq!(
         diagram.texts_of("fault mark"),
@@ -203,7 +203,7 @@ fn a_cited_fsync_is_drawn_at_the_time_that_the_witness_gives() {
 }
 
 #[test]
-fn a_cited_request_is_printed_once_and_text_is_cut_only_after_a_word() {
+fn a_cited_request_is_printed_once_and_text_is_truncated_at_word_boundaries() {
     let diagram = Diagram::of("migration/a_copy_brings_a_deleted_row_back");
     assert_eq!(diagram.texts.iter().filter(|it| it.1.contains("write 7 to key 1")).count(), 1);
     let diagram = Diagram::of("data_sync/each_at_its_own_pace");
@@ -213,7 +213,7 @@ fn a_cited_request_is_printed_once_and_text_is_cut_only_after_a_word() {
 }
 
 #[test]
-fn a_node_without_a_part_in_the_violation_has_no_column() {
+fn a_node_not_involved_in_the_violation_has_no_column() {
     let diagram = Diagram::of("event_sourcing/two_withdrawals_at_once");
     let names = diagram.texts_of("name");
     assert!(names.contains(&"store") && !names.contains(&"transfers"), "{names:?}");

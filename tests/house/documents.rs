@@ -77,7 +77,7 @@ fn blocks(path: &Path) -> Vec<Block> {
             (Some(block), None) => block.text.push_str(&(line + "\n")),
             (None, Some(language)) => {
                 open = Some(Block { line: number + 2, text: String::new() });
-                // A block of another language is read to its end and dropped there.
+                // Line 0 marks a block in another language, which is removed below.
                 if language.trim().split(',').next() != Some("ron") {
                     open = open.map(|block| Block { line: 0, ..block });
                 }
@@ -145,7 +145,7 @@ fn readme() -> String {
 }
 
 #[test]
-fn the_readme_opens_with_a_run_and_shows_its_output() {
+fn the_first_readme_example_matches_the_actual_output() {
     let readme = readme();
     let commands: Vec<&str> = readme.lines().filter_map(|line| line.strip_prefix("$ ")).collect();
     let [run, "cargo test", ..] = commands[..] else {
@@ -282,7 +282,7 @@ fn the_first_commands_in_the_readme_run_as_typed() {
 }
 
 #[test]
-fn every_picture_of_the_book_is_what_its_scenario_draws() {
+fn the_book_picture_matches_the_diagram_generated_from_its_scenario() {
     let name = "coordinator_dies_in_the_window";
     let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("pictures");
     let scenario = format!("two_phase_commit/{name}");
@@ -299,7 +299,7 @@ fn every_picture_of_the_book_is_what_its_scenario_draws() {
 }
 
 #[test]
-fn every_suggested_command_exists() {
+fn every_command_in_the_readme_and_the_book_uses_valid_options() {
     let book = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("book/src")).unwrap();
     let paths = book.map(|entry| entry.unwrap().path());
     let chapters = paths.filter(|path| path.extension().is_some_and(|end| end == "md"));
@@ -327,7 +327,7 @@ fn links(text: &str) -> Vec<&str> {
 }
 
 #[test]
-fn every_link_of_the_readme_into_the_repository_leads_somewhere() {
+fn no_relative_link_in_the_readme_is_broken() {
     let readme = readme();
     let inside = links(&readme).into_iter().filter(|link| !link.starts_with("https://"));
     for link in inside {
@@ -337,7 +337,7 @@ fn every_link_of_the_readme_into_the_repository_leads_somewhere() {
 }
 
 #[test]
-fn every_cell_of_the_comparison_names_its_source() {
+fn every_cell_of_the_tool_comparison_table_links_to_a_source() {
     let table = page("book/src/beside_others.md");
     let rows = table.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| |"));
     let mut seen = 0;
@@ -355,7 +355,7 @@ fn every_cell_of_the_comparison_names_its_source() {
 }
 
 #[test]
-fn the_raft_example_in_the_book_is_the_one_that_is_built() {
+fn the_raft_example_in_the_book_matches_the_compiled_source() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let built = fs::read_to_string(root.join("tests/raft/src/lib.rs")).unwrap();
     let implementation = &built[built.find("impl Protocol for Raft").unwrap()..];
@@ -363,7 +363,7 @@ fn the_raft_example_in_the_book_is_the_one_that_is_built() {
 }
 
 #[test]
-fn the_program_in_the_book_is_the_one_that_is_built() {
+fn the_extension_example_in_the_book_matches_the_compiled_source() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let built = fs::read_to_string(root.join("tests/outside/src/main.rs")).unwrap();
     let page = page("book/src/extending.md");

@@ -38,7 +38,7 @@ use std::{
 struct Shown {
     /// Its scenario, from the root of the repository.
     scenario: &'static str,
-    /// The smallest seed that shows it.
+    /// The smallest seed that produces the described behaviour.
     seed: u64,
     /// What happens in the run.
     what: &'static str,
@@ -57,7 +57,7 @@ enum Extent {
     Face,
 }
 
-/// The runs of each protocol. The first one violates a property, and its face shows the violation.
+/// The runs of each protocol. The first violates a property, and its index chart shows that.
 const RUNS: &[(&str, &[Shown])] = &[
     (
         "Relay",
@@ -410,7 +410,7 @@ const RUNS: &[(&str, &[Shown])] = &[
     ),
 ];
 
-/// Studies, with the seeds that the gallery spends on each.
+/// The studies, with the number of seeds for each.
 const STUDIES: [(&str, u32); 12] = [
     ("in_doubt_by_downtime", 60),
     ("presumptions_abort", 20),
@@ -577,7 +577,7 @@ fn study_files(files: &mut Files, study: &str, seeds: u32) -> String {
     card(&format!("study-{study}"), &picture, study, &text, &command, (count, &list))
 }
 
-/// The style of the pages that the index leads to, and that of its contents and cards.
+/// The report pages' style sheet, followed by that of the index.
 const STYLE: &str =
     concat!(include_str!("../../src/report/page/page.css"), include_str!("gallery.css"));
 
@@ -673,7 +673,7 @@ fn every_protocol_has_a_run_in_the_gallery() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_face_of_every_protocol_comes_first_and_names_its_violation_and_fault() {
+fn the_first_chart_of_every_protocol_names_its_violation_and_faults() {
     for (protocol, runs) in RUNS {
         let Shown { scenario, seed, face, .. } = runs[0];
         let plan = plan(scenario);
@@ -748,7 +748,7 @@ fn the_gallery_is_up_to_date() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_chart_of_staleness_agrees_with_the_checker() {
+fn the_staleness_chart_agrees_with_the_staleness_checker() {
     let (plan, mut judged) = (plan("scenarios/quorum/partial_quorums_are_stale.ron"), 0);
     for seed in 1..=5 {
         let run = recorded(&plan, seed);
@@ -766,7 +766,7 @@ fn a_chart_of_staleness_agrees_with_the_checker() {
 }
 
 #[test]
-fn removing_a_bar_changes_a_chart() {
+fn removing_a_vote_from_the_run_changes_the_in_doubt_chart() {
     if is_blessing() {
         return;
     }
@@ -801,7 +801,7 @@ fn every_file_of_the_gallery_can_be_reached_from_its_index() {
 }
 
 #[test]
-fn the_index_has_a_card_for_each_run_and_its_contents_lead_to_every_protocol() {
+fn the_index_has_a_card_for_each_run_and_links_to_every_protocol() {
     if is_blessing() {
         return;
     }

@@ -1,7 +1,7 @@
-//! What is published with the program: the book, its pictures and tables, and every scenario.
+//! Tests of the published material: the book, its figures and tables, and the scenarios.
 //!
 //! ```text
-//!   page ──▶ its transcripts run, its figures drawn, its tables made again ──▶ the same bytes
+//!   page ──▶ regenerate its transcripts, figures and tables ──▶ the same bytes
 //! ```
 
 #[path = "../common/amount.rs"]

@@ -44,7 +44,7 @@ fn table(promised: &GuaranteeInfo) -> String {
 }
 
 #[test]
-fn every_chapter_lists_the_guarantees_of_its_pattern() {
+fn every_protocol_chapter_lists_the_guarantees_that_the_protocol_declares() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("book/src/protocols");
     let registry = Registry::built_in();
     let mut seen = 0;

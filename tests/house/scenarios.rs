@@ -5,8 +5,8 @@
 //!   scenarios/presets ──▶ each preset surprises, and one setting repairs it
 //! ```
 //!
-//! A demonstration that works with one seed only is an accident, so each is run with a few. With
-//! the default seed, every scheduled or triggered rule must also fire.
+//! Each scenario runs with several seeds, so that its result does not depend on one of them. With
+//! the default seed, every scheduled or triggered fault rule must also fire.
 
 use crate::amount::amount;
 use splitbrain::{
@@ -74,7 +74,7 @@ fn every_scenario_meets_its_expectation() {
 }
 
 #[test]
-fn every_failure_has_a_story_of_at_most_twelve_lines_with_all_its_faults() {
+fn every_failure_summary_has_at_most_twelve_lines_and_lists_all_faults() {
     let failing = files().into_iter().map(|path| plan(&path));
     let failing = failing.filter(|plan| !plan.expect.violations().is_empty());
     for plan in failing.step_by(amount(25, 1, 1) as usize) {
@@ -102,7 +102,7 @@ fn every_failure_has_a_story_of_at_most_twelve_lines_with_all_its_faults() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "runs hundreds of scenarios")]
-fn every_scenario_that_is_meant_to_hold_does_so_for_many_seeds() {
+fn every_scenario_that_expects_no_violation_passes_for_many_seeds() {
     let mut failures = Vec::new();
     for path in files() {
         let plan = plan(&path);
@@ -144,7 +144,7 @@ fn no_scenario_has_a_setting_or_a_fault_without_effect() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_planned_fault_happens_with_the_default_seed() {
+fn every_non_random_fault_is_injected_with_the_default_seed() {
     for path in files() {
         let plan = plan(&path);
         let run = plan.runner().run(Seed(1), Recording::Full);
@@ -184,7 +184,7 @@ fn only_a_deduplicating_consumer_survives_a_connector_crash() {
 }
 
 #[test]
-fn every_preset_has_a_scenario_that_surprises_and_one_that_repairs_it() {
+fn every_preset_has_a_violating_scenario_and_a_repaired_scenario() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/presets");
     for preset in presets::all() {
         let [surprise, repaired] = ["", "_repaired"]
