@@ -42,7 +42,7 @@ fn allocations_and_events(world: &mut World<Echo>, seed: u64) -> (u64, u64) {
 }
 
 #[test]
-fn a_warm_world_allocates_nothing_per_event() {
+fn a_warmed_up_simulation_does_not_allocate() {
     let mut world = world(20_000);
     for seed in 1..=3 {
         allocations_and_events(&mut world, seed);
@@ -81,7 +81,7 @@ fn per_hundred_events(pattern: &str) -> u64 {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn no_swarm_exceeds_its_allocation_limit() {
+fn no_swarm_scenario_exceeds_its_allocation_limit() {
     let (mut worse, mut swarms) = (Vec::new(), 0);
     let folders = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios"))
         .expect("they are shipped");

@@ -46,7 +46,7 @@ fn grows_with_the_work(what: &str, once: Cost, ten_times: Cost) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn cost_is_linear_in_run_length_and_clients() {
+fn memory_and_allocations_are_linear_in_run_length_and_client_count() {
     let length = |until: &str, end: &str| run(&[("workload.until", until), ("run.for", end)]);
     grows_with_the_work("length", length("3s", "3500ms"), length("30s", "30500ms"));
     let clients = |count: &str| run(&[("workload.clients", count), ("workload.rate", "10/s")]);
@@ -55,7 +55,7 @@ fn cost_is_linear_in_run_length_and_clients() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_protocol_allocates_in_proportion_to_the_length() {
+fn allocations_are_linear_in_run_length_for_every_protocol() {
     let folders = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios"))
         .expect("they are shipped");
     let mut paths: Vec<String> = folders
@@ -85,7 +85,7 @@ fn every_protocol_allocates_in_proportion_to_the_length() {
 }
 
 #[test]
-fn cost_is_linear_in_the_number_of_rules() {
+fn memory_and_allocations_are_linear_in_the_number_of_fault_rules() {
     let rules = |count: u32| {
         let mut rules = String::from("[");
         for rule in 0..count {
@@ -99,7 +99,7 @@ fn cost_is_linear_in_the_number_of_rules() {
 }
 
 #[test]
-fn cost_is_linear_in_history_length() {
+fn memory_and_allocations_are_linear_in_history_length() {
     let history = |calls: u32| {
         let mut lines = String::new();
         for call in 0..calls {

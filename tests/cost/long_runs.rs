@@ -37,7 +37,7 @@ fn run_within(megabytes: u64, scenario: &str, sets: &[&str], flags: &[&str]) -> 
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_outline_gives_the_same_screen_as_a_full_recording() {
+fn a_pruned_trace_gives_the_same_output_as_a_full_recording() {
     for scenario in ["two_phase_commit/swarm", "wal/swarm", "raft/swarm"] {
         let mut crashes = 0;
         for seed in ["1", "2", "3"] {
@@ -65,7 +65,7 @@ fn event_sourcing(megabytes: u64, seconds: u64) {
 }
 
 #[test]
-fn a_plain_run_keeps_no_messages() {
+fn one_minute_of_event_sourcing_fits_in_80_megabytes() {
     event_sourcing(80, 60);
 }
 
@@ -87,7 +87,7 @@ fn ten_thousand_choreographed_orders_fit_in_300_megabytes() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn multiplying_messages_stop_the_run_with_an_explanation() {
+fn too_many_in_flight_messages_stop_the_run_with_exit_code_3() {
     let copies = "faults=[(id: \"copies\", when: EachMessage(chance: \"100%\"), \
                   do: Duplicate(copies: 200))]";
     let output = run_within(1_000, "primary_replica/happy_path", &[copies], &[]);

@@ -44,7 +44,7 @@ fn sixteen_times_the_seeds() {
     let (all, swept) = swept(&plan, 1, 1_024);
     println!("1,024 seeds hold {all} bytes at most, the worst 64 of them {worst}");
     assert_eq!(swept.tally.seeds, 1_024);
-    // Each part of a world retains the capacity that its worst seed needed.
+    // Each buffer of the simulation retains the largest capacity that any seed needed.
     assert!(all < worst * 5 / 4, "{all} bytes for 1,024 seeds, {worst} for the worst 64");
 }
 
