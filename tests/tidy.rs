@@ -1,20 +1,20 @@
-//! The house rules, each one a test whose name is the rule.
+//! The project's coding rules, one test each.
 //!
 //! ```text
 //!   tidy/tree.rs     which files there are      src · tests · scenarios
-//!   tidy/source.rs   what a file says           header · code · imports · functions
-//!   tidy/arrows.rs   rules between modules      who may import whom
+//!   tidy/source.rs   the parts of a file        header · code · imports · functions
+//!   tidy/arrows.rs   rules between modules      allowed imports
 //!   tidy/build.rs    what keeps builds short    features · embedded files
 //!   tidy/parsing.rs  what reports may read      typed data · no printed text
-//!   tidy/walks.rs    how to add one             the tables of the hacking page
-//!   here             rules within files         every `file:line: what is wrong`, all at once
+//!   tidy/walks.rs    checklists for additions   the tables of the hacking page
+//!   here             rules within files         all violations, as `file:line: problem`
 //! ```
 //!
-//! A rule that needs a reviewer's mood is a wish, so what a review says twice moves here. Reading
-//! words and brackets was preferred to a parser: a rule must be checkable by eye. What clippy can
-//! say (`.clippy.toml`, `Cargo.toml`) is said there; what is here too must hold without clippy.
+//! A rule that reviews raise repeatedly becomes a test here. The tests match words and brackets
+//! instead of using a parser, which keeps each rule simple. Rules that clippy can express are in
+//! `.clippy.toml` and `Cargo.toml`; those repeated here must also hold without clippy.
 //!
-//! To bend a rule, change the table that states it, with a reason beside it.
+//! To make an exception, add it to the rule's table, with a reason.
 
 #[path = "tidy/arrows.rs"]
 mod arrows;
@@ -35,15 +35,15 @@ use tree::{all_rust, below_cli, checks, modules, read, registered, scenarios, sr
 /// Modules in which a float could make two machines disagree.
 const WITHOUT_FLOATS: [&str; 6] = ["base", "blocks", "checkers", "engine", "protocols", "workload"];
 
-/// Where serde makes us name floats in order to refuse them, and the files of serde's own names.
+/// The serde methods that name floats only to reject them, and the files exempt for that reason.
 const FLOAT_REFUSALS: [&str; 3] = ["fn serialize_f32(", "fn serialize_f64(", "fn visit_f64<"];
 const FLOAT_NAMES: [&str; 2] = ["src/base/labels.rs", "src/base/text/decode/access.rs"];
 
-/// Folders of scenarios that are not about one pattern.
+/// Scenario folders that do not belong to one protocol.
 const ACROSS_PATTERNS: [&str; 6] =
     ["course", "regressions", "incidents", "studies", "presets", "rules"];
 
-/// `cargo install --git URL` fails if it finds a second one.
+/// `cargo install --git URL` fails if a second package has a binary.
 #[test]
 fn only_the_root_package_has_a_binary() {
     let files = written();
@@ -57,7 +57,7 @@ fn only_the_root_package_has_a_binary() {
 }
 
 #[test]
-fn every_file_begins_with_a_header() {
+fn every_rust_file_begins_with_a_module_doc_comment() {
     demand("begin with at least three lines of //!", &all_rust(), |source, broken| {
         let lines = source.header().len();
         if lines < 3 {
@@ -67,7 +67,7 @@ fn every_file_begins_with_a_header() {
 }
 
 #[test]
-fn every_header_has_a_picture() {
+fn every_source_file_over_60_lines_has_a_diagram_in_its_module_doc() {
     demand("draw a ```text block in the header", &src(), |source, broken| {
         let drawn = source.header().iter().any(|line| line.trim() == "```text");
         if 60 < source.text.lines().count() && !drawn && source.stem() != "compat" {
@@ -77,7 +77,7 @@ fn every_header_has_a_picture() {
 }
 
 #[test]
-fn a_long_file_says_why_and_none_is_very_long() {
+fn source_files_over_500_lines_give_a_reason_and_none_reaches_800() {
     demand("split it, or say `This file is long because`", &src(), |source, broken| {
         let lines = source.production_lines;
         let excused = source.header().join("").contains("This file is long because");
@@ -88,7 +88,7 @@ fn a_long_file_says_why_and_none_is_very_long() {
 }
 
 #[test]
-fn functions_fit_on_a_screen() {
+fn functions_have_at_most_70_lines() {
     demand("a function has at most 70 lines", &src(), |source, broken| {
         for function in source.functions() {
             let lines = function.text.lines().count();
@@ -100,7 +100,7 @@ fn functions_fit_on_a_screen() {
 }
 
 #[test]
-fn nothing_is_unwrapped_left_undone_or_printed() {
+fn library_code_has_no_unwrap_todo_or_print() {
     let prints = ["print!", "println!", "eprint!", "eprintln!"];
     let undone = [".unwrap()", "todo!", "unimplemented!", "dbg!"];
     let words = [prints, undone].concat();
@@ -108,13 +108,13 @@ fn nothing_is_unwrapped_left_undone_or_printed() {
 }
 
 #[test]
-fn nothing_depends_on_the_machine() {
+fn library_code_uses_no_hash_maps_wall_clocks_threads_or_environment() {
     let words = ["HashMap", "HashSet", "Instant", "SystemTime", "thread::", "std::env"];
     forbid("determinism: this lives in cli only", &below_cli(), &words);
 }
 
 #[test]
-fn no_floats_where_machines_must_agree() {
+fn deterministic_modules_use_no_floats() {
     let mut sources = modules(&WITHOUT_FLOATS);
     sources.retain(|source| !FLOAT_NAMES.contains(&source.path.as_str()));
     demand("integers only", &sources, |source, broken| {
@@ -129,7 +129,7 @@ fn no_floats_where_machines_must_agree() {
 }
 
 #[test]
-fn every_exception_to_a_lint_has_a_reason() {
+fn every_lint_suppression_has_a_reason() {
     demand("say `reason =`", &all_rust(), |source, broken| {
         for (line, attribute) in source.attributes() {
             let excepts =
@@ -154,7 +154,7 @@ fn every_property_test_has_a_fixed_seed() {
 }
 
 #[test]
-fn scenario_types_use_only_what_ron_reads_well() {
+fn scenario_types_use_no_serde_attributes_that_ron_cannot_parse_strictly() {
     let words = ["skip", "untagged", "flatten", "tag ="];
     demand(
         "RON cannot read this strictly",
@@ -162,7 +162,7 @@ fn scenario_types_use_only_what_ron_reads_well() {
         |source, broken| {
             for (line, attribute) in source.attributes() {
                 let serde = attribute.starts_with("serde(");
-                // What is left out when writing is nothing that reading could miss.
+                // `skip_serializing` does not affect parsing.
                 let attribute = attribute.replace("skip_serializing", "");
                 if serde && words.iter().any(|word| attribute.contains(word)) {
                     broken.push((line, attribute));
@@ -173,7 +173,7 @@ fn scenario_types_use_only_what_ron_reads_well() {
 }
 
 #[test]
-fn dispatch_names_every_message() {
+fn on_message_has_no_wildcard_match_arm() {
     demand("on_message has one arm per message", &modules(&["protocols"]), |source, broken| {
         for function in source.functions() {
             if function.name == "on_message" {
@@ -202,7 +202,7 @@ fn every_protocol_and_checker_is_in_its_registry() {
 }
 
 #[test]
-fn patterns_and_scenarios_belong_together() {
+fn every_protocol_has_a_scenario_folder_and_vice_versa() {
     let mut patterns = registered("src/protocols");
     patterns.retain(|name| name != "process"); // Its scenarios come with their programs, in `sdk`.
     let scenarios = scenarios();
@@ -216,7 +216,7 @@ fn patterns_and_scenarios_belong_together() {
 }
 
 #[test]
-fn every_scenario_begins_with_its_story() {
+fn every_scenario_begins_with_a_descriptive_comment() {
     let untold = |path: &&String| {
         let text = read(path);
         let story: Vec<_> = text.lines().take_while(|line| line.starts_with("//")).collect();
@@ -228,7 +228,7 @@ fn every_scenario_begins_with_its_story() {
 }
 
 #[test]
-fn no_file_names_a_path_of_one_machine() {
+fn no_file_contains_a_machine_specific_absolute_path() {
     let paths = ["work/", "tmp/bash"].map(|path| format!("/{path}"));
     let mut found = Vec::new();
     for file in written() {
@@ -246,7 +246,7 @@ fn no_file_names_a_path_of_one_machine() {
     refuse("paths begin at the repository's root", &found);
 }
 
-/// Applies a rule to each file and fails with all that is broken, as lines and what is there.
+/// Applies a rule to each file, and fails with the location and text of every violation.
 fn demand(rule: &str, sources: &[Source], check: impl Fn(&Source, &mut Vec<(usize, String)>)) {
     let mut found = Vec::new();
     for source in sources {
@@ -258,7 +258,7 @@ fn demand(rule: &str, sources: &[Source], check: impl Fn(&Source, &mut Vec<(usiz
     refuse(rule, &found);
 }
 
-/// Fails wherever one of these words stands in code.
+/// Fails if production code contains one of these words.
 fn forbid(rule: &str, sources: &[Source], words: &[&str]) {
     demand(rule, sources, |source, broken| {
         for word in words {

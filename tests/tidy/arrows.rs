@@ -1,4 +1,4 @@
-//! The house rules for dependencies between modules.
+//! The rules for dependencies between modules.
 //!
 //! ```text
 //!   main → cli → playground → { diagnosis, editor → manual } → { search, explore, study, course, report } → scenario
@@ -131,7 +131,7 @@ fn every_module_is_in_the_dependency_table() {
 }
 
 #[test]
-fn checkers_see_only_the_output_of_a_run() {
+fn checkers_import_only_the_run_output_types_of_the_engine() {
     demand(
         "checkers may not use this part of the engine",
         &modules(&["checkers", "trackers"]),

@@ -18,14 +18,14 @@ fn packages(edges: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_tests_reuse_the_library_that_cargo_run_built() {
+fn dev_dependencies_enable_no_extra_features_of_normal_dependencies() {
     let (program, tests) = (packages("normal,build"), packages("normal,build,dev"));
     let changed: Vec<_> = program.difference(&tests).collect();
     assert!(changed.is_empty(), "a dev-dependency enables more features of {changed:?}");
 }
 
 #[test]
-fn editing_a_scenario_or_a_page_script_compiles_nothing() {
+fn scenarios_and_web_assets_are_not_embedded_with_include_str() {
     demand("read it through `base::assets`", &src(), |source, broken| {
         for (index, line) in source.text.lines().enumerate() {
             let is_asset =

@@ -17,7 +17,7 @@ use crate::{
 const READERS: [&str; 7] =
     ["diagnosis", "explore", "playground", "report", "scenario", "search", "vocabulary"];
 
-/// A file with one of these words has printed text at hand.
+/// A file that contains one of these words has access to formatted text.
 const PRINTED: [&str; 6] = ["TraceEntry", "TraceKind", "Witness", "Citation", ".says", ".sentence"];
 
 /// The methods that take a text apart.
@@ -36,7 +36,7 @@ const TEXT_FIELDS: [&str; 4] = ["entry.text", ".says", ".sentence", ".note"];
 /// The methods that are forbidden directly on one of these fields.
 const SEARCHING: [&str; 5] = [".contains(", ".starts_with(", ".ends_with(", ".find(", ".rfind("];
 
-/// The separators of lines, and of the parts of names and paths, which are no wording.
+/// Splitting at line breaks, or at the dots in names and paths, does not depend on wording.
 const STRUCTURAL: [&str; 2] = ["'.')", r"'\n')"];
 
 /// The functions that may parse, each with its reason. An empty name stands for the whole file.
@@ -57,13 +57,13 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
 ];
 
 #[test]
-fn printed_text_is_not_parsed() {
+fn production_code_does_not_parse_its_own_formatted_output() {
     let rule = "read `run.details()` or `run.finding(…)` instead of the text";
     demand(rule, &modules(&READERS), |source, broken| broken.extend(parsing(source)));
 }
 
 #[test]
-fn parsing_is_detected_and_comparing_is_not() {
+fn the_parsing_lint_flags_parsing_but_not_comparison() {
     let lines = |body: &str| {
         let text = format!("fn read(entry: &TraceEntry) {{\n{body}\n}}\n");
         parsing(&Source::new("src/report/new.rs".to_owned(), text)).len()

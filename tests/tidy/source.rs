@@ -1,4 +1,4 @@
-//! A Rust file as the house rules see it: its header, its code, its imports, its functions.
+//! A Rust file as the coding rules need it: its header, code, imports and functions.
 //!
 //! ```text
 //!   text ──blank comments and literals──▶ code ──blank what is under cfg(test)──▶ production

@@ -1,11 +1,11 @@
-//! Which files the house rules look at.
+//! The files that the coding rules apply to.
 //!
 //! ```text
 //!   src ── top-level modules      tests      scenarios/<pattern>/*.ron      all that is published
 //! ```
 //!
-//! Folders are listed rather than asked of a version control tool, so that the rules hold in an
-//! unpacked archive too. A folder that does not exist has no files.
+//! Files are listed from disk, not by version control, so that the rules also work in an unpacked
+//! archive. A folder that does not exist has no files.
 
 use crate::source::Source;
 use std::{fs, path::Path};
@@ -24,7 +24,7 @@ pub(crate) fn modules(names: &[&str]) -> Vec<Source> {
     src().into_iter().filter(|source| names.contains(&source.top())).collect()
 }
 
-/// All of src below the command line.
+/// All of src except the command line.
 pub(crate) fn below_cli() -> Vec<Source> {
     src().into_iter().filter(|source| !["cli", "main"].contains(&source.top())).collect()
 }

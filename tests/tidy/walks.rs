@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   ### A pattern                                              two_phase_commit · quorum · wal · …
-//!   | `src/protocols/NAME.rs` | `impl Protocol for Name` |  ──▶  is the file there, does it say so?
+//!   | `src/protocols/NAME.rs` | `impl Protocol for Name` |  ──▶  the file must contain the text
 //! ```
 //!
 //! A walkthrough is right if each earlier addition is where the page says. So each row of its
@@ -21,7 +21,7 @@ use crate::{
 const PAGE: &str = "book/src/hacking.md";
 
 #[test]
-fn every_pattern_is_where_the_page_says() {
+fn every_protocol_follows_the_checklist_in_the_hacking_guide() {
     let mut names = registered("src/protocols");
     names.retain(|name| name != "relay"); // A toy for the first exercise, without a chapter.
     names.retain(|name| name != "process"); // It runs the user's pattern.
@@ -29,19 +29,19 @@ fn every_pattern_is_where_the_page_says() {
 }
 
 #[test]
-fn every_workload_is_where_the_page_says() {
+fn every_workload_follows_the_checklist_in_the_hacking_guide() {
     let mut names = registered("src/workload");
-    names.retain(|name| name != "pacing"); // What they share.
+    names.retain(|name| name != "pacing"); // A helper shared by the workloads.
     follow("A workload", &names);
 }
 
 #[test]
-fn every_check_is_where_the_page_says() {
+fn every_check_follows_the_checklist_in_the_hacking_guide() {
     follow("A check", &checks());
 }
 
 #[test]
-fn every_fault_is_where_the_page_says() {
+fn every_fault_follows_the_checklist_in_the_hacking_guide() {
     let text = read("src/scenario/faults.rs");
     let variants = text.split_once("pub enum FaultSpec {").map_or("", |(_, variants)| variants);
     let variants = variants.split_once("\n}\n").map_or(variants, |(variants, _)| variants);
@@ -54,7 +54,7 @@ fn every_fault_is_where_the_page_says() {
 }
 
 #[test]
-fn every_preset_is_where_the_page_says() {
+fn every_preset_follows_the_checklist_in_the_hacking_guide() {
     let files = src().into_iter().filter(|file| file.path.starts_with("src/scenario/presets/"));
     let names = |file: Source| -> Vec<String> {
         let named = file.text.split("name: \"").skip(1);
@@ -64,7 +64,7 @@ fn every_preset_is_where_the_page_says() {
 }
 
 #[test]
-fn a_missing_addition_is_detected() {
+fn every_checklist_fails_for_a_name_that_does_not_exist() {
     for title in ["A pattern", "A workload", "A check", "A fault", "A preset"] {
         assert!(!missing(title, "no_such_thing").is_empty(), "{title}");
     }
