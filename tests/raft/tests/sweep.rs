@@ -1,4 +1,4 @@
-//! The correct glue holds, and each planted bug is found and shrunk.
+//! The correct adapter passes, and each planted bug is found and shrunk.
 //!
 //! A bug is planted by ablating a step of the protocol.
 
@@ -45,7 +45,7 @@ fn find_and_shrink(step: &str, property: &str) -> Failure {
 }
 
 #[test]
-fn the_glue_has_at_most_200_lines_of_code() {
+fn the_raft_adapter_has_at_most_200_lines_of_code() {
     let source = concat!(include_str!("../src/lib.rs"), include_str!("../examples/simulate.rs"));
     let code = source.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with("//"));
     assert!(code.count() <= 200);
