@@ -1,4 +1,4 @@
-//! Aimed chaos keeps a system busy, finds its bugs, and raises no false alarm.
+//! Aimed chaos lets a system make progress, finds its bugs, and reports no false positives.
 //!
 //! ```text
 //!   a small system ──aimed chaos──▶ work done · outage lengths · deadlines · the same run when frozen
@@ -66,14 +66,14 @@ fn has_class(plan: &Plan, class: &str) -> bool {
 }
 
 #[test]
-fn a_pause_outlasts_a_lease_in_one_seed_of_twenty() {
+fn aimed_chaos_finds_a_pause_longer_than_a_lease_in_5_percent_of_seeds() {
     let seeds = amount(60, 300, 1_000);
     let failures = failures(&aimed(LEASE, &[]), "rules.unique", seeds);
     assert!(failures * 20 >= seeds, "{failures} of {seeds}");
 }
 
 #[test]
-fn the_median_seed_completes_half_of_its_work() {
+fn the_median_seed_completes_at_least_half_of_its_operations() {
     let median = |plan: Plan| {
         let mut runner = plan.runner();
         let completed = (1..=amount(101, 101, 1_001)).map(|seed| {
@@ -89,14 +89,14 @@ fn the_median_seed_completes_half_of_its_work() {
 }
 
 #[test]
-fn a_written_patience_is_kept() {
+fn aimed_chaos_shortens_only_the_default_client_timeout() {
     let default = aimed(SHOP, &[("chaos", "None")]).setup.patience;
     assert!(aimed(SHOP, &[]).setup.patience < default);
     assert_eq!(aimed(SHOP, &[("patience", "2s")]).setup.patience.to_string(), "2s");
 }
 
 #[test]
-fn a_call_that_is_sent_once_is_not_duplicated() {
+fn aimed_chaos_does_not_duplicate_a_call_without_retries_by_default() {
     let text = SHOP
         .replace("services:", r#"externals: {"psp": (operations: {"charge": ()})}, services:"#)
         .replace("handlers:", "calls: (attempts_max: 1), handlers:")
@@ -108,7 +108,7 @@ fn a_call_that_is_sent_once_is_not_duplicated() {
 }
 
 #[test]
-fn clocks_jump_only_if_a_handler_reads_one() {
+fn aimed_chaos_injects_clock_jumps_only_if_a_handler_reads_a_clock() {
     let skewed = scenario("system/skewed_lock", &AIMED);
     let only_jumps = "(mode: Aimed, crash: false, process_crash: false, pause: false, \
         partition: false, loss: false, delay: false, disk_stall: false, failed_sync: false)";
@@ -118,7 +118,7 @@ fn clocks_jump_only_if_a_handler_reads_one() {
 }
 
 #[test]
-fn delays_between_actions_show_a_race_without_an_outage() {
+fn delays_between_handler_actions_expose_a_race_without_an_outage() {
     let text = LEASE
         .replace(r#"Acquire("redis"), "#, "")
         .replace(r#", Release("redis")"#, "")
@@ -136,7 +136,7 @@ fn delays_between_actions_show_a_race_without_an_outage() {
 }
 
 #[test]
-fn a_deadline_counts_from_the_end_of_faults_and_must_still_be_met() {
+fn a_leads_to_deadline_counts_from_the_end_of_faults_and_is_still_enforced() {
     let with_rule = |response: &str, options: &str| {
         let rule = format!(
             r#"[Rules({{"prompt": LeadsTo(after: "shop.place.started", any_of: "{response}",
@@ -160,7 +160,7 @@ fn a_deadline_counts_from_the_end_of_faults_and_must_still_be_met() {
 }
 
 #[test]
-fn a_frozen_run_repeats_every_delivery_and_outage() {
+fn a_frozen_aimed_chaos_run_replays_every_delivery_and_outage() {
     let events = |run: &Run| -> Vec<_> {
         let kept = [TraceKind::Deliver, TraceKind::Crash, TraceKind::Pause, TraceKind::Cut];
         let entries = run.entries.iter().filter(|entry| kept.contains(&entry.kind));
@@ -184,7 +184,7 @@ fn a_frozen_run_repeats_every_delivery_and_outage() {
 const LIMIT: &str = "Aimed chaos violates";
 
 #[test]
-fn a_repaired_system_fails_only_as_its_comment_states() {
+fn repaired_systems_violate_only_their_documented_limits_under_aimed_chaos() {
     let seeds = amount(1, 20, 1_000);
     let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/system"));
     let files = folder.expect("the folder exists").map(|entry| entry.expect("an entry").path());

@@ -49,7 +49,7 @@ fn patterns_that_deduplicate_keep_every_guarantee_under_retries() {
 }
 
 #[test]
-fn a_retried_order_violates_only_exactly_once() {
+fn client_retries_in_the_outbox_violate_only_exactly_once() {
     assert_eq!(broken("outbox"), BTreeSet::from(["publication.exactly_once"]));
 }
 
@@ -67,7 +67,7 @@ fn a_retried_write_violates_linearizability() {
 /// The source is an ordinary table: it applies a retried write again, and its copies follow.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_retried_write_violates_linearizability_at_the_source_but_no_copy_property() {
+fn a_retried_cdc_write_violates_linearizability_but_no_replication_property() {
     let reads_too = [
         ("protocol.rows", "0"),
         ("workload.deletes", "\"0%\""),

@@ -37,17 +37,17 @@ fn assert_swarm_holds(name: &str, rules: usize) {
 }
 
 #[test]
-fn services_that_are_restored_from_a_cut_agree() {
+fn services_restored_from_a_consistent_cut_agree() {
     assert_swarm_holds("swarm", 7);
 }
 
 #[test]
-fn services_that_are_restored_to_a_point_in_time_agree() {
+fn services_restored_to_a_point_in_time_agree() {
     assert_swarm_holds("swarm_archive", 8);
 }
 
 #[test]
-fn omitting_any_step_violates_the_property_that_it_names() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     BACKUP.assert_every_step_bears_load(|step| match step {
         "ForceBackup" => "the_vault_restarts",
         "StampAfterDebit" | "StopAtHorizon" => "swarm_archive",
@@ -57,7 +57,7 @@ fn omitting_any_step_violates_the_property_that_it_names() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     BACKUP.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
@@ -117,7 +117,7 @@ fn recovery_time_is_downtime_plus_three_messages_plus_reading_the_backup() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_restore_loses_the_transfers_of_half_an_interval_on_average() {
+fn a_restore_loses_half_a_backup_interval_of_transfers_on_average() {
     let lost = r#"[(id: "lost", when: Times(count: (1, 1), within: ("200ms", "400ms")),
         do: Crash(node: Node("s1"), down: "1us", disk: Wipe, cut: Boundary))]"#;
     let sets = [
@@ -138,7 +138,7 @@ fn a_restore_loses_the_transfers_of_half_an_interval_on_average() {
 }
 
 #[test]
-fn a_cut_of_n_services_costs_two_n_squared_messages() {
+fn a_consistent_cut_of_n_services_costs_two_n_squared_messages() {
     for services in 2..=5_u64 {
         let count = services.to_string();
         let costs = |backups| {
@@ -176,19 +176,19 @@ fn counted(crashes: u16) -> (u32, u32) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn in_every_order_the_restored_ledgers_agree() {
+fn restored_ledgers_agree_in_every_interleaving() {
     assert_eq!(counted(0), (145_843, 30));
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn in_every_order_with_a_crash_the_restored_ledgers_agree() {
+fn restored_ledgers_agree_in_every_interleaving_with_a_crash() {
     assert_eq!(counted(1), (1_807_933, 32));
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn without_fifo_or_channel_contents_some_order_restores_ledgers_that_disagree() {
+fn restored_ledgers_can_diverge_without_fifo_delivery_or_channel_state() {
     for (step, property) in
         [("DeliverInOrder", "ledgers."), ("RestoreChannels", "ledgers.in_flight")]
     {

@@ -39,7 +39,7 @@ fn scenario(protocol: &dyn ProtocolFactory, rate: &str, seconds: u64) -> String 
 }
 
 #[test]
-fn every_pattern_holds_with_its_default_settings_whatever_the_load() {
+fn every_protocol_passes_its_checks_without_faults_at_any_request_rate() {
     // The default `System` is empty, and serves no request.
     for protocol in Registry::built_in().protocols().filter(|protocol| protocol.name() != "System")
     {

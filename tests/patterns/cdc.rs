@@ -32,13 +32,13 @@ use std::{collections::BTreeMap, ops::ControlFlow};
 const CDC: Pattern = Pattern { folder: "cdc", protocol: "Cdc" };
 
 #[test]
-fn copies_converge_to_the_source_in_the_swarm() {
+fn cdc_replicas_converge_to_the_source_under_random_faults() {
     let held = hold(&CDC.scenario("swarm", &[]), SEEDS);
     held.assert_exercised(5, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
 }
 
 #[test]
-fn an_idempotent_producer_and_one_partition_survive_the_same_faults() {
+fn cdc_tolerates_faults_with_an_idempotent_producer_or_a_single_partition() {
     let settings: [&[(&str, &str)]; 2] = [
         &[("protocol.broker.producers", "Idempotent")],
         &[("protocol.broker.partitions", "1"), ("protocol.replicas", "1")],
@@ -50,13 +50,13 @@ fn an_idempotent_producer_and_one_partition_survive_the_same_faults() {
 }
 
 #[test]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     CDC.assert_every_step_bears_load(|_| "swarm");
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_scenario_violates_only_what_it_expects() {
+fn scenarios_violate_only_their_expected_properties() {
     CDC.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
@@ -77,7 +77,7 @@ fn explore(sets: &[(&str, &str)], operations: usize, bounds: [u16; 4]) -> (u32, 
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_small_table_is_safe_in_every_order_with_a_crash() {
+fn cdc_of_a_small_table_is_safe_in_every_interleaving_with_a_crash() {
     assert_eq!(explore(&[], 1, [0, 0, 0, 0]), (1_601, 3_575, 32));
     assert_eq!(explore(&[], 2, [0, 0, 0, 0]), (68_581, 194_115, 45));
     assert_eq!(explore(&[], 1, [1, 0, 0, 0]), (96_821, 261_790, 41));
@@ -155,7 +155,7 @@ fn mean(values: &[f64]) -> (f64, f64) {
 /// write, of duration f, waits for the disk and sees it. So polling adds (T - f)²/2T on average.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_lag_equals_the_closed_form() {
+fn replication_lag_matches_the_closed_form_for_tailing_and_polling() {
     let calm = ("2/s", "500s", r#"run: (for: "505s")"#);
     let milliseconds =
         |story: &Story| -> Vec<f64> { story.lags.iter().map(|lag| *lag as f64 / 1e6).collect() };
@@ -184,7 +184,7 @@ fn the_lag_equals_the_closed_form() {
 /// Poisson with mean and variance rL.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn changes_lost_with_the_source_are_poisson_of_rate_times_lag() {
+fn changes_lost_with_the_source_are_poisson_with_mean_rate_times_lag() {
     const TRIALS: u64 = 400;
     let polled = r#"capture: Polling(by: Version, every: "100ms"), batch_max: 1000,"#;
     let lost: Vec<f64> = (1..=TRIALS)
@@ -207,7 +207,7 @@ fn changes_lost_with_the_source_are_poisson_of_rate_times_lag() {
 /// While its reader is down, the log grows with every write. It is measured at the restart.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_log_that_waits_for_its_reader_grows_by_rate_times_outage() {
+fn the_retained_log_grows_by_write_rate_times_connector_downtime() {
     const TRIALS: u64 = 50;
     let kept = |down: &str| -> f64 {
         let rest = format!(

@@ -43,7 +43,7 @@ const PROTOCOLS: [&str; 21] = [
     "wal",
 ];
 
-/// The one run that is still working off its backlog when the swarm's quiet tail ends.
+/// The only run that is still draining its backlog when the swarm's quiet tail ends.
 const SLOW_RECOVERY: (&str, u64) = ("saga_choreography", 9109);
 
 /// Repeats a run with twice the quiet tail.
@@ -71,7 +71,7 @@ fn classes(plan: &Plan, seeds: u64) -> BTreeSet<&'static str> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn chaos_finds_nothing_in_a_correct_protocol() {
+fn chaos_finds_no_violation_in_a_correct_protocol() {
     let seeds = amount(3, 100, 10_000);
     for folder in PROTOCOLS {
         // A crash loop dead-letters an event, which these two protocols declare as an exception.
@@ -92,7 +92,7 @@ fn chaos_finds_nothing_in_a_correct_protocol() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn chaos_catches_rare_omissions_without_written_faults() {
+fn chaos_detects_rarely_needed_omitted_steps_without_explicit_fault_rules() {
     for (path, step, property) in [
         ("two_phase_commit/swarm", "RestoreLocks", "conservation"),
         ("locking/swarm_leases", "ForceToken", "isolation"),
@@ -106,7 +106,7 @@ fn chaos_catches_rare_omissions_without_written_faults() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_guarantees_select_the_kinds_of_faults() {
+fn chaos_injects_only_the_fault_classes_that_a_protocol_claims_to_tolerate() {
     let installed = |path: &str, sets: &[(&str, &str)]| -> BTreeSet<&str> {
         with_chaos(path, sets).setup.rules.iter().map(|rule| rule.what.class()).collect()
     };
@@ -128,7 +128,7 @@ fn the_guarantees_select_the_kinds_of_faults() {
     assert!(
         !installed("two_phase_commit/swarm", &[("network.order", "Fifo")]).contains("duplicate")
     );
-    // Rot voids `progress`, which only the second swarm checks.
+    // Bit rot voids `progress`, which only the second swarm checks.
     assert!(installed("wal/swarm", &[]).contains("rot"));
     assert!(!installed("wal/swarm_standby", &[]).contains("rot"));
     assert!(installed("quorum/swarm", &[]).contains("jump_clock"));
@@ -138,14 +138,14 @@ fn the_guarantees_select_the_kinds_of_faults() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_setting_overrides_the_guarantees() {
+fn chaos_settings_override_the_default_fault_classes() {
     let plan = with_chaos("two_phase_commit/swarm", &[("chaos", "(wipe: true, pause: false)")]);
     let classes = classes(&plan, 60);
     assert!(classes.contains("wipe") && !classes.contains("pause"), "{classes:?}");
 }
 
 #[test]
-fn crashes_are_drawn_even_if_the_design_does_not_survive_them() {
+fn chaos_injects_crashes_even_if_the_design_does_not_tolerate_crashes() {
     let dual_write = [("protocol", "Outbox(publish: DualWrite(order: DatabaseFirst))")];
     let plan = with_chaos("outbox/swarm", &dual_write);
     assert!((1..=50).any(|seed| falls("publication.no_loss", &plan.runner().judge(Seed(seed)).1)));
@@ -166,7 +166,7 @@ fn injections(plan: &Plan, seed: u64) -> Vec<(String, u64, String)> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn omitting_a_step_or_a_kind_leaves_the_other_timed_faults_of_a_seed_unchanged() {
+fn omitting_a_step_or_fault_class_leaves_other_scheduled_faults_unchanged() {
     let crashes = |sets: &[(&str, &str)]| -> Vec<_> {
         let plan = with_chaos("two_phase_commit/swarm", sets);
         (1..=10)
@@ -182,7 +182,7 @@ fn omitting_a_step_or_a_kind_leaves_the_other_timed_faults_of_a_seed_unchanged()
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn no_fault_starts_after_until() {
+fn chaos_starts_no_fault_after_its_until_time() {
     let plan = with_chaos("two_phase_commit/swarm", &[("chaos.until", "300ms")]);
     // A crash inside a handler is logged when it happens, which can be after a forced write.
     let starts = (1..=20).flat_map(|seed| injections(&plan, seed));
@@ -192,7 +192,7 @@ fn no_fault_starts_after_until() {
 }
 
 #[test]
-fn recovery_does_not_trigger_crashes_without_end() {
+fn crashes_triggered_during_recovery_are_bounded() {
     let sets = [("chaos.outage_max", "1us"), ("workload.until", "20ms")];
     let plan = with_chaos("two_phase_commit/swarm", &sets);
     let mut runner = plan.runner();
@@ -208,7 +208,7 @@ fn recovery_does_not_trigger_crashes_without_end() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_outage_ends_when_the_quiet_tail_begins() {
+fn every_chaos_outage_ends_when_the_quiet_tail_begins() {
     let plan = with_chaos("quorum/swarm_siblings", &[]);
     for seed in 1..=150 {
         assert!(!falls("replicas_agree", &plan.runner().judge(Seed(seed)).1), "seed {seed}");
@@ -217,7 +217,7 @@ fn every_outage_ends_when_the_quiet_tail_begins() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn chaos_stays_within_the_budget() {
+fn chaos_stays_within_the_fault_budget() {
     let plan = with_chaos("two_phase_commit/swarm", &[("budget", "AtMost(unavailable: 1)")]);
     let mut crashes = 0;
     for seed in 1..=30 {
@@ -236,7 +236,7 @@ fn chaos_stays_within_the_budget() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn chaos_none_leaves_a_swarm_unchanged() {
+fn disabling_chaos_leaves_trace_hashes_unchanged() {
     let hashes = |sets: &[(&str, &str)]| -> Vec<_> {
         let plan = scenario("raft/swarm", sets);
         (1..=20).map(|seed| plan.runner().judge(Seed(seed)).0).collect()
@@ -245,7 +245,7 @@ fn chaos_none_leaves_a_swarm_unchanged() {
 }
 
 #[test]
-fn a_seed_is_the_same_run_whatever_ran_before() {
+fn a_chaos_run_does_not_depend_on_earlier_runs() {
     let plan = with_chaos("raft/swarm_short", &[]);
     let mut reused = plan.runner();
     for seed in (1..=30).map(Seed) {
@@ -254,7 +254,7 @@ fn a_seed_is_the_same_run_whatever_ran_before() {
 }
 
 #[test]
-fn a_scenario_without_a_quiet_tail_gets_one() {
+fn chaos_adds_a_quiet_tail_to_a_scenario_that_has_none() {
     let run = [("run", r#"(for: "2s")"#)];
     let plan = with_chaos("two_phase_commit/swarm", &run);
     assert_eq!(plan.setup.heal_at, Some(scenario("two_phase_commit/swarm", &run).setup.end));
@@ -268,7 +268,7 @@ fn a_scenario_without_a_quiet_tail_gets_one() {
 /// The brokers of these protocols share one sync among queued forces, which can fail too.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_frozen_chaos_run_repeats_every_delivery_and_crash() {
+fn a_frozen_chaos_run_replays_every_delivery_and_crash() {
     let events = |run: &Run| -> Vec<_> {
         let kept = [TraceKind::Deliver, TraceKind::Crash, TraceKind::Pause];
         let entries = run.entries.iter().filter(|entry| kept.contains(&entry.kind));

@@ -17,7 +17,7 @@ fn a_timeout_expires_on_a_clock_that_was_set_far_back() {
 }
 
 #[test]
-fn last_write_wins_loses_a_write_only_to_an_earlier_clock() {
+fn last_write_wins_loses_a_write_only_if_its_timestamp_is_earlier() {
     let text = r#"Scenario(
         title: "t",
         protocol: Quorum(n: 3, order: CoordinatorClock, coordinators: 2),

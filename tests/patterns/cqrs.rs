@@ -29,14 +29,14 @@ use std::{collections::BTreeMap, ops::ControlFlow};
 const CQRS: Pattern = Pattern { folder: "cqrs", protocol: "Cqrs" };
 
 #[test]
-fn views_match_their_events_in_the_swarm() {
+fn cqrs_views_match_their_events_under_random_faults() {
     let held = hold(&CQRS.scenario("swarm", &[]), SEEDS);
     held.assert_exercised(6, SEEDS * 9 / 10).assert_effective(6, SEEDS / 20);
     held.assert_crashes_inside(SEEDS / 2, SEEDS / 20);
 }
 
 #[test]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     CQRS.assert_every_step_bears_load(|step| match step {
         "CheckResultAge" => "swarm_results",
         _ => "swarm",
@@ -44,13 +44,13 @@ fn omitting_any_step_violates_its_property() {
 }
 
 #[test]
-fn cached_results_keep_every_guarantee() {
+fn cqrs_guarantees_hold_with_cached_command_results() {
     hold(&CQRS.scenario("swarm_results", &[]), SEEDS).assert_exercised(6, SEEDS * 8 / 10);
 }
 
 /// The last read comes 390 ms before the next batch, and its client waits for 50 ms.
 #[test]
-fn an_author_gets_a_cached_result_without_waiting_for_the_view() {
+fn a_writer_reads_its_cached_result_without_waiting_for_the_view() {
     let answered = ["Dropped", "Cached"].map(|results| {
         let sets =
             [("protocol.reads", "Token"), ("protocol.results", results), ("patience", "\"50ms\"")];
@@ -64,7 +64,7 @@ fn an_author_gets_a_cached_result_without_waiting_for_the_view() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     CQRS.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
@@ -82,7 +82,7 @@ fn explore(omitted: &str, operations: usize, crashes: u16) -> SearchReport {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn in_every_order_a_document_reflects_a_prefix_of_the_events() {
+fn a_document_view_reflects_a_prefix_of_the_events_in_every_interleaving() {
     let counted = [(3, 0), (4, 0), (3, 1)].map(|(operations, crashes)| {
         let report = explore("[]", operations, crashes);
         assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
@@ -93,7 +93,7 @@ fn in_every_order_a_document_reflects_a_prefix_of_the_events() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn without_a_step_some_order_breaks_a_document() {
+fn exploration_finds_a_wrong_projection_when_a_step_is_omitted() {
     for step in ["WaitForGap", "RecogniseEvent", "UpdateCopies", "PositionWithView"] {
         let report = explore(&format!("[\"{step}\"]"), 4, 1);
         assert_eq!(report.end, SearchEnd::Violated, "{step}");
@@ -102,7 +102,7 @@ fn without_a_step_some_order_breaks_a_document() {
 }
 
 #[test]
-fn a_chart_shows_events_waiting_only_until_a_view_has_them() {
+fn the_backlog_chart_counts_an_event_only_until_a_view_applies_it() {
     let title = |views| {
         let plan = CQRS.scenario("happy_path", &[("protocol.views", views)]);
         let charts = charts::all(&plan.runner().run(Seed(1), Recording::Full), &plan);

@@ -28,7 +28,7 @@ const SHARE: u64 = amount(1, 4, 1);
 const DATA_SYNC: Pattern = Pattern { folder: "data_sync", protocol: "DataSync" };
 
 #[test]
-fn copies_converge_to_the_owner_with_every_method() {
+fn replicas_converge_to_the_owner_with_every_sync_method() {
     let held = hold(&DATA_SYNC.scenario("swarm", &[]), SEEDS / SHARE);
     held.assert_exercised(4, SEEDS / SHARE * 9 / 10).assert_effective(7, SEEDS / SHARE / 20);
     let queues = [("protocol.way", "Queue"), ("protocol.repair_every", "\"50ms\"")];
@@ -40,7 +40,7 @@ fn copies_converge_to_the_owner_with_every_method() {
 }
 
 #[test]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     DATA_SYNC.assert_every_step_bears_load(|step| match step {
         "AskAgain" => "swarm_capture",
         "TellOfDeleted" => "swarm_polling",
@@ -52,7 +52,7 @@ fn omitting_any_step_violates_its_property() {
 /// Runs every scenario of the pattern with far more seeds than its demonstration needs.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     DATA_SYNC.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
@@ -72,7 +72,7 @@ fn counts(operations: usize, [crashes, duplicates]: [u16; 2]) -> (u32, u64, u32)
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn two_changes_are_safe_in_every_order_with_a_crash_or_a_duplicate() {
+fn two_changes_sync_safely_in_every_interleaving_with_a_crash_or_a_duplicate() {
     assert_eq!(counts(2, [0, 0]), (2_065, 5_669, 25));
     assert_eq!(counts(2, [0, 1]), (27_124, 87_949, 28));
     assert_eq!(counts(2, [1, 0]), (72_457, 239_693, 31));
@@ -81,7 +81,7 @@ fn two_changes_are_safe_in_every_order_with_a_crash_or_a_duplicate() {
 /// Links and forced writes take 1 ms. An event takes one of each to the broker, and again to the
 /// copy. A poll takes two links and a forced write. Waiting for a busy disk adds a little.
 #[test]
-fn each_method_meets_its_staleness_bound_but_not_a_tighter_one() {
+fn each_sync_method_meets_its_staleness_bound_but_not_a_tighter_one() {
     let ways = [
         ("Events", 3, 8),
         ("Queue", 3, 8),

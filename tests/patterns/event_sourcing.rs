@@ -21,7 +21,7 @@ use std::ops::ControlFlow;
 const EVENT_SOURCING: Pattern = Pattern { folder: "event_sourcing", protocol: "EventSourcing" };
 
 #[test]
-fn balances_equal_the_sum_of_their_events_in_the_swarm() {
+fn balances_equal_the_sum_of_their_events_under_random_faults() {
     let held = hold(&EVENT_SOURCING.scenario("swarm", &[]), SEEDS);
     held.assert_exercised(10, SEEDS * 9 / 10).assert_effective(6, SEEDS / 20);
     held.assert_crashes_inside(SEEDS / 2, SEEDS / 20);
@@ -34,7 +34,7 @@ fn every_property_holds_while_partitions_are_added_and_clocks_are_set_back() {
 }
 
 #[test]
-fn the_balance_at_a_time_is_the_same_however_the_events_are_stored() {
+fn historical_balances_do_not_depend_on_snapshots_granularity_or_partitions() {
     for settings in
         ["", "snapshots: 1, increments: 5", "granularity: 3, snapshots: 2", "partitions: 2"]
     {
@@ -56,7 +56,7 @@ fn the_balance_at_a_time_is_the_same_however_the_events_are_stored() {
 }
 
 #[test]
-fn the_repair_of_each_incident_holds() {
+fn each_repaired_event_sourcing_incident_passes_its_checks() {
     for (incident, property) in [
         ("a_subscription_skips_an_event", "publication.no_loss"),
         ("a_snapshot_outlives_its_schema", "event_streams.state"),
@@ -68,7 +68,7 @@ fn the_repair_of_each_incident_holds() {
 }
 
 #[test]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     EVENT_SOURCING.assert_every_step_bears_load(|step| match step {
         "CatchUp" => "streams_are_copied",
         "ForceClosedPast" => "a_statement_survives_a_restart",
@@ -81,7 +81,7 @@ fn omitting_any_step_violates_its_property() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     EVENT_SOURCING.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
@@ -103,7 +103,7 @@ fn explore_within(budgets: Budgets, name: &str, omitted: &str, operations: usize
 }
 
 #[test]
-fn in_every_order_streams_have_no_gap_and_no_account_is_overdrawn() {
+fn no_interleaving_leaves_a_stream_gap_or_overdraws_an_account() {
     let counted = [(2, 0), (3, 0), (4, 0), (2, 1)].map(|(operations, crashes)| {
         let report = explore("[]", operations, crashes);
         assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
@@ -113,7 +113,7 @@ fn in_every_order_streams_have_no_gap_and_no_account_is_overdrawn() {
 }
 
 #[test]
-fn without_a_step_some_order_breaks_an_account() {
+fn exploration_finds_a_stream_gap_or_overdraft_when_a_step_is_omitted() {
     for (step, property) in
         [("CheckVersion", "event_streams.gapless"), ("JudgeAgain", "event_streams.rules")]
     {
@@ -125,7 +125,7 @@ fn without_a_step_some_order_breaks_an_account() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn a_stream_migrates_intact_in_every_order_and_needs_each_step() {
+fn stream_migration_is_safe_in_every_interleaving_and_needs_each_step() {
     let explore = |omitted: &str| {
         let budgets = Budgets { crashes: 1, firings: Some(1), ..Budgets::default() };
         explore_within(budgets, "small_partitions", omitted, 2)

@@ -36,7 +36,7 @@ fn options(symmetry: Symmetry) -> SearchOptions {
     SearchOptions { symmetry, on_violation: OnViolation::Collect, ..SearchOptions::default() }
 }
 
-/// Explores a model exhaustively, through the same code as the command.
+/// Explores a model exhaustively, through the same code as the `explore` command.
 fn explore(name: &str, choice: ModelParams, symmetry: Symmetry) -> SearchReport {
     let explored = entry(name).explore(&choice, &options(symmetry), &mut go_on);
     let report = explored.expect("the choice makes sense").report;
@@ -67,14 +67,14 @@ fn powers(n: u32, bases: [u64; 3]) -> u64 {
 }
 
 #[test]
-fn transaction_commit_has_34_states_at_depth_7() {
+fn the_transaction_commit_model_has_34_states_at_depth_7() {
     let report = of_size("transaction_commit", 3);
     assert_eq!((report.distinct, report.depth(), report.generated), (34, 7, 94));
     assert_eq!(properties(&report), [""; 0]);
 }
 
 #[test]
-fn two_phase_over_a_set_has_its_closed_form_and_depth() {
+fn two_phase_commit_over_a_message_set_has_the_closed_form_states_and_depth() {
     for n in 1..=6 {
         let report = two_phase(n, Network::Set, Crashes::None);
         assert_eq!(u64::from(report.distinct), powers(n, [2, 4, 6]), "n = {n}");
@@ -84,14 +84,14 @@ fn two_phase_over_a_set_has_its_closed_form_and_depth() {
 }
 
 #[test]
-fn two_phase_generates_as_many_states_as_tlc() {
+fn two_phase_commit_generates_as_many_states_as_tlc() {
     for (n, generated) in [(3, 1_146), (4, 8_258), (5, 58_146)] {
         assert_eq!(two_phase(n, Network::Set, Crashes::None).generated, generated, "n = {n}");
     }
 }
 
 #[test]
-fn two_phase_over_envelopes_has_its_closed_form() {
+fn two_phase_commit_over_a_message_multiset_has_the_closed_form_state_count() {
     for n in 1..=5 {
         let report = two_phase(n, Network::Multiset, Crashes::None);
         assert_eq!(u64::from(report.distinct), powers(n, [2, 4, 8]), "n = {n}");
@@ -100,7 +100,7 @@ fn two_phase_over_envelopes_has_its_closed_form() {
 }
 
 #[test]
-fn two_phase_over_a_lossy_network_has_its_closed_form_and_blocks() {
+fn two_phase_commit_with_message_loss_has_the_closed_form_count_and_blocks() {
     for n in 1..=5 {
         let report = two_phase(n, Network::Lossy, Crashes::None);
         assert_eq!(u64::from(report.distinct), powers(n, [3, 5, 12]), "n = {n}");
@@ -109,7 +109,7 @@ fn two_phase_over_a_lossy_network_has_its_closed_form_and_blocks() {
 }
 
 #[test]
-fn one_crash_of_the_coordinator_adds_its_closed_form_and_blocks() {
+fn two_phase_commit_with_a_coordinator_crash_has_the_closed_form_count_and_blocks() {
     for n in 1..=5 {
         let report = two_phase(n, Network::Set, Crashes::Coordinator);
         let expected = powers(n, [2, 4, 6]) + powers(n, [2, 3, 4]);
@@ -119,7 +119,7 @@ fn one_crash_of_the_coordinator_adds_its_closed_form_and_blocks() {
 }
 
 #[test]
-fn one_crash_over_envelopes_has_the_pinned_counts() {
+fn two_phase_commit_over_a_multiset_with_a_crash_has_the_golden_state_counts() {
     for (n, pinned) in [(1, 25), (2, 139), (3, 871), (4, 5_935)] {
         let report = two_phase(n, Network::Multiset, Crashes::Coordinator);
         assert_eq!(report.distinct, pinned, "n = {n}");
@@ -129,7 +129,7 @@ fn one_crash_over_envelopes_has_the_pinned_counts() {
 }
 
 #[test]
-fn two_phase_modulo_renaming_has_as_many_states_as_there_are_orbits() {
+fn symmetry_reduction_of_two_phase_commit_leaves_one_state_per_orbit() {
     for n in 1..=7 {
         let choice = ModelParams { size: Some(n), ..ModelParams::default() };
         let report = explore("two_phase", choice, Symmetry::Reduce);
@@ -163,7 +163,7 @@ fn commitment_by_reliable_broadcast_has_4284_states_at_depth_19_and_never_blocks
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn forwarding_after_deciding_violates_agreement() {
+fn forwarding_a_decision_after_deciding_violates_agreement() {
     let report = of_size("late_forward_commitment", 3);
     assert!(properties(&report).contains(&"atomic_commit.agreement"), "{:?}", properties(&report));
 }
@@ -184,7 +184,7 @@ fn a_simple_allocator_has_400_states_at_depth_6() {
 }
 
 #[test]
-fn the_alternating_bit_has_240_states_at_depth_10() {
+fn the_alternating_bit_protocol_has_240_states_at_depth_10() {
     let report = of_size("alternating_bit", 2);
     assert_eq!((report.distinct, report.depth()), (240, 10));
     assert_eq!(properties(&report), [""; 0]);
@@ -236,7 +236,7 @@ fn messages_to_one_log_have_one_terminal_state_per_schedule() {
 }
 
 #[test]
-fn two_ordered_streams_interleave_in_binomially_many_ways() {
+fn two_fifo_streams_have_a_binomial_number_of_interleavings() {
     for k in 1..=7_u32 {
         let report = of_size("two_fifo_senders", k);
         let k = u64::from(k);
@@ -262,7 +262,7 @@ fn orbits<M: Model>(model: &M) -> usize {
 }
 
 #[test]
-fn every_symmetry_counts_the_orbits_that_a_full_search_has() {
+fn symmetry_reduction_matches_the_orbit_count_of_an_unreduced_search() {
     use splitbrain::explore::models::{
         atomic_commitment::{AtomicCommitment, Broadcast},
         backup_coordinator::BackupCoordinator,
@@ -371,7 +371,7 @@ fn unsupported_model_options_are_rejected_with_a_reason() {
 
 #[test]
 #[expect(clippy::disallowed_types, reason = "this is about wall time")]
-fn two_phase_generates_millions_of_states_a_second() {
+fn exploring_two_phase_commit_generates_a_million_states_per_second() {
     let size = amount(4, 5, 7);
     let mut best = 0;
     for _ in 0..5 {

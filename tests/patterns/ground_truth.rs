@@ -81,7 +81,7 @@ fn settings(n: u64, presume: &str, more: &str) -> String {
 }
 
 #[test]
-fn a_commit_costs_what_mohan_lindsay_and_obermarck_count() {
+fn commit_message_and_log_counts_match_mohan_lindsay_and_obermarck() {
     for n in 1..=5 {
         for (presume, sent, coordinator, participant) in [
             ("Nothing", 4 * n, logged(2, 1), logged(2, 2)),
@@ -98,7 +98,7 @@ fn a_commit_costs_what_mohan_lindsay_and_obermarck_count() {
 }
 
 #[test]
-fn read_only_participants_leave_after_phase_one() {
+fn read_only_participants_skip_phase_two() {
     for n in 1..=5 {
         // Accounts 0 and 1 belong to the first two participants; the others change nothing.
         let updaters = n.min(2);
@@ -129,7 +129,7 @@ fn without_a_presumption_read_only_participants_take_part_in_phase_two() {
 }
 
 #[test]
-fn an_abort_costs_what_mohan_lindsay_and_obermarck_count() {
+fn abort_message_and_log_counts_match_mohan_lindsay_and_obermarck() {
     for n in 1..=5_u64 {
         for no in 1..=n {
             let yes = n - no;
@@ -151,7 +151,7 @@ fn an_abort_costs_what_mohan_lindsay_and_obermarck_count() {
 }
 
 #[test]
-fn a_commit_that_a_resource_manager_begins_costs_what_gray_and_lamport_count() {
+fn costs_of_a_commit_begun_by_a_resource_manager_match_gray_and_lamport() {
     for n in 1..=5 {
         for (seat, sent) in [("Apart", 3 * n - 1), ("CoLocated", 3 * n - 3)] {
             let begin =

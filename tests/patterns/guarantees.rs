@@ -80,7 +80,7 @@ fn check_guarantees(stage: &Stage) {
 }
 
 #[test]
-fn every_protocol_has_a_stage() {
+fn every_protocol_has_a_randomized_guarantee_test() {
     // `System` declares no guarantees, because they depend on the architecture.
     for protocol in Registry::built_in().protocols().filter(|protocol| protocol.name() != "System")
     {
@@ -94,7 +94,7 @@ fn every_protocol_has_a_stage() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_exception_has_a_reason_and_a_seed_that_reproduces_it() {
+fn every_guarantee_exception_has_a_reason_and_a_reproducing_seed() {
     for protocol in Registry::built_in().protocols() {
         let promised = protocol.promises();
         for exception in &promised.exceptions {
@@ -132,7 +132,7 @@ fn shows(exception: &Exception, addresses: &[&str]) {
 }
 
 #[test]
-fn run_names_the_exception_that_covers_an_unexpected_violation() {
+fn the_run_command_names_the_guarantee_exception_that_covers_a_violation() {
     let notes = |path: &str, arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
         command.current_dir(env!("CARGO_MANIFEST_DIR"));
@@ -151,7 +151,7 @@ fn run_names_the_exception_that_covers_an_unexpected_violation() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn swarms_check_every_guaranteed_property() {
+fn swarm_scenarios_check_every_guaranteed_property() {
     let root = format!("{}/scenarios", env!("CARGO_MANIFEST_DIR"));
     let folders =
         fs::read_dir(root).expect("it is there").map(|entry| entry.expect("it is").path());

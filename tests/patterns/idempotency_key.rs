@@ -32,12 +32,12 @@ fn assert_swarm_holds(name: &str) {
 }
 
 #[test]
-fn every_key_is_charged_once_in_the_swarm() {
+fn every_idempotency_key_is_charged_once_under_random_faults() {
     assert_swarm_holds("swarm");
 }
 
 #[test]
-fn every_key_is_charged_once_with_an_external_provider() {
+fn every_idempotency_key_is_charged_once_with_an_external_provider() {
     assert_swarm_holds("swarm_provider");
 }
 
@@ -56,13 +56,13 @@ fn stage(step: &str) -> &'static str {
 }
 
 #[test]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     KEYS.assert_every_step_bears_load(stage);
 }
 
 /// Runs every scenario of the pattern with far more seeds than its demonstration needs.
 #[test]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     KEYS.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
@@ -85,7 +85,7 @@ fn budgets(crashes: u16, firings: u32) -> Budgets {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn small_configurations_are_safe_in_every_order() {
+fn small_idempotency_key_configurations_are_safe_in_every_interleaving() {
     assert_eq!(explore("small_key", 3, budgets(0, 0)), (10_562, 24_408, 28));
     assert_eq!(explore("small_key", 2, budgets(1, 1)), (29_099, 96_931, 29));
     assert_eq!(explore("small_reservation", 2, budgets(0, 1)), (2_423, 5_207, 34));
@@ -94,7 +94,7 @@ fn small_configurations_are_safe_in_every_order() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn three_requests_are_safe_in_every_order_with_a_crash() {
+fn three_requests_are_safe_in_every_interleaving_with_a_crash() {
     assert_eq!(explore("small_key", 3, budgets(1, 0)), (2_220_168, 9_387_527, 40));
 }
 

@@ -20,7 +20,7 @@ const LOCKING: Pattern = Pattern { folder: "locking", protocol: "Locking" };
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn transfers_are_serializable_under_every_scheme() {
+fn transfers_are_serializable_under_every_concurrency_control_scheme() {
     for swarm in ["swarm", "swarm_locks", "swarm_leases"] {
         let seeds = amount(SEEDS, SEEDS / 2, SEEDS);
         let held = hold(&LOCKING.scenario(swarm, &[]), seeds);
@@ -30,7 +30,7 @@ fn transfers_are_serializable_under_every_scheme() {
 }
 
 #[test]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     LOCKING.assert_every_step_bears_load(|step| match step {
         "LockReads" | "HoldLocks" | "BreakDeadlocks" | "AskHolders" => "swarm_locks",
         "LockInOrder" => "locks_in_no_order",
@@ -53,7 +53,7 @@ fn explored(network: Network, sets: &[(&str, &str)]) -> SearchReport {
 }
 
 #[test]
-fn no_order_of_two_transfers_loses_one() {
+fn optimistic_locking_loses_no_update_in_any_interleaving_of_two_transfers() {
     let report = explored(Network::Set, &[]);
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
     assert_eq!((report.distinct, report.depth()), (1_566, 24));
@@ -61,7 +61,7 @@ fn no_order_of_two_transfers_loses_one() {
 }
 
 #[test]
-fn no_order_of_two_transfers_under_row_locks_loses_one() {
+fn row_locks_lose_no_update_in_any_interleaving_of_two_transfers() {
     let locks = ("protocol.scheme", "Pessimistic");
     let report = explored(Network::Multiset, &[locks]);
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
@@ -94,7 +94,7 @@ fn transfers(scheme: &str, accounts: u32) -> u64 {
 }
 
 #[test]
-fn row_locks_are_faster_with_few_accounts_and_versions_with_many() {
+fn pessimistic_locking_is_faster_under_contention_and_optimistic_without() {
     let both = |accounts| ["Optimistic", "Pessimistic"].map(|scheme| transfers(scheme, accounts));
     let ([again, waits], [free, locked]) = (both(4), both(64));
     assert!(again * 10 < waits * 9, "{again} with versions, {waits} with locks");
@@ -103,6 +103,6 @@ fn row_locks_are_faster_with_few_accounts_and_versions_with_many() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     LOCKING.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }

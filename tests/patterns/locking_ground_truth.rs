@@ -84,7 +84,7 @@ fn mean(values: &[f64]) -> (f64, f64) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn twenty_clients_make_as_many_calls_as_the_published_simulator_counts() {
+fn call_counts_of_20_contending_clients_match_brookers_backoff_simulator() {
     for (pause, published, backoff) in TABLE {
         let (mean, error) = mean(&calls(20, backoff, &normal(), RUNS));
         // Both means are samples of one distribution, so their variances add.
@@ -169,7 +169,7 @@ fn looped(clients: usize, pause: Pause, dice: &mut Dice) -> f64 {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_independent_model_counts_as_many_calls() {
+fn call_counts_under_backoff_match_an_independent_reference_model() {
     let mut dice = Dice(7);
     for (clients, (pause, _, backoff)) in TABLE.into_iter().flat_map(|row| [(12, row), (20, row)]) {
         let (mean_here, error_here) = mean(&calls(clients, backoff, &normal(), RUNS));

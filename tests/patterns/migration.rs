@@ -38,7 +38,7 @@ struct Struck {
 impl SignalSink for Struck {
     fn on_signal(&mut self, signal: &Signal) {
         if signal.at < self.last {
-            self.phase = 1; // Another run.
+            self.phase = 1; // A new run has started.
         }
         self.last = signal.at;
         let heard = self.hearing.feed(signal).filter(|heard| !heard.replayed);
@@ -78,7 +78,7 @@ fn splitting_a_shared_database_by_events_is_invisible_to_clients() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     MIGRATION.assert_every_step_bears_load(|step| match step {
         "ForcePhase" => "a_phase_is_forgotten",
         "OldFirst" => "both_stores_are_written_at_once",
@@ -90,7 +90,7 @@ fn omitting_any_step_violates_its_property() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     MIGRATION.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
@@ -114,13 +114,13 @@ fn counted(operations: usize) -> (u32, u32) {
 }
 
 #[test]
-fn in_every_order_of_a_write_and_a_migration_both_stores_agree() {
+fn both_stores_agree_in_every_interleaving_of_a_write_and_a_migration() {
     assert_eq!(counted(1), (2_733, 61));
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn in_every_order_a_reader_finds_the_last_write() {
+fn a_read_returns_the_last_write_in_every_interleaving_with_a_migration() {
     assert_eq!(counted(2), (94_050, 68));
 }
 

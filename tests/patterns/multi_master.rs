@@ -28,7 +28,7 @@ const MULTI_MASTER: Pattern = Pattern { folder: "multi_master", protocol: "Multi
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn replicated_sets_keep_every_guarantee_in_the_swarm() {
+fn replicated_sets_keep_every_guarantee_under_random_faults() {
     let held = hold(&MULTI_MASTER.scenario("swarm", &[]), SEEDS);
     held.assert_exercised(6, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
     held.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
@@ -46,13 +46,13 @@ fn stage(step: &str) -> &'static str {
 }
 
 #[test]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     MULTI_MASTER.assert_every_step_bears_load(stage);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     MULTI_MASTER.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
@@ -79,7 +79,7 @@ fn siblings(plan: &Plan) -> usize {
 }
 
 #[test]
-fn three_puts_leave_two_siblings_with_dots_and_three_without() {
+fn three_puts_leave_two_siblings_with_dotted_version_vectors_and_three_without() {
     assert_eq!(siblings(&scenario("multi_master/three_puts", &[])), 2);
     let plain = [("protocol.conflict", "Siblings(Plain)")];
     assert_eq!(siblings(&scenario("multi_master/three_puts", &plain)), 3);
@@ -115,7 +115,7 @@ fn explore(plan: &Plan, operations: usize, crashes: u16) -> SearchReport {
 }
 
 #[test]
-fn masters_that_received_the_same_writes_agree_in_every_order() {
+fn masters_that_received_the_same_writes_agree_in_every_interleaving() {
     let counted = |conflict| {
         let plan = scenario("multi_master/small_rows", &[("protocol.conflict", conflict)]);
         [(2, 0), (3, 0), (2, 1)].map(|(operations, crashes)| {
@@ -135,7 +135,7 @@ fn masters_that_received_the_same_writes_agree_in_every_order() {
 }
 
 #[test]
-fn without_a_step_two_masters_diverge_in_some_order() {
+fn exploration_finds_divergent_masters_when_a_step_is_omitted() {
     for step in ["BreakTiesAlike", "CompareTimes"] {
         let plan = scenario("multi_master/small_rows", &[("ablate", &format!("[\"{step}\"]"))]);
         let report = explore(&plan, 2, 0);
@@ -145,7 +145,7 @@ fn without_a_step_two_masters_diverge_in_some_order() {
 }
 
 #[test]
-fn a_witness_stays_valid_when_a_replay_emits_its_fact_twice() {
+fn a_witness_passes_its_recheck_when_log_replay_emits_a_fact_twice() {
     let text = r#"Scenario(
         title: "Two values are replayed",
         protocol: MultiMaster(masters: 2),

@@ -45,7 +45,7 @@ fn sentence(result: &CheckResult) -> &str {
 }
 
 #[test]
-fn an_objective_holds_at_exactly_its_share_and_counts_late_responses_and_timeouts() {
+fn an_slo_holds_at_exactly_its_target_and_counts_late_responses_and_timeouts() {
     for patience in [r#""5s""#, r#""200ms""#] {
         let with = |share| result(&["0s", "500ms", "1s"], share, &[("patience", patience)]);
         assert_eq!(with("70%").verdict, Verdict::Holds);
@@ -57,7 +57,7 @@ fn an_objective_holds_at_exactly_its_share_and_counts_late_responses_and_timeout
 }
 
 #[test]
-fn an_objective_is_unknown_only_if_open_obligations_decide_it() {
+fn an_slo_is_unknown_only_if_requests_not_yet_due_could_change_the_verdict() {
     let with = |share| result(&["0s", "1950ms", "1960ms"], share, &[]);
     assert_eq!(with("70%").verdict, Verdict::Holds);
     for share in ["71%", "90%"] {
@@ -71,7 +71,7 @@ fn an_objective_is_unknown_only_if_open_obligations_decide_it() {
 }
 
 #[test]
-fn the_recheck_rejects_a_wrong_count_and_a_share_that_was_reached() {
+fn the_witness_recheck_rejects_a_wrong_count_or_an_slo_that_was_met() {
     let recheck = |share, edit: fn(&str) -> String| {
         let slow = ["0s", "500ms", "1s"];
         let Verdict::Violated(mut witness) = result(&slow, "80%", &[]).verdict else { panic!() };
@@ -92,7 +92,7 @@ fn the_recheck_rejects_a_wrong_count_and_a_share_that_was_reached() {
 }
 
 #[test]
-fn a_share_of_zero_is_rejected() {
+fn an_slo_target_of_zero_percent_is_rejected() {
     let text = text(&[], "0%");
     let error = load(&Registry::built_in(), "t", &EditedText::new(&text)).err().expect("it fails");
     assert_eq!(error.mistakes[0].span.of(&text), r#""0%""#);

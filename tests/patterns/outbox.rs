@@ -37,13 +37,13 @@ use std::{collections::BTreeSet, ops::ControlFlow};
 const OUTBOX: Pattern = Pattern { folder: "outbox", protocol: "Outbox" };
 
 #[test]
-fn every_commit_takes_effect_exactly_once_in_the_swarm() {
+fn every_outbox_commit_takes_effect_exactly_once_under_random_faults() {
     let held = hold(&OUTBOX.scenario("swarm", &[]), SEEDS);
     held.assert_exercised(6, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
 }
 
 #[test]
-fn every_other_sound_setting_survives_the_same_faults() {
+fn alternative_safe_outbox_settings_tolerate_random_faults() {
     let settings = [
         ("protocol.publish", r#"Tailing(interval: "50ms")"#),
         ("protocol.share", "Everything"),
@@ -57,14 +57,14 @@ fn every_other_sound_setting_survives_the_same_faults() {
 }
 
 #[test]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     OUTBOX.assert_every_step_bears_load(|_| "swarm");
 }
 
 /// Runs every scenario of the pattern with far more seeds than its demonstration needs.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     OUTBOX.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
@@ -92,7 +92,7 @@ fn counts(operations: usize, budgets: [u16; 2]) -> (u32, u64, u32) {
 }
 
 #[test]
-fn a_small_outbox_is_safe_in_every_order() {
+fn a_small_outbox_is_safe_in_every_interleaving() {
     assert_eq!(counts(1, [0, 0]), (158, 331, 18));
     assert_eq!(counts(1, [0, 1]), (2_049, 5_263, 24));
     assert_eq!(counts(1, [1, 0]), (5_410, 14_379, 27));
@@ -133,7 +133,7 @@ fn shrunk(plan: &Plan) -> (Fingerprint, ShrinkResult) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_dual_write_fails_in_both_orders_by_one_crash_between_the_two_writes() {
+fn a_dual_write_failure_shrinks_to_one_crash_between_the_two_writes() {
     for name in ["dual_write_database_first", "dual_write_broker_first"] {
         let plan = OUTBOX.scenario(name, &[]);
         let (wanted, shrunk) = shrunk(&plan);
@@ -148,7 +148,7 @@ fn a_dual_write_fails_in_both_orders_by_one_crash_between_the_two_writes() {
 /// Untargeted random faults: in about one seed in three, a crash occurs between the two writes.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn swapping_the_two_writes_swaps_the_violated_property() {
+fn reversing_a_dual_write_turns_lost_events_into_phantom_events() {
     let dual = |order: &str| format!("DualWrite(order: {order})");
     let faults = r#"[(id: "crashes", when: EachEffect(chance: "3%", nodes: Nodes(["orders"])),
         do: Crash(node: Actor, down: "50ms"))]"#;
@@ -170,7 +170,7 @@ fn swapping_the_two_writes_swaps_the_violated_property() {
     }
 }
 
-/// What is committed, what takes effect, and how many rows the outbox ever had.
+/// The committed events, the applied events, and the peak number of outbox rows.
 #[derive(Default)]
 struct Watch {
     committed: BTreeSet<u64>,
@@ -200,7 +200,7 @@ fn watched(plan: &Plan) -> Watch {
 }
 
 #[test]
-fn the_id_gap_loses_one_event_and_why_names_the_cursor() {
+fn an_outbox_id_gap_loses_one_event_and_the_why_command_blames_the_cursor() {
     let plan = OUTBOX.scenario("id_gap", &[]);
     let Watch { committed, effects, .. } = watched(&plan);
     assert_eq!((committed.len(), effects.len()), (2, 1));

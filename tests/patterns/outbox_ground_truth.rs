@@ -125,7 +125,7 @@ fn sends_and_deliveries_under_loss_equal_their_closed_forms() {
     }
 }
 
-/// Orders so far apart that none waits for another.
+/// Orders are spaced so that none queues behind another.
 const SPARSE: &str = r#"Appends(rate: "2/s", until: "600s")"#;
 const IDEMPOTENT: &str = r#"broker: (producers: Idempotent, in_flight_max: 16,
     poll_interval: "1s", session_timeout: "10s")"#;
@@ -143,13 +143,13 @@ fn mean(values: &[f64]) -> f64 {
     values.iter().sum::<f64>() / values.len() as f64
 }
 
-/// In milliseconds, like all that follows.
+/// All durations below are in milliseconds.
 const FORCE: f64 = 0.5;
 const THREE_MESSAGES_AND_TWO_FORCES: f64 = 3.0 + 2.0 * FORCE;
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn polling_adds_half_an_interval_on_average() {
+fn polling_adds_half_an_interval_of_lag_on_average() {
     for interval in [10_u32, 40, 100] {
         let lags = lags(&format!(r#"Polling(cursor: ByCommit, interval: "{interval}ms")"#));
         let interval = f64::from(interval);
@@ -162,7 +162,7 @@ fn polling_adds_half_an_interval_on_average() {
 }
 
 #[test]
-fn tailing_adds_nothing() {
+fn log_tailing_adds_no_lag_beyond_messages_and_fsyncs() {
     let lags = lags(r#"Tailing(interval: "1s")"#);
     let is_exact = |lag: &&f64| (**lag - THREE_MESSAGES_AND_TWO_FORCES).abs() < 1e-9;
     let exact = lags.iter().filter(is_exact).count();

@@ -44,7 +44,7 @@ fn stage(step: &str) -> &'static str {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     REPLICAS.assert_every_step_bears_load(stage);
 }
 
@@ -68,7 +68,7 @@ const REPAIRS: [Repair; 6] = [
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn each_incident_holds_with_its_repair() {
+fn each_replication_incident_fails_without_its_repair_and_passes_with_it() {
     for (name, property, repair) in REPAIRS {
         let plan = REPLICAS.scenario(name, &[]);
         let mut broken = plan.runner();
@@ -81,6 +81,6 @@ fn each_incident_holds_with_its_repair() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     REPLICAS.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }

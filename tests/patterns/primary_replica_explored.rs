@@ -36,21 +36,21 @@ fn explore(sets: &[(&str, &str)], (operations, crashes, firings): Bounds) -> Exp
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn nothing_acknowledged_is_lost_whenever_the_operator_acts() {
+fn manual_failover_loses_no_acknowledged_write_in_any_interleaving() {
     let report = explore(&[], (2, 0, 1)).report;
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
     assert_eq!((report.distinct, report.depth()), (73_680, 34));
 }
 
 #[test]
-fn without_waiting_for_the_other_node_some_order_loses_a_write() {
+fn exploration_finds_a_lost_write_if_the_primary_does_not_await_replicas() {
     let report = explore(&[("ablate", r#"["AwaitReplicas"]"#)], (2, 0, 1)).report;
     assert!(!report.violations.is_empty());
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn nothing_acknowledged_is_lost_wherever_a_node_crashes() {
+fn no_acknowledged_write_is_lost_at_any_crash_point() {
     let report = explore(&[], (1, 1, 1)).report;
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
     assert_eq!((report.distinct, report.depth()), (65_414, 31));
@@ -74,12 +74,12 @@ fn explore_leases(states_max: u32) {
 }
 
 #[test]
-fn no_crash_breaks_a_lease_in_a_shallow_search() {
+fn leases_are_safe_under_crashes_in_a_shallow_exploration() {
     explore_leases(20_000);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "half a minute; run it with --release")]
-fn no_crash_breaks_a_lease_in_a_deep_search() {
+fn leases_are_safe_under_crashes_in_a_deep_exploration() {
     explore_leases(3_000_000);
 }

@@ -51,7 +51,7 @@ fn multiset(operations: usize, [crashes, losses, duplicates]: [u16; 3]) -> World
 }
 
 #[test]
-fn a_writer_and_a_reader_are_linearizable_in_every_order() {
+fn a_writer_and_a_reader_are_linearizable_in_every_interleaving() {
     let plan = scenario("quorum/small_register", &[]);
     let calm = [0, 0, 0];
     assert_eq!(counts(&plan, multiset(1, calm)), (660, 1_805, 19));
@@ -79,14 +79,14 @@ fn a_writer_and_a_reader_are_linearizable_with_a_crash_a_loss_a_duplicate_or_tim
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "takes minutes and gigabytes; run it with --release")]
-fn a_writer_and_two_readers_are_linearizable_in_every_order() {
+fn a_writer_and_two_readers_are_linearizable_in_every_interleaving() {
     let plan = scenario("quorum/small_register", &[]);
     assert_eq!(counts(&plan, multiset(3, [0, 0, 0])), (37_008_490, 258_628_248, 43));
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn without_write_back_exploration_finds_a_new_old_inversion_that_its_script_reproduces() {
+fn exploration_finds_a_replayable_new_old_inversion_without_write_back() {
     // Coordinators are separate nodes: a timed run cannot delay a node's message to itself.
     let text = r#"Scenario(
         title: "one writer, two readers, no write-back",
@@ -124,7 +124,7 @@ fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_seed_of_the_inversion_shrinks_to_a_writer_and_two_reads() {
+fn a_new_old_inversion_shrinks_to_one_write_and_two_reads() {
     let registry = Registry::built_in();
     for name in ["inversion_without_write_back", "inversion_with_late_read_repair"] {
         let plan = scenario(&format!("quorum/{name}"), &[]);

@@ -257,7 +257,7 @@ fn the_freshness_of_reads_right_after_a_write_matches_bailis_et_al() {
         assert_fresh(&environment, (1, 1), "0s", (p, rounding), 100_000);
     }
     assert_fresh(&DISK, (1, 1), "10ms", (0.925, 0.0005), 100_000);
-    // Printed as "no staleness": it is rare, not absent.
+    // The paper reports "no staleness", but stale reads are only rare.
     assert_fresh(&SSD, (2, 1), "0s", (1.0 - 5.8e-4, 5e-6), 200_000);
 }
 
@@ -265,7 +265,7 @@ fn the_freshness_of_reads_right_after_a_write_matches_bailis_et_al() {
 /// these are the true quantiles.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn after_the_true_t_visibility_one_read_in_a_thousand_is_stale() {
+fn one_read_in_a_thousand_is_stale_at_the_exact_t_visibility_quantile() {
     let ymmr = Environment { write: YMMR_WRITE_AS_PRINTED, ..YMMR };
     for (environment, quorum, gap) in [
         (SSD, (1, 1), "1967us"),
@@ -280,7 +280,7 @@ fn after_the_true_t_visibility_one_read_in_a_thousand_is_stale() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_small_sample_of_reads_right_after_a_write_has_the_published_freshness() {
+fn read_freshness_in_a_small_sample_matches_bailis_et_al() {
     assert_fresh(&DISK, (1, 1), "0s", (0.4368, 0.0), 10_000);
 }
 
@@ -498,7 +498,7 @@ fn writes_lost_to_client_clock_skew_match_the_closed_form() {
         let run = runner.run(Seed(seed), Recording::Full);
         let [first, second] = run.history.as_slice() else { panic!("two writes") };
         if first.invoked_at < splitbrain::base::time::Time::from_millis(150) {
-            continue; // A clock that is behind would show less than nothing.
+            continue; // A slow clock would read a negative time.
         }
         later += 1;
         let p = loses(millis(second.invoked_at - first.invoked_at), 100.0);
@@ -529,7 +529,7 @@ fn held(run: &Run) -> Vec<i64> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn of_k_concurrent_writes_the_last_one_wins_or_all_stay_as_siblings() {
+fn concurrent_writes_leave_one_value_with_timestamps_and_all_with_version_vectors() {
     for k in 2..=5 {
         for (order, kept) in [("CoordinatorClock", 1), ("VersionVectors", k)] {
             let plan = plan(format!(

@@ -15,7 +15,7 @@ use splitbrain::{base::ids::Seed, checkers::Verdict, engine::observe::trace::Rec
 const QUORUM: Pattern = Pattern { folder: "quorum", protocol: "Quorum" };
 
 #[test]
-fn an_abd_register_stays_linearizable_in_the_swarm() {
+fn an_abd_register_stays_linearizable_under_random_faults() {
     let held = hold(&QUORUM.scenario("swarm", &[]), SEEDS);
     held.assert_exercised(3, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
     held.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
@@ -23,7 +23,7 @@ fn an_abd_register_stays_linearizable_in_the_swarm() {
 
 /// A delete writes a tombstone: a later read returns it or a newer value.
 #[test]
-fn an_abd_register_that_is_deleted_stays_linearizable() {
+fn an_abd_register_with_deletes_stays_linearizable() {
     let rows = r#"Rows(clients: 3, think: "3ms", keys: 2, reads: "50%", deletes: "25%", renames: "0%", until: "700ms")"#;
     let sets = [("workload", rows), ("checks", "[Linearizable, Sessions, Staleness(k: 1)]")];
     let held = hold(&QUORUM.scenario("swarm", &sets), SEEDS / 5);
@@ -70,7 +70,7 @@ fn stage(step: &str) -> &'static str {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     QUORUM.assert_every_step_bears_load(stage);
 }
 
@@ -87,18 +87,18 @@ fn reads_never_converge_if_replicas_do_not_compare_versions() {
 /// Runs every scenario of the pattern with far more seeds than its demonstration needs.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     QUORUM.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "takes minutes; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_ten_thousand_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_ten_thousand_seeds() {
     QUORUM.assert_scenarios_break_only_what_they_say(SEEDS);
 }
 
 #[test]
-fn progress_exempts_a_node_that_the_quiet_tail_leaves_paused() {
+fn the_progress_check_exempts_a_node_that_stays_paused_in_the_quiet_tail() {
     let run = QUORUM.scenario("swarm_unrepaired", &[]).runner().run(Seed(309), Recording::Full);
     assert_eq!(run.waiting.len(), 1, "the paused replica has an unfinished read");
     let progress = run.judgements.iter().find(|result| result.property == "progress");

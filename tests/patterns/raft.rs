@@ -33,7 +33,7 @@ const SWARMS: [(&str, usize); 5] = [
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_swarms_hold_and_exercise_every_property() {
+fn raft_properties_hold_and_are_exercised_under_random_faults() {
     let seeds = amount(10, 300, 100_000);
     for (name, rules) in SWARMS {
         let held = hold(&RAFT.scenario(name, &[]), seeds);
@@ -56,13 +56,13 @@ fn swarm_for(step: &str) -> &'static str {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn random_faults_find_every_omitted_step() {
+fn random_faults_detect_every_omitted_raft_step() {
     RAFT.assert_every_step_bears_load(swarm_for);
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_omitted_step_shrinks_to_at_most_two_screens() {
+fn the_failure_of_each_omitted_raft_step_shrinks_to_at_most_100_lines() {
     for step in &steps() {
         let swarm = swarm_for(step.name);
         let seed = RAFT.first_fall(swarm, step).expect("the swarm finds it");
@@ -103,7 +103,7 @@ fn no_pair_of_omitted_steps_makes_a_node_panic() {
 }
 
 #[test]
-fn the_invariants_hold_with_any_omitted_steps_and_disks_that_lose_data() {
+fn raft_assertions_never_panic_with_omitted_steps_and_disks_that_lose_data() {
     let faults = r#"[
         (id: "loss", when: EachMessage(chance: "20%"), do: Lose),
         (id: "restarts", when: EachEffect(chance: "1%"), do: Crash(node: Actor, down: "1ms..20ms")),
@@ -166,7 +166,7 @@ const BUGS: [(&str, &str, (&str, &str)); 16] = [
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn each_bug_has_a_scenario_that_holds_with_its_repair() {
+fn each_raft_bug_scenario_fails_without_its_repair_and_passes_with_it() {
     for (name, property, repair) in BUGS {
         assert!(falls(property, &RAFT.scenario(name, &[]).runner().judge(Seed(1)).1), "{name}");
         let held = hold(&RAFT.scenario(name, &[repair, ("expect", "Holds")]), 20);
@@ -175,7 +175,7 @@ fn each_bug_has_a_scenario_that_holds_with_its_repair() {
 }
 
 #[test]
-fn every_scenario_violates_only_what_it_expects() {
+fn scenarios_violate_only_their_expected_properties() {
     RAFT.assert_scenarios_break_only_what_they_say(SEEDS / 25);
 }
 
@@ -199,7 +199,7 @@ fn assert_exhausted(explored: ExploreResult, states: u32) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_election_and_a_write_are_safe_in_every_order() {
+fn an_election_and_a_write_are_safe_in_every_interleaving() {
     assert_exhausted(explore(&[], 0, 0), 23_547);
     assert_exhausted(explore(&[("protocol.nodes", "2")], 2, 0), 38_510);
     assert_exhausted(explore(&[("protocol.nodes", "2")], 1, 1), 19_739);
@@ -207,7 +207,7 @@ fn an_election_and_a_write_are_safe_in_every_order() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn exploration_finds_a_leader_without_a_committed_entry() {
+fn exploration_finds_a_leader_missing_a_committed_entry_without_persistence() {
     let sets = [("protocol.nodes", "2"), ("ablate", r#"["PersistEntries"]"#)];
     assert!(!explore(&sets, 1, 2).report.violations.is_empty());
 }

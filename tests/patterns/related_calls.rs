@@ -50,7 +50,7 @@ fn count(calls: &str, event: &str) -> u64 {
 }
 
 #[test]
-fn a_follow_up_has_the_fields_of_its_call_and_is_sent_within_the_range() {
+fn a_follow_up_call_inherits_fields_and_is_sent_within_its_delay_range() {
     let second = CHECKOUT.replace("clients: 2", "clients: 1");
     let calls = format!(r#"({CANCEL}, after: "100ms..300ms"), {CHECKOUT}, {second}"#);
     let within = |limit: &str, share: &str| {
@@ -67,7 +67,7 @@ fn a_follow_up_has_the_fields_of_its_call_and_is_sent_within_the_range() {
 }
 
 #[test]
-fn a_share_of_calls_is_followed_and_a_chain_adds_and_replaces_fields() {
+fn follow_up_calls_match_their_share_and_chains_add_and_override_fields() {
     let calls = format!(
         r#"{CHECKOUT}, ({CANCEL}, share: "25%", fields: {{"why": Is(1), "by": Is(1)}}),
         (to: "shop.refund", follows: "shop.cancel", after: "1ms", fields: {{"by": Is(2)}})"#
@@ -96,7 +96,7 @@ fn zipf_draws_each_key_in_inverse_proportion_to_its_rank() {
 }
 
 #[test]
-fn an_unsent_follow_up_that_would_violate_a_rule_makes_it_unknown() {
+fn a_rule_is_unknown_if_an_unsent_follow_up_call_would_violate_it() {
     let with =
         |settings: &str, rule| verdict(&format!("{CHECKOUT}, ({CANCEL}, {settings})"), rule).0;
     for (after, fix) in [("2s", "in_quiet_tail: Continue"), ("5s", "lengthen `run.for`")] {
@@ -150,7 +150,7 @@ fn shrinking_keeps_the_call_that_a_follow_up_needs() {
 }
 
 #[test]
-fn the_explorer_plans_the_operations_of_a_timed_run() {
+fn the_explorer_generates_the_same_operations_as_a_timed_run() {
     let plan =
         shop(&format!(r#"({CANCEL}, after: "0s..50ms", share: "50%"), {CHECKOUT}"#), NO_CANCEL);
     let planned = first_operations(&plan.setup, &plan.catalog, Seed(1), 20);
@@ -187,7 +187,7 @@ const MISTAKES: &[(&str, &str, &str)] = &[
 ];
 
 #[test]
-fn each_mistake_is_reported_at_its_position_with_a_fix() {
+fn each_follow_up_configuration_error_is_reported_at_its_position_with_a_fix() {
     for (entries, place, words) in MISTAKES {
         let text = text(&format!("{CHECKOUT}, {}", entries.replace("CANCEL", CANCEL)), NO_CANCEL);
         let loaded = load(&Registry::built_in(), "shop", &EditedText::new(&text));
@@ -198,7 +198,7 @@ fn each_mistake_is_reported_at_its_position_with_a_fix() {
 }
 
 #[test]
-fn a_handler_cannot_use_a_field_that_neither_call_has() {
+fn a_handler_field_missing_from_a_call_and_its_follow_up_is_a_load_error() {
     let first = CHECKOUT.replace("order", "item");
     let text = text(&format!("{first}, ({CANCEL})"), NO_CANCEL);
     let error =

@@ -52,7 +52,7 @@ const MISSES_EVERY_WRITE: &str = r#"Scenario(
 )"#;
 
 #[test]
-fn a_replica_that_missed_every_write_disagrees() {
+fn a_replica_that_missed_every_write_violates_replica_agreement() {
     for checks in ["[ReplicasAgree]", r#"[ReplicasAgree(within: "500ms")]"#] {
         let plan = plan("missed", MISSES_EVERY_WRITE, &[("checks", checks)]);
         assert!(violation(&plan, 1, "replicas_agree").ends_with("but r3 holds no value"));
@@ -60,7 +60,7 @@ fn a_replica_that_missed_every_write_disagrees() {
 }
 
 #[test]
-fn an_export_keeps_the_placement_and_the_unrepaired_replicas() {
+fn an_exported_log_keeps_replica_placement_and_unrepaired_replicas() {
     let missed = judge_export("missed", MISSES_EVERY_WRITE, str::to_owned);
     assert!(missed.contains("but r3 holds no value"), "{missed}");
     let never_repaired = MISSES_EVERY_WRITE
@@ -74,7 +74,7 @@ fn an_export_keeps_the_placement_and_the_unrepaired_replicas() {
 }
 
 #[test]
-fn a_raft_node_that_skips_an_entry_or_changes_a_command_violates_state_machine_safety() {
+fn skipping_or_changing_a_raft_log_entry_violates_state_machine_safety() {
     let text = crate::pattern::text("raft/leader_crashes");
     let skipped = judge_export("skip", &text, |line| {
         let is_skipped = line.contains(r#""n2","states":{"EntryApplied":{"index":2,"#);
@@ -101,7 +101,7 @@ fn a_node_that_is_not_a_home_replica_need_not_store_the_key() {
 }
 
 #[test]
-fn a_replica_that_was_never_repaired_is_not_compared() {
+fn the_replica_agreement_check_excludes_a_replica_that_was_never_repaired() {
     let early_tail = [("run.quiet_tail", r#""1900ms""#)];
     let results = scenario("quorum/swarm_siblings", &early_tail).runner().judge(Seed(2)).1;
     assert_eq!(results[0].verdict, Verdict::Holds);
@@ -112,7 +112,7 @@ fn a_replica_that_was_never_repaired_is_not_compared() {
 }
 
 #[test]
-fn balances_are_lost_with_a_node_that_is_down_for_good() {
+fn a_permanently_crashed_node_that_holds_balances_violates_conservation() {
     for (folder, property, node) in [
         ("two_phase_commit", "conservation", "p1"),
         ("locking", "conservation", "store"),
@@ -128,7 +128,7 @@ fn balances_are_lost_with_a_node_that_is_down_for_good() {
 }
 
 #[test]
-fn a_witness_may_cite_a_sibling_that_one_replay_reports_at_several_positions() {
+fn a_witness_passes_its_recheck_when_replay_reports_a_sibling_several_times() {
     let text = r#"Scenario(
         title: "t",
         protocol: MultiMaster(masters: 2, conflict: Siblings(Plain)),
@@ -156,7 +156,7 @@ fn a_witness_may_cite_a_sibling_that_one_replay_reports_at_several_positions() {
 }
 
 #[test]
-fn a_deposed_primary_does_not_serve_a_token_from_a_later_term() {
+fn a_deposed_primary_does_not_serve_a_session_token_from_a_later_term() {
     let path = "primary_replica/swarm_tokens_manual_failover";
     let unguarded = scenario(path, &[("ablate", r#"["HonourToken"]"#)]);
     assert!(falls("sessions.read_your_writes", &unguarded.runner().judge(Seed(16)).1));

@@ -26,7 +26,7 @@ fn goodput_recovers_and_retries_stay_bounded() {
 }
 
 #[test]
-fn omitting_any_step_makes_the_storm_outlast_its_trigger() {
+fn omitting_any_protocol_step_makes_the_retry_storm_outlast_its_trigger() {
     RETRY_STORM.assert_every_step_bears_load(|step| match step {
         "SpendBudget" => "a_budget_ends_the_storm",
         "HalfOpen" => "a_breaker_closes_again",
@@ -36,7 +36,7 @@ fn omitting_any_step_makes_the_storm_outlast_its_trigger() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     RETRY_STORM.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
@@ -56,7 +56,7 @@ fn requests(attempts: u32) -> u64 {
 }
 
 #[test]
-fn attempts_of_three_layers_multiply() {
+fn retry_attempts_multiply_across_three_layers() {
     for attempts in 1..=3 {
         assert_eq!(requests(attempts), u64::from(attempts.pow(3)), "{attempts} attempts in each");
     }
@@ -74,7 +74,7 @@ fn storms(clients: u32, remedy: (&str, &str)) -> usize {
 /// As in `studies/storm_by_load.ron`: the server's capacity equals the load of ten clients.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_remedy_but_backoff_ends_a_storm_and_none_adds_capacity() {
+fn every_mitigation_except_backoff_ends_a_retry_storm_and_none_adds_capacity() {
     let backoff = r#"Exponential(base: "250ms", cap: "2s", jitter: Full)"#;
     for retry in ["Immediate", backoff] {
         let storms = [4, 8].map(|clients| storms(clients, ("protocol.front.retry", retry)));
@@ -93,7 +93,7 @@ fn every_remedy_but_backoff_ends_a_storm_and_none_adds_capacity() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn lifo_and_a_short_queue_also_end_a_storm() {
+fn lifo_order_or_a_short_queue_ends_a_retry_storm() {
     assert_eq!(storms(7, ("protocol.order", "OldestFirst")), 10);
     for remedy in [("protocol.order", "NewestFirst"), ("protocol.queue_max", "20")] {
         assert_eq!([7, 14].map(|clients| storms(clients, remedy)), [0, 10], "{remedy:?}");
@@ -101,7 +101,7 @@ fn lifo_and_a_short_queue_also_end_a_storm() {
 }
 
 #[test]
-fn a_longer_timeout_and_a_single_probe_keep_a_healthy_server_in_use() {
+fn a_longer_timeout_or_a_single_breaker_probe_restores_goodput() {
     let breaker = r#"On(failures: 20, window: "500ms", open_for: "200ms", probes: 1)"#;
     for (name, repair) in [
         ("a_short_timeout_starts_a_storm", ("protocol.front.timeout", "\"500ms\"")),

@@ -27,7 +27,7 @@ const SAGAS: Pattern = Pattern { folder: "saga_choreography", protocol: "SagaCho
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_saga_property_holds_and_is_exercised_in_the_swarm() {
+fn every_saga_property_holds_and_is_exercised_under_random_faults() {
     let held = hold(&SAGAS.scenario("swarm", &[]), SEEDS);
     held.assert_exercised(8, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
     held.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
@@ -44,14 +44,14 @@ fn stage(step: &str) -> &'static str {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     SAGAS.assert_every_step_bears_load(stage);
 }
 
 /// Runs every scenario of the pattern with far more seeds than its demonstration needs.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     SAGAS.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
@@ -80,13 +80,13 @@ const CANCELLED: (&str, &str) = (
 );
 
 #[test]
-fn a_small_saga_is_safe_in_every_order() {
+fn a_small_saga_is_safe_in_every_interleaving() {
     assert_eq!(explore(&[], 1, budgets([0, 0, 0])), (7_137, 18_012, 25));
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn a_small_saga_is_safe_in_every_order_with_a_duplicate_a_crash_and_a_cancellation() {
+fn a_small_saga_is_safe_in_every_interleaving_with_a_duplicate_crash_or_cancel() {
     assert_eq!(explore(&[], 1, budgets([0, 0, 1])), (169_115, 514_950, 28));
     assert_eq!(explore(&[], 1, budgets([1, 0, 0])), (674_247, 2_247_206, 32));
     assert_eq!(explore(&[CANCELLED], 2, budgets([0, 0, 0])), (3_741_397, 12_653_419, 35));
@@ -94,7 +94,7 @@ fn a_small_saga_is_safe_in_every_order_with_a_duplicate_a_crash_and_a_cancellati
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "takes minutes and gigabytes; run it with --release")]
-fn a_saga_of_three_steps_compensates_safely_in_every_order() {
+fn a_three_step_saga_compensates_safely_in_every_interleaving() {
     let steps = r#"[(name: "order"), (name: "payment", action: Charge, after: ["order"]),
         (name: "shipping", after: ["payment"], kind: Pivot)]"#;
     let steps = ("protocol.steps", steps);
@@ -155,7 +155,7 @@ fn chain(n: u64) -> String {
 /// neighbours, which gives n + k − 1 events and 2n + k − 3 deliveries.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn messages_equal_the_closed_form() {
+fn saga_message_counts_match_the_closed_form() {
     for n in [2, 3, 4, 6, 9] {
         let run = one_order(&chain(n), "Never");
         assert_eq!((run.counters.operations.ok, messages(&run)), (1, 4 * n), "{n} steps");
@@ -179,14 +179,14 @@ fn messages_equal_the_closed_form() {
 /// If each of n − 1 steps refuses with probability p, a fraction (1 − p)^(n − 1) succeeds.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn successes_equal_the_closed_form() {
+fn the_saga_success_rate_matches_the_closed_form() {
     for (n, percent) in [(2, 10), (3, 30), (5, 10), (6, 20)] {
         let text = format!(
             r#"Scenario(
                 title: "a row of steps",
                 protocol: SagaChoreography(steps: {}, refuse: Chance("{percent}%"),
-                    // What overtakes waits for a retry; and a log that begins anew under load waits for
-                    // all that is under way, after which every event has a force of its own.
+                    // A reordered event waits for a retry. A checkpoint under load waits for all
+                    // writes in flight, after which every event needs its own fsync.
                     broker: (partitions: 8, in_flight_max: 1, checkpoints: ByHost)),
                 network: (latency: Uniform("1ms", "3ms")),
                 workload: Orders(clients: 4, rate: "100/s", until: "10s"),

@@ -43,7 +43,7 @@ fn explore(
 }
 
 #[test]
-fn a_small_saga_is_safe_in_every_order() {
+fn a_small_saga_is_safe_in_every_interleaving() {
     assert_eq!(explore(&[], 1, [0, 0, 0, 0]), (28, 28, 17));
     assert_eq!(explore(&[], 2, [0, 0, 0, 0]), (11_963, 18_077, 33));
     assert_eq!(explore(&[], 1, [1, 0, 1, 1]), (3_779, 11_023, 21));
@@ -51,7 +51,7 @@ fn a_small_saga_is_safe_in_every_order() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn two_small_sagas_are_safe_in_every_order_with_a_crash_a_duplicate_and_a_timeout() {
+fn small_sagas_are_safe_in_every_interleaving_with_crashes_duplicates_and_timeouts() {
     assert_eq!(explore(&[], 2, [1, 0, 0, 0]), (437_201, 1_144_332, 37));
     assert_eq!(explore(&[], 1, [2, 0, 1, 2]), (57_092, 258_927, 25));
 }
@@ -92,7 +92,7 @@ fn messages(run: &Run) -> u64 {
 /// A successful chain of n steps costs a request and a response per step: 2n. If the k-th step
 /// refuses, k steps were requested and k − 1 are compensated: 2k + 2(k − 1).
 #[test]
-fn messages_equal_the_closed_form() {
+fn saga_message_counts_match_the_closed_form() {
     for n in [1, 2, 3, 5, 8, 13] {
         let run = one_order(&chain(n), "Never");
         assert_eq!((run.counters.operations.ok, messages(&run)), (1, 2 * n), "{n} steps");
@@ -115,7 +115,7 @@ fn messages_equal_the_closed_form() {
 /// If each of n steps refuses with probability p, a fraction (1 − p)^n succeeds.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn successes_equal_the_closed_form() {
+fn the_saga_success_rate_matches_the_closed_form() {
     for (n, percent) in [(1, 30), (2, 10), (3, 30), (5, 10), (8, 5)] {
         let text = format!(
             r#"Scenario(
@@ -241,7 +241,7 @@ fn anomalies(sets: &[(&str, &str)]) -> Anomalies {
     }
 }
 
-/// The goods are reserved last, when nothing but the goods themselves can fail before the pivot.
+/// Stock is reserved last, when no other step can fail before the pivot.
 const PESSIMISTIC: &str = r#"[
     (name: "order", service: Order),
     (name: "parcel", service: Shipping, after: ["order"]),
@@ -252,7 +252,7 @@ const PESSIMISTIC: &str = r#"[
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn each_countermeasure_reduces_its_anomaly_at_a_cost() {
+fn each_saga_countermeasure_reduces_its_isolation_anomaly_at_a_cost() {
     let parked = r#"(timeout: "20ms", attempts_max: 3)"#;
     let table = [
         ("none", anomalies(&[])),
@@ -294,7 +294,7 @@ fn each_countermeasure_reduces_its_anomaly_at_a_cost() {
 /// Counts the outcomes of sagas in which a compensation overtakes its step.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_version_file_rejects_a_step_that_arrives_after_its_compensation() {
+fn the_version_file_countermeasure_rejects_a_step_arriving_after_its_compensation() {
     let late = |sets: &[(&str, &str)]| {
         let plan = scenario("saga_orchestration/compensation_overtakes_its_step", sets);
         let mut runner = plan.runner();

@@ -15,7 +15,7 @@ const SAGAS: Pattern = Pattern { folder: "saga_orchestration", protocol: "SagaOr
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_saga_completes_or_is_compensated_in_the_swarm() {
+fn every_saga_completes_or_is_compensated_under_random_faults() {
     let held = hold(&SAGAS.scenario("swarm", &[]), SEEDS);
     held.assert_exercised(9, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
 }
@@ -40,7 +40,7 @@ const NESTED: &str = r#"[
 ]"#;
 
 #[test]
-fn every_other_setting_survives_the_same_faults() {
+fn alternative_orchestration_settings_tolerate_random_faults() {
     let breaker = r#"(timeout: "30ms", attempts_max: 3, breaker: On(failures: 3, window: "300ms", open_for: "60ms", probes: 1))"#;
     let settings: [&[(&str, &str)]; 6] = [
         &[("protocol.recovery", "Forward")],
@@ -68,6 +68,6 @@ fn stage(step: &str) -> &'static str {
 }
 
 #[test]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     SAGAS.assert_every_step_bears_load(stage);
 }

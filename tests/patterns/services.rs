@@ -24,7 +24,7 @@ use std::ops::ControlFlow;
 const SERVICES: Pattern = Pattern { folder: "services", protocol: "Services" };
 
 #[test]
-fn stock_and_pages_stay_correct_under_every_fault() {
+fn stock_levels_and_composed_pages_stay_correct_under_random_faults() {
     let seeds = amount(SEEDS, SEEDS / 5, SEEDS);
     let held = hold(&SERVICES.scenario("swarm", &[]), seeds);
     held.assert_exercised(8, seeds / 2).assert_effective(6, seeds / 10);
@@ -35,7 +35,7 @@ fn stock_and_pages_stay_correct_under_every_fault() {
 }
 
 #[test]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     SERVICES.assert_every_step_bears_load(|step| match step {
         "ValidateStock" => "validation_is_bypassed",
         "CallTheOwner" => "a_job_writes_a_foreign_table",
@@ -55,12 +55,12 @@ fn omitting_any_step_violates_its_property() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     SERVICES.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
 #[test]
-fn every_copy_catches_up_after_faults() {
+fn every_data_copy_meets_its_staleness_bound_after_faults_end() {
     let write = |nth| format!(r#"(at: "{}ms", ask: Write(key: 0, value: {nth})), "#, nth * 50);
     let writes = (1..=14).map(write).collect::<Vec<_>>().concat();
     let workload = format!(r#"Requests([{writes}(at: "3s", ask: Read(key: 0))])"#);
@@ -81,7 +81,8 @@ fn every_copy_catches_up_after_faults() {
     }
 }
 
-/// The messages of some requests, and the milliseconds and the outcome of the last one.
+/// Returns the message count of some requests, and the latency in milliseconds and the outcome of
+/// the last.
 fn cost(settings: &str, requests: &[&str]) -> (u64, u64, OpOutcome) {
     let timed = (1..).zip(requests).map(|(nth, ask)| format!("(at: \"{nth}00ms\", {ask})"));
     let sets = [
@@ -102,7 +103,7 @@ fn cost(settings: &str, requests: &[&str]) -> (u64, u64, OpOutcome) {
 }
 
 #[test]
-fn a_page_costs_four_messages_for_each_call() {
+fn composing_a_page_costs_four_messages_per_service_call() {
     let read = "ask: Read(key: 0)";
     for (settings, requests, calls, rounds) in [
         ("fetch: OneByOne", &[read][..], 12, 12),
@@ -134,7 +135,7 @@ fn a_sale_is_one_transaction_in_a_shared_database_and_three_in_a_saga() {
 }
 
 #[test]
-fn attempts_of_two_layers_multiply() {
+fn retry_attempts_multiply_across_two_layers() {
     for (ablate, attempts) in [("[]", 3), (r#"["RetryInOneLayer"]"#, 9)] {
         let plan = SERVICES.scenario("only_the_gateway_retries", &[("ablate", ablate)]);
         assert_eq!(plan.runner().judge(Seed(1)).1[1].exercised, attempts);
@@ -142,7 +143,7 @@ fn attempts_of_two_layers_multiply() {
 }
 
 #[test]
-fn invalid_requests_and_settings_are_refused() {
+fn invalid_requests_and_settings_are_rejected() {
     for ask in ["Read(key: 8)", "Purchase(item: 8, quantity: 1)", "Browse(item: 0, fields: 8)"] {
         assert_eq!(cost("", &[&format!("ask: {ask}")]), (0, 0, OpOutcome::NotDone));
     }
@@ -176,7 +177,7 @@ fn explore(ablate: &str) -> SearchReport {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_last_unit_is_sold_once_in_every_order() {
+fn the_last_unit_of_stock_is_sold_once_in_every_interleaving() {
     let report = explore("[]");
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
     assert_eq!((report.distinct, report.depth()), (72_143, 50));

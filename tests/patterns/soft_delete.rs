@@ -16,14 +16,14 @@ use std::ops::ControlFlow;
 const SOFT_DELETE: Pattern = Pattern { folder: "soft_delete", protocol: "SoftDelete" };
 
 #[test]
-fn constraints_hold_with_soft_deleted_rows_in_the_swarm() {
+fn constraints_hold_with_soft_deleted_rows_under_random_faults() {
     let held = hold(&SOFT_DELETE.scenario("swarm", &[]), SEEDS);
     held.assert_exercised(6, SEEDS * 9 / 10).assert_effective(6, SEEDS / 20);
     held.assert_crashes_inside(SEEDS / 2, SEEDS / 20);
 }
 
 #[test]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     // Purging masks these omissions, so they are checked in a scenario that purges no row.
     SOFT_DELETE.assert_every_step_bears_load(|step| match step {
         "RestoreReferring" | "CheckNameAgain" => "happy_path",
@@ -33,7 +33,7 @@ fn omitting_any_step_violates_its_property() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     SOFT_DELETE.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
@@ -63,7 +63,7 @@ fn explore(sets: &[(&str, &str)], operations: usize, crashes: u16) -> SearchRepo
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn no_read_returns_a_deleted_account_in_any_order() {
+fn no_read_returns_a_deleted_account_in_any_interleaving() {
     let counted = [(5, 0), (3, 1)].map(|(operations, crashes)| {
         let report = explore(&[], operations, crashes);
         assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
@@ -73,7 +73,7 @@ fn no_read_returns_a_deleted_account_in_any_order() {
 }
 
 #[test]
-fn without_the_filter_some_order_shows_a_deleted_account() {
+fn exploration_finds_a_read_of_a_deleted_account_without_the_deleted_filter() {
     let report = explore(&[("ablate", r#"["FilterDeleted"]"#)], 3, 0);
     assert_eq!(report.end, SearchEnd::Violated);
     assert_eq!(report.violations[0].violation.property, "soft_delete.unseen");

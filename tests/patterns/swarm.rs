@@ -85,7 +85,7 @@ fn every_guarantee_of_two_phase_commit_holds_and_is_exercised() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn coordinators_and_participants_crash_inside_the_window() {
+fn triggered_crashes_hit_coordinator_and_participants_in_the_in_doubt_window() {
     let window = r#"(id: "window", when: Before(event: Step("ForceDecision"), nth: 5), do: Crash(node: Actor, down: "300ms"))"#;
     let doubt = r#"(id: "doubt", when: After(event: Step("ForcePromise"), nth: 7), do: Crash(node: Actor, down: "300ms"))"#;
     let plan = swarm(&[("faults", format!("[{window}, {doubt}]"))]);
@@ -111,7 +111,7 @@ fn first_fall(step: &StepInfo) -> Option<u64> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     let registry = Registry::built_in();
     let protocol = registry.protocols().find(|protocol| protocol.name() == "TwoPhaseCommit");
     let whole = swarm(&[]);
@@ -130,7 +130,7 @@ fn omitting_any_step_violates_its_property() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_sound_combination_of_settings_survives_the_swarm() {
+fn every_safe_combination_of_two_phase_commit_settings_tolerates_random_faults() {
     let combinations = [
         "participants: 3, presume: Mixed, termination: Cooperative, read_only_votes: Off, enlist: All",
         "participants: 3, presume: Mixed, termination: Cooperative, read_only_votes: Off",

@@ -91,7 +91,7 @@ fn first_catch(swarms: &[Swarm], protocol: &str, step: &StepInfo) -> Option<Stri
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "about 100,000 runs: needs optimization")]
-fn swarms_catch_every_omitted_step_except_the_listed_ones() {
+fn swarm_scenarios_detect_every_omitted_step_except_the_listed_ones() {
     let swarms = swarms();
     let mut uncaught = Vec::new();
     for protocol in Registry::built_in().protocols() {
@@ -108,7 +108,7 @@ fn swarms_catch_every_omitted_step_except_the_listed_ones() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "about 130,000 runs: needs optimization")]
-fn every_swarm_holds_with_no_step_omitted() {
+fn every_swarm_scenario_passes_with_no_step_omitted() {
     let swarms = swarms();
     assert!(swarms.len() >= 60, "{} swarms", swarms.len());
     for swarm in swarms {

@@ -1,4 +1,4 @@
-//! The messages, records, timers and node states of shipped scenarios are printed for people.
+//! Traces of shipped scenarios print messages, records, timers and node states in readable form.
 //!
 //! ```text
 //!   every scenario of a pattern ──first events──▶ no field dump, packed number or node index
@@ -67,7 +67,7 @@ fn collect_unreadable(plan: &Plan, name: &str, events: u64, found: &mut BTreeMap
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn shipped_scenarios_print_no_field_dump_packed_number_or_node_index() {
+fn traces_of_shipped_scenarios_print_no_debug_dump_packed_number_or_node_index() {
     let (mut found, mut scenarios) = (BTreeMap::new(), 0);
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
     for folder in fs::read_dir(root).expect("the scenarios").flatten() {
@@ -116,7 +116,7 @@ fn a_polling_cursor_is_not_split_into_commit_and_chunk() {
 }
 
 #[test]
-fn a_sagas_plan_lists_each_steps_predecessors() {
+fn a_printed_saga_plan_lists_the_predecessors_of_each_step() {
     let text = text_of("saga_choreography/textbook_subscription_table");
     assert!(text.contains("Pivot after steps [2], Retriable after steps [3]]"), "{text}");
 }

@@ -76,7 +76,7 @@ fn no_crash_in_a_checkpoint_loses_an_acknowledged_or_observed_write() {
 }
 
 #[test]
-fn exploration_finds_a_violation_without_a_step_and_its_script_reproduces_it() {
+fn exploration_finds_a_replayable_violation_when_a_wal_step_is_omitted() {
     // If a timer is set after the response, the shortest path has a crash inside a handler.
     let inside = r#"WhenIdle("50ms")"#;
     for (step, property, seal) in [

@@ -94,7 +94,7 @@ fn group_commit_matches_the_renewal_reward_model() {
 }
 
 #[test]
-fn each_commit_forces_once_per_write_and_a_group_once_per_batch() {
+fn per_commit_mode_fsyncs_once_per_write_and_group_commit_once_per_batch() {
     let workload = r#"Registers(clients: 8, think: "0s", reads: "0%", operations_max: 50)"#;
     let forces = |acknowledge: &str| {
         let protocol = format!("acknowledge: {acknowledge}, checkpoint: Never");
@@ -114,7 +114,7 @@ fn at(entries: &[TraceEntry], kind: TraceKind, text: &str) -> Vec<u64> {
 }
 
 #[test]
-fn a_page_costs_a_seek_and_a_change_in_the_log_costs_none() {
+fn a_page_write_costs_a_seek_and_a_log_append_does_not() {
     let workload = r#"Registers(keys: 4000, think: "10ms", reads: "0%", operations_max: 600)"#;
     let disk = r#"force: Fixed("0s"), seek: "8ms", sector: "50us""#;
     let protocol =
@@ -124,7 +124,8 @@ fn a_page_costs_a_seek_and_a_change_in_the_log_costs_none() {
     let done = at(&run.entries, TraceKind::Synced, "pages");
     let writes = latencies(&run);
     assert_eq!(writes.len(), 600);
-    // The first write arrives while the log is created: one seek for the file, one for its name.
+    // The first write arrives while the log is created: one seek for the file, one for its
+    // directory entry.
     assert!((16.1e6..16.2e6).contains(&writes[0]), "{}", writes[0]);
     // Until the first checkpoint the head stays at the log.
     let in_time = run

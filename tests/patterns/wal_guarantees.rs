@@ -105,7 +105,7 @@ fn came(plan: &Plan, fault: &str) -> Came {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_fault_of_a_disk_is_survived_detected_or_undetected_as_the_chapter_says() {
+fn each_disk_fault_is_survived_detected_or_undetected_as_documented() {
     let promises = promises();
     let listed: BTreeSet<&str> = promises.iter().map(|(fault, ..)| fault.as_str()).collect();
     assert_eq!(listed, BTreeSet::from(FAULTS));
@@ -130,7 +130,7 @@ fn every_fault_of_a_disk_is_survived_detected_or_undetected_as_the_chapter_says(
 }
 
 #[test]
-fn a_standby_whose_disk_stalls_keeps_its_promise_not_to_take_over() {
+fn a_standby_with_a_stalled_disk_does_not_take_over_during_the_lease() {
     let plan = plan("a_promise_counts_before_it_is_given");
     let run = plan.runner().run(Seed(1), Recording::Full);
     assert_eq!(plan.expectation(&run.judgements), ExpectationResult::Yes, "{:?}", run.judgements);
@@ -144,7 +144,7 @@ fn a_standby_whose_disk_stalls_keeps_its_promise_not_to_take_over() {
 }
 
 #[test]
-fn a_second_rot_does_not_repair_the_sector() {
+fn repeated_bit_rot_in_one_sector_does_not_restore_the_sector() {
     let text = r#"Scenario(
         title: "two Rots in one sector",
         protocol: Wal(acknowledge: Group(window: "0s"), checkpoint: Never, segment_bytes: 65536),

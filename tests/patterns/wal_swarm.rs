@@ -51,13 +51,13 @@ fn refusals(run: &Run) -> usize {
 }
 
 #[test]
-fn no_acknowledged_or_observed_write_is_silently_lost_in_the_swarm() {
+fn no_acknowledged_or_observed_write_is_silently_lost_under_random_faults() {
     let held = hold(&WAL.scenario("swarm", &[]), SEEDS);
     held.assert_exercised(6, SEEDS / 10).assert_effective(8, SEEDS / 10);
 }
 
 #[test]
-fn the_seal_of_a_recovery_revives_no_truncated_change() {
+fn sealing_the_log_after_recovery_does_not_resurrect_a_truncated_record() {
     let (_, judgements) = WAL.scenario("swarm", &[]).runner().judge(Seed(5414));
     assert!(!judgements.iter().any(is_violated), "{judgements:?}");
 }
@@ -73,7 +73,7 @@ fn faults_without_corruption_are_survived_and_no_node_refuses_to_serve() {
 }
 
 #[test]
-fn damage_is_refused_and_never_served() {
+fn corrupted_data_is_detected_and_never_served() {
     let keeps = |id: &str| is_damage(id) || id == "crashes";
     let plan = swarm_of(keeps, "[Recovery, Linearizable]");
     hold(&plan, SEEDS).assert_effective(3, SEEDS / 10);
@@ -86,7 +86,7 @@ fn damage_is_refused_and_never_served() {
 }
 
 #[test]
-fn a_disk_that_lies_is_outside_the_guarantee() {
+fn a_disk_that_fakes_fsync_loses_acknowledged_writes() {
     let lies = r#"(id: "lies", when: Times(count: (1, 3), within: ("0s", "800ms")), do: BadDisk(node: Any, how: Lies, for: "10ms..80ms")),
         (id: "crashes","#;
     let text = text("wal/swarm").replacen("(id: \"crashes\",", lies, 1);
@@ -102,7 +102,7 @@ fn a_disk_that_lies_is_outside_the_guarantee() {
 }
 
 #[test]
-fn typed_records_on_a_disk_that_lies_are_outside_the_guarantee_too() {
+fn a_disk_that_fakes_fsync_also_loses_two_phase_commit_records() {
     let lost = |how| {
         let text = format!(
             r#"Scenario(
@@ -149,7 +149,7 @@ fn stage(step: &str) -> &'static str {
 }
 
 #[test]
-fn omitting_any_step_violates_its_property() {
+fn omitting_any_protocol_step_violates_the_property_it_guards() {
     WAL.assert_every_step_bears_load(stage);
 }
 
@@ -252,7 +252,7 @@ fn recovery_is_idempotent_with_a_crash_between_any_two_effects() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn recovery_may_crash_while_it_reads_and_while_it_syncs() {
+fn recovery_tolerates_a_crash_during_its_reads_and_fsyncs() {
     let mut last_before_a_crash = BTreeSet::new();
     // The second boot is at 116 ms, the third 5 ms after the crash of the second.
     for (second, third) in (0..80).flat_map(|second| [(second, 0), (second, 20), (second, 60)]) {
@@ -271,12 +271,12 @@ fn recovery_may_crash_while_it_reads_and_while_it_syncs() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_many_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     WAL.assert_scenarios_break_only_what_they_say(SEEDS / 10);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "takes minutes; run it with --release")]
-fn every_scenario_violates_only_what_it_expects_in_ten_thousand_seeds() {
+fn scenarios_violate_only_their_expected_properties_in_ten_thousand_seeds() {
     WAL.assert_scenarios_break_only_what_they_say(SEEDS);
 }

@@ -12,14 +12,14 @@ use splitbrain::{
 };
 
 #[test]
-fn repeated_split_votes_end_in_an_election() {
+fn a_primary_is_elected_after_repeated_split_votes() {
     let plan = scenario("primary_replica/swarm", &[]);
     let results = plan.runner().judge(Seed(12_872)).1;
     assert_eq!(plan.expectation(&results), ExpectationResult::Yes);
 }
 
 #[test]
-fn a_relay_takes_over_after_the_clock_is_set_back() {
+fn an_outbox_relay_takes_over_after_the_clock_is_set_back() {
     let text = r#"Scenario(
         title: "t",
         protocol: Outbox(relays: 2, takeover_after: "200ms"),
@@ -53,7 +53,7 @@ fn retention_keeps_events_for_a_service_that_subscribes_late() {
 /// The breaker opens at about 50 ms and admits a probe from 100 ms on. The front end abandons the
 /// probe at the end of its retry window, before the probe times out.
 #[test]
-fn an_abandoned_probe_frees_its_slot_in_the_breaker() {
+fn an_abandoned_probe_frees_its_slot_in_the_circuit_breaker() {
     let text = r#"Scenario(
         title: "t",
         protocol: IdempotencyKey(servers: 1, retry_for: "140ms", call: (
@@ -87,7 +87,7 @@ fn errors(protocol: &str, workload: &str) -> String {
 }
 
 #[test]
-fn a_balance_that_could_overflow_is_refused() {
+fn a_balance_setting_that_could_overflow_is_rejected() {
     assert_eq!(errors("Locking(balance: 1000000000000)", "Transfers"), "");
     assert!(errors("Locking(balance: 9223372036854775807)", "Transfers").contains("balance"));
 }

@@ -57,7 +57,8 @@ fn word_pairs(text: &str, pairs: &mut BTreeSet<[String; 2]>) {
     }
 }
 
-/// Returns the choices that every protocol must meet: faults, their modes and the environment.
+/// Returns the choices that must be drawn for every protocol: faults, their modes and the
+/// environment.
 fn common_choices() -> BTreeSet<[&'static str; 2]> {
     let mut wanted = BTreeSet::from([["down", "forever"]]);
     choices("do", FaultSpec::form(), &mut wanted);
@@ -84,7 +85,7 @@ fn environment_fields() -> Vec<&'static str> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_fault_and_every_choice_is_drawn_for_every_protocol() {
+fn random_configurations_cover_every_fault_and_setting_of_every_protocol() {
     let mut missing = Vec::new();
     // `System` declares no guarantees, because they depend on the architecture.
     for protocol in Registry::built_in().protocols().filter(|protocol| protocol.name() != "System")

@@ -15,7 +15,7 @@ use splitbrain::{
     scenario::model::FaultSpec,
 };
 
-/// Faults that lose data or a node for good. They void many guarantees, so a combination has at
+/// Faults that lose data or a node permanently. They void many guarantees, so a combination has at
 /// most one, and most have none.
 const DESTRUCTIVE: [&str; 3] = ["Wipe", "Lies", r#"down: "forever""#];
 

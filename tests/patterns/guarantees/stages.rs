@@ -82,7 +82,7 @@ const ACKNOWLEDGE: &[&str] = &[
 const ORDERS: &str = r#"Orders(clients: 3, rate: "RATE", items: 3, customers: 6, quantity_max: 3, cancel: "10%", until: "700ms")"#;
 
 stages! {
-    two_phase_commit: Stage {
+    guarantees_of_two_phase_commit_hold_in_random_configurations: Stage {
         protocol: "TwoPhaseCommit",
         workload: r#"Transfers(clients: 3, rate: "RATE", accounts: 9, audits: "5%", until: "700ms")"#,
         patience: 2, span: 6, examples: &[
@@ -90,16 +90,16 @@ stages! {
             ("refuse", &["", "", "", r#"Chance("10%")"#, r#"Always(["p1"])"#]),
         ], faults: &[],
     };
-    relay: Stage {
+    guarantees_of_relay_hold_in_random_configurations: Stage {
         protocol: "Relay",
         workload: r#"Appends(clients: 3, rate: "RATE", until: "700ms")"#,
         patience: 2, span: 6, examples: &[], faults: &[],
     };
-    orchestrated_sagas: Stage {
+    guarantees_of_orchestrated_sagas_hold_in_random_configurations: Stage {
         protocol: "SagaOrchestration", workload: ORDERS,
         patience: 2, span: 10, examples: &[("refuse", REFUSALS), ("steps", &["", "", "", KEPT, NESTED])], faults: &[],
     };
-    choreographed_sagas: Stage {
+    guarantees_of_choreographed_sagas_hold_in_random_configurations: Stage {
         protocol: "SagaChoreography", workload: ORDERS,
         patience: 2, span: 10, examples: &[
             ("refuse", REFUSALS),
@@ -107,12 +107,12 @@ stages! {
             ("subscriptions", &["", "", "", "", "", "", "", "", "", SUBSCRIPTIONS]),
         ], faults: &[],
     };
-    outbox: Stage {
+    guarantees_of_outbox_hold_in_random_configurations: Stage {
         protocol: "Outbox",
         workload: r#"Appends(clients: 3, rate: "RATE", keys: 3, until: "700ms")"#,
         patience: 2, span: 8, examples: &[("slow", &["", "Chance(\"30%\")", "Keys([0])"]), ("think", &["(\"5ms\", \"60ms\")"])], faults: &[],
     };
-    change_data_capture: Stage {
+    guarantees_of_change_data_capture_hold_in_random_configurations: Stage {
         protocol: "Cdc",
         workload: r#"Rows(clients: 3, rate: "RATE", keys: 12, deletes: "25%", renames: "15%", until: "700ms")"#,
         patience: 2, span: 8,
@@ -123,19 +123,19 @@ stages! {
         ],
         faults: &[],
     };
-    data_synchronisation: Stage {
+    guarantees_of_data_synchronisation_hold_in_random_configurations: Stage {
         protocol: "DataSync",
         workload: r#"Rows(clients: 3, rate: "RATE", keys: 12, deletes: "25%", renames: "0%", until: "700ms")"#,
         patience: 2, span: 8,
         examples: &[("version_2_from", &["", "", "10"]), ("copies_upgrade_after", &["", "\"100ms\""])],
         faults: &[],
     };
-    idempotency_keys: Stage {
+    guarantees_of_idempotency_keys_hold_in_random_configurations: Stage {
         protocol: "IdempotencyKey",
         workload: r#"Charges(clients: 3, rate: "RATE", again: "30%", within: "60ms", other_amount: "25%", until: "700ms")"#,
         patience: 8, span: 10, examples: &[], faults: &[],
     };
-    quorums: Stage {
+    guarantees_of_quorums_hold_in_random_configurations: Stage {
         protocol: "Quorum",
         workload: r#"Registers(clients: 3, think: "5ms", keys: 2, reads: "50%", until: "700ms")"#,
         patience: 1, span: 6, examples: &[
@@ -146,29 +146,29 @@ stages! {
             ("order", &["", "", "Query", "CoordinatorClock", "ClientClock", "VersionVectors"]),
         ], faults: &[],
     };
-    masters: Stage {
+    guarantees_of_multi_master_hold_in_random_configurations: Stage {
         protocol: "MultiMaster",
         workload: r#"Rows(clients: 3, rate: "20/s", keys: 20, deletes: "25%", renames: "0%", until: "700ms")"#,
         patience: 1, span: 6,
         examples: &[("conflict", &["LastWriteWins", "Siblings(Dotted)", "Siblings(Plain)", "Merge", "Set"])],
         faults: &[],
     };
-    counters: Stage {
+    guarantees_of_replicated_counters_hold_in_random_configurations: Stage {
         protocol: "MultiMaster",
         workload: r#"Rows(clients: 3, rate: "RATE", keys: 4, deletes: "0%", renames: "0%", appends: "100%", until: "700ms")"#,
         patience: 1, span: 6, examples: &[("conflict", &["Counter"])], faults: &[],
     };
-    soft_deletes: Stage {
+    guarantees_of_soft_deletes_hold_in_random_configurations: Stage {
         protocol: "SoftDelete",
         workload: r#"Rows(clients: 3, rate: "40/s", keys: 6, reads: "25%", deletes: "20%", renames: "0%", appends: "20%", restores: "15%", values: 8, until: "700ms")"#,
         patience: 1, span: 6, examples: &[], faults: &[],
     };
-    migrations: Stage {
+    guarantees_of_migrations_hold_in_random_configurations: Stage {
         protocol: "Migration",
         workload: r#"Rows(clients: 3, rate: "40/s", keys: 6, reads: "50%", deletes: "10%", renames: "0%", until: "700ms")"#,
         patience: 1, span: 12, examples: &[], faults: &[],
     };
-    backups: Stage {
+    guarantees_of_backups_hold_in_random_configurations: Stage {
         protocol: "BackupRestore",
         workload: r#"Transfers(clients: 3, rate: "RATE", accounts: 6, until: "900ms")"#,
         patience: 1, span: 4,
@@ -180,14 +180,14 @@ stages! {
             r#"when: Times(count: (1, 3), within: ("200ms", "900ms")), do: Crash(node: AnyOf("service"), down: "20ms..200ms", disk: Wipe)"#,
         ],
     };
-    locking: Stage {
+    guarantees_of_locking_hold_in_random_configurations: Stage {
         protocol: "Locking",
         workload: r#"Transfers(clients: 3, think: "5ms", accounts: 6, until: "700ms")"#,
         patience: 1, span: 6,
         examples: &[("scheme", &["Optimistic", "Pessimistic", "Leases"])],
         faults: &[],
     };
-    write_ahead_log: Stage {
+    guarantees_of_write_ahead_log_hold_in_random_configurations: Stage {
         protocol: "Wal",
         workload: r#"Registers(clients: 4, think: "3ms", keys: 16, reads: "40%", until: "700ms")"#,
         patience: 1, span: 4,
@@ -203,7 +203,7 @@ stages! {
             r#"when: Times(count: (1, 4), within: ("100ms", "800ms")), do: BadDisk(node: Any, how: Rots())"#,
         ],
     };
-    events: Stage {
+    guarantees_of_event_sourcing_hold_in_random_configurations: Stage {
         protocol: "EventSourcing",
         workload: r#"BankAccounts(clients: 3, rate: "RATE", accounts: 4, corrections: "5%", closes: "2%", time_travel: "15%", until: "700ms")"#,
         patience: 2, span: 6,
@@ -217,7 +217,7 @@ stages! {
         ],
         faults: &[],
     };
-    services: Stage {
+    guarantees_of_services_hold_in_random_configurations: Stage {
         protocol: "Services",
         workload: r#"Shoppers(clients: 3, rate: "RATE", items: 3, write_offs: "5%", browses: "5%", reports: "2%", until: "700ms")"#,
         patience: 1, span: 6,
@@ -228,14 +228,14 @@ stages! {
         ],
         faults: &[],
     };
-    retry_storms: Stage {
+    guarantees_of_retry_storms_hold_in_random_configurations: Stage {
         protocol: "RetryStorm",
         workload: r#"Registers(clients: 3, rate: "RATE", reads: "100%", until: "700ms")"#,
         patience: 1, span: 8,
         examples: &[("work", &["", "Fixed(\"1ms\")", "Exponential(floor: \"0s\", mean: \"4ms\")"])],
         faults: &[],
     };
-    views: Stage {
+    guarantees_of_cqrs_hold_in_random_configurations: Stage {
         protocol: "Cqrs",
         workload: r#"BankAccounts(clients: 4, rate: "RATE", accounts: 4, reads: "50%", old_balances: "0%", closes: "1%", until: "700ms")"#,
         patience: 2, span: 6,
@@ -249,7 +249,7 @@ stages! {
         ],
         faults: &[],
     };
-    raft: Stage {
+    guarantees_of_raft_hold_in_random_configurations: Stage {
         protocol: "Raft",
         workload: r#"Registers(clients: 4, think: "10ms", keys: 3, reads: "50%", cas: "25%", until: "700ms")"#,
         patience: 1, span: 6,
@@ -263,7 +263,7 @@ stages! {
             r#"when: Times(count: (1, 1), within: ("50ms", "400ms")), do: Cut(groups: [Nodes(["n0"]), Rest], for: "300ms..500ms")"#,
         ],
     };
-    primary_and_replicas: Stage {
+    guarantees_of_primary_and_replicas_hold_in_random_configurations: Stage {
         protocol: "PrimaryReplica",
         workload: r#"Registers(clients: 4, think: "3ms", keys: 3, reads: "50%", until: "700ms")"#,
         patience: 1, span: 6,

@@ -114,7 +114,7 @@ impl Outcome {
             }
             let reason = match &result.verdict {
                 Verdict::Violated(witness) => witness.sentence.clone(),
-                // Checks that identify a version by its value cannot judge repeated values.
+                // Checks that identify a version by its value cannot handle repeated values.
                 Verdict::Unknown(why) if why.contains("more than once") => continue,
                 Verdict::Unknown(why) => format!("unknown: {why}"),
                 Verdict::Holds | Verdict::NotExercised => continue,

@@ -24,7 +24,7 @@ use splitbrain::{base::ids::Seed, checkers::Verdict};
 use std::collections::BTreeMap;
 
 #[test]
-fn end_to_end_agrees_with_an_audit_of_the_final_state() {
+fn the_end_to_end_check_agrees_with_an_independent_audit_of_the_final_state() {
     let systems: u64 = amount(40, 300, 2_000);
     let (mut lossy, mut disagreements) = (0, Vec::new());
     // For each property, the number of systems in which it holds, and in which it is violated.

@@ -82,7 +82,7 @@ fn a_standby_read_can_miss_the_handlers_own_write() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_commit_whose_response_is_lost_is_repeated_only_under_a_key() {
+fn a_commit_with_a_lost_response_is_retried_only_with_an_idempotency_key() {
     let lose = r#"(id: "lose", when: EachMessage(chance: "20%", label: "Response", from: "db1"), do: Lose)"#;
     let unknown = r#"Never(event: "app.run.failed")"#;
     let keyed = counter("", INCREMENT).replace("do:", r#"once_per: "id", do:"#);
@@ -121,7 +121,7 @@ fn payments(api: &str, actions: &str) -> String {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_idempotency_key_absorbs_retries_until_it_expires() {
+fn an_idempotency_key_deduplicates_retries_until_it_expires() {
     let lose = r#"(id: "lose", when: EachMessage(chance: "20%", from: "api1"), do: Lose)"#;
     let twice = |api| {
         let system = payments(api, r#"Call(to: "api.pay", idempotency_key: "id")"#);
@@ -134,7 +134,7 @@ fn an_idempotency_key_absorbs_retries_until_it_expires() {
 }
 
 #[test]
-fn an_undo_that_arrives_first_has_no_effect_and_blocks_the_action() {
+fn a_compensation_that_arrives_before_its_action_is_a_no_op_and_blocks_it() {
     let actions = r#"Call(to: "api.refund", idempotency_key: "id"), Call(to: "api.pay", idempotency_key: "id")"#;
     let system = payments("", actions);
     assert_eq!(violations(&system, CALLS, "", r#"Never(event: ["api.pay", "api.refund"])"#), 0);
@@ -168,7 +168,7 @@ fn a_failing_event_blocks_its_partition_unless_it_is_dead_lettered() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_guarded_fill_is_rejected_after_an_invalidation() {
+fn a_guarded_cache_fill_is_rejected_after_an_invalidation() {
     let stale = |guarded: bool| {
         let system = format!(
             r#"databases: {{"db": (tables: {{"counters": (key: "key", initial: {{"n": 0}})}})}}, caches: {{"c": (key: "key", guarded_fills: {guarded})}},
@@ -191,7 +191,7 @@ fn a_guarded_fill_is_rejected_after_an_invalidation() {
 }
 
 #[test]
-fn a_renewed_lease_outlasts_its_lifetime() {
+fn renewing_a_lease_prevents_overlapping_holders_after_the_ttl() {
     let overlaps = |renew: bool| {
         let system = format!(
             r#"leases: {{"l": (key: "key", ttl: "100ms", renew: {renew})}}, services: {{"app": (handlers: [
@@ -220,7 +220,7 @@ fn end_to_end(system: &str, faults: &str, property: &str) -> usize {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_replica_that_lost_its_disk_does_not_replace_a_complete_one() {
+fn a_replica_with_a_wiped_disk_does_not_replace_an_intact_replica() {
     let wipe = r#"(id: "wipe", when: At("500ms"), do: Crash(node: Node("db1"), down: "10ms", disk: Wipe))"#;
     let lost = |settings| end_to_end(&counter(settings, INCREMENT), wipe, "end_to_end.writes_kept");
     assert_eq!(lost("standbys: 1, replication: Synchronous"), 0);
@@ -252,7 +252,7 @@ fn a_redelivery_repairs_a_dual_write_only_if_its_write_succeeds_again() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_event_that_is_given_up_without_a_dead_letter_topic_is_lost() {
+fn an_event_that_exhausts_its_attempts_is_lost_without_a_dead_letter_topic() {
     let lost = |topic| {
         let settings = format!(
             r#"calls: (timeout: "5ms", attempts_max: 1), consumer: (redelivery: "1ms", dead_letters: (after: 1, {topic})),"#
@@ -267,7 +267,7 @@ fn an_event_that_is_given_up_without_a_dead_letter_topic_is_lost() {
 }
 
 #[test]
-fn the_documented_defaults_are_the_real_ones() {
+fn documented_component_defaults_match_the_actual_defaults() {
     let page = include_str!("../../../book/src/system/components.md");
     let section = page.split_once("## Defaults").expect("the page lists defaults").1;
     let documented = section.split("```").nth(1).expect("in a block").trim_start_matches("ron");
@@ -280,7 +280,7 @@ fn the_documented_defaults_are_the_real_ones() {
 }
 
 #[test]
-fn a_group_that_starts_at_the_latest_event_has_no_offset_until_it_commits() {
+fn a_consumer_group_with_reset_latest_skips_events_until_its_first_commit() {
     let skipped = |consumer: &str, crash_at: &str| {
         let system = format!(
             r#"brokers: {{"b": (topics: {{"t": ()}})}}, services: {{"app": (handlers: [(on: Request("run"), do: [Publish("t", "E")])]),
@@ -298,7 +298,7 @@ fn a_group_that_starts_at_the_latest_event_has_no_offset_until_it_commits() {
 }
 
 #[test]
-fn a_saga_repeats_a_refused_step_after_its_backoff() {
+fn a_saga_retries_a_rejected_step_after_its_backoff() {
     let repeats = |retry: &str| {
         let text = format!(
             r#"Scenario(title: "Backoff", protocol: System(databases: {{"db": ()}}, externals: {{"api": (operations: {{"a": (), "b": (refuses: "100%")}})}},
@@ -322,7 +322,7 @@ fn a_saga_repeats_a_refused_step_after_its_backoff() {
 }
 
 #[test]
-fn the_reason_of_a_failure_stays_out_of_other_handlers_unless_they_read_it() {
+fn a_failure_reason_propagates_only_to_handlers_that_read_it() {
     let has_reason = |event: &str, action: &str| {
         let system = format!(
             r#"brokers: {{"b": (topics: {{"t": ()}})}}, services: {{"app": (handlers: [

@@ -91,7 +91,7 @@ const MISTAKES: &[(&str, &str, &str, &str)] = &[
 ];
 
 #[test]
-fn each_mistake_is_one_error_at_its_position() {
+fn each_invalid_system_definition_reports_one_error_at_its_position() {
     for (old, new, position, words) in MISTAKES {
         let (text, found) = diagnostics(old, new);
         let [error] = found.as_slice() else { panic!("{new}: {found:#?}") };
@@ -102,7 +102,7 @@ fn each_mistake_is_one_error_at_its_position() {
 }
 
 #[test]
-fn an_event_without_a_subscriber_is_a_warning() {
+fn an_event_without_a_subscriber_gets_a_warning() {
     let view = r#""order_status": (store: Document, from: "orders", key: "order")"#;
     let original =
         text("system/checkout").replace(view, "").replace("order_status.updated", "orders.updated");
@@ -114,7 +114,7 @@ fn an_event_without_a_subscriber_is_a_warning() {
 }
 
 #[test]
-fn a_publish_that_is_apart_from_its_write_is_a_warning() {
+fn a_publish_outside_the_transaction_of_its_write_gets_a_dual_write_warning() {
     let (text, found) = diagnostics(
         "                    Reply,",
         r#"Set({"sent": true}), Publish("orders", "OrderPlaced"),"#,
@@ -124,7 +124,7 @@ fn a_publish_that_is_apart_from_its_write_is_a_warning() {
 }
 
 #[test]
-fn a_view_that_would_compare_the_versions_of_unrelated_rows_is_a_warning() {
+fn a_view_that_would_compare_the_versions_of_unrelated_rows_gets_a_warning() {
     let (_, found) =
         diagnostics(r#"from: "orders", key: "order""#, r#"from: "orders", key: "item""#);
     let labels: Vec<&str> = found.iter().map(|warning| warning.label.as_str()).collect();

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 const SYSTEMS: u64 = amount(6, 60, 600);
 
 #[test]
-fn systems_with_outboxes_and_once_per_pass_end_to_end_under_faults() {
+fn generated_systems_with_outboxes_and_deduplication_pass_the_end_to_end_check() {
     let mut exercised = BTreeMap::<&str, u64>::new();
     for number in 1..=SYSTEMS {
         let plan = plan(&format!("sound_{number}"), &generator::sound(number), &[]);
@@ -25,7 +25,7 @@ fn systems_with_outboxes_and_once_per_pass_end_to_end_under_faults() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn arbitrary_systems_never_panic_and_repeat_their_hashes() {
+fn arbitrary_generated_systems_never_panic_and_are_deterministic() {
     for number in 1..=SYSTEMS {
         let text = generator::arbitrary(number);
         let [first, second] = [(); 2].map(|()| plan(&format!("arbitrary_{number}"), &text, &[]));

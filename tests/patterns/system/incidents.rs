@@ -315,7 +315,7 @@ fn assert_holds(plan: &Plan, seeds: u64) {
 }
 
 #[test]
-fn a_repair_changes_only_the_protocol() {
+fn a_repaired_incident_differs_only_in_its_protocol_section() {
     for Incident { name, .. } in INCIDENTS {
         assert_eq!(fixed_sections(name), fixed_sections(&format!("{name}_repaired")), "{name}");
     }
@@ -323,7 +323,7 @@ fn a_repair_changes_only_the_protocol() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn each_incident_fails_for_its_stated_reason() {
+fn each_incident_fails_for_its_documented_cause() {
     for Incident { name, property, witness: expected, cause, .. } in INCIDENTS {
         let plan = system(name, &[]);
         assert!(plan.expect.violations().contains(&property), "{name} does not expect {property}");
@@ -340,7 +340,7 @@ fn each_incident_fails_for_its_stated_reason() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn each_incident_needs_its_trigger() {
+fn each_incident_passes_without_its_trigger() {
     for Incident { name, cause, prevented_by, .. } in INCIDENTS {
         for &change in prevented_by {
             hold(&system(name, &[change]), FAILING_SEEDS);
@@ -350,7 +350,7 @@ fn each_incident_needs_its_trigger() {
 }
 
 #[test]
-fn each_repair_holds() {
+fn each_repaired_incident_passes_its_checks() {
     for Incident { name, .. } in INCIDENTS {
         assert_holds(&system(&format!("{name}_repaired"), &[]), REPAIR_SEEDS);
     }
@@ -372,7 +372,7 @@ fn six_kinds_of_view_match_their_event_streams_under_crashes() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn one_setting_repairs_each_smaller_example() {
+fn one_setting_repairs_each_small_failing_example() {
     for (name, path, value) in [
         ("view_key_value", "protocol.views.price_list.ordering", "Version"),
         ("view_document", "protocol.views.order_page.join.resolve", "OnRead"),
@@ -391,7 +391,7 @@ fn one_setting_repairs_each_smaller_example() {
 }
 
 #[test]
-fn the_checkout_holds_with_every_rule_exercised() {
+fn the_checkout_system_passes_with_every_rule_exercised() {
     hold(&system("checkout", &[]), CHECKOUT_SEEDS).assert_exercised(13, CHECKOUT_SEEDS / 2);
 }
 
@@ -418,7 +418,7 @@ fn asynchronous_replication_charges_for_an_order_that_no_longer_exists() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_small_change_violates_each_safety_rule_of_the_checkout() {
+fn each_checkout_safety_rule_is_violated_by_some_small_configuration_change() {
     const NO_REFUND: Override = ("protocol.services.shop.handlers[1].do[0].steps[1].undo", "None");
     const NO_PIVOT: Override = ("protocol.services.shop.handlers[1].do[0].steps[2].pivot", "false");
     const SHIP_EARLY: Override =
@@ -443,6 +443,6 @@ fn a_small_change_violates_each_safety_rule_of_the_checkout() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_booking_system_holds_with_every_rule_exercised() {
+fn the_booking_system_passes_with_every_rule_exercised() {
     hold(&system("booking", &[]), 100).assert_exercised(13, 0);
 }

@@ -1,4 +1,4 @@
-//! Losses that `EndToEnd` must find, each beside a similar run that it must pass.
+//! Data losses that `EndToEnd` must detect, each paired with a similar run that must pass.
 //!
 //! ```text
 //!   a small system × one fault ──▶ the violated properties
@@ -69,7 +69,7 @@ const RETRIES: (&str, &str) =
     ("clients", r#"(timeout: "300ms", retry: Fixed("50ms"), attempts_max: 3)"#);
 
 #[test]
-fn later_writes_do_not_hide_those_that_a_missing_sync_lost() {
+fn later_writes_do_not_hide_writes_lost_to_a_missing_fsync() {
     let calls =
         r#"Calls([(to: "shop.checkout", think: "100ms", until: "5s", fields: {"order": Unique})])"#;
     let longer = [("workload", calls), ("run.for", r#""7s""#)];
@@ -80,7 +80,7 @@ fn later_writes_do_not_hide_those_that_a_missing_sync_lost() {
 }
 
 #[test]
-fn a_node_that_never_returns_has_lost_its_data() {
+fn data_on_a_permanently_crashed_node_counts_as_lost() {
     let system = on_request(&format!(r#"{INSERT}, Call(to: "api.pay")"#));
     let (gone, standby) = (crash("db1", r#""forever""#), ("protocol.databases.db.standbys", "1"));
     assert_eq!(violated(&system, &gone, &[]), [WRITES_KEPT, NO_ORPHANS]);
@@ -94,7 +94,7 @@ fn a_node_that_never_returns_has_lost_its_data() {
 }
 
 #[test]
-fn a_saga_and_an_outbox_event_are_writes() {
+fn saga_state_and_outbox_events_count_as_writes_that_must_be_durable() {
     let wipe = crash("db1", r#""10ms", disk: Wipe"#);
     for write in [r#"Saga(steps: [(call: "api.deny")])"#, r#"Outbox("out", "Stored")"#] {
         assert!(violated(&on_request(write), &wipe, &[]).contains(&WRITES_KEPT), "{write}");
@@ -103,7 +103,7 @@ fn a_saga_and_an_outbox_event_are_writes() {
 }
 
 #[test]
-fn a_service_that_forgets_its_boot_count_reuses_no_request_id() {
+fn a_service_that_loses_its_boot_counter_reuses_no_request_id() {
     let fault = r#"(id: "power", when: At("300ms"), do: Crash(node: Node("shop1"), down: "10ms", keeps: 0))"#;
     let rule = r#"[Rules({"sent": Precedes(first: "out.Stored", then: "shop.run.succeeded", per: "id")})]"#;
     let overrides = [("ablate", r#"["Force"]"#), ("checks", rule)];
@@ -111,7 +111,7 @@ fn a_service_that_forgets_its_boot_count_reuses_no_request_id() {
 }
 
 #[test]
-fn a_monitor_that_forgets_its_term_still_elects_a_primary() {
+fn a_failover_monitor_that_loses_its_term_still_elects_a_primary() {
     let faults = r#"(id: "first", when: At("10ms"), do: Crash(node: Node("db1"), down: "10ms")),
         (id: "second", when: At("60ms"), do: Crash(node: Node("db1"), down: "10ms")),
         (id: "wipe", when: At("150ms"), do: Crash(node: Node("monitor"), down: "10ms", disk: Wipe))"#;
@@ -125,7 +125,7 @@ fn a_monitor_that_forgets_its_term_still_elects_a_primary() {
 }
 
 #[test]
-fn a_redelivery_that_stops_before_its_publish_loses_the_event() {
+fn an_event_is_lost_if_its_redelivered_handler_exits_before_publishing() {
     let lost = |handler: &str| violated(&on_event(handler), &crash_before("E.Publish"), &[]);
     let update = format!(r#"Update("states", {{"state": "done"}}), {PUBLISH}"#);
     let guard = r#"Read("states"), Require(field: "state", is: Is("new"))"#;
@@ -144,7 +144,7 @@ fn a_retry_that_publishes_repairs_a_dual_write() {
 }
 
 #[test]
-fn an_event_is_owed_across_other_actions_unless_one_refuses() {
+fn a_write_requires_its_later_event_unless_an_action_in_between_is_rejected() {
     let system = |call| on_request(&format!(r#"{INSERT}, Call(to: "api.{call}"), {PUBLISH}"#));
     let lost = violated(&system("pay"), &crash_before("run.Publish"), &[]);
     assert_eq!(lost, [EVENTS_DELIVERED, VIEWS_MATCH]);
@@ -153,7 +153,7 @@ fn an_event_is_owed_across_other_actions_unless_one_refuses() {
 }
 
 #[test]
-fn an_event_that_is_published_first_is_an_orphan_without_its_write() {
+fn an_event_published_before_its_write_is_an_orphan_if_the_write_is_lost() {
     let (system, fault) = (on_request(&format!("{PUBLISH}, {INSERT}")), crash_before("run.Insert"));
     assert_eq!(violated(&system, &fault, &[]), [NO_ORPHANS]);
     assert_eq!(violated(&system, &fault, &[RETRIES]), NONE);
@@ -161,7 +161,7 @@ fn an_event_that_is_published_first_is_an_orphan_without_its_write() {
 }
 
 #[test]
-fn an_event_that_is_published_first_may_announce_a_row_that_another_handler_inserted() {
+fn an_event_is_no_orphan_if_another_handler_already_inserted_its_row() {
     let system = shop(&format!(
         r#"(on: Request("run"), do: [{PUBLISH}, {INSERT}, Call(to: "shop.again")]), (on: Request("again"), do: [{PUBLISH}, {INSERT}])"#
     ));
@@ -169,7 +169,7 @@ fn an_event_that_is_published_first_may_announce_a_row_that_another_handler_inse
 }
 
 #[test]
-fn a_refused_write_orphans_its_event_unless_the_handler_compensates() {
+fn a_rejected_write_orphans_its_event_unless_the_handler_compensates() {
     let orphans = |actions: &str, on_failure: &str| {
         let handler = format!(
             r#"(on: Request("run"), do: [{PUBLISH}, {actions}], on_failure: [{on_failure}])"#
@@ -183,7 +183,7 @@ fn a_refused_write_orphans_its_event_unless_the_handler_compensates() {
 }
 
 #[test]
-fn an_effect_depends_on_the_causes_of_the_row_that_it_read() {
+fn an_external_effect_is_an_orphan_if_the_source_of_the_row_it_read_is_lost() {
     let system = r#"databases: {"first": (tables: {"rows": (key: "id")}), "second": (tables: {"copies": (key: "id")})},
         externals: {"api": (operations: {"pay": ()})},
         services: {"shop": (handlers: [

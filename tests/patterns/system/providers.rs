@@ -44,7 +44,7 @@ fn events(api: &str, actions: &[&str]) -> String {
 }
 
 #[test]
-fn stripe_rejects_a_key_of_another_operation_or_other_parameters() {
+fn stripe_rejects_an_idempotency_key_reused_with_other_operations_or_parameters() {
     const STRIPE: &str = "preset: Stripe";
     let refund = |key: &str| format!(r#"Call(to: "psp.refund", idempotency_key: "{key}")"#);
     assert_eq!(events(STRIPE, &[CHARGE, CHARGE, &refund("other")]), "charge, refund");
@@ -57,14 +57,14 @@ fn stripe_rejects_a_key_of_another_operation_or_other_parameters() {
 }
 
 #[test]
-fn an_early_refund_blocks_the_charge_except_at_stripe() {
+fn a_refund_before_its_charge_blocks_the_charge_except_with_the_stripe_preset() {
     let actions = [r#"Call(to: "psp.refund")"#, CHARGE];
     assert_eq!(events("", &actions), "charge.refused undone, run.refused undone");
     assert_eq!(events("preset: Stripe", &actions), "charge");
 }
 
 #[test]
-fn a_saga_refunds_at_stripe_with_a_key_of_its_own() {
+fn a_saga_refund_at_stripe_succeeds_with_a_separate_idempotency_key() {
     let saga = r#"Saga(steps: [
         (call: "psp.charge", undo: "psp.refund", idempotency_key: "order", undo_idempotency_key: "other"),
         (call: "shop.paid")])"#;
@@ -73,7 +73,7 @@ fn a_saga_refunds_at_stripe_with_a_key_of_its_own() {
 }
 
 #[test]
-fn a_read_returns_the_latest_effect_and_whether_it_was_undone() {
+fn a_provider_status_call_returns_the_latest_effect_and_whether_it_was_undone() {
     let status = r#"Set({"amount": 0}), Call(to: "psp.status"),
         If(when: "$amount = 5 AND NOT $undone", then: [Emit("is.paid")], else: [Emit("is.refunded")])"#;
     assert_eq!(events("", &[status]), "run.refused not_found");
@@ -82,7 +82,7 @@ fn a_read_returns_the_latest_effect_and_whether_it_was_undone() {
 }
 
 #[test]
-fn a_webhook_is_repeated_retried_and_given_up() {
+fn a_webhook_is_duplicated_retried_and_abandoned_as_configured() {
     let deliver = |settings: &str, handler: &str, faults: &str| {
         let webhook = format!(r#"webhook: (to: "shop.paid", delay: Fixed("1s"), {settings})"#);
         run("", &webhook, [CHARGE, handler], faults)

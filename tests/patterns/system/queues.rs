@@ -87,7 +87,7 @@ impl Jobs {
 }
 
 #[test]
-fn an_expired_job_runs_again_beside_its_first_handler_unless_it_is_extended() {
+fn a_job_runs_twice_after_its_visibility_timeout_unless_the_timeout_is_extended() {
     let queue = r#"visibility_timeout: "700ms", dead_letters: (after: 2)"#;
     let twice =
         "started 1, expired 1, started 1, succeeded 1, expired 1, dead_lettered 1, succeeded 1";
@@ -108,33 +108,33 @@ fn a_killed_worker_loses_its_job_only_after_an_early_acknowledgement() {
 }
 
 #[test]
-fn a_prefetched_job_survives_the_early_acknowledgement_of_another() {
+fn a_prefetched_job_is_redelivered_after_a_worker_crash_despite_early_acks() {
     let queue = r#"preset: Celery, visibility_timeout: "5s""#;
     Jobs { queue, worker: "workers: 1", count: 2, faults: KILL, ..ONE }
         .assert(false, "started 1, expired 2, started 2, succeeded 2");
 }
 
 #[test]
-fn a_job_that_is_hidden_at_the_end_is_unknown_unless_it_has_a_deadline() {
+fn a_job_still_invisible_at_the_end_is_unknown_unless_the_check_has_a_deadline() {
     let hidden = Jobs { queue: "preset: Sqs", faults: KILL, ..ONE };
     assert!(matches!(hidden.run().0, Verdict::Unknown(reason) if reason.contains("lengthen")));
     Jobs { check: r#"EndToEnd(within: "5s")"#, ..hidden }.assert(false, "started 1");
 }
 
 #[test]
-fn a_job_behind_a_hidden_one_is_unknown_too() {
+fn a_fifo_job_blocked_by_an_invisible_job_has_an_unknown_verdict() {
     let verdict = Jobs { queue: "preset: SqsFifo", faults: KILL, count: 2, ..ONE }.run().0;
     assert!(matches!(verdict, Verdict::Unknown(_)), "{verdict:?}");
 }
 
 #[test]
-fn a_job_that_is_given_up_late_in_the_run_is_lost() {
+fn a_job_dead_lettered_late_in_the_run_counts_as_lost() {
     Jobs { queue: r#"preset: Celery, delay: "19s""#, handler: FAIL, ..ONE }
         .assert(false, "started 1, failed 1, dead_lettered 1");
 }
 
 #[test]
-fn deduplication_compares_bodies_and_loses_a_job_of_another_name() {
+fn job_deduplication_compares_bodies_and_can_drop_a_job_with_another_name() {
     let send = r#"Set({"n": 1}), Enqueue(queue: "jobs", job: "Run")"#;
     Jobs { queue: "preset: SqsFifo", send, count: 2, ..ONE }
         .assert(true, "started 1, deduplicated 1, succeeded 1");
@@ -147,7 +147,7 @@ fn deduplication_compares_bodies_and_loses_a_job_of_another_name() {
 }
 
 #[test]
-fn a_worker_of_two_queues_reserves_no_more_than_it_can_run() {
+fn a_worker_of_two_queues_reserves_no_more_jobs_than_it_can_run() {
     let text = r#"Scenario(title: "Two queues", protocol: System(
         queues: {"a": (visibility_timeout: "3s"), "b": (visibility_timeout: "3s")},
         services: {
@@ -161,7 +161,7 @@ fn a_worker_of_two_queues_reserves_no_more_than_it_can_run() {
 }
 
 #[test]
-fn a_failed_job_is_retried_or_dropped_and_a_refused_one_is_acknowledged() {
+fn a_failed_job_is_retried_or_dropped_and_a_rejected_job_is_acknowledged() {
     let failing = Jobs { handler: FAIL, ..ONE };
     Jobs { queue: "preset: Celery", ..failing }
         .assert(false, "started 1, failed 1, dead_lettered 1");
@@ -176,7 +176,7 @@ fn a_failed_job_is_retried_or_dropped_and_a_refused_one_is_acknowledged() {
 }
 
 #[test]
-fn a_group_delivers_one_job_at_a_time() {
+fn a_message_group_delivers_one_job_at_a_time() {
     let two = Jobs { count: 2, ..ONE };
     let (overlapping, serial) = (
         "started 1, started 2, succeeded 1, succeeded 2",
@@ -197,7 +197,7 @@ fn only_an_unordered_queue_reorders_a_backlog() {
 }
 
 #[test]
-fn a_deduplicated_job_is_delivered_only_if_its_original_is() {
+fn a_deduplicated_job_counts_as_delivered_only_if_its_original_is_delivered() {
     let queue = r#"deduplication: "1min", deduplicate_by: "group", acknowledge: Before"#;
     let merged = Jobs { queue, count: 2, ..ONE };
     merged.assert(true, "started 1, deduplicated 2, succeeded 1");
@@ -207,7 +207,7 @@ fn a_deduplicated_job_is_delivered_only_if_its_original_is() {
 }
 
 #[test]
-fn a_delayed_job_survives_a_restart_and_is_not_due_before_its_time() {
+fn a_delayed_job_survives_a_restart_and_does_not_start_early() {
     let faults = r#"(id: "restart", when: At("1s"), do: Crash(node: Node("jobs1"), down: "1s"))"#;
     let send = r#"Enqueue(queue: "jobs", job: "Run", after: "6s")"#;
     let delayed = Jobs { send, faults, check: r#"EndToEnd(within: "2s")"#, ..ONE };
@@ -230,7 +230,7 @@ fn an_outbox_repairs_the_dual_write_of_a_row_and_a_job() {
 }
 
 #[test]
-fn a_graceful_deploy_finishes_a_job_and_returns_the_reserved_ones() {
+fn a_graceful_deploy_finishes_the_running_job_and_requeues_reserved_jobs() {
     let worker = r#"workers: 1, deploy: (at: "300ms")"#;
     Jobs { queue: "preset: Celery", worker, count: 2, ..ONE }.assert(
         true,
@@ -239,7 +239,7 @@ fn a_graceful_deploy_finishes_a_job_and_returns_the_reserved_ones() {
 }
 
 #[test]
-fn a_deploy_kills_a_long_job_and_only_sidekiq_returns_it() {
+fn a_deploy_kills_a_long_job_and_only_sidekiq_requeues_it() {
     let killed = "booted Old, started 1, stopping Old, booted New";
     let worker = r#"deploy: (at: "300ms", graceful: false)"#;
     Jobs { queue: "preset: Sidekiq", worker, ..ONE }.assert(false, killed);
@@ -256,7 +256,7 @@ fn a_deploy_after_the_end_of_the_run_gets_a_warning() {
 }
 
 #[test]
-fn a_rollback_restores_the_old_version() {
+fn a_deploy_rollback_restores_the_old_service_version() {
     Jobs { worker: r#"deploy: (at: "2s", rollback_at: "6s")"#, ..ONE }.assert(
         true,
         "booted Old, started 1, succeeded 1, stopping Old, booted New, stopping New, booted Old",
@@ -281,7 +281,7 @@ fn a_rolling_deploy_loses_requests_only_if_routing_lags() {
 }
 
 #[test]
-fn mistakes_with_queues_and_versions_are_reported_at_their_position() {
+fn invalid_queue_and_version_settings_are_reported_at_their_position() {
     let valid = ONE.text();
     for (old, new, message, position) in [
         (ONE.send, r#"Publish("jobs", "Run")"#, "is a queue, not a topic", r#""jobs""#),

@@ -1,4 +1,5 @@
-//! The presets of Kafka and PostgreSQL lose what the products lose, and one setting prevents it.
+//! The Kafka and PostgreSQL presets lose data where the real products do, and one setting prevents
+//! each loss.
 //!
 //! ```text
 //!   preset + a fault ──▶ violated          + the setting ──▶ holds
@@ -36,19 +37,19 @@ fn crash(node: &str, at: &str, how: &str) -> String {
 }
 
 #[test]
-fn librdkafka_commits_the_event_of_a_running_handler() {
+fn librdkafka_auto_commit_loses_the_event_of_a_handler_that_crashes() {
     let repair = ("protocol.services.billing.consumer.preset", "Kafka");
     assert_kafka_needs("Librdkafka", &crash("billing1", "7s", r#""1s""#), repair);
 }
 
 #[test]
-fn a_kafka_consumer_skips_a_failed_event_unless_redelivery_is_written() {
+fn a_kafka_consumer_skips_a_failed_event_unless_redelivery_is_configured() {
     let repair = ("protocol.services.billing.consumer.redelivery", r#""1s""#);
     assert_kafka_needs("Kafka", &crash("mail1", "1s", r#""12s""#), repair);
 }
 
 #[test]
-fn a_power_failure_of_the_only_kafka_broker_loses_events_until_they_are_synced() {
+fn a_power_failure_of_a_single_kafka_broker_loses_unsynced_events() {
     let faults =
         crash("billing1", "500ms", r#""5s""#) + &crash("kafka1", "3s", r#""1s", keeps: 0"#);
     for setting in ["None", r#""1s""#] {
@@ -56,7 +57,8 @@ fn a_power_failure_of_the_only_kafka_broker_loses_events_until_they_are_synced()
     }
 }
 
-/// A primary is cut off from its synchronous standby at 1 s, gets an order, and is lost at 2.5 s.
+/// A primary is partitioned from its synchronous standby at 1 s, receives an order, and fails
+/// permanently at 2.5 s.
 fn failover(components: &str, faults: &str, property: &str) -> String {
     let lost = crash("db1", "2500ms", r#""forever""#);
     format!(

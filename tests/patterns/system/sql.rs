@@ -66,7 +66,7 @@ fn check_then_insert_is_safe_only_at_serializable() {
 }
 
 #[test]
-fn a_job_is_claimed_once_only_with_a_row_lock() {
+fn a_job_is_claimed_exactly_once_only_with_a_row_lock() {
     assert_verdict("claim_job_read_committed_fails");
     assert_verdict("claim_job_skip_locked_read_committed_holds");
 }
@@ -78,7 +78,7 @@ fn a_version_check_prevents_a_lost_update() {
 }
 
 #[test]
-fn a_row_lock_or_repeatable_read_redeems_a_voucher_once() {
+fn a_row_lock_or_repeatable_read_prevents_redeeming_a_voucher_twice() {
     assert_verdict("voucher_read_committed_fails");
     assert_verdict("voucher_for_update_read_committed_holds");
     assert_verdict("voucher_repeatable_read_holds");
@@ -89,7 +89,7 @@ const SHORT: (&str, &str) = ("workload[0][0].until", r#""60ms""#);
 const FEW_SEEDS: u64 = amount(1, 3, 20);
 
 #[test]
-fn keyed_actions_lose_updates_only_at_read_committed() {
+fn key_value_actions_lose_updates_only_at_read_committed() {
     let lost = |overrides: &[(&str, &str)]| {
         violations(&load("keyed_lost_update", overrides), "rules.no_lost_update", FEW_SEEDS)
     };
@@ -100,19 +100,19 @@ fn keyed_actions_lose_updates_only_at_read_committed() {
 }
 
 #[test]
-fn lock_prevents_the_lost_update_of_a_keyed_row() {
+fn the_lock_action_prevents_a_lost_update() {
     let locked = source("keyed_lost_update").replace("Read(", "Lock(");
     hold(&plan("locked", &locked, &[SHORT]), FEW_SEEDS).assert_exercised(1, 0);
 }
 
 #[test]
-fn keyed_actions_deadlock_under_the_preset() {
+fn key_value_actions_can_deadlock_under_the_postgresql_preset() {
     assert_eq!(violations(&load("keyed_deadlock", &[]), "rules.all_succeed", FEW_SEEDS), FEW_SEEDS);
     hold(&load("keyed_deadlock", &[(ISOLATION, "Serial")]), FEW_SEEDS);
 }
 
 #[test]
-fn under_the_preset_a_deletion_carries_only_the_key_and_ends_the_versions() {
+fn a_postgresql_delete_event_carries_only_the_key_and_resets_the_row_version() {
     for property in ["rules.amount_refunded", "rules.versions_grow"] {
         assert_eq!(violations(&load("keyed_deleted_row", &[]), property, 1), 1, "{property}");
     }
@@ -120,7 +120,7 @@ fn under_the_preset_a_deletion_carries_only_the_key_and_ends_the_versions() {
 }
 
 #[test]
-fn serial_isolation_under_the_preset_equals_the_settings_without_it() {
+fn the_postgresql_preset_with_serial_isolation_equals_its_explicit_settings() {
     const WRITTEN_OUT: &str = "replication: Asynchronous, failover: Never, slots: Local";
     let hash = |text: &str| plan("hash", text, &[]).runner().judge(Seed(1)).0;
     for text in [source("keyed_deleted_row"), text("system/stale_cache")] {
@@ -138,12 +138,12 @@ fn assert_ledger_holds(faults: &str) {
 }
 
 #[test]
-fn sql_works_with_once_per_an_outbox_a_saga_and_a_connector() {
+fn sql_handlers_work_with_deduplication_an_outbox_a_saga_and_a_cdc_connector() {
     assert_ledger_holds("[]");
 }
 
 #[test]
-fn without_once_per_a_repeated_request_is_booked_twice() {
+fn a_repeated_request_is_booked_twice_without_deduplication() {
     let overrides = [("protocol.services.bank.handlers[0].once_per", "None")];
     assert!(violations(&load("ledger", &overrides), "rules.booked_once", 3) > 0);
 }
@@ -216,13 +216,13 @@ fn a_statement_runs_once_if_it_or_its_result_is_lost_or_duplicated() {
 }
 
 #[test]
-fn the_ledger_holds_on_a_lossy_and_duplicating_network() {
+fn the_sql_ledger_passes_its_checks_under_message_loss_and_duplication() {
     let network = [("network", r#"(loss: "3%", duplication: "10%")"#)];
     hold(&load("ledger", &network), SEEDS).assert_exercised(10, SEEDS / 2);
 }
 
 #[test]
-fn the_checkout_in_sql_holds_with_every_rule_exercised() {
+fn the_sql_checkout_system_passes_with_every_rule_exercised() {
     let seeds = amount(1, 10, 2_000);
     hold(&scenario("system/checkout_sql", &[]), seeds).assert_exercised(13, seeds / 2);
 }
@@ -238,7 +238,7 @@ fn row_locks_repair_the_booking_system_under_its_own_workload_and_faults() {
 }
 
 #[test]
-fn statements_that_commit_by_themselves_overlap_while_the_log_is_forced() {
+fn autocommit_statements_race_during_the_log_fsync_unless_they_lock_rows() {
     assert_eq!(violations(&load("job_claim", &[]), "rules.claimed_once", SEEDS), SEEDS);
     let locking = source("job_claim").replace("LIMIT 1", "LIMIT 1 FOR UPDATE SKIP LOCKED");
     hold(&plan("job_claim", &locking, &[]), SEEDS);
@@ -252,7 +252,7 @@ fn publisher_violates(actions: &str, property: &str) -> bool {
 }
 
 #[test]
-fn an_event_of_a_transaction_that_rolls_back_is_an_orphan() {
+fn an_event_published_in_a_transaction_that_rolls_back_is_an_orphan() {
     let property = "end_to_end.no_orphans";
     assert!(publisher_violates(
         r#"Transaction([UPDATE, Publish("orders", "E"), Refuse("no")])"#,
@@ -262,7 +262,7 @@ fn an_event_of_a_transaction_that_rolls_back_is_an_orphan() {
 }
 
 #[test]
-fn a_caught_refusal_gives_up_the_event_after_it() {
+fn an_event_skipped_by_a_caught_rejection_does_not_count_as_lost() {
     let actions =
         r#"Try(do: [UPDATE, If(when: "$k = 1", then: [Refuse("no")]), Publish("orders", "E")])"#;
     assert!(!publisher_violates(actions, "end_to_end.events_delivered"));
@@ -279,7 +279,7 @@ fn an_outbox_event_is_a_deletion_only_if_its_transaction_only_deletes() {
 }
 
 #[test]
-fn a_transaction_sets_its_level_before_its_once_per_key() {
+fn set_transaction_isolation_works_as_the_first_statement_despite_deduplication() {
     let level = r#"Sql("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")"#;
     let run = |first: &str, second: &str| {
         let actions = format!(r#"Transaction([{first}, {second}, Outbox("orders", "E")])"#);

@@ -124,7 +124,8 @@ impl Audit<'_> {
         lost.map(|write| format!("not stored: {write:?}"))
     }
 
-    /// Returns the writes and publications for which a stage owes its subscribers an event.
+    /// Returns the writes and publications for which a stage must deliver an event to its
+    /// subscribers.
     fn owed(&self, stage: &Stage) -> Vec<&Event> {
         let published = [self.published(stage), self.named("sent", stage)].concat();
         let mut writes = self.kept_writes(stage);

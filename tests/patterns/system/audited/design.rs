@@ -105,7 +105,7 @@ impl Stage {
         format!("input{}", self.index)
     }
 
-    /// Returns the field that is equal in those of its events that stand in for each other.
+    /// Returns the field that is equal in events that are duplicates of each other.
     pub(super) fn event_identity(&self) -> String {
         match (self.output, self.write) {
             (Some(Output::Outbox | Output::Capture), _) => self.stamp(),
@@ -146,7 +146,7 @@ impl Design {
         for _ in 0..random.between(1, 3) {
             design.stages.push(random.stage(&design.stages, replicas.len()));
         }
-        // A stage consumes the events that nothing else does.
+        // A stage consumes only events that have no other consumer.
         for source in 0..design.stages.len() {
             let Stage { output, view, .. } = design.stages[source];
             let has_subscriber = view.is_some() || design.consumers(source).next().is_some();

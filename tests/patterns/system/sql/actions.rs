@@ -41,7 +41,7 @@ fn assert_events(cases: &[(&str, &str)]) {
 }
 
 #[test]
-fn a_statement_sets_the_columns_of_its_first_row_and_the_count() {
+fn a_sql_statement_binds_its_first_row_and_row_count_to_fields() {
     assert_events(&[
         (r#"Sql("SELECT n FROM t ORDER BY id DESC"), Emit("saw")"#, "saw 30, succeeded"),
         (r#"Sql("SELECT id FROM t"), Let({"n": "$rows"}), Emit("saw")"#, "saw 3, succeeded"),
@@ -55,7 +55,7 @@ fn a_statement_sets_the_columns_of_its_first_row_and_the_count() {
 }
 
 #[test]
-fn a_parameter_is_a_value_and_never_sql() {
+fn a_sql_parameter_is_bound_as_a_value_and_cannot_inject_sql() {
     assert_events(&[(
         r#"Set({"name": "x' OR 'a' = 'a"}), Sql("SELECT count(*) AS n FROM t WHERE 'x' = $name"), Emit("saw")"#,
         "saw 0, succeeded",
@@ -63,7 +63,7 @@ fn a_parameter_is_a_value_and_never_sql() {
 }
 
 #[test]
-fn if_takes_one_branch_and_treats_null_as_false() {
+fn the_if_action_takes_one_branch_and_treats_null_as_false() {
     assert_events(&[
         (r#"If(when: "$k = 1", then: [Emit("yes")], else: [Emit("no")])"#, "yes, succeeded"),
         (r#"If(when: "$k > 1", then: [Emit("yes")], else: [Emit("no")])"#, "no, succeeded"),
@@ -77,7 +77,7 @@ fn if_takes_one_branch_and_treats_null_as_false() {
 }
 
 #[test]
-fn for_each_runs_its_actions_once_per_row_until_a_refusal() {
+fn the_for_each_action_runs_once_per_row_until_a_rejection() {
     assert_events(&[
         (
             r#"ForEach(rows: "SELECT n FROM t ORDER BY n DESC", do: [Emit("saw")])"#,
@@ -96,7 +96,7 @@ fn for_each_runs_its_actions_once_per_row_until_a_refusal() {
 }
 
 #[test]
-fn try_repeats_a_failure_but_not_a_refusal() {
+fn the_try_action_retries_a_failure_but_not_a_rejection() {
     assert_events(&[
         (
             r#"Try(attempts: 3, do: [Emit("tried"), Fail("boom")], on_failure: [Emit("caught")])"#,
@@ -134,7 +134,7 @@ fn an_error_in_a_transaction_aborts_its_later_statements() {
 }
 
 #[test]
-fn refuse_and_fail_roll_back_sql_and_keyed_writes() {
+fn the_refuse_and_fail_actions_roll_back_sql_and_key_value_writes() {
     assert_events(&[
         (
             r#"Transaction([Sql("UPDATE t SET n = 0"), Insert("notes", {}), Refuse("no")])"#,
@@ -154,7 +154,7 @@ fn refuse_and_fail_roll_back_sql_and_keyed_writes() {
 }
 
 #[test]
-fn a_constraint_violation_or_a_data_error_is_a_refusal() {
+fn a_constraint_violation_or_a_data_error_rejects_the_request() {
     assert_events(&[
         (r#"Sql("INSERT INTO t VALUES (1, 1)")"#, "refused already_exists 23505"),
         (r#"Sql("UPDATE t SET n = n - 15")"#, "refused out_of_range 23514"),
@@ -164,7 +164,7 @@ fn a_constraint_violation_or_a_data_error_is_a_refusal() {
 }
 
 #[test]
-fn a_reset_session_is_an_unknown_outcome_only_during_commit() {
+fn a_connection_reset_has_an_unknown_outcome_only_during_commit() {
     const UPDATE: &str =
         r#"Transaction([Sql("UPDATE t SET n = 0 WHERE id = 1"), Sql("SELECT 1")])"#;
     for (step, expected) in [("Sql2", "failed unavailable"), ("Commit", "failed timeout")] {
@@ -196,7 +196,7 @@ const MISTAKES: &[(&str, &str, &str, &str)] = &[
 ];
 
 #[test]
-fn each_mistake_is_one_error_at_its_position() {
+fn each_invalid_sql_action_reports_one_error_at_its_position() {
     for (old, new, position, words) in MISTAKES {
         let text = source("one_request").replace(old, new);
         let Err(error) = load(&Registry::built_in(), "mistake", &EditedText::new(&text)) else {
