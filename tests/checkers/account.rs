@@ -97,7 +97,7 @@ fn chart_titles_agree_with_the_history_and_the_trace() {
 }
 
 #[test]
-fn a_chart_and_a_check_agree_about_a_replica() {
+fn the_lag_chart_and_the_lag_check_report_the_same_maximum() {
     let text = include_str!("../../scenarios/cdc/copy_is_behind.ron");
     let (plan, run) = run_of(text.to_owned(), 1);
     let lag = charts::all(&run, &plan).into_iter().find(|(name, _)| *name == "lag");
@@ -109,7 +109,7 @@ fn a_chart_and_a_check_agree_about_a_replica() {
 }
 
 #[test]
-fn a_queue_without_dequeue_events_is_not_drawn() {
+fn a_queue_without_dequeue_events_gets_no_chart() {
     for (text, queue) in [
         (include_str!("../../scenarios/cdc/copy_is_behind.ron"), "unpublished"),
         (include_str!("../../scenarios/idempotency_key/owner_dies.ron"), "backlog"),
@@ -176,7 +176,7 @@ fn bank_code(run: &Run) -> i32 {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_exported_history_gets_the_verdict_of_its_run_or_a_hint_on_what_to_check() {
+fn judging_an_exported_history_gives_the_verdict_of_its_run_or_a_usage_hint() {
     let mut counts = BTreeMap::new();
     let sets = [("checks", "[Linearizable, Idempotency]"), ("expect", "Holds")];
     let sets = sets.map(|(path, value)| (path.to_owned(), value.to_owned()));
@@ -228,13 +228,13 @@ fn broken(text: &str) -> Vec<&'static str> {
 }
 
 #[test]
-fn a_write_that_is_in_the_log_but_in_no_page_is_missing() {
+fn a_logged_write_missing_from_the_recovered_pages_violates_recovery() {
     let found = broken(include_str!("account/pages_are_gone_and_the_log_is_not.ron"));
     assert_eq!(found, ["recovery.prefix", "recovery.acknowledged", "linearizable"]);
 }
 
 #[test]
-fn a_transient_error_is_not_a_permanent_response() {
+fn storing_a_transient_error_under_an_idempotency_key_is_a_violation() {
     let text = include_str!("account/transient_failure_pinned_to_the_key.ron");
     assert_eq!(broken(text), ["refusals"]);
     let mended = text.replace("ablate: [\"RememberOnlyAnswers\"],", "");
@@ -243,7 +243,7 @@ fn a_transient_error_is_not_a_permanent_response() {
 }
 
 #[test]
-fn the_last_write_wins_and_the_others_are_lost() {
+fn last_write_wins_violates_the_concurrent_writes_check() {
     let text = include_str!("account/five_write_at_once.ron");
     assert_eq!(broken(text), ["concurrent_writes"]);
     let beside = text.replace("n: 3", "n: 3, order: VersionVectors");
@@ -251,7 +251,7 @@ fn the_last_write_wins_and_the_others_are_lost() {
 }
 
 #[test]
-fn a_crash_after_every_decision_does_not_exercise_blocking() {
+fn a_crash_after_all_decisions_leaves_the_blocking_check_unexercised() {
     let (_, run) = run_of(include_str!("account/a_crash_after_all_is_decided.ron").to_owned(), 1);
     assert_eq!(run.counters.nodes.crashes, 2);
     let judgement = &run.judgements[0];
@@ -260,7 +260,7 @@ fn a_crash_after_every_decision_does_not_exercise_blocking() {
 }
 
 #[test]
-fn a_single_copy_is_never_stale_however_fast_it_is() {
+fn reads_of_a_single_copy_are_never_stale_at_any_fsync_latency() {
     let text = include_str!("account/one_copy.ron");
     for force in ["0s", "1ns", "1ms"] {
         let text = text.replace("FORCE", force);

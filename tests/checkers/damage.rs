@@ -1,10 +1,10 @@
-//! Damages the signals of passing runs, and requires the checkers to notice.
+//! Mutation tests: corrupts the signals of passing runs, and requires the checkers to detect it.
 //!
 //! ```text
 //!   shipped scenario ──run──▶ signals ──damage──▶ checker ──▶ violated, and the recheck agrees
 //! ```
 //!
-//! A correct protocol passes a checker that checks nothing; these tests do not.
+//! A checker that checks nothing would accept every correct protocol, but fails these tests.
 
 mod kinds;
 
@@ -142,7 +142,7 @@ fn assert_all_violated(
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_property_is_violated_by_some_damage() {
+fn every_property_detects_some_mutation_of_a_passing_run() {
     // The properties of `Rules` are the user's, and `rules.rs` violates each kind.
     let fixed = checkers::all().into_iter().filter(|entry| entry.name != "Rules");
     let all = fixed.flat_map(|entry| entry.properties);
@@ -155,7 +155,7 @@ fn every_property_is_violated_by_some_damage() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_documented_deadline_is_missed_by_a_delay() {
+fn every_documented_deadline_is_violated_by_an_injected_delay() {
     let has_deadline = |info: &&checkers::PropertyInfo| {
         ["at most `within`", "at the latest `within`"].iter().any(|it| info.demands.contains(it))
     };
@@ -223,7 +223,7 @@ const ALWAYS_DETECTED: &[(&str, &str, Damage, &str, &str)] = &[
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn damage_is_detected_at_every_node_and_effect() {
+fn trace_mutations_are_detected_at_every_node_and_effect() {
     let mut missed = Vec::new();
     for &(scenario, check, damage, label, property) in ALWAYS_DETECTED {
         let path = format!("{}/scenarios/{scenario}.ron", env!("CARGO_MANIFEST_DIR"));

@@ -40,7 +40,7 @@ fn broken(log: &str) -> Vec<(&'static str, String)> {
 }
 
 #[test]
-fn a_log_of_every_pattern_passes_until_one_line_is_changed() {
+fn each_sample_node_log_passes_and_fails_when_one_line_is_changed() {
     // A log, an edit to it, and the properties that are then violated; the first with its message.
     let cases: [(&str, [&str; 2], &[&str], &str); 5] = [
         (
@@ -168,7 +168,7 @@ fn a_misspelt_name_is_reported_with_its_line_and_a_suggestion() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_run_is_checked_again_from_its_exported_node_logs() {
+fn judging_the_exported_node_logs_reproduces_the_verdicts_of_every_run() {
     let mut violated = 0;
     for (path, plan, run) in runs() {
         let log = report::facts::facts(&run, &plan.written_checks());
@@ -178,7 +178,7 @@ fn every_run_is_checked_again_from_its_exported_node_logs() {
         // The tests of rules check these again from the exported events.
         before.retain(|result| !result.property.starts_with("rules."));
         if before.is_empty() && !again.is_empty() {
-            continue; // A log that names no check gets those that suit its facts.
+            continue; // Without named checks, they are inferred from the facts.
         }
         // `Progress` counts signals, and some workloads pad a short request with one more.
         let padding = run.signals.len() - facts::read(&log).expect("a log").signals.len();

@@ -1,4 +1,5 @@
-//! Node logs as real systems write them: cut off, with skewed clocks and restarts, in many forms.
+//! Node logs as real systems write them: truncated, with skewed clocks and restarts, in many
+//! formats.
 //!
 //! ```text
 //!   node_logs/*.jsonl ──splitbrain judge──▶ a verdict, or the reason that the log has none
@@ -86,7 +87,7 @@ fn states(millis: u64, node: &str, fact: &Json) -> String {
 }
 
 #[test]
-fn work_that_is_open_when_a_log_stops_is_not_a_violation() {
+fn work_in_progress_at_the_end_of_a_truncated_log_is_not_a_violation() {
     let cut = judge(CUT, &[]);
     cut.assert(TERMINATION, "not exercised", &["ends too early", "bank voted yes on t7"]);
     assert_eq!(cut.code, 0);
@@ -99,7 +100,7 @@ fn work_that_is_open_when_a_log_stops_is_not_a_violation() {
 }
 
 #[test]
-fn a_log_that_stops_still_shows_missed_limits_and_wrong_outcomes() {
+fn a_truncated_log_still_reports_missed_deadlines_and_wrong_outcomes() {
     let later = CUT.to_owned() + &states(5000, "shop", &json!({"Voted": [8, "No"]}));
     let within = |limit| judge(&later, &["--check", &format!("AtomicCommit(within: \"{limit}\")")]);
     within("1s").assert(TERMINATION, "VIOLATED", &[]);
@@ -124,7 +125,7 @@ fn a_violation_within_the_clock_skew_is_inconclusive() {
 }
 
 #[test]
-fn no_clock_skew_excuses_a_violation_that_needs_no_order() {
+fn clock_skew_does_not_excuse_an_order_independent_violation() {
     // Skew reorders the two disagreements, and so changes which one the checker reports.
     let decided = |millis, node, txn: u32, decision: &str| {
         states(millis, node, &json!({"Decided": [txn, decision]}))
@@ -143,7 +144,7 @@ fn no_clock_skew_excuses_a_violation_that_needs_no_order() {
 }
 
 #[test]
-fn each_client_has_its_own_clock() {
+fn clock_skew_applies_between_clients_but_not_within_one() {
     let stale_read = |reader: &str| {
         let lines = [
             json!({"time": "1ms", "client": "ann", "op": "w", "asks": {"Write": {"key": 1, "value": 5}}}),
@@ -159,7 +160,7 @@ fn each_client_has_its_own_clock() {
 }
 
 #[test]
-fn a_restart_without_replay_decides_no_verdict() {
+fn a_restart_without_replayed_facts_makes_the_verdict_unknown() {
     for (log, property, if_kept, if_lost) in [
         (OUTBOX_RESTART, "publication.no_loss", "holds", "VIOLATED"),
         (VOTER_RESTART, TERMINATION, "VIOLATED", "holds"),
@@ -181,7 +182,7 @@ fn a_restart_without_replay_decides_no_verdict() {
 }
 
 #[test]
-fn the_facts_of_a_pattern_are_written_by_name() {
+fn protocol_specific_facts_are_parsed_by_name() {
     judge(HAPPENED, &["--check", "EventStreams"]).assert("event_streams.unchanged", "holds", &[]);
     let event = |version: u64| {
         let fields = json!({
@@ -200,7 +201,7 @@ fn the_facts_of_a_pattern_are_written_by_name() {
 }
 
 #[test]
-fn an_error_in_a_named_fact_has_a_position_and_a_fix() {
+fn an_invalid_fact_in_a_node_log_is_reported_with_its_position_and_a_fix() {
     for (right, wrong, message) in [
         ("Happened", "Happend", "did you mean `Happened`?"),
         ("version", "verson", "`Happened` has no `verson`, did you mean `version`?"),
@@ -244,7 +245,7 @@ fn csv_rows() -> Vec<String> {
 }
 
 #[test]
-fn every_form_of_a_log_gets_the_same_verdicts() {
+fn a_node_log_gets_the_same_verdicts_in_every_format() {
     let lines: Vec<&str> = SKEW.lines().collect();
     let array: Vec<Json> = lines.iter().map(|line| serde_json::from_str(line).unwrap()).collect();
     let noise =
@@ -303,14 +304,14 @@ fn every_form_of_a_log_gets_the_same_verdicts() {
 }
 
 #[test]
-fn a_damaged_line_is_an_error_unless_it_is_skipped() {
+fn a_malformed_line_is_an_error_unless_skip_invalid_is_set() {
     let log = format!("{CUT}{{\"time\":9000000,\"node\":\"bank\",\"sta");
     assert_eq!(judge(&log, &[]).code, 2);
     judge(&log, &["--skip-invalid"]).assert(VALIDITY, "holds", &["skipped 1 invalid line"]);
 }
 
 #[test]
-fn exports_of_format_1_get_the_verdicts_of_their_release() {
+fn format_1_exports_get_the_same_verdicts_as_in_the_release_that_wrote_them() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/checkers/node_logs/format_1");
     for name in ["event_sourcing", "primary_replica", "saga"] {
         let read = |extension| fs::read_to_string(folder.join(name).with_extension(extension));
@@ -338,7 +339,7 @@ const HEALED: &str = r#""event":"healed""#;
 const VOTED: &str = r#""states":{"Voted":[7,"Yes"]}"#;
 
 #[test]
-fn a_crash_without_a_later_healed_line_neither_hides_nor_invents_a_violation() {
+fn termination_is_unknown_if_a_crash_has_no_later_healed_event() {
     let termination = |healed_at| {
         let mut events = vec![(1, "bank", VOTED), (2, "bank", CRASHED), (3, "bank", BOOTED)];
         events.extend([
@@ -367,7 +368,7 @@ fn files_that_repeat_one_header_are_merged() {
 }
 
 #[test]
-fn times_that_go_far_back_get_a_warning() {
+fn a_large_backward_jump_in_timestamps_gets_a_warning() {
     let with = |time| {
         let decided = r#""states":{"Decided":[7,"Abort"]}"#;
         judge_files(&[&lines(&[(60, "bank", VOTED), (time, "bank", decided)])], &[]).text
@@ -377,7 +378,7 @@ fn times_that_go_far_back_get_a_warning() {
 }
 
 #[test]
-fn times_that_go_far_back_leave_only_violations_that_need_no_order() {
+fn a_large_backward_time_jump_leaves_only_order_independent_violations() {
     let log = |decision: &str| {
         [
             states(1, "shop", &json!({"Voted": [7, "Yes"]})),
@@ -395,7 +396,7 @@ fn times_that_go_far_back_leave_only_violations_that_need_no_order() {
 }
 
 #[test]
-fn a_skipped_line_that_may_be_a_fact_makes_verdicts_unknown() {
+fn a_skipped_line_that_may_be_a_protocol_event_makes_verdicts_unknown() {
     for line in [
         r#"{"time":9000000,"node":"bank","states":{"Decided":[7,"Abo"#,
         r#"{"time":9000000,"node":"bank","states":{"Decided":[7,"Abord"]}}"#,
@@ -428,7 +429,7 @@ fn concurrent_writes_are_not_exercised_unless_a_node_reports_a_value() {
 }
 
 #[test]
-fn progress_is_not_exercised_by_the_lines_of_clients_alone() {
+fn client_events_alone_do_not_exercise_the_progress_check() {
     let clients = r#"{"time":1,"asks":{"Write":{"key":0,"value":1}},"client":0,"operation":1}
 {"time":2,"hears":{"Ok":null},"operation":1}
 "#;
@@ -448,7 +449,7 @@ fn holds(node: &str, key: u32) -> String {
 }
 
 #[test]
-fn a_node_that_may_be_a_replica_and_never_reports_a_key_makes_agreement_unknown() {
+fn replica_agreement_is_unknown_if_a_possible_replica_never_reports_a_key() {
     let check = |header: &str, reports: &[(&str, u32)], verdict, parts: &[&str]| {
         let lines: String = reports.iter().map(|(node, key)| holds(node, *key)).collect();
         let log = format!("{{\"nodes\":[\"a\",\"b\",\"c\"]{header}}}\n{lines}{ENDED}");

@@ -118,14 +118,14 @@ fn judge(rule: &str, events: &[(&str, &str)]) -> CheckResult {
 }
 
 #[test]
-fn always_sees_whole_commits_and_deletions_of_keyed_rows() {
+fn an_always_rule_sees_only_complete_commits_including_deletions() {
     let result = run(&keyed(""), &always(COUNTED));
     assert_eq!(result.verdict, Verdict::Holds);
     assert!(result.exercised > 30, "{result:?}");
 }
 
 #[test]
-fn always_finds_a_state_that_a_later_commit_repairs() {
+fn an_always_rule_detects_a_transient_violation_that_a_later_commit_repairs() {
     let query = "SELECT shop, n FROM totals WHERE n = 3";
     let witness = witness(run(&keyed(""), &always(query)));
     assert!(witness.sentence.ends_with("returned the row (shop 1, n 3)"), "{witness:?}");
@@ -135,7 +135,7 @@ fn always_finds_a_state_that_a_later_commit_repairs() {
 }
 
 #[test]
-fn tables_follow_a_restore() {
+fn query_rules_see_the_restored_tables_after_a_restore() {
     for rule in [always(COUNTED), finally(COUNTED)] {
         assert_eq!(run(&keyed(RESTORE), &rule).verdict, Verdict::Holds, "{rule}");
     }
@@ -147,7 +147,7 @@ fn tables_follow_a_restore() {
 }
 
 #[test]
-fn tables_follow_a_failover_that_loses_commits() {
+fn query_rules_do_not_see_commits_lost_in_a_failover() {
     let faults = r#"faults: [
         (id: "lag", when: At("1s"), do: Crash(node: Node("db2"), down: "600ms")),
         (id: "failover", when: At("1500ms"), do: Crash(node: Node("db1"), down: "2s..3s")),
@@ -163,7 +163,7 @@ fn tables_follow_a_failover_that_loses_commits() {
 }
 
 #[test]
-fn sql_tables_have_their_seed_rows_and_committed_changes() {
+fn query_rules_see_initial_rows_and_committed_changes_of_sql_tables() {
     assert_eq!(run(SCHEMA, &always("SELECT 1 FROM stock WHERE free < -2")).verdict, Verdict::Holds);
     let oversold = witness(run(SCHEMA, &always("SELECT * FROM stock WHERE free < 0")));
     let row = "(item 1, free -1, price 9.50, note NULL)";
@@ -192,7 +192,7 @@ fn a_query_that_fails_is_inconclusive() {
 }
 
 #[test]
-fn an_invalid_query_is_one_error_at_its_position() {
+fn an_invalid_query_reports_one_error_at_its_position() {
     let selector = |when| format!(r#"Never(event: (name: "node.crashed", when: {when:?}))"#);
     for (rule, token, message) in [
         (always("SELECT id FROM itemz"), "itemz", "did you mean `items`"),
@@ -210,7 +210,7 @@ fn an_invalid_query_is_one_error_at_its_position() {
 }
 
 #[test]
-fn finally_reads_the_events_of_a_built_in_protocol() {
+fn a_finally_rule_can_query_the_events_of_a_built_in_protocol() {
     let scenario = include_str!("../../scenarios/rules/a_paid_order_ships_late.ron")
         .replace("shipped_or_refunded", "r");
     let slower_than = |limit| {
@@ -226,7 +226,7 @@ fn finally_reads_the_events_of_a_built_in_protocol() {
 }
 
 #[test]
-fn finally_cites_the_lines_of_a_log_that_produce_the_row() {
+fn a_finally_witness_cites_the_log_lines_that_produce_the_row() {
     let rule = finally(
         "SELECT s.id FROM shipped s JOIN cancelled c ON c.id = s.id \
          WHERE s.at > c.at AND s.at > '2026-03-01'",
@@ -241,7 +241,7 @@ fn finally_cites_the_lines_of_a_log_that_produce_the_row() {
 }
 
 #[test]
-fn a_misspelt_name_in_a_log_does_not_pass() {
+fn a_query_with_a_misspelt_event_or_field_name_does_not_pass_on_a_log() {
     let log = [("refund", r#""amount":5"#)];
     for (rule, note) in [
         (finally("SELECT 1 FROM refund WHERE amont > 9"), "no `refund` event has `amont`"),
@@ -258,7 +258,7 @@ fn a_misspelt_name_in_a_log_does_not_pass() {
 }
 
 #[test]
-fn an_export_that_was_cut_off_or_lacks_a_table_is_inconclusive() {
+fn a_query_on_a_truncated_export_or_a_missing_table_is_inconclusive() {
     let check = |query, ending| {
         let summary = format!(r#""declared_events":"orders.inserted","ending":"{ending}""#);
         judge(&finally(query), &[("orders.inserted", r#""id":1"#), ("run.ended", &summary)])
@@ -270,7 +270,7 @@ fn an_export_that_was_cut_off_or_lacks_a_table_is_inconclusive() {
 }
 
 #[test]
-fn when_compares_the_fields_of_an_event_as_numbers() {
+fn a_when_condition_compares_event_fields_as_numbers() {
     let rule = r#"Never(event: (name: "refund", when: "amount > paid"))"#;
     let legal = ("refund", r#""amount":"9.50","paid":"10.25""#);
     assert_eq!(judge(rule, &[legal]).verdict, Verdict::Holds);
@@ -281,7 +281,7 @@ fn when_compares_the_fields_of_an_event_as_numbers() {
 }
 
 #[test]
-fn when_selects_the_events_of_a_run() {
+fn a_when_condition_filters_the_events_of_a_run() {
     let rule = |when| format!(r#"AtMostOnce(event: (name: "totals.updated", when: "{when}"))"#);
     assert_eq!(run(&keyed(""), &rule("n * 2 = 8")).verdict, Verdict::Holds);
     let witness = witness(run(&keyed(""), &rule("n BETWEEN 4 AND 5")));

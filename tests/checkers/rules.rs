@@ -57,13 +57,13 @@ fn assert_equivalent(protocol: &str, check: &str, property: &str, step: &str, ru
 }
 
 #[test]
-fn a_saga_step_takes_effect_at_most_once() {
+fn an_at_most_once_rule_matches_the_built_in_saga_step_check() {
     let rule = r#"AtMostOnce(event: "step.completed", per: ["order", "step"])"#;
     assert_equivalent("saga_orchestration", "Saga", "saga.at_most_once", "IdempotentStep", rule);
 }
 
 #[test]
-fn only_completed_steps_are_compensated() {
+fn a_precedes_rule_matches_the_built_in_orphan_compensation_check() {
     let rule =
         r#"Precedes(first: "step.completed", then: "step.compensated", per: ["order", "step"])"#;
     let property = "saga.no_orphan_compensation";
@@ -71,7 +71,7 @@ fn only_completed_steps_are_compensated() {
 }
 
 #[test]
-fn all_nodes_reach_the_same_decision() {
+fn an_exclusive_rule_matches_the_built_in_commit_agreement_check() {
     let rule = r#"Exclusive(per: "txn", events: [
         (name: "txn.decided", where: {"decision": Is("commit")}),
         (name: "txn.decided", where: {"decision": Is("abort")})])"#;
@@ -80,26 +80,26 @@ fn all_nodes_reach_the_same_decision() {
 }
 
 #[test]
-fn a_key_is_charged_at_most_once() {
+fn an_at_most_once_rule_matches_the_built_in_double_charge_check() {
     let rule = r#"AtMostOnce(event: "payment.charged", per: "key")"#;
     let property = "idempotency.one_charge";
     assert_equivalent("idempotency_key", "Idempotency", property, "CompareVersion", rule);
 }
 
 #[test]
-fn an_event_takes_effect_at_most_once() {
+fn an_at_most_once_rule_matches_the_built_in_exactly_once_check() {
     let rule = r#"AtMostOnce(event: "event.consumed", per: ["op", "node"])"#;
     assert_equivalent("outbox", "Publication", "publication.exactly_once", "Deduplicate", rule);
 }
 
 #[test]
-fn every_committed_event_takes_effect() {
+fn a_leads_to_rule_matches_the_built_in_event_loss_check() {
     let rule = r#"LeadsTo(after: "order.committed", any_of: "event.consumed", per: "op")"#;
     assert_equivalent("outbox", "Publication", "publication.no_loss", "EventWithOrder", rule);
 }
 
 #[test]
-fn a_late_shipment_is_cited_with_its_order_and_both_times() {
+fn a_missed_deadline_witness_cites_the_order_and_both_timestamps() {
     let scenario = "rules/a_paid_order_ships_late";
     let run = plan(scenario, &[]).runner().run(Seed(1), Recording::Full);
     let Verdict::Violated(witness) = &result(&run.judgements, "rules.shipped_or_refunded").verdict
@@ -126,7 +126,7 @@ fn rules_leave_the_trace_hash_unchanged() {
 }
 
 #[test]
-fn replayed_records_are_not_events() {
+fn rules_ignore_records_replayed_during_recovery() {
     let checks = r#"[Rules({
         "once": AtMostOnce(event: "txn.voted", per: ["txn", "node"]),
         "restarts": AtMostOnce(event: "node.booted", per: "node")})]"#;
@@ -137,7 +137,7 @@ fn replayed_records_are_not_events() {
 }
 
 #[test]
-fn an_event_without_its_key_makes_the_verdict_unknown() {
+fn an_event_without_the_grouping_field_makes_the_rule_unknown() {
     let checks = r#"[Rules({"r": AtMostOnce(event: "response", per: ["op", "result"])})]"#;
     let results =
         plan("two_phase_commit/happy_path", &[("checks", checks)]).runner().judge(Seed(1)).1;
@@ -151,7 +151,7 @@ fn an_event_without_its_key_makes_the_verdict_unknown() {
 }
 
 #[test]
-fn a_misspelt_name_is_one_error_at_its_position() {
+fn a_misspelt_name_in_a_rule_reports_one_error_at_its_position() {
     for (event, token, help) in [
         (r#""saga.endd""#, r#""saga.endd""#, "did you mean `saga.ended`"),
         (r#""txn.decided""#, r#""txn.decided""#, "splitbrain events"),

@@ -144,19 +144,19 @@ fn compare(deeds: &[Deed], length_max: usize, ends: &[Option<SagaOutcome>]) -> [
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_checker_matches_the_definition_on_up_to_six_effects_of_three_steps() {
+fn the_saga_checker_matches_the_definition_on_up_to_six_effects_of_three_steps() {
     compare(&[Do, Undo], 6, &[None, Some(Compensated)]);
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_checker_matches_the_definition_with_barred_steps_and_every_outcome() {
+fn the_saga_checker_matches_the_definition_with_blocked_steps_and_every_outcome() {
     let broken_by = compare(&[Do, Undo, Bar], 4, &ENDS);
     assert!(broken_by.iter().all(|&count| 0 < count), "a clause is never broken: {broken_by:?}");
 }
 
 #[test]
-fn one_small_saga_has_as_many_complete_histories_as_the_closed_form_says() {
+fn the_number_of_histories_of_one_saga_matches_the_closed_form() {
     for steps in 1..6 {
         let histories = complete::of_chain(steps);
         assert_eq!(histories.len(), steps + 1, "all done, or failed at one of the steps");
@@ -166,7 +166,7 @@ fn one_small_saga_has_as_many_complete_histories_as_the_closed_form_says() {
 }
 
 #[test]
-fn two_small_sagas_interleave_as_often_as_the_closed_form_says() {
+fn the_number_of_interleavings_of_two_sagas_matches_the_closed_form() {
     for steps in 1..4 {
         let histories = complete::of_chain(steps);
         let lengths: Vec<u64> = histories.iter().map(|one| one.len() as u64 + 1).collect();

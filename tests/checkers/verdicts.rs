@@ -1,4 +1,4 @@
-//! Scenarios and logs that invite a false pass or a false alarm.
+//! Scenarios and logs that are prone to false negatives or false positives.
 //!
 //! ```text
 //!   several copies · a node that is down for good · deadlines · repeated values · pauses
@@ -48,12 +48,12 @@ fn message<'r>(run: &'r Run, property: &str) -> &'r str {
 }
 
 #[test]
-fn a_healthy_copy_does_not_hide_a_broken_one() {
+fn a_healthy_replica_does_not_hide_a_lagging_or_failed_replica() {
     let late = assert_as_expected(include_str!("verdicts/one_of_two_copies_is_late.ron"), 1);
     assert!(message(&late, "copy_lag").contains("visible at search only after 1."));
     let text = include_str!("verdicts/one_of_two_copies_misses_rows.ron");
     assert!(message(&assert_as_expected(text, 1), "copy.complete").contains("search does not"));
-    // A full copy counts even if it never shows a row.
+    // A full replica is checked even if it never reports a row.
     let never_up = text.replace(r#"At("300ms")"#, r#"At("0s")"#);
     let never_up = never_up.replace(r#"down: "500ms""#, r#"down: "forever""#);
     assert!(
@@ -63,7 +63,7 @@ fn a_healthy_copy_does_not_hide_a_broken_one() {
 }
 
 #[test]
-fn the_lag_chart_shows_the_slowest_copy() {
+fn the_lag_chart_shows_the_slowest_replica() {
     let (plan, run) = run(include_str!("verdicts/one_of_two_copies_is_late.ron"), 1);
     let (_, chart) = charts::all(&run, &plan).into_iter().find(|(name, _)| *name == "lag").unwrap();
     let times = |line: &str| line.split(',').map(|cell| cell.parse().unwrap()).collect();
@@ -72,13 +72,13 @@ fn the_lag_chart_shows_the_slowest_copy() {
 }
 
 #[test]
-fn a_permanently_failed_node_holds_no_data() {
+fn data_stored_only_on_a_permanently_failed_node_counts_as_lost() {
     assert_as_expected(include_str!("verdicts/the_only_copy_is_down_for_good.ron"), 1);
     assert_as_expected(include_str!("verdicts/the_only_holder_of_a_write_is_down_for_good.ron"), 1);
 }
 
 #[test]
-fn a_restore_that_never_happens_loses_data() {
+fn losing_the_disks_of_a_service_and_its_backup_counts_as_data_loss() {
     assert_as_expected(include_str!("verdicts/a_service_and_the_vault_lose_their_disks.ron"), 1);
 }
 
@@ -89,7 +89,7 @@ fn a_run_in_which_no_request_arrives_is_inconclusive() {
 }
 
 #[test]
-fn repeated_values_give_valid_verdicts() {
+fn writing_the_same_value_twice_gives_the_expected_verdicts() {
     assert_as_expected(include_str!("verdicts/one_value_is_written_twice.ron"), 1);
     assert_as_expected(include_str!("verdicts/a_cycle_cites_one_write_twice.ron"), 7_479_009);
 }
@@ -111,7 +111,7 @@ fn witnesses_pass_their_recheck_if_one_event_has_similar_facts() {
 }
 
 #[test]
-fn shipping_witnesses_pass_their_recheck_in_logs_with_terms() {
+fn log_shipping_witnesses_pass_their_recheck_in_logs_with_terms() {
     let text = include_str!("../../scenarios/primary_replica/swarm.ron");
     let wipes = [
         (r#"down: "20ms..400ms""#, r#"down: "20ms..400ms", disk: Wipe"#),
@@ -153,7 +153,7 @@ impl Checker for InvalidWitness {
 }
 
 #[test]
-fn a_failed_recheck_is_a_bug_in_splitbrain_in_run_and_in_sweep() {
+fn a_failed_witness_recheck_exits_as_an_internal_error_in_run_and_sweep() {
     let registry = Registry::built_in().with_check(CheckEntry {
         name: "InvalidWitness",
         properties: &[PropertyInfo { name: "invalid", demands: "", exercised_by: "", source: "" }],
@@ -187,7 +187,7 @@ fn termination(log: &str, check: &str) -> &'static str {
 }
 
 #[test]
-fn a_written_within_is_a_deadline() {
+fn an_explicit_within_setting_is_enforced_as_a_deadline() {
     assert_eq!(termination(LATE_DECISION, r#"AtomicCommit(within: "1s")"#), "violated");
     assert_eq!(termination(LATE_DECISION, r#"AtomicCommit(within: "59997ms")"#), "violated");
     assert_eq!(termination(LATE_DECISION, r#"AtomicCommit(within: "59998ms")"#), "holds");
@@ -217,7 +217,7 @@ fn the_quiet_tail_extends_no_deadline_in_a_fault_free_run() {
 }
 
 #[test]
-fn a_node_that_healing_skips_keeps_its_data() {
+fn a_crashed_node_left_unrepaired_when_faults_end_still_counts_as_holding_data() {
     let text = include_str!("verdicts/the_only_holder_of_a_write_is_not_repaired.ron");
     let mut skipped = 0;
     for seed in 1..=20 {
@@ -233,7 +233,7 @@ fn a_node_that_healing_skips_keeps_its_data() {
 }
 
 #[test]
-fn later_writes_to_a_key_do_not_extend_its_deadline() {
+fn later_writes_to_a_key_do_not_extend_its_replication_deadline() {
     let text = include_str!("verdicts/a_key_is_written_faster_than_it_is_copied.ron");
     let late = assert_as_expected(text, 1);
     assert!(message(&late, "copy.complete").contains("the source committed key 0 = 1 at"));
@@ -268,7 +268,7 @@ fn a_repeated_healed_event_marks_a_crash_as_temporary() {
 }
 
 #[test]
-fn a_read_that_goes_back_is_named_and_not_the_legal_read_before_it() {
+fn a_monotonic_reads_witness_names_the_stale_read_and_not_an_earlier_legal_one() {
     let text = r#"Scenario(
         title: "reads go back",
         protocol: Quorum(preset: "dynamodb", r: Quorum, coordinators: 2),
@@ -285,7 +285,7 @@ fn a_read_that_goes_back_is_named_and_not_the_legal_read_before_it() {
 }
 
 #[test]
-fn the_chart_of_a_violation_does_not_depend_on_the_wording_of_the_run() {
+fn the_chart_of_a_violation_does_not_depend_on_trace_or_witness_text() {
     for (name, expected) in [
         ("locking/a_paused_holder_writes_late", "after its lease ended"),
         ("raft/figure_8", "entry 2 at n0"),

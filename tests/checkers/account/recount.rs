@@ -63,7 +63,7 @@ impl<'r> Told<'r> {
         Self { run, calls: calls(history), facts: facts.collect() }
     }
 
-    /// The expected parts of a chart's title; `None` if the trace does not determine them.
+    /// The expected substrings of a chart's title; `None` if the trace does not determine them.
     pub(crate) fn recount(&self, chart: &str) -> Option<Parts> {
         let all = self.calls.len();
         let (ok, failed) = (self.ended("ok"), self.ended("fail"));
@@ -187,7 +187,7 @@ impl<'r> Told<'r> {
         vec![format!("{stale} of {reads} reads were stale, at most {worst} version"), n(reads)]
     }
 
-    /// How long each promise of a kind blocked its node, in nanoseconds.
+    /// How long each promise of a kind (such as a yes vote) blocked its node, in nanoseconds.
     fn bound(&self, promise: impl Fn(Fact) -> Option<(TxnId, u32)>) -> Vec<u64> {
         let signals = &self.run.signals;
         let mut of_each: BTreeMap<(NodeId, TxnId, u32), Vec<usize>> = BTreeMap::new();

@@ -193,7 +193,7 @@ fn table(enumeration: &Enumeration) -> String {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_small_history_gets_the_verdicts_and_anomalies_of_the_definitions() {
+fn verdicts_and_anomalies_match_the_definitions_on_every_small_history() {
     let mut told = String::new();
     for kind in ObjectKind::ALL {
         let mut enumeration = Enumeration { kind, met: Met::new(), histories: 0 };
@@ -233,7 +233,7 @@ fn legal(kind: ObjectKind, choices: &mut Choices) -> Vec<Transaction> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn legal_histories_with_one_result_changed_agree_with_the_definitions() {
+fn verdicts_match_the_definitions_on_legal_histories_with_one_result_changed() {
     for kind in ObjectKind::ALL {
         let mut choices = Choices(11);
         let mut enumeration = Enumeration { kind, met: Met::new(), histories: 0 };

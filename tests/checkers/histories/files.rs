@@ -33,7 +33,7 @@ fn words(model: Model, events: &[(u32, &str, &str, &str)]) -> Vec<String> {
 }
 
 #[test]
-fn every_function_of_every_model_parses() {
+fn every_operation_of_every_model_parses() {
     let pair = |f, asked, answered| [(0, "invoke", f, asked), (0, "ok", f, answered)];
     let cases = [
         (Model::Register, pair("read", "null", "7"), "read -> 7"),
@@ -84,7 +84,7 @@ fn failed_calls_are_dropped_and_indeterminate_calls_stay_open() {
 }
 
 #[test]
-fn the_meaning_of_a_failed_cas_is_an_option_of_the_parser() {
+fn a_parser_option_sets_the_meaning_of_a_failed_cas() {
     let events = [
         (0, "invoke", "write", "1"),
         (0, "ok", "write", "1"),
@@ -136,7 +136,7 @@ fn all_errors_are_reported_at_once_with_their_lines() {
 }
 
 #[test]
-fn wrong_values_are_refused_by_type() {
+fn values_of_the_wrong_type_are_rejected() {
     for (model, f, asked, answered, part) in [
         (Model::CasRegister, "cas", "1", "null", "[expected, new]"),
         (Model::Register, "write", "1", "2", "`value` is 2, but its invocation in line 1 has 1"),
@@ -165,7 +165,7 @@ fn an_unreadable_line_causes_no_follow_on_errors() {
 }
 
 #[test]
-fn times_are_on_every_line_or_on_none_and_a_nemesis_is_skipped() {
+fn timestamps_must_be_on_all_lines_or_none_and_nemesis_lines_are_skipped() {
     let untimed = r#"{"index":0,"process":0,"type":"invoke","f":"write","value":1}
 {"index":1,"process":"nemesis","type":"info","f":"start","value":"partition"}
 {"index":2,"process":0,"type":"ok","f":"write","value":1}
@@ -176,7 +176,7 @@ fn times_are_on_every_line_or_on_none_and_a_nemesis_is_skipped() {
 }
 
 #[test]
-fn the_index_decides_the_order_of_lines() {
+fn the_index_field_determines_event_order() {
     let text = r#"{"index":5,"time":7,"process":0,"type":"invoke","f":"write","key":"x","value":1}
 {"index":6,"time":7,"process":1,"type":"invoke","f":"write","key":"x","value":2}
 "#;
@@ -193,7 +193,7 @@ fn a_misspelt_field_is_reported_once() {
 }
 
 #[test]
-fn a_store_holds_strings_if_any_whole_value_is_a_string() {
+fn kv_append_values_parse_as_strings_if_any_full_value_is_a_string() {
     let elements = [(0, "invoke", "append", "\"a\""), (0, "ok", "append", "\"a\"")];
     let read_list = [(0, "invoke", "read", "null"), (0, "ok", "read", "[\"a\"]")];
     let told = words(Model::KvAppend, &[elements, read_list].concat());
@@ -203,7 +203,7 @@ fn a_store_holds_strings_if_any_whole_value_is_a_string() {
 }
 
 #[test]
-fn values_are_strings_in_a_store_of_strings_and_lists_elsewhere() {
+fn kv_append_values_must_be_all_strings_or_all_lists() {
     let text = [(0, "invoke", "append", "\"bc\""), (0, "ok", "append", "\"bc\"")];
     let read = |seen| [(1, "invoke", "read", "null"), (1, "ok", "read", seen)];
     let told = words(Model::KvAppend, &[text, read("\"abc\"")].concat());
@@ -222,7 +222,7 @@ fn values_are_strings_in_a_store_of_strings_and_lists_elsewhere() {
 }
 
 #[test]
-fn the_most_negative_numbers_keep_their_digits() {
+fn integers_near_i64_min_parse_exactly() {
     for number in ["-9223372036854775808", "-9223372032559808513", "-9223372032559808512"] {
         let events = [(0, "invoke", "write", number), (0, "ok", "write", number)];
         assert_eq!(words(Model::Register, &events), [format!("write {number}")]);
@@ -264,7 +264,7 @@ fn stale() -> String {
 }
 
 #[test]
-fn a_violation_is_shown_with_its_calls_and_the_legal_results() {
+fn a_linearizability_violation_lists_its_calls_and_the_legal_results() {
     let path = file("stale.jsonl", &stale());
     let svg = path.with_extension("svg");
     let told = judge(&path, &["--model", "register", "--svg", svg.to_str().unwrap()]);
@@ -288,7 +288,7 @@ fn a_violation_is_shown_with_its_calls_and_the_legal_results() {
 }
 
 #[test]
-fn levels_have_verdicts_of_their_own() {
+fn each_consistency_level_gets_a_separate_verdict() {
     let path = file("levels.jsonl", &stale());
     let sessions = judge(&path, &["--model", "register", "--level", "sessions"]);
     assert_eq!(sessions.code, Some(0), "{}", sessions.stdout);
@@ -301,7 +301,7 @@ fn levels_have_verdicts_of_their_own() {
 }
 
 #[test]
-fn a_log_without_times_gives_no_results_about_time() {
+fn a_log_without_timestamps_reports_no_time_based_results() {
     let untimed = "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n\
                    {:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read :value nil}\n";
     let path = file("untimed.edn", untimed);
@@ -314,7 +314,7 @@ fn a_log_without_times_gives_no_results_about_time() {
 }
 
 #[test]
-fn a_set_that_lacks_an_element_is_shown_by_two_calls() {
+fn a_missing_set_element_is_reported_with_a_two_call_witness() {
     let add = |value| {
         format!(
             "{{:process 0 :type :invoke :f :add :value {value}}}\n\
@@ -331,7 +331,7 @@ fn a_set_that_lacks_an_element_is_shown_by_two_calls() {
 }
 
 #[test]
-fn exit_codes_match_those_of_the_other_commands() {
+fn judge_uses_the_same_exit_codes_as_the_other_commands() {
     let held = ["--model", "register"];
     let nothing = file("nothing.jsonl", "");
     assert_eq!(judge(&nothing, &held).code, Some(3), "nothing was exercised");
@@ -359,7 +359,7 @@ fn exit_codes_match_those_of_the_other_commands() {
 }
 
 #[test]
-fn a_search_that_gives_up_exits_with_3() {
+fn judge_exits_with_code_3_when_the_search_limit_is_reached() {
     let values: Vec<String> = (0..12).map(|value| value.to_string()).collect();
     let mut events = vec![(50, "invoke", "write", "[]"), (50, "ok", "write", "[]")];
     for kind in ["invoke", "ok"] {
@@ -375,7 +375,7 @@ fn a_search_that_gives_up_exits_with_3() {
 }
 
 #[test]
-fn other_tools_can_read_what_a_run_exports() {
+fn a_run_exports_histories_and_traces_in_standard_formats() {
     let out = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("histories").join("exports");
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.current_dir(env!("CARGO_MANIFEST_DIR"));

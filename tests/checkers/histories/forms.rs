@@ -63,7 +63,7 @@ fn one_read(written: &str, seen: &str) -> String {
 }
 
 #[test]
-fn numbers_are_exact_and_have_one_meaning() {
+fn numbers_are_compared_exactly_by_value_and_differ_from_strings() {
     for (written, seen, legal) in [
         ("18446744073709551617", "18446744073709551617", true),
         ("18446744073709551617", "18446744073709551618", false),
@@ -75,7 +75,7 @@ fn numbers_are_exact_and_have_one_meaning() {
 }
 
 #[test]
-fn timestamps_decide_the_order_and_calls_that_touch_are_concurrent() {
+fn timestamps_determine_order_and_calls_with_equal_endpoints_are_concurrent() {
     let text = "{:time 20 :process 0 :type :invoke :f :write :value 1}
                 {:time 30 :process 0 :type :ok :f :write :value 1}
                 {:time 31 :process 1 :type :invoke :f :read}
@@ -87,7 +87,7 @@ fn timestamps_decide_the_order_and_calls_that_touch_are_concurrent() {
 }
 
 #[test]
-fn a_set_holds_an_element_once() {
+fn a_set_read_with_a_duplicate_element_is_illegal() {
     let text =
         "{:process 0 :type :invoke :f :add :value 1}\n{:process 0 :type :ok :f :add :value 1}
                 {:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read :value [1 1]}";
@@ -114,7 +114,7 @@ fn strings_are_split_into_appends_where_that_is_unambiguous() {
 }
 
 #[test]
-fn a_lock_with_two_holders_is_proved_by_two_calls_after_a_thousand_rounds() {
+fn a_mutex_violation_after_1000_rounds_has_a_two_call_witness() {
     let mut text = String::new();
     let mut call = |process: u32, f: &str| {
         for kind in ["invoke", "ok"] {
@@ -138,7 +138,7 @@ fn a_lock_with_two_holders_is_proved_by_two_calls_after_a_thousand_rounds() {
 }
 
 #[test]
-fn a_folder_expands_to_its_histories_and_a_bank_without_reads_is_not_exercised() {
+fn judge_accepts_a_folder_and_reports_a_bank_without_reads_as_not_exercised() {
     let run = file("store/run/history.edn", EDN);
     file("store/run/results.edn", "{:valid? true}");
     let store = run.parent().and_then(std::path::Path::parent).expect("a folder").to_owned();
@@ -169,7 +169,7 @@ fn node_logs_are_checked_by_the_same_checks_as_runs() {
 }
 
 #[test]
-fn text_pasted_around_a_history_is_named() {
+fn unrelated_text_pasted_around_a_history_is_reported() {
     let curly = "{“process”:0,“type”:“invoke”,“f”:“read”}";
     for (first, code, told) in [
         ("```edn", 0, "skipped 1 unrelated line; the first is line 1"),

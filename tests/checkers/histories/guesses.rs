@@ -1,7 +1,7 @@
 //! Logs that can be read in two ways: each gets the right verdict, or names the deciding option.
 //!
 //! ```text
-//!   the fields of each call ──▶ records with times ──judge──▶ exit code + a part of the screen
+//!   the fields of each call ──▶ records with times ──judge──▶ exit code + expected output
 //! ```
 
 use super::{
@@ -18,7 +18,7 @@ fn calls(fields: &str, first: u64, step: usize) -> String {
 
 const NOON: u64 = 1_772_362_800;
 
-/// Whole calls that are separated by `;`, the options, the exit code and a part of the screen.
+/// One-line calls separated by `;`, the options, the exit code and a substring of the output.
 #[rustfmt::skip]
 const WHOLE_CALLS: &[(&str, &str, i32, &str)] = &[
     (ABORTED, "", 3, "add --field outcome=state, or --field outcome="),
@@ -58,14 +58,14 @@ const PAIRS: &str = ":client 0 :op :put :value [:x 1]; :client 0 :op :put :value
 const THREADS: &str = ":pid 10 :thread :main :op :txn :ops [[:w :x 1]]; :pid 11 :thread :main :op :txn :ops [[:r :x nil]]";
 
 #[test]
-fn whole_calls_are_not_guessed_at() {
+fn ambiguous_one_line_calls_get_the_right_verdict_or_name_the_option_to_set() {
     for (fields, options, code, part) in WHOLE_CALLS {
         assert_judged(&file("whole_guess.edn", &calls(fields, NOON, 2)), options, *code, part);
     }
 }
 
 #[test]
-fn a_counter_keeps_program_order_at_equal_times() {
+fn the_counter_check_keeps_program_order_at_equal_timestamps() {
     for (fields, code, part) in [
         (":client 0 :op :add :value 1; :client 0 :op :read :result 0", 1, "range of 1 to 1"),
         (":client 0 :op :add :value 1; :client 1 :op :read :result 0", 0, "holds"),
@@ -90,7 +90,7 @@ fn events(functions: [&str; 2], fields: [&str; 4]) -> String {
 }
 
 #[test]
-fn a_result_beats_a_repeated_argument() {
+fn a_result_field_takes_precedence_over_an_argument_repeated_in_the_completion() {
     for (functions, fields, code) in [
         (["generate"; 2], [":value 1", ":value 1 :result 7", ":value 2", ":value 2 :result 7"], 1),
         (["generate"; 2], [":arg :a", ":arg :a :result 1", ":arg :a", ":arg :a :result 2"], 0),
@@ -102,7 +102,7 @@ fn a_result_beats_a_repeated_argument() {
 }
 
 #[test]
-fn extra_fields_of_a_released_form_are_explained() {
+fn judge_reports_how_it_interpreted_extra_time_and_key_fields() {
     let objects = [":object :a", ":object :a", ":object :b", ":object :b"];
     let times = [":time 5", ":time 6", ":time 1", ":time 2"];
     for (extra, options, code, part) in [
@@ -122,7 +122,7 @@ fn extra_fields_of_a_released_form_are_explained() {
 }
 
 #[test]
-fn files_that_share_threads_and_a_wall_clock_period_need_an_option() {
+fn files_with_shared_thread_ids_and_overlapping_times_need_the_files_option() {
     let logs = |name, first| {
         let one = calls(":thread 1 :op :put :value 1; :thread 2 :op :get :result 1", first, 6);
         let two = calls(":thread 1 :op :put :value 2; :thread 2 :op :get :result 2", first + 2, 2);
@@ -136,7 +136,7 @@ fn files_that_share_threads_and_a_wall_clock_period_need_an_option() {
 }
 
 #[test]
-fn odd_rows_of_a_table_get_their_causes() {
+fn unusual_csv_rows_are_parsed_skipped_or_rejected_with_a_reason() {
     for (rows, code, part) in [
         ("a,generate,0e123456,1,2\na,generate,0e654321,3,4", 0, "0 duplicates"),
         ("a,put,1,1,2\n  File \"c.py\", line 3, in run\na,get,1,3,4", 0, "1 unrelated line"),

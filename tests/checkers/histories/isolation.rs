@@ -366,7 +366,7 @@ fn some(kind: ObjectKind, choices: &mut Choices) -> Vec<Transaction> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_level_agrees_with_its_definition() {
+fn every_isolation_level_check_agrees_with_its_definition() {
     for kind in ObjectKind::ALL {
         let (mut choices, mut broken) = (Choices(7), BTreeMap::new());
         for round in 0..20_000 {
@@ -469,7 +469,7 @@ fn simulated(
 }
 
 #[test]
-fn register_histories_of_realistic_length_get_verdicts() {
+fn isolation_checks_reach_a_verdict_on_register_histories_of_realistic_length() {
     let mut skewed = 0;
     for (reads_at_start, seed) in
         [false, true].into_iter().flat_map(|way| (0..4).map(move |n| (way, n)))
@@ -496,7 +496,7 @@ fn register_histories_of_realistic_length_get_verdicts() {
 }
 
 #[test]
-fn a_proof_is_the_shortest_cycle_however_long_the_log() {
+fn a_witness_is_the_shortest_dependency_cycle_even_in_a_long_log() {
     let mut transactions = String::new();
     for value in 1..200 {
         let before: Vec<String> = (1..value).map(|value| value.to_string()).collect();

@@ -177,7 +177,7 @@ fn short_shapes() -> Vec<Shape> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn all_pairs_of_transactions_agree_with_the_definitions() {
+fn level_checks_match_the_definitions_on_all_pairs_of_transactions() {
     for kind in ObjectKind::ALL {
         let cases = enumerate(kind, &short_shapes(), 2, &[End::Committed]);
         let anomalies = compare("pairs", &cases);
@@ -190,7 +190,7 @@ fn all_pairs_of_transactions_agree_with_the_definitions() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "checks tens of thousands of histories")]
-fn all_triples_and_all_outcomes_agree_with_the_definitions() {
+fn level_checks_match_the_definitions_on_all_triples_and_outcomes() {
     let ends = [End::Committed, End::Unknown, End::Aborted];
     let some = shapes(&["wx", "wy", "rx", "wx wy", "rx ry", "rx wx", "rx wy", "ry wx"]);
     for kind in ObjectKind::ALL {
@@ -231,7 +231,7 @@ fn random_case(kind: ObjectKind, choices: &mut Choices) -> Case {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn random_histories_of_up_to_five_transactions_agree_with_the_definitions() {
+fn level_checks_match_the_definitions_on_random_histories_of_up_to_five() {
     for kind in ObjectKind::ALL {
         let mut choices = Choices(41);
         let cases: Vec<Case> = (0..2_000).map(|_| random_case(kind, &mut choices)).collect();
@@ -255,7 +255,7 @@ fn history<S: AsRef<str>>(transactions: &[(usize, S)]) -> String {
 }
 
 #[test]
-fn a_session_that_misses_its_write_is_shown_without_the_transactions_in_between() {
+fn a_read_your_writes_witness_omits_unrelated_transactions() {
     let mut all = vec![(0, "[:w x 1]".to_owned())];
     all.extend((0..600).map(|value| (0, format!("[:w y {value}]"))));
     all.push((0, "[:r x nil]".to_owned()));
@@ -283,7 +283,7 @@ fn an_inferred_version_order_is_shown_with_the_read_that_implies_it() {
 }
 
 #[test]
-fn write_skew_at_repeatable_read_mentions_postgresql() {
+fn a_write_skew_report_at_repeatable_read_includes_a_note_on_postgresql() {
     let mentions = |name: &str, first: &str, level: &str| {
         let path = file(name, &history(&[(0, first), (1, "[:r x nil] [:w y 2]")]));
         let output = judge(&path, &["--level", level]);

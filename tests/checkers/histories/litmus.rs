@@ -62,7 +62,7 @@ fn legal(model: Model, lines: &[&str]) {
     check(model, &ops, true);
 }
 
-/// The message of the proof.
+/// The message of the witness.
 #[track_caller]
 fn illegal(model: Model, lines: &[&str]) -> String {
     let ops = story(lines);
@@ -75,7 +75,7 @@ fn illegal(model: Model, lines: &[&str]) -> String {
 }
 
 #[test]
-fn a_read_sees_the_last_write_or_one_that_overlaps_it() {
+fn a_read_must_return_the_last_write_or_a_concurrent_write() {
     let register = |seen: &str| {
         vec![
             "0: write 1 @0..10".to_owned(),
@@ -119,7 +119,7 @@ fn the_legal_results_are_reported_for_every_kind_of_response() {
 }
 
 #[test]
-fn an_indeterminate_removal_may_have_taken_an_element_that_no_call_saw() {
+fn an_indeterminate_dequeue_or_pop_may_have_removed_an_unobserved_element() {
     let queue = ["0: enqueue 9 @0..", "1: enqueue 1 @1..5", "2: dequeue ? @6..8"];
     legal(Model::Queue, &[&queue[..], &["2: dequeue 1 @9..12"]].concat());
     illegal(Model::Queue, &[&queue[1..], &["2: dequeue 1 @9..12"]].concat());
@@ -129,7 +129,7 @@ fn an_indeterminate_removal_may_have_taken_an_element_that_no_call_saw() {
 }
 
 #[test]
-fn a_set_history_is_illegal_if_that_of_one_element_is() {
+fn a_set_history_is_illegal_if_the_subhistory_of_one_element_is_illegal() {
     let before = ["0: add 1 @0..50", "1: add 2 @1..10", "2: remove 2 @20..30", "3: set 1 @31..60"];
     legal(Model::Set, &[&before[..], &["4: lacks 2 @40..45"]].concat());
     illegal(Model::Set, &[&before[..], &["4: has 2 @40..45"]].concat());
@@ -140,14 +140,14 @@ fn a_set_history_is_illegal_if_that_of_one_element_is() {
 }
 
 #[test]
-fn once_a_new_value_was_read_the_old_one_is_gone() {
+fn reading_an_old_value_after_a_newer_read_completed_is_illegal() {
     let before = ["0: write 1 @0..10", "0: write 2 @20..90", "1: read 2 @30..40"];
     legal(Model::Register, &[&before[..], &["2: read 1 @39..60"]].concat());
     illegal(Model::Register, &[&before[..], &["2: read 1 @41..60"]].concat());
 }
 
 #[test]
-fn events_of_one_instant_overlap_but_not_those_of_one_process() {
+fn events_with_equal_timestamps_are_concurrent_except_within_one_process() {
     legal(Model::Register, &["0: write 1 @0..10", "1: read null @10..20"]);
     let own = story(&["0: write 1 @0..10", "0: read null @10..20"]);
     let ruling = linearizable(&history(&own), &rules(Model::Register)).ruling;
@@ -173,7 +173,7 @@ fn only_one_cas_can_replace_a_version() {
 }
 
 #[test]
-fn lists_grow_in_one_order() {
+fn list_reads_must_agree_on_one_append_order() {
     let appends = ["0: append 1 @0..10", "1: append 2 @5..15"];
     legal(
         Model::KvAppend,
@@ -226,7 +226,7 @@ fn a_lock_has_one_holder_at_a_time() {
 
 /// Published: the register of Herlihy and Wing's figure 1 (a) and (c) as calls on a queue.
 #[test]
-fn the_queues_of_herlihy_and_wing_1990() {
+fn the_queue_histories_of_herlihy_and_wing_1990_get_the_published_verdicts() {
     legal(
         Model::Queue,
         &[
@@ -250,10 +250,10 @@ fn the_queues_of_herlihy_and_wing_1990() {
     );
 }
 
-/// Published: Attiya, Bar-Noy & Dolev 1995 read twice; without the write-back the second reader may
-/// go back, which is Lamport's new/old inversion of 1986.
+/// Attiya, Bar-Noy & Dolev 1995: without the write-back, a second reader may see an older value.
+/// This is Lamport's new/old inversion (1986).
 #[test]
-fn a_reader_that_does_not_write_back_inverts_new_and_old() {
+fn a_new_old_inversion_violates_linearizability() {
     let sentence = illegal(
         Model::Register,
         &["0: write 1 @0..100", "1: read 1 @10..20", "2: read null @30..40"],
@@ -275,7 +275,7 @@ fn guarantees(lines: &[&str], broken: [bool; 4]) {
 }
 
 #[test]
-fn each_session_guarantee_is_violated_alone_where_that_is_possible() {
+fn each_session_guarantee_is_violated_by_its_own_minimal_history() {
     guarantees(&["0: write 1 @0..10", "0: read 1 @11..20"], [false; 4]);
     guarantees(&["0: write 1 @0..10", "0: read null @11..20"], [true, false, false, false]);
     let versions = ["0: write 1 @0..10", "1: write 2 @11..20"];
@@ -321,7 +321,7 @@ fn each_session_guarantee_is_violated_alone_where_that_is_possible() {
 }
 
 #[test]
-fn values_that_are_written_twice_leave_sessions_and_staleness_unknown() {
+fn duplicate_write_values_make_session_and_staleness_verdicts_unknown() {
     let ops = story(&["0: write 1 @0..10", "1: write 1 @11..20", "0: read 1 @21..30"]);
     let all = sessions(&history(&ops), &rules(Model::Register)).into_iter();
     let all =
@@ -332,7 +332,7 @@ fn values_that_are_written_twice_leave_sessions_and_staleness_unknown() {
 }
 
 #[test]
-fn staleness_counts_versions_and_time() {
+fn staleness_is_measured_in_versions_and_in_time() {
     let ops = story(&[
         "0: write 1 @0..10",
         "0: write 2 @20..30",
@@ -357,7 +357,7 @@ fn staleness_counts_versions_and_time() {
 }
 
 #[test]
-fn a_history_in_which_nothing_could_go_wrong_is_not_exercised() {
+fn a_trivial_history_is_reported_as_not_exercised() {
     for lines in [&[][..], &["0: write 1 @0..10"], &["0: read null @0..10"]] {
         let ruling = linearizable(&history(&story(lines)), &rules(Model::Register)).ruling;
         assert_eq!(ruling, HistoryVerdict::NotExercised);

@@ -1,4 +1,4 @@
-//! Long logs: they get verdicts, and their proofs do not grow with them.
+//! Long logs get verdicts, and the size of a witness does not grow with the log.
 //!
 //! ```text
 //!   a simulated database ──▶ more transactions than one search takes ──▶ holds
@@ -15,7 +15,7 @@ use splitbrain::checkers::history::{
     linearizable,
 };
 
-/// More than one search can handle.
+/// More transactions than a single search can handle.
 const TRANSACTIONS: usize = 26_000;
 
 /// A serializable database of registers with ten clients, whose responses are late and sometimes lost.
@@ -112,7 +112,7 @@ fn anomaly(lines: &[String], level: Level) -> Option<(&'static str, usize)> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_long_log_of_blind_writes_is_ordered() {
+fn a_long_log_of_blind_writes_gets_a_serializability_verdict() {
     for (keys, lag) in [(10, 0), (2_000, 0), (10, 20), (200, 20)] {
         println!("{keys} keys, lag {lag}");
         let lines = Database::log(keys, lag);
@@ -123,7 +123,7 @@ fn a_long_log_of_blind_writes_is_ordered() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_write_skew_is_found_in_a_long_log_however_far_apart_its_halves_are() {
+fn write_skew_is_found_in_a_long_log_at_any_distance_between_transactions() {
     for distance in [1, TRANSACTIONS] {
         let mut lines = Database::log(20, 0);
         for (place, steps) in [(0, "[:r a nil] [:w b 1]"), (distance, "[:r b nil] [:w a 1]")] {
@@ -136,7 +136,7 @@ fn a_write_skew_is_found_in_a_long_log_however_far_apart_its_halves_are() {
 }
 
 #[test]
-fn a_stale_read_is_proved_by_two_calls_where_values_repeat_and_a_write_never_ends() {
+fn a_stale_read_has_a_two_call_witness_despite_repeated_values_and_an_open_write() {
     let model = Model::Register;
     let load = Load { model, processes: 5, calls: 2_000, values: 4, unknown: 0 };
     let mut ops = legal_history(&load, &mut Numbers(1));

@@ -170,12 +170,15 @@ proptest! {
     #![proptest_config(crate::property_tests::seeded(3_000))]
 
     #[test]
-    fn the_checker_agrees_with_the_definition((model, ops) in any_history()) {
+    fn the_linearizability_checker_agrees_with_the_definition((model, ops) in any_history()) {
         check(model, &ops, is_linearizable(&ops));
     }
 
     #[test]
-    fn relabelling_changes_nothing((model, ops) in any_history(), shift in 1..9_u64) {
+    fn renaming_processes_and_values_and_scaling_times_preserves_the_verdict(
+        (model, ops) in any_history(),
+        shift in 1..9_u64,
+    ) {
         let verdict = is_judged_legal(model, &history(&ops));
         let changed: Vec<Op> = ops
             .iter()
@@ -202,7 +205,7 @@ proptest! {
     }
 
     #[test]
-    fn a_weakened_legal_history_stays_legal(
+    fn a_legal_history_stays_legal_when_calls_are_widened_or_reads_removed(
         (model, mut ops) in any_history(),
         place in any::<prop::sample::Index>(),
         how in 0..4_u8,
@@ -239,7 +242,7 @@ proptest! {
     }
 
     #[test]
-    fn a_history_of_two_objects_is_legal_if_both_parts_are(
+    fn a_history_of_two_objects_is_legal_if_and_only_if_both_subhistories_are(
         (model, one) in history_without_lists(),
         seed in any::<prop::sample::Index>(),
         script in prop::collection::vec((0..6_u8, 0..3_i64, any::<u16>(), 0..10_u8), 1..9),

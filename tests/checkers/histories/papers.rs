@@ -151,7 +151,7 @@ const REGISTERS: &[Printed] = &[
 ];
 
 #[test]
-fn published_anomalies_have_their_names_and_the_fewest_transactions() {
+fn published_anomalies_are_reported_by_name_with_a_minimal_witness() {
     for (kind, printed) in [(ListAppend, LISTS), (RwRegister, REGISTERS)] {
         for &(name, members, weakest, transactions) in printed {
             for level in Level::ALL {
@@ -173,7 +173,7 @@ fn published_anomalies_have_their_names_and_the_fewest_transactions() {
 
 /// The same papers give correct histories that locking would forbid.
 #[test]
-fn correct_histories_satisfy_every_level() {
+fn correct_histories_satisfy_every_isolation_level() {
     for transactions in [
         "[:w x 50] [:w y 51]\n\n[:r x 50] [:w x 10] [:r y 51] [:w y 90]\n[:r x 10] [:r y 90]",
         "[:w x 50] [:w y 51]\n\n[:r x 50] [:w x 10] [:r y 51] [:w y 90]\n[:r x 50] [:r y 51]",

@@ -1,5 +1,5 @@
-//! Transactions on the command line: a whole log in one picture, and runs checked at the same
-//! levels.
+//! Transactions on the command line: SVG output for a whole log, and isolation checks of simulated
+//! runs.
 //!
 //! ```text
 //!   judge FILE --svg FILE --whole       three transactions, two of them in the anomaly
@@ -17,7 +17,7 @@ const SKEW: &str = "{:process 0 :type :invoke :value [[:append z 1]]}
 {:process 2 :type :ok :value [[:append y 2] [:r x []]]}";
 
 #[test]
-fn a_picture_shows_the_cycle_or_the_whole_log_around_it() {
+fn the_svg_shows_the_dependency_cycle_and_optionally_the_whole_log() {
     let log = file("skew.edn", SKEW);
     let svg = log.with_extension("svg");
     let svg = svg.to_str().expect("a path in UTF-8");
@@ -43,7 +43,7 @@ const STALE: &str = "{:process 0 :type :invoke :f :write :value 1}
 {:process 1 :type :ok :f :read :value 2}";
 
 #[test]
-fn a_picture_of_a_whole_history_begins_with_the_finding_and_is_no_wider_than_a_page() {
+fn the_svg_of_a_whole_history_starts_with_the_violation_and_fits_the_page_width() {
     let long = (3..200).map(|value| {
         let [invoke, ok] = ["invoke", "ok"]
             .map(|kind| format!("{{:process 2 :type :{kind} :f :write :value {value}}}\n"));
@@ -70,7 +70,7 @@ fn a_picture_of_a_whole_history_begins_with_the_finding_and_is_no_wider_than_a_p
 }
 
 #[test]
-fn transactions_of_a_run_are_checked_at_the_same_levels() {
+fn the_isolation_check_applies_the_same_levels_to_simulated_runs() {
     let scenario = |ablated: &str| {
         format!(
             "Scenario(

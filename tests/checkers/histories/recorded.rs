@@ -1,4 +1,4 @@
-//! Logs as people record them: each gets its verdict, or a message that names the cause.
+//! Logs in real-world formats: each gets its verdict, or an error that names the cause.
 //!
 //! ```text
 //!   recorded/*.jsonl · short logs written here ──judge──▶ exit code + a part of the screen
@@ -25,7 +25,7 @@ pub(super) fn folder(name: &str, texts: &[&str]) -> PathBuf {
 }
 
 #[test]
-fn recorded_logs_get_their_verdicts() {
+fn recorded_log_fixtures_get_their_expected_verdicts() {
     let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/checkers/histories/recorded");
     for (name, options, code, part) in [
         ("logged-at-end.jsonl", "", 0, "ordered by timestamp"),
@@ -51,7 +51,7 @@ fn recorded_logs_get_their_verdicts() {
 }
 
 #[test]
-fn a_guess_that_changes_the_verdict_is_named() {
+fn a_format_assumption_that_affects_the_verdict_is_reported() {
     let keyed =
         "client,op,bucket,value,start,end\na,write,x,1,1,2\na,write,y,2,3,4\nb,read,x,1,5,6";
     let stale = keyed.replace("bucket", "node");
@@ -90,7 +90,7 @@ fn a_guess_that_changes_the_verdict_is_named() {
 }
 
 #[test]
-fn a_skew_does_not_excuse_what_one_client_sees_alone() {
+fn clock_skew_does_not_excuse_a_violation_within_one_client() {
     let text = "client,op,value,start_ms,end_ms\na,write,1,1,2\na,read,,3,4\nb,read,1,50,60";
     assert_judged(&file("alone.csv", text), "--clock-skew 10ms", 1, "VIOLATED");
 }
@@ -102,14 +102,14 @@ fn call(process: u32, f: &str, marks: [&str; 2]) -> String {
 }
 
 #[test]
-fn other_text_is_neither_a_header_nor_an_event() {
+fn unrelated_log_lines_are_not_parsed_as_headers_or_events() {
     let other = "started, client, time\n{\"pid\":3,\"method\":\"GET\",\"status\":200}\n";
     let log = file("chatty.log", &(other.to_owned() + &call(0, "read", [""; 2])));
     assert_judged(&log, "", 1, "skipped 2 unrelated lines");
 }
 
 #[test]
-fn a_doubtful_order_is_named() {
+fn conflicting_indexes_and_timestamps_are_reported() {
     let log = |name, read, write| file(name, &(call(0, "read", read) + &call(1, "write", write)));
     let late = log(
         "late.edn",
@@ -129,7 +129,7 @@ fn a_doubtful_order_is_named() {
 }
 
 #[test]
-fn files_whose_relation_is_ambiguous_name_the_option() {
+fn files_with_an_ambiguous_relation_get_a_hint_naming_the_option_to_set() {
     let (early, late) = ([":time \"1s\"", ":time \"2s\""], [":time \"3s\"", ":time \"4s\""]);
     let apart = [":time \"1000s\"", ":time \"1001s\""];
     let pair = |name, first, process, second| {

@@ -45,7 +45,7 @@ fn a_hundred_thousand_calls_on_a_register_with_unique_values_need_no_search() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn histories_full_of_timeouts_are_checked_within_few_configurations() {
+fn histories_with_many_timeouts_are_checked_within_a_small_search_bound() {
     const COUNT: u64 = 103;
     let mut all = Vec::new();
     for seed in 0..COUNT {
@@ -75,7 +75,7 @@ fn histories_full_of_timeouts_are_checked_within_few_configurations() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn hard_histories_are_checked_within_few_configurations() {
+fn highly_concurrent_histories_are_checked_within_the_search_bound() {
     for (model, processes, values, unknown) in [
         (Model::Register, 30, 5, 20),
         (Model::CasRegister, 20, 5, 20),
@@ -153,7 +153,7 @@ fn a_history_that_exceeds_the_search_limit_is_unknown() {
 }
 
 #[test]
-fn unobserved_indeterminate_calls_cost_no_configurations() {
+fn unobserved_indeterminate_calls_do_not_enlarge_the_search() {
     let op = |process, (invoked, ended), what| Op { process, invoked, ended, what };
     let unknown = |what: fn(i64) -> What| {
         (0..20).map(move |number| op(10 + number as u32, (number, None), what(100 + number as i64)))
@@ -179,7 +179,7 @@ fn unobserved_indeterminate_calls_cost_no_configurations() {
 }
 
 #[test]
-fn a_set_that_is_never_read_whole_takes_one_search_per_element() {
+fn a_set_without_full_reads_is_checked_one_element_at_a_time() {
     // Forty elements are added concurrently, and an element that was never added is present.
     let op = |process, (invoked, ended), what| Op { process, invoked, ended: Some(ended), what };
     let mut ops: Vec<Op> = (0..40)

@@ -155,7 +155,7 @@ fn stands(ops: &[Op], proof: &Proof) {
 }
 
 #[test]
-fn registers_with_unique_values_agree_with_the_definition() {
+fn the_register_checker_matches_the_definition_on_all_small_histories() {
     let alphabet = [
         What::Write(1),
         What::Write(2),
@@ -172,7 +172,7 @@ fn registers_with_unique_values_agree_with_the_definition() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn compare_and_set_registers_agree_with_the_definition() {
+fn the_cas_register_checker_matches_the_definition_on_all_small_histories() {
     let alphabet = [
         What::Write(1),
         What::Read(None),
@@ -191,7 +191,7 @@ fn compare_and_set_registers_agree_with_the_definition() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn growing_lists_agree_with_the_definition() {
+fn the_list_append_checker_matches_the_definition_on_all_small_histories() {
     let alphabet = [
         What::Append(1),
         What::Append(2),
@@ -213,7 +213,7 @@ fn growing_lists_agree_with_the_definition() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn sets_agree_with_the_definition() {
+fn the_set_checker_matches_the_definition_on_all_small_histories() {
     let alphabet = [
         What::Add(1),
         What::Remove(1),
@@ -234,7 +234,7 @@ fn sets_agree_with_the_definition() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn queues_agree_with_the_definition() {
+fn the_queue_checker_matches_the_definition_on_all_small_histories() {
     let dequeue = |seen| What::Dequeue(Some(seen));
     let alphabet =
         [What::Enqueue(1), What::Enqueue(2), dequeue(None), dequeue(Some(1)), dequeue(Some(2))];
@@ -246,7 +246,7 @@ fn queues_agree_with_the_definition() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn stacks_agree_with_the_definition() {
+fn the_stack_checker_matches_the_definition_on_all_small_histories() {
     let pop = |seen| What::Pop(Some(seen));
     let alphabet = [What::Push(1), What::Push(2), pop(None), pop(Some(1)), pop(Some(2))];
     for calls in 1..=4 {
@@ -257,7 +257,7 @@ fn stacks_agree_with_the_definition() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn locks_agree_with_the_definition() {
+fn the_mutex_checker_matches_the_definition_on_all_small_histories() {
     for calls in 1..=5 {
         let (count, illegal) = compare(Model::Mutex, &[What::Acquire, What::Release], calls);
         assert!(illegal > 0 && count > illegal);
@@ -385,7 +385,7 @@ fn session_guarantees_of_lists_agree_with_the_definition() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn staleness_agrees_with_the_definition() {
+fn the_staleness_checker_matches_the_definition_on_all_small_histories() {
     let alphabet = [What::Write(0), What::Read(None), What::Read(Some(1)), What::Read(Some(2))];
     let (mut compared, mut stale, mut future) = (0_u64, 0_u64, 0_u64);
     for calls in 1..=4 {

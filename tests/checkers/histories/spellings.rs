@@ -1,4 +1,4 @@
-//! One random history, written in every accepted form, gets one verdict.
+//! A random history gets the same verdict in every accepted format.
 //!
 //! ```text
 //!   calls ──▶ indexed · by line · per client · concatenated · logged on return · CSV · … ──▶ judge
@@ -114,7 +114,7 @@ fn csv(records: &[Json], delimiter: &str) -> String {
     format!("{}\r\n{rows}", names.join(delimiter))
 }
 
-/// A form's name, its files and the options that it needs.
+/// A format's name, its files and the options that it needs.
 type Form = (&'static str, Vec<String>, &'static [&'static str]);
 
 fn other_spellings(event: &mut Json, _: usize) {
@@ -232,7 +232,7 @@ fn level(is_transactional: bool) -> [&'static str; 2] {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn one_history_gets_one_verdict_in_every_form() {
+fn a_history_gets_the_same_verdict_in_every_file_format() {
     let (mut numbers, mut codes) = (Numbers(7), [[0; 4]; 2]);
     for case in 0..24 {
         let is_transactional = case % 2 == 1;

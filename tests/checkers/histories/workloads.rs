@@ -92,7 +92,7 @@ const SCHEDULES: [&[(usize, usize)]; 5] = [
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_counter_agrees_with_the_sums_of_all_subsets_of_its_adds() {
+fn the_counter_checker_matches_a_brute_force_sum_over_subsets_of_adds() {
     let add = |amount: i64, outcome| ("add", json!(amount), outcome, json!(amount));
     let mut operations =
         vec![add(1, "ok"), add(-1, "ok"), add(2, "info"), add(-1, "info"), add(1, "fail")];
@@ -118,7 +118,7 @@ fn a_counter_agrees_with_the_sums_of_all_subsets_of_its_adds() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_bank_agrees_with_the_sums_and_signs_of_its_reads() {
+fn the_bank_checker_matches_a_brute_force_check_of_totals_and_overdrafts() {
     let transfer = json!({"from": "a", "to": "b", "amount": 1});
     let mut operations: Vec<Operation> = ["ok", "fail"]
         .map(|outcome| ("transfer", transfer.clone(), outcome, transfer.clone()))
@@ -150,7 +150,7 @@ fn a_bank_agrees_with_the_sums_and_signs_of_its_reads() {
 }
 
 #[test]
-fn unique_ids_agree_with_a_comparison_of_all_pairs() {
+fn the_unique_id_checker_matches_a_pairwise_comparison() {
     let generate = |outcome, id| ("generate", Json::Null, outcome, id);
     let operations = [
         generate("ok", json!(1)),
@@ -177,7 +177,7 @@ fn edn(calls: &[(&str, &str, &str)]) -> String {
 const TRANSFER: (&str, &str, &str) = ("transfer", "{:from 0 :to 1 :amount 5}", "nil");
 
 #[test]
-fn each_model_is_detected_and_names_its_anomalies() {
+fn judge_detects_the_bank_counter_and_unique_id_models_and_names_their_anomalies() {
     let read = |value| ("read", "nil", value);
     let cases: [(&[_], _); 9] = [
         (&[read("{0 9, 1 0}"), TRANSFER, read("{0 4, 1 0}")], "bank.total: wrong-total"),
@@ -198,7 +198,7 @@ fn each_model_is_detected_and_names_its_anomalies() {
 }
 
 #[test]
-fn options_set_the_initial_state_and_allow_overdrafts() {
+fn judge_options_set_the_initial_state_and_allow_overdrafts() {
     let bank = file("overdraft.edn", &edn(&[TRANSFER, ("read", "nil", "{0 -1, 1 5}")]));
     for (initial, code) in [("4", 0), ("{\"0\":4,\"1\":0}", 0), ("5", 1), ("much", 2)] {
         let output = judge(&bank, &["--allow-negative", "--initial", initial]);
@@ -210,7 +210,7 @@ fn options_set_the_initial_state_and_allow_overdrafts() {
 }
 
 #[test]
-fn malformed_calls_are_refused_with_their_lines() {
+fn malformed_calls_are_rejected_with_their_line_numbers() {
     for (model, call, message) in [
         ("bank", ("read", "nil", "7"), ":2: a read of a bank returns all balances"),
         ("bank", ("read", "nil", "{0 1.5}"), ":2: 1.5 is not a 64-bit integer"),
