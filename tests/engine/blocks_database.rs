@@ -314,7 +314,7 @@ impl Host {
                 self.late += 1;
                 ctx.send(from, Message::Snapshot(self.database.checkpoint()));
             }
-            Err(ChangeStreamError::Ahead { .. }) => {} // The bank has lost what it had shown.
+            Err(ChangeStreamError::Ahead { .. }) => {} // The bank lost a published commit.
         }
     }
 }
@@ -476,7 +476,7 @@ fn broken(world: &World<Host>) -> Option<String> {
 }
 
 #[test]
-fn nothing_is_lost_torn_or_forgotten_without_faults() {
+fn the_database_keeps_commits_atomic_and_durable_without_faults() {
     for config in variants() {
         let mut world = world(config, calm());
         for seed in 0..5 {
@@ -491,7 +491,7 @@ fn nothing_is_lost_torn_or_forgotten_without_faults() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn nothing_is_lost_torn_or_forgotten_through_crashes() {
+fn the_database_keeps_commits_atomic_and_durable_despite_crashes() {
     for config in variants() {
         let mut world = world(config, crashing());
         let (mut crashes, mut commits, mut deadlocks) = (0, 0, 0);
@@ -549,7 +549,7 @@ fn without_deadlock_detection_transfers_wait_forever() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn runs_are_deterministic() {
+fn database_runs_are_deterministic() {
     for config in variants() {
         let (mut first, mut second) = (world(config, crashing()), world(config, crashing()));
         run(&mut second, 1); // What ran before does not matter.

@@ -223,7 +223,7 @@ fn a_paused_lease_holder_writes_after_its_lease_has_expired() {
 }
 
 #[test]
-fn clients_follow_a_failover_themselves() {
+fn clients_find_the_new_leader_after_a_failover() {
     let scenario = |clients: &str| {
         format!(
             r#"Scenario(
@@ -259,7 +259,7 @@ fn clients_follow_a_failover_themselves() {
 }
 
 #[test]
-fn a_client_that_has_given_up_on_a_server_starts_with_another_one() {
+fn a_client_switches_servers_after_a_timeout() {
     for server in ["Same", "Leader", "ReadsAnywhere"] {
         let text = format!(
             r#"Scenario(
@@ -328,7 +328,7 @@ fn a_replica_that_honours_session_tokens_never_serves_a_client_older_data() {
 }
 
 #[test]
-fn an_operation_that_takes_effect_twice_is_reported() {
+fn a_retried_operation_that_takes_effect_twice_violates_linearizability() {
     let scenario = |clients: &str| {
         format!(
             r#"Scenario(
@@ -350,7 +350,7 @@ fn an_operation_that_takes_effect_twice_is_reported() {
 }
 
 #[test]
-fn every_request_of_an_operation_has_its_own_random_draws() {
+fn each_retry_of_an_operation_gets_independent_random_draws() {
     let text = |attempts: u32| {
         format!(
             r#"Scenario(

@@ -72,7 +72,7 @@ fn arrived_or_lost(counts: &MessageCounts) -> u64 {
 }
 
 #[test]
-fn every_message_is_accounted_for_in_every_seed_of_the_swarm() {
+fn message_counters_balance_in_every_seed_under_random_faults() {
     let plan = swarm();
     let mut runner = plan.runner();
     let (mut all, mut under_way) = (MessageCounts::default(), 0);
@@ -95,7 +95,7 @@ fn every_message_is_accounted_for_in_every_seed_of_the_swarm() {
 }
 
 #[test]
-fn messages_to_oneself_are_accounted_for_too() {
+fn message_counters_include_messages_a_node_sends_to_itself() {
     let path = "scenarios/two_phase_commit/gray_lamport.ron";
     let text = std::fs::read_to_string(path).expect("it is there");
     let plan = load(&Registry::built_in(), "local", &EditedText::new(text)).expect("it is sound");
@@ -125,7 +125,7 @@ fn nothing_is_in_flight_once_the_run_is_quiescent() {
 }
 
 #[test]
-fn messages_that_are_buffered_queued_or_being_handled_at_the_end_are_in_flight() {
+fn buffered_queued_and_unfinished_messages_count_as_in_flight_at_the_end() {
     let in_flight = |faults: &str| {
         let plan = probe::plan("asks: 1", faults, "run: (for: \"50ms\"),");
         let mut runner = plan.runner();
@@ -186,7 +186,7 @@ fn assert_sane(run: &Run) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn time_never_goes_back_and_nothing_runs_on_a_node_that_is_down_or_paused() {
+fn time_is_monotonic_and_no_handler_runs_on_a_crashed_or_paused_node() {
     let plan = swarm();
     let mut runner = plan.runner();
     let (mut crashes, mut pauses) = (0, 0);
@@ -199,7 +199,7 @@ fn time_never_goes_back_and_nothing_runs_on_a_node_that_is_down_or_paused() {
     assert!(crashes > 50 && pauses > 10, "{crashes} crashes and {pauses} pauses");
 }
 
-/// Balls at about the pace of the timer that guards them, with pauses in which timers fall due.
+/// Ping-pong at about the period of the retry timer, with pauses during which timers expire.
 fn game() -> Plan {
     let text = r#"Scenario(
         title: "echo",
@@ -232,8 +232,8 @@ fn a_cancelled_timer_never_fires() {
     for seed in 1..=SEEDS {
         let run = runner.run(Seed(seed), Recording::Full);
         assert_sane(&run);
-        // Throwing a ball sets its timer, and the ball that comes back cancels it: only the timer
-        // of a node's latest throw may ever fire.
+        // Sending a ball sets its timer, and the reply cancels it: only the timer of a node's
+        // latest send may fire.
         let mut thrown: BTreeMap<Endpoint, u32> = BTreeMap::new();
         for entry in &run.entries {
             match entry.kind {

@@ -82,7 +82,7 @@ fn effects_and_cuts(run: &Run) -> (BTreeMap<Handler, usize>, BTreeSet<(Handler, 
 }
 
 #[test]
-fn every_crash_point_of_every_handler_of_a_commit_is_reached() {
+fn random_crashes_reach_every_crash_point_of_two_phase_commit() {
     let calm = plan("").runner().run(Seed(1), Recording::Full);
     let required: BTreeSet<(Handler, usize)> = effects_and_cuts(&calm)
         .0

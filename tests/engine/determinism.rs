@@ -73,7 +73,7 @@ fn told(mut judgements: Vec<CheckResult>) -> String {
     format!("{judgements:?}")
 }
 
-/// The hash, the full check results and the final digest of a seed in a new world.
+/// The hash, the full check results and the final digest of a seed in a fresh simulation.
 fn in_a_new_world(plan: &Plan, seed: u64) -> (u128, String, u128) {
     let mut runner = plan.runner();
     let (hash, judgements) = runner.judge(Seed(seed));
@@ -81,7 +81,7 @@ fn in_a_new_world(plan: &Plan, seed: u64) -> (u128, String, u128) {
 }
 
 #[test]
-fn a_seed_gives_the_same_run_in_a_reused_a_new_and_a_recording_world() {
+fn a_seed_gives_the_same_run_in_a_reused_fresh_or_recording_simulator() {
     for (name, plan) in scenarios() {
         let expected = in_a_new_world(&plan, 1);
         let mut runner = plan.runner();
@@ -102,7 +102,7 @@ fn a_seed_gives_the_same_run_in_a_reused_a_new_and_a_recording_world() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn another_seed_gives_another_run() {
+fn different_seeds_give_different_trace_hashes() {
     for (name, plan) in scenarios() {
         let mut hashes: Vec<u128> = (1..=5).map(|seed| in_a_new_world(&plan, seed).0).collect();
         hashes.sort_unstable();
@@ -128,7 +128,7 @@ fn no_state_leaks_between_runs() {
 }
 
 #[test]
-fn hashes_are_those_of_the_golden_file() {
+fn trace_hashes_match_the_golden_file() {
     let mut hashes = String::new();
     for (name, plan) in scenarios() {
         for seed in 1..=2 {
@@ -172,7 +172,7 @@ fn swarm() -> (TypedProtocol<TwoPhaseCommit>, Plan) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_world_cloned_half_way_ends_like_its_original() {
+fn a_simulation_cloned_mid_run_ends_in_the_same_state_as_the_original() {
     let (protocol, plan) = swarm();
     let mut world = protocol.world(plan.setup.clone());
     for seed in 1..=amount(2, 20, 20) {
@@ -193,7 +193,7 @@ fn a_world_cloned_half_way_ends_like_its_original() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn stepping_gives_the_same_run_as_running_to_the_end() {
+fn single_stepping_gives_the_same_trace_hash_as_running_to_the_end() {
     let (protocol, plan) = swarm();
     let mut world = protocol.world(plan.setup.clone());
     for seed in 1..=amount(2, 20, 20) {
@@ -210,7 +210,7 @@ fn stepping_gives_the_same_run_as_running_to_the_end() {
 
 /// In this seed, `EachEffect` draws a crash point just past the effects of a database's election.
 #[test]
-fn reporting_an_election_adds_no_crash_point_to_a_released_run() {
+fn election_events_do_not_change_the_trace_hash_of_a_released_run() {
     let text = std::fs::read_to_string("scenarios/system/checkout.ron").expect("it is shipped");
     let plan = load(&Registry::built_in(), "checkout", &EditedText::new(text)).expect("it loads");
     assert_eq!(plan.runner().judge(Seed(58)).0, 0x2572_54cc_62b4_e1c5_a353_fa4e_c95f_6f81);
@@ -218,7 +218,7 @@ fn reporting_an_election_adds_no_crash_point_to_a_released_run() {
 
 /// In these seeds, chaos draws one of the types of message that the fault-free run never sends.
 #[test]
-fn the_messages_of_unused_components_change_no_released_run_under_chaos() {
+fn unused_message_types_do_not_change_released_trace_hashes_under_chaos() {
     for (name, seed, hash) in [
         ("checkout", 9, 0x2ca6_8929_a298_e9f2_d490_415b_7e7c_1a0d),
         ("checkout_sql", 6, 0x8d4c_dd69_7e2f_36ef_3f0d_8a47_65c7_6e6b),

@@ -1,4 +1,4 @@
-//! Named random draws pass statistical tests, across names as well as within one.
+//! Random draws are keyed by name, and pass statistical tests across keys as well as within one.
 //!
 //! ```text
 //!   a family of names that differ in one part ──▶ a series of words ──▶ KS · chi-square · correlation
@@ -137,7 +137,7 @@ fn every_family(test: impl Fn(&mut Report, &str, &[u64])) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn draws_of_neighbouring_names_are_uniform() {
+fn random_draws_for_adjacent_keys_are_uniform() {
     every_family(|report, family, words| {
         let mut sorted: Vec<f64> = words.iter().map(|&word| unit(word)).collect();
         sorted.sort_by(f64::total_cmp);
@@ -153,7 +153,7 @@ fn draws_of_neighbouring_names_are_uniform() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_byte_of_a_draw_takes_every_value_equally_often() {
+fn every_byte_of_a_random_draw_is_uniform() {
     every_family(|report, family, words| {
         for byte in 0..8 {
             let mut counts = [0; 256];
@@ -167,7 +167,7 @@ fn every_byte_of_a_draw_takes_every_value_equally_often() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_bit_of_a_draw_is_a_fair_coin() {
+fn every_bit_of_a_random_draw_is_unbiased() {
     every_family(|report, family, words| {
         for bit in 0..64 {
             let ones = words.iter().filter(|&&word| word >> bit & 1 == 1).count() as f64;
@@ -179,7 +179,7 @@ fn every_bit_of_a_draw_is_a_fair_coin() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn draws_of_neighbouring_names_are_independent() {
+fn random_draws_for_adjacent_keys_are_independent() {
     every_family(|report, family, words| {
         for lag in 1..=16 {
             let pairs = words.iter().copied().zip(words[lag..].iter().copied());
@@ -198,7 +198,7 @@ fn draws_of_neighbouring_names_are_independent() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn triples_of_neighbouring_names_fill_the_cube() {
+fn triples_of_draws_for_adjacent_keys_are_uniform_in_three_dimensions() {
     every_family(|report, family, words| {
         let mut counts = [0; 512];
         for triple in words.windows(3).step_by(3) {
@@ -211,7 +211,7 @@ fn triples_of_neighbouring_names_fill_the_cube() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn differences_of_neighbouring_names_are_uniform() {
+fn differences_between_draws_for_adjacent_keys_are_uniform() {
     every_family(|report, family, words| {
         for (what, combine) in [
             ("difference", u64::wrapping_sub as fn(u64, u64) -> u64),
@@ -230,7 +230,7 @@ fn differences_of_neighbouring_names_are_uniform() {
 }
 
 #[test]
-fn the_statistics_catch_a_generator_that_only_multiplies() {
+fn the_statistical_tests_reject_a_weak_multiplicative_generator() {
     let words: Vec<u64> =
         (0..LENGTH).map(|i| i.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ 0x5EED).collect();
     let mut counts = [0; 256];
@@ -275,7 +275,7 @@ fn along_topics(sibling: &Sibling) -> Vec<u64> {
 }
 
 #[test]
-fn names_that_differ_in_one_part_are_independent_of_each_other() {
+fn draws_for_keys_that_differ_in_one_component_are_independent() {
     let mut report = Report(Vec::new());
     let all: Vec<_> = siblings().iter().map(|sibling| (sibling.0, along_topics(sibling))).collect();
     for (place, (first, words)) in all.iter().enumerate() {
@@ -349,14 +349,14 @@ fn avalanche(place: usize, bits: std::ops::Range<u32>, report: &mut Report) {
 }
 
 #[test]
-fn flipping_one_bit_of_a_name_flips_half_of_the_output_bits() {
+fn flipping_one_key_bit_flips_half_of_the_output_bits() {
     let mut report = Report(Vec::new());
     (0..4).for_each(|place| avalanche(place, 0..64, &mut report));
     report.assert_empty();
 }
 
 #[test]
-fn a_grid_of_names_has_no_more_collisions_than_chance_allows() {
+fn draws_for_a_grid_of_keys_collide_no_more_often_than_chance() {
     let draws = draws();
     let mut words = Vec::new();
     for from in 0..16 {
@@ -381,7 +381,7 @@ fn a_grid_of_names_has_no_more_collisions_than_chance_allows() {
 }
 
 #[test]
-fn a_choice_is_uniform_for_every_bound() {
+fn bounded_random_integers_are_uniform_for_every_bound() {
     let key = message(&draws(), "c", "p2", "Prepare", 3);
     let mut report = Report(Vec::new());
     for bound in 2..=16_u64 {
@@ -393,7 +393,7 @@ fn a_choice_is_uniform_for_every_bound() {
 }
 
 #[test]
-fn golden_draws_never_change() {
+fn random_draws_match_their_golden_values() {
     let words: Vec<String> =
         [(1, "Prepare", 1, 0), (1, "Prepare", 2, 3), (2, "Yes", 1, 0), (u64::MAX, "Yes", 0, 7)]
             .into_iter()

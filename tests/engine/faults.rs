@@ -65,7 +65,7 @@ fn assert_share(count: u64, n: u64, p: f64) {
 }
 
 #[test]
-fn the_fault_free_probe_gives_the_baseline_of_the_other_tests() {
+fn the_probe_protocol_produces_the_baseline_trace_without_faults() {
     let run = run(FORCE, "");
     let expected = [
         "0 p1 boot",
@@ -134,7 +134,7 @@ fn a_crash_before_a_send_loses_that_message_and_after_it_does_not() {
 }
 
 #[test]
-fn a_crash_before_or_after_a_delivery_a_timer_or_a_boot_occurs_there() {
+fn a_crash_can_be_triggered_before_or_after_a_delivery_timer_or_boot() {
     let crash = |event: &str, node: &str, nth: u32| {
         let faults = format!(
             r#"(id: "x", when: {event}, node: "{node}", nth: {nth}), do: Crash(node: Actor, down: "5ms"))"#
@@ -189,7 +189,7 @@ fn a_random_crash_occurs_at_once_or_after_any_effect_of_the_next_handler() {
 }
 
 #[test]
-fn a_crash_at_a_boundary_never_interrupts_a_handler() {
+fn a_crash_in_boundary_mode_never_interrupts_a_handler() {
     let fates = fates_of_a_drawn_crash(", cut: Boundary");
     assert_eq!(fates.len(), 1);
     assert!(fates.keys().all(|lines| lines[..2] == ["15 p1 crash", "19 p1 boot"]), "{fates:#?}");
@@ -209,7 +209,7 @@ fn a_crashed_node_loses_arriving_and_queued_messages() {
 }
 
 #[test]
-fn a_wipe_leaves_an_empty_log_and_a_crash_keeps_it() {
+fn a_disk_wipe_empties_the_log_and_a_plain_crash_preserves_it() {
     for (disk, back) in [("Keep", true), ("Wipe", false)] {
         let faults = format!(
             r#"(id: "x", when: At("15ms"), do: Crash(node: Node("p1"), down: "2ms", cut: Boundary, disk: {disk}))"#
@@ -228,7 +228,7 @@ fn a_wipe_leaves_an_empty_log_and_a_crash_keeps_it() {
 // Pauses, slow nodes, disks.
 
 #[test]
-fn events_wait_for_a_paused_node_and_come_in_order() {
+fn a_paused_node_handles_queued_events_in_order_after_resuming() {
     let faults = r#"(id: "x", when: At("10500us"), do: Pause(node: Node("p1"), for: "15ms"))"#;
     let run = run("", faults);
     let expected = [
@@ -267,7 +267,7 @@ fn a_paused_node_does_nothing_even_when_its_fsync_completes() {
 }
 
 #[test]
-fn what_reached_the_disk_during_a_pause_survives_a_crash() {
+fn data_synced_during_a_pause_survives_a_crash() {
     let faults = r#"
         (id: "x", when: At("11500us"), do: Pause(node: Node("p1"), for: "10ms")),
         (id: "y", when: At("15ms"), do: Crash(node: Node("p1"), down: "2ms", cut: Boundary))"#;
@@ -312,7 +312,7 @@ fn slowing_a_node_never_makes_it_faster() {
 }
 
 #[test]
-fn a_slow_handler_that_ends_during_a_pause_waits_for_its_end() {
+fn a_slow_handler_that_finishes_during_a_pause_is_deferred_until_resume() {
     let faults = r#"
         (id: "x", when: At("5ms"), do: Slow(node: Node("p1"), service: "2ms", for: "10ms")),
         (id: "y", when: At("12ms"), do: Pause(node: Node("p1"), for: "6ms"))"#;
@@ -399,13 +399,13 @@ fn a_one_way_partition_leaves_the_reverse_direction_open() {
 }
 
 #[test]
-fn a_bridge_that_is_in_no_group_reaches_both_sides() {
+fn a_node_in_no_partition_group_reaches_both_sides() {
     let run = cut(r#"Nodes(["p1"]), Nodes(["p2"])"#, "");
     assert_eq!(stopped(&run), ["22 p1>p2", "22 p2>p1"]);
 }
 
 #[test]
-fn a_buffering_partition_delivers_when_it_ends() {
+fn a_buffering_partition_delivers_its_messages_when_it_heals() {
     let run = cut(r#"Nodes(["p1"]), Rest"#, ", held: Hold");
     assert_eq!(stopped(&run), Vec::<String>::new());
     let lines = between(&run, "p1", 20.0, 26.0);
@@ -461,7 +461,7 @@ fn a_slow_link_multiplies_latency_by_its_factor() {
 }
 
 #[test]
-fn a_jump_moves_the_wall_clock_and_no_timer() {
+fn a_clock_jump_changes_the_wall_clock_but_not_timers() {
     for (by, shown) in [("+500ms", 521), ("-9ms", 12), ("-1s", 21)] {
         let faults =
             format!(r#"(id: "x", when: At("15ms"), do: JumpClock(node: Node("p1"), by: "{by}"))"#);
@@ -495,7 +495,7 @@ fn asks_at_p1(run: &Run) -> Vec<f64> {
 }
 
 #[test]
-fn a_single_message_is_lost_delayed_or_duplicated() {
+fn a_fault_rule_can_drop_delay_or_duplicate_a_single_message() {
     let at = r#"Before(event: Send("Ask"), node: "a", peer: "p1", nth: 2)"#;
     let faulty = |what: &str| run("", &format!(r#"(id: "x", when: {at}, do: {what})"#));
     let lost = faulty("Lose");
@@ -507,7 +507,7 @@ fn a_single_message_is_lost_delayed_or_duplicated() {
 }
 
 #[test]
-fn every_message_of_a_pattern_is_lost_delayed_or_duplicated() {
+fn a_fault_rule_can_drop_delay_or_duplicate_every_matching_message() {
     let at = r#"EachMessage(chance: "100%", label: "Ask", to: "p1")"#;
     let faulty = |what: &str| run("", &format!(r#"(id: "x", when: {at}, do: {what})"#));
     let lost = faulty("Lose");
@@ -519,7 +519,7 @@ fn every_message_of_a_pattern_is_lost_delayed_or_duplicated() {
 }
 
 #[test]
-fn a_message_can_be_lost_just_before_its_delivery_and_is_accounted_for() {
+fn a_message_dropped_just_before_delivery_is_counted_as_dropped() {
     let faults = r#"(id: "x", when: Before(event: Deliver("Ask"), node: "p1", nth: 2), do: Lose)"#;
     let run = run("", faults);
     assert_eq!(asks_at_p1(&run), [11.0, 31.0]);
@@ -545,7 +545,7 @@ fn an_action_that_cannot_apply_to_the_triggering_message_is_rejected_at_load() {
 }
 
 #[test]
-fn each_message_is_hit_with_the_configured_probability() {
+fn the_each_message_trigger_fires_with_the_configured_probability() {
     let faults = r#"(id: "x", when: EachMessage(chance: "30%", label: "Ask"), do: Lose)"#;
     let settings = r#"asks: 5000, every: "10us""#;
     let run = plan(settings, faults, "").runner().run(Seed(1), Recording::HashOnly);
@@ -557,7 +557,7 @@ fn each_message_is_hit_with_the_configured_probability() {
 // Triggers.
 
 #[test]
-fn times_injects_a_number_of_faults_within_its_range_and_its_window() {
+fn the_times_trigger_injects_faults_within_its_count_range_and_window() {
     let faults = r#"(id: "x", when: Times(count: (1, 4), within: ("20ms", "30ms")), do: Pause(node: Node("p2"), for: "1ns"))"#;
     let runs = runs("asks: 0", faults, "", 2_000);
     let mut numbers = BTreeMap::new();
@@ -579,7 +579,7 @@ fn times_injects_a_number_of_faults_within_its_range_and_its_window() {
 }
 
 #[test]
-fn poisson_injects_faults_at_its_mean_interval_within_its_window() {
+fn the_poisson_trigger_injects_faults_at_its_mean_interval_within_its_window() {
     let faults = r#"(id: "x", when: Poisson(mean: "100us", within: ("20ms", "90ms")), do: JumpClock(node: Node("p2"), by: "+1ns"))"#;
     let runs = runs("asks: 0", faults, "", 100);
     let strikes: Vec<u64> = runs.iter().map(|run| counts(run, 0).fired).collect();
@@ -594,7 +594,7 @@ fn poisson_injects_faults_at_its_mean_interval_within_its_window() {
 }
 
 #[test]
-fn each_force_triggers_at_the_fsyncs_of_the_named_nodes() {
+fn the_each_force_trigger_fires_at_the_fsyncs_of_the_named_nodes() {
     let faults = r#"(id: "x", when: EachForce(chance: "25%", nodes: Nodes(["p1"])), do: StallDisk(node: Actor, for: "5us"))"#;
     let settings = r#"force: true, asks: 2000, every: "10us""#;
     let fields = r#"disk: (force: Fixed("1us")), run: (for: "1s"),"#;
@@ -610,7 +610,7 @@ fn each_force_triggers_at_the_fsyncs_of_the_named_nodes() {
 }
 
 #[test]
-fn each_effect_crashes_before_every_effect_with_the_same_probability() {
+fn the_each_effect_trigger_crashes_before_every_effect_with_equal_probability() {
     let faults = r#"(id: "x", when: EachEffect(chance: "20%", nodes: Nodes(["p1"])), do: Crash(node: Actor, down: "1us"))"#;
     let settings = r#"gossip: true, asks: 4000, every: "10us""#;
     let fields = r#"network: (latency: Fixed("1us")), run: (for: "1s"),"#;
@@ -655,7 +655,7 @@ fn triggers_count_from_one_and_count_only_matching_events() {
 }
 
 #[test]
-fn a_trigger_can_hit_another_node_than_its_actor() {
+fn a_fault_can_target_a_node_other_than_the_one_that_triggered_it() {
     let faults = r#"(id: "x", when: After(event: Deliver("Ask"), node: "p1", nth: 2), do: Crash(node: Node("p2"), down: "3ms"))"#;
     let run = run("", faults);
     let expected = ["20 a>p2 Ask(2)", "21 p2 crash", "21 a>p2 Dead Ask(2)", "24 p2 boot"];
@@ -665,7 +665,7 @@ fn a_trigger_can_hit_another_node_than_its_actor() {
 // Budget, swarm, healing.
 
 #[test]
-fn the_budget_refuses_random_faults_beyond_it_and_counts_them() {
+fn the_fault_budget_skips_and_counts_random_faults_that_exceed_it() {
     let faults = r#"
         (id: "x", when: Times(count: (1, 1), within: ("15ms", "15ms")), do: Crash(node: Node("p1"), down: "10ms", cut: Boundary)),
         (id: "y", when: Times(count: (1, 1), within: ("20ms", "20ms")), do: Crash(node: Node("p2"), down: "10ms", cut: Boundary)),
@@ -685,7 +685,7 @@ fn the_budget_refuses_random_faults_beyond_it_and_counts_them() {
 }
 
 #[test]
-fn the_budget_refuses_to_wipe_more_disks_than_it_allows() {
+fn the_fault_budget_limits_the_number_of_wiped_disks() {
     let wipe = |id: &str, at: &str, node: &str| {
         format!(
             r#"(id: "{id}", when: Times(count: (1, 1), within: ("{at}", "{at}")), do: Crash(node: Node("{node}"), down: "1ms", disk: Wipe, cut: Boundary)),"#
@@ -702,7 +702,7 @@ fn the_budget_refuses_to_wipe_more_disks_than_it_allows() {
 }
 
 #[test]
-fn scheduled_and_triggered_faults_are_charged_and_never_refused() {
+fn scheduled_and_triggered_faults_use_the_budget_but_are_never_skipped() {
     let faults = r#"
         (id: "x", when: At("15ms"), do: Crash(node: Node("p1"), down: "20ms", cut: Boundary)),
         (id: "y", when: After(event: Deliver("Ask"), node: "p2", nth: 2), do: Crash(node: Actor, down: "20ms")),
@@ -714,7 +714,7 @@ fn scheduled_and_triggered_faults_are_charged_and_never_refused() {
 }
 
 #[test]
-fn a_tenth_of_swarm_seeds_have_no_or_all_fault_classes_and_the_rest_toss_coins() {
+fn swarm_testing_enables_subsets_of_fault_classes_with_the_expected_frequencies() {
     const SEEDS: u64 = 1_000;
     let rule = |id: &str, what: &str| {
         format!(
@@ -755,7 +755,7 @@ fn a_tenth_of_swarm_seeds_have_no_or_all_fault_classes_and_the_rest_toss_coins()
     }
 }
 
-/// Permanent faults of every kind, and more that are scheduled after the healing at 60 ms.
+/// Permanent faults of every kind, and more that are scheduled after faults end at 60 ms.
 const LASTING: &str = r#"
     (id: "down", when: At("25ms"), do: Crash(node: Node("p1"), down: "1h", cut: Boundary)),
     (id: "stall", when: At("5ms"), do: StallDisk(node: Node("p2"), for: "forever")),
@@ -768,7 +768,7 @@ const LASTING: &str = r#"
     (id: "nth", when: Before(event: Send("Ask"), nth: 13), do: Lose)"#;
 
 #[test]
-fn no_fault_is_injected_after_the_healing_and_a_core_works_again() {
+fn no_fault_is_injected_in_the_quiet_tail_and_the_repaired_nodes_respond() {
     let fields = r#"budget: Unlimited, run: (for: "120ms", quiet_tail: "60ms"),"#;
     let settings = "force: true, asks: 1000";
     let mut cores = BTreeSet::new();
@@ -808,7 +808,7 @@ fn no_fault_is_injected_after_the_healing_and_a_core_works_again() {
     assert_eq!(cores.len(), 3, "either peer, or everyone: {cores:?}");
 }
 
-// Independence: a random decision depends only on its name.
+// Independence: a random decision depends only on its key.
 
 /// The latency of each message, by sender, receiver and content.
 fn latencies(run: &Run) -> BTreeMap<(String, String, String), u64> {
@@ -852,7 +852,7 @@ fn assert_unmoved(settings: [&str; 2], faults: [&str; 2], least: usize, but: &st
 }
 
 #[test]
-fn a_rule_does_not_affect_messages_that_it_does_not_hit() {
+fn a_fault_rule_does_not_affect_messages_that_it_does_not_match() {
     let plain = ["asks: 8", "asks: 8"];
     let lose = r#"(id: "x", when: EachMessage(chance: "20%"), do: Lose)"#;
     assert_unmoved(plain, ["", lose], 10, "");
@@ -882,7 +882,7 @@ fn a_heartbeat_does_not_change_the_faults_of_other_messages() {
 }
 
 #[test]
-fn deleting_a_rule_does_not_affect_another_rule() {
+fn deleting_a_fault_rule_does_not_affect_another_rule() {
     let a = r#"(id: "a", when: Times(count: (0, 3), within: ("0s", "90ms")), do: Pause(node: Any, for: "1us..3ms")),"#;
     let b = r#"(id: "b", when: Times(count: (0, 5), within: ("0s", "90ms")), do: JumpClock(node: Any, by: "+1ms")),"#;
     let c = r#"(id: "c", when: Poisson(mean: "20ms", within: ("0s", "90ms")), do: JumpClock(node: AnyOf("peer"), by: "-1ms")),"#;
@@ -902,7 +902,7 @@ fn deleting_a_rule_does_not_affect_another_rule() {
 }
 
 #[test]
-fn a_partition_lets_nothing_across_until_it_ends() {
+fn a_randomly_timed_partition_blocks_all_messages_until_it_heals() {
     let faults = r#"(id: "x", when: Times(count: (1, 2), within: ("10ms", "60ms")), do: Cut(groups: [Nodes(["p1"]), Rest], for: "5ms..20ms"))"#;
     let crosses =
         |run: &Run, e: &TraceEntry| (name(run, e.who) == "p1") != (name(run, e.peer) == "p1");
@@ -928,7 +928,7 @@ fn a_partition_lets_nothing_across_until_it_ends() {
 // Links.
 
 #[test]
-fn a_label_has_its_own_latency_on_every_link_and_a_distance_is_added() {
+fn per_message_type_latency_applies_on_every_link_plus_the_link_distance() {
     let network = r#"network: (
         latency: Fixed("1ms"),
         links: [

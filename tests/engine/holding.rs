@@ -56,7 +56,7 @@ fn a_pause_before_a_delivery_defers_the_message() {
 }
 
 #[test]
-fn a_pause_before_a_send_defers_the_message_and_what_follows() {
+fn a_pause_before_a_send_defers_the_message_and_all_later_effects() {
     let settings = "gossip: true";
     let lines = paused(settings, r#"Before(event: Send("Answer"), node: "p1", nth: 2)"#);
     let own: Vec<&str> =
@@ -74,7 +74,7 @@ fn a_pause_before_a_send_defers_the_message_and_what_follows() {
 }
 
 #[test]
-fn a_pause_after_a_send_defers_what_follows() {
+fn a_pause_after_a_send_defers_only_the_later_effects() {
     let lines = paused("gossip: true", r#"After(event: Send("Answer"), node: "p1", nth: 2)"#);
     let place = |wanted: &str| lines.iter().position(|line| line == wanted);
     assert!(place("21 p1>a Answer(2, 21)") < place("21 p1 pause"), "{lines:#?}");
@@ -134,7 +134,7 @@ fn a_slowdown_triggered_by_a_delivery_applies_to_that_delivery() {
 }
 
 #[test]
-fn at_equal_times_a_fault_comes_first() {
+fn a_fault_is_applied_before_a_delivery_at_the_same_time() {
     let struck = |what: &str| {
         story_of(&run("", &format!(r#"(id: "x", when: At("21ms"), do: {what})"#), ""), "p1")
     };
@@ -223,7 +223,7 @@ fn the_effect_of_a_failed_fsync_depends_on_the_file_system() {
 // Permanent failures.
 
 #[test]
-fn a_permanently_failed_node_is_not_healed() {
+fn a_permanently_failed_node_is_not_restarted_in_the_quiet_tail() {
     let faults = r#"
         (id: "gone", when: At("5ms"), do: Crash(node: Node("p1"), down: "forever")),
         (id: "back", when: At("5ms"), do: Crash(node: Node("p2"), down: "1h"))"#;

@@ -42,7 +42,7 @@ fn warned(protocol: &str, fields: &str) -> Vec<String> {
 }
 
 #[test]
-fn only_a_setting_without_effect_gets_a_warning() {
+fn a_setting_gets_a_warning_only_if_it_has_no_effect() {
     for (idle, token, at_work) in [
         (
             "IdempotencyKey(provider_keys: Ignored)",
@@ -85,7 +85,7 @@ fn only_a_setting_without_effect_gets_a_warning() {
 }
 
 #[test]
-fn clients_that_never_send_a_second_request_get_a_warning() {
+fn client_retry_settings_that_never_cause_a_retry_get_a_warning() {
     let two = [r#""5ms""#, "7"];
     for (fields, tokens) in [
         (r#"clients: (attempts_max: 7, timeout: "5ms"),"#, &two[..]),

@@ -102,7 +102,7 @@ fn effects(run: &Run, rule: usize) -> u64 {
 const CRASH: &str = r#"(id: "crash", when: At("100ms"), do: Crash(node: Node("s"), down: "10ms", cut: Boundary, sectors: [], names: 0)),"#;
 
 #[test]
-fn effects_after_a_sync_wait_for_it() {
+fn effects_after_an_fsync_wait_for_its_completion() {
     let run = run("", &write(10, 0, 7), "");
     let expected =
         ["0 boot", "0 writes", "0 sync", "1 synced", "11 writes", "11 sync", "12 synced"];
@@ -132,7 +132,7 @@ fn a_crash_can_occur_between_any_two_effects() {
 }
 
 #[test]
-fn grouped_syncs_that_wait_share_the_next_one() {
+fn concurrent_fsyncs_share_one_flush_under_group_commit() {
     let requests: String = (0..4).map(|key| write(10, key, 7)).collect();
     let grouped = run("grouped: true", &requests, "");
     let synced: Vec<_> =
@@ -161,7 +161,7 @@ fn unsynced_sectors_survive_according_to_the_crash_mode() {
 }
 
 #[test]
-fn random_crashes_produce_every_disk_image() {
+fn random_crashes_produce_every_subset_of_unsynced_sectors() {
     let crash =
         r#"(id: "x", when: Before(event: Step("SyncLog")), do: Crash(node: Actor, down: "5ms"))"#;
     let requests = write(10, 0, 7) + &(0..3).map(|key| read(50, key)).collect::<String>();
@@ -171,7 +171,7 @@ fn random_crashes_produce_every_disk_image() {
 }
 
 #[test]
-fn unsynced_directory_entries_revert() {
+fn unsynced_directory_entries_are_lost_in_a_crash() {
     for (synced, files) in [(0, 1), (1, 2)] {
         let requests = format!(
             r#"(at: "10ms", ask: Append(key: 1, value: {synced})), (at: "50ms", ask: Audit), (at: "150ms", ask: Audit)"#
@@ -183,7 +183,7 @@ fn unsynced_directory_entries_revert() {
 }
 
 #[test]
-fn a_lying_disk_loses_acknowledged_data_in_a_crash() {
+fn a_disk_that_fakes_fsync_loses_acknowledged_data_in_a_crash() {
     let lies =
         r#"(id: "lies", when: At("5ms"), do: BadDisk(node: Node("s"), how: Lies, for: "20ms")),"#;
     let requests = write(10, 0, 7) + &read(150, 0);
@@ -195,7 +195,7 @@ fn a_lying_disk_loses_acknowledged_data_in_a_crash() {
 }
 
 #[test]
-fn a_failed_sync_stops_or_is_retried_in_vain_or_ignored() {
+fn a_failed_fsync_loses_its_data_whether_the_node_stops_retries_or_ignores_it() {
     let fails = r#"(id: "fails", when: At("5ms"), do: FailForce(node: Node("s"), down: "10ms", sectors: [], names: 0)),"#;
     let requests = write(10, 0, 7) + &read(50, 0) + &read(150, 0);
     let stop = run("after: Stop", &requests, fails);
@@ -256,7 +256,7 @@ fn a_crash_during_an_empty_sync_causes_no_hang() {
 }
 
 #[test]
-fn reads_and_seeks_cost_time() {
+fn disk_reads_and_seeks_take_simulated_time() {
     let disk = r#"force: Fixed("0ms"), seek: "5ms", sector: "1ms""#;
     let took = |keys: &[u32]| {
         let requests: String = keys.iter().map(|key| write(100, *key, 7)).collect();
@@ -278,7 +278,7 @@ fn reads_and_seeks_cost_time() {
 }
 
 #[test]
-fn bit_rot_and_misdirected_io_have_an_effect_when_they_are_encountered() {
+fn bit_rot_and_misdirected_io_count_as_effective_only_when_encountered() {
     let rots = r#"(id: "rots", when: At("50ms"), do: BadDisk(node: Node("s"), how: Rots(file: Some("log"), sector: Some(1)))),"#;
     let requests = write(10, 0, 7) + &write(20, 1, 7) + &read(80, 1) + &read(150, 0);
     let hidden = run("", &requests, &(rots.to_owned() + CRASH));
@@ -335,7 +335,7 @@ fn then(
 }
 
 #[test]
-fn the_explorer_reaches_every_crash_image_and_no_other() {
+fn the_explorer_reaches_exactly_the_possible_post_crash_disk_states() {
     for k in 0..=4_u32 {
         let requests = write(0, 0, 7) + &(0..4).map(|key| read(1, key)).collect::<String>();
         let (mut nodes, ops) = untimed(&format!("width: {k}"), &requests);
@@ -361,7 +361,7 @@ fn the_explorer_reaches_every_crash_image_and_no_other() {
 }
 
 #[test]
-fn the_explorer_lets_a_prefix_of_the_directory_operations_survive() {
+fn an_explored_crash_preserves_a_prefix_of_the_directory_operations() {
     let appends = r#"(at: "0ms", ask: Append(key: 1, value: 0)), (at: "0ms", ask: Append(key: 2, value: 0)),"#;
     let requests = appends.to_owned() + &write(0, 0, 7);
     let (mut nodes, ops) = untimed("width: 2", &requests);

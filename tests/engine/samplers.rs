@@ -170,7 +170,7 @@ fn samples_from_quantiles_match_their_distribution() {
 }
 
 #[test]
-fn the_distance_distinguishes_a_clamped_exponential_from_a_shifted_one() {
+fn the_ks_distance_distinguishes_a_clamped_exponential_from_a_shifted_one() {
     // Floor 10, mean 100: clamping hardly moves the mean, and moves the distribution by a tenth.
     let plain = sampler(r#"Exponential(floor: "0s", mean: "100ms")"#);
     let clamped = words(5).take(DRAWS).map(|word| millis(plain.sample(word)).max(10.0));
@@ -179,7 +179,7 @@ fn the_distance_distinguishes_a_clamped_exponential_from_a_shifted_one() {
 }
 
 #[test]
-fn a_probability_of_one_in_a_hundred_happens_that_often() {
+fn a_probability_of_one_percent_is_sampled_at_that_rate() {
     let one_percent: Probability = "1%".parse().expect("a probability");
     let hits = words(6).take(DRAWS).filter(|word| one_percent.happens(*word)).count();
     // Five standard errors of 100,000 draws are 157.
@@ -366,7 +366,7 @@ proptest! {
     #![proptest_config(crate::property_tests::seeded(2_000))]
 
     #[test]
-    fn a_larger_input_never_gives_a_smaller_latency(law in any_law(), (low, high) in near_pair()) {
+    fn samplers_are_monotonic_in_their_input(law in any_law(), (low, high) in near_pair()) {
         let sampler = law.compile().map_err(TestCaseError::fail)?;
         prop_assert!(sampler.sample(low) <= sampler.sample(high));
         prop_assert!(sampler.min() <= sampler.sample(low));
@@ -374,7 +374,7 @@ proptest! {
     }
 
     #[test]
-    fn an_input_on_a_quantile_gives_its_value(law in any_quantiles()) {
+    fn sampling_exactly_at_a_quantile_returns_its_configured_value(law in any_quantiles()) {
         let sampler = law.compile().map_err(TestCaseError::fail)?;
         let Distribution::Quantiles(points) = law else { unreachable!("any_quantiles makes Quantiles") };
         for Quantile(share, value) in points {

@@ -74,7 +74,7 @@ fn firsts(travels: &[Travel]) -> BTreeMap<&str, Duration> {
 }
 
 #[test]
-fn a_swarm_is_mixed_and_every_other_scenario_is_measured_by_default() {
+fn the_default_latency_model_is_mixed_for_swarms_and_measured_otherwise() {
     let hash = |plan: &Plan| plan.runner().judge(Seed(5)).0;
     assert_eq!(hash(&plan(SWARM, &[])), hash(&plan(SWARM, &[("weather", "Mixed")])));
     assert_eq!(hash(&plan(CALM, &[])), hash(&plan(CALM, &[("weather", "Measured")])));
@@ -82,7 +82,7 @@ fn a_swarm_is_mixed_and_every_other_scenario_is_measured_by_default() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_mix_is_the_portfolio_and_a_seed_has_the_same_latency_model_everywhere() {
+fn the_mixed_latency_model_picks_one_model_per_seed_in_the_expected_ratio() {
     let hashes = |weather: &str| {
         let plan = plan(SWARM, &[("weather", weather)]);
         let mut runner = plan.runner();
@@ -99,7 +99,7 @@ fn the_mix_is_the_portfolio_and_a_seed_has_the_same_latency_model_everywhere() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn pct_delays_about_two_messages_and_no_others() {
+fn the_pct_latency_model_delays_about_two_messages_per_run_and_no_others() {
     let (mut late, mut same) = (0, 0);
     for seed in 1..=40 {
         let (measured, pct) = (travels("Measured", seed), travels("Pct(3)", seed));
@@ -117,7 +117,7 @@ fn pct_delays_about_two_messages_and_no_others() {
 }
 
 #[test]
-fn pos_spreads_latencies_over_orders_of_magnitude_and_ends_with_the_healing() {
+fn the_pos_latency_model_spans_orders_of_magnitude_until_faults_end() {
     let told = travels("Pos", 3);
     let healed = Time::from_secs(4);
     let before = || told.iter().filter(|(_, sent, _)| *sent < healed);
@@ -133,7 +133,7 @@ fn pos_spreads_latencies_over_orders_of_magnitude_and_ends_with_the_healing() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn swizzled_links_buffer_messages_and_release_them_at_once() {
+fn the_swizzle_latency_model_buffers_messages_and_releases_them_together() {
     let held = (1..=40).filter(|&seed| {
         let mut at_once: BTreeMap<Time, u32> = BTreeMap::new();
         for (_, sent, span) in travels("Swizzle", seed) {
@@ -149,7 +149,7 @@ fn swizzled_links_buffer_messages_and_release_them_at_once() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn two_phase_commit_survives_every_latency_model() {
+fn two_phase_commit_passes_its_checks_under_every_latency_model() {
     let seeds = amount(30, 300, 3_000);
     for weather in ALONE {
         let plan = plan(SWARM, &[("weather", weather)]);
@@ -168,7 +168,7 @@ const CLEAN: [(&str, &str); 2] =
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn mixed_latency_models_alone_find_what_measured_latencies_never_show() {
+fn mixed_latency_models_find_bugs_that_measured_latencies_miss() {
     for step in ["StayInDoubt", "WaitToAnswer", "AwaitEveryAck"] {
         let falls = |weather: &str| {
             let ablate = format!("[\"{step}\"]");
@@ -212,7 +212,7 @@ const SEEDS_MAX: u64 = 1_000;
 
 #[test]
 #[ignore = "a table to look at: the median number of seeds to the first find, by weather"]
-fn print_the_table_of_detection() {
+fn print_the_median_seeds_to_detection_for_each_latency_model() {
     let registry = Registry::built_in();
     let protocol = registry.protocols().find(|protocol| protocol.name() == "TwoPhaseCommit");
     let steps = protocol.expect("it is built in").steps();

@@ -190,7 +190,7 @@ fn keeps_its_promise(config: &Config, setup: RunSetup, seeds: u64) -> [u64; 4] {
 }
 
 #[test]
-fn every_event_takes_effect_once_and_in_order_without_faults() {
+fn the_broker_applies_every_event_once_and_in_order_without_faults() {
     let [items, _, redelivered, repeated] =
         keeps_its_promise(&Config::default(), calm(Appends::default()), 3);
     assert_eq!([items, redelivered, repeated], [150, 0, 0]);
@@ -198,7 +198,7 @@ fn every_event_takes_effect_once_and_in_order_without_faults() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_event_takes_effect_once_and_in_order_over_lossy_links() {
+fn the_broker_applies_every_event_once_and_in_order_over_lossy_links() {
     let setup = lossy(calm(Appends::default()));
     let [items, _, redelivered, repeated] = keeps_its_promise(&Config::default(), setup, 200);
     assert_eq!(items, 10_000);
@@ -207,7 +207,7 @@ fn every_event_takes_effect_once_and_in_order_over_lossy_links() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_event_takes_effect_once_and_in_order_through_crashes() {
+fn the_broker_applies_every_event_once_and_in_order_despite_crashes() {
     for setup in [calm(Appends::default()), lossy(calm(Appends::default()))] {
         let setup = crashing(setup, 80, &[]);
         let [items, crashes, ..] = keeps_its_promise(&Config::default(), setup, 200);
@@ -217,7 +217,7 @@ fn every_event_takes_effect_once_and_in_order_through_crashes() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_event_takes_effect_once_through_crashes_and_checkpoints() {
+fn the_broker_applies_every_event_once_despite_crashes_and_checkpoints() {
     let config = config(|config| config.broker.checkpoints = Checkpoints::Every(9));
     let setup = crashing(lossy(calm(Appends::default())), 80, &[]);
     keeps_its_promise(&config, setup, 200);
@@ -318,7 +318,7 @@ fn partitions_are_rebalanced_when_a_consumer_leaves_and_when_it_returns() {
 }
 
 #[test]
-fn retention_bounds_events_and_log_and_waits_for_readers() {
+fn retention_bounds_the_log_size_but_keeps_unread_events() {
     let config = config(|config| {
         config.broker.retention = Retention::Events(10);
         config.broker.checkpoints = Checkpoints::Every(40);
@@ -378,7 +378,7 @@ fn away(mut setup: RunSetup) -> RunSetup {
 /// Sends 1/((1−a)(1−b)) and deliveries 1/(1−b), within four standard errors.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn sends_and_deliveries_at_least_once_equal_the_closed_form() {
+fn at_least_once_send_and_delivery_counts_match_the_closed_form() {
     let config = config(|config| {
         config.producers = 1;
         config.broker.producers = Producers::Plain;
@@ -427,7 +427,7 @@ fn a_non_idempotent_producer_appends_an_event_twice() {
 }
 
 #[test]
-fn runs_are_deterministic() {
+fn broker_runs_are_deterministic() {
     let setup = || crashing(lossy(calm(Appends::default())), 80, &[]);
     let mut first = world(Config::default(), setup());
     let mut second = world(Config::default(), setup());
@@ -452,7 +452,7 @@ fn deadly(special_every: u64) -> RunSetup {
     setup
 }
 
-/// A crash interrupts all partitions of a consumer, but only the killers are dead-lettered.
+/// A crash interrupts all of a consumer's partitions, but only its cause is dead-lettered.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn only_the_event_that_crashes_its_consumer_becomes_a_dead_letter() {
@@ -469,13 +469,13 @@ fn only_the_event_that_crashes_its_consumer_becomes_a_dead_letter() {
             let killers = told.accepted.iter().flatten().filter(|item| item.value == KILLER);
             assert_eq!(told.dead.len(), killers.count(), "seed {seed}");
             let crashes = world.counters().nodes.crashes;
-            // Two attempts per killer, and at most one crash in a batch with other events.
+            // Two attempts per crashing item, and at most one crash in a batch with other events.
             assert!((6..=9).contains(&crashes), "seed {seed}: {crashes} crashes");
         }
     }
 }
 
-/// These faults make every step necessary but one, which needs killers and no other crashes.
+/// These faults make every step necessary but one, which needs crashing items and no other crashes.
 fn trial(step: &str) -> (Config, RunSetup) {
     let config = config(|config| {
         config.broker.retention = Retention::Events(3);
@@ -492,7 +492,7 @@ fn trial(step: &str) -> (Config, RunSetup) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn omitting_any_step_violates_the_property_that_it_guards() {
+fn omitting_any_broker_step_violates_the_property_it_guards() {
     for step in ["ForceAppend", "SingleOut"] {
         let (config, setup) = trial(step);
         let mut sound = world(config.clone(), setup);
@@ -521,7 +521,7 @@ impl Told {
 }
 
 #[test]
-fn settings_parse_from_scenario_syntax_and_invalid_ones_are_rejected() {
+fn broker_settings_parse_from_scenario_syntax_and_invalid_ones_are_rejected() {
     let text = r#"(partitions: 3, retention: EventsAndAge(10, "5s"), dead_letters: After(3),
         unread: Drop, producers: Plain, checkpoints: ByHost, poll_interval: "5ms")"#;
     let settings: Settings = ron::from_str(text).expect("this is how it is written");

@@ -108,7 +108,8 @@ pub(crate) struct Item {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Message {
     Broker(broker::Message<Item>),
-    /// Sent by a consumer before it handles a killer; a fault rule crashes the consumer on it.
+    /// Sent by a consumer before it handles a `KILLER` item; a fault rule then crashes the
+    /// consumer.
     Struck,
 }
 

@@ -148,7 +148,7 @@ fn weather() -> RunSetup {
 }
 
 #[test]
-fn every_call_has_one_effect_and_one_response_without_faults() {
+fn every_rpc_takes_effect_once_and_gets_one_response_without_faults() {
     let config = stubborn();
     let mut world = world(config.clone(), calm(Appends::default()));
     run(&mut world, 1);
@@ -182,7 +182,7 @@ fn no_call_has_two_effects_or_two_responses_under_loss_duplication_and_crashes()
 }
 
 #[test]
-fn hedges_to_the_same_server_have_one_effect() {
+fn hedged_requests_to_the_same_server_take_effect_once() {
     let config = config(|config| {
         config.calls.hedge = Hedge::After(Duration::from_millis(5));
         (config.calls.attempts_max, config.hedge) = (u16::MAX, HedgeTo::Same);
@@ -207,7 +207,7 @@ fn trial(step: &str) -> Config {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn omitting_any_step_of_a_call_violates_the_property_that_it_guards() {
+fn omitting_any_rpc_step_violates_the_property_it_guards() {
     for step in ["ForceAccept", "Retry"] {
         let config = trial(step);
         let mut sound = world(config.clone(), weather());
@@ -231,7 +231,7 @@ fn omitting_any_step_of_a_call_violates_the_property_that_it_guards() {
 /// All responses are lost and retries arrive every D. A retry takes effect again iff the last
 /// effect is older than the deduplication window w, so the first retry does iff D > w.
 #[test]
-fn a_duplicate_takes_effect_again_exactly_when_it_arrives_after_the_window() {
+fn a_duplicate_takes_effect_again_only_after_the_deduplication_window() {
     let every = Duration::from_millis(50);
     let spans = [1, every.as_nanos() - 1, every.as_nanos(), every.as_nanos() + 1, 99_999_999];
     for window in spans.map(Duration::from_nanos) {
@@ -247,7 +247,7 @@ fn a_duplicate_takes_effect_again_exactly_when_it_arrives_after_the_window() {
             lose(&mut setup, 0, 100);
             let mut world = world(config.clone(), setup);
             run(&mut world, 3);
-            let period = window.as_nanos() / every.as_nanos() + 1; // In repeats.
+            let period = window.as_nanos() / every.as_nanos() + 1; // Measured in retries.
             let expected = u64::from(attempts_max).div_ceil(period) as usize;
             let effects = look(&world, &config).effects;
             assert!(!effects.is_empty());
@@ -307,7 +307,7 @@ fn sends_deliveries_and_unknown_outcomes_equal_the_closed_forms() {
 }
 
 #[test]
-fn runs_with_calls_are_deterministic() {
+fn rpc_runs_are_deterministic() {
     let mut first = world(stubborn(), weather());
     let mut second = world(stubborn(), weather());
     run(&mut second, 1); // What ran before does not matter.

@@ -84,7 +84,7 @@ fn given_up(world: &World<Desk>) -> Vec<(CallId, AbandonReason, u16)> {
     calling.given_up.clone()
 }
 
-/// The backoff before each retry of the calls to a mute server, by call.
+/// The backoff before each retry of the calls to an unresponsive server, by call.
 fn pauses(retry: Retry, calls: u64, attempts_max: u16) -> Vec<Vec<u64>> {
     let timeout = millis(10);
     let config = config(|config| {
@@ -122,7 +122,7 @@ fn a_timeout_has_an_unknown_outcome() {
 }
 
 #[test]
-fn backoff_without_jitter_is_exact() {
+fn backoff_without_jitter_waits_exactly_the_configured_delays() {
     let base = millis(4);
     let cap = millis(50);
     let doubling = Retry::Exponential { base, cap, jitter: Jitter::None };
@@ -171,9 +171,9 @@ fn a_call_without_retries_makes_one_attempt() {
     assert_eq!(given_up(&world), [(CallId(1), AbandonReason::Attempts, 1)]);
 }
 
-/// First the reserve, then as many retries as later calls have earned.
+/// The reserve is spent first, then the retries that later calls add to the budget.
 #[test]
-fn retries_stop_when_the_budget_is_spent() {
+fn retries_stop_when_the_retry_budget_is_exhausted() {
     for (calls, per_hundred_calls, reserve) in [(41, 10, 3), (41, 50, 2), (30, 0, 7), (9, 10, 0)] {
         let config = config(|config| {
             config.calls.retry = Retry::Immediate;
@@ -183,7 +183,7 @@ fn retries_stop_when_the_budget_is_spent() {
         run(&mut world, 1);
         let requests = world.counters().messages_of(0, label("Call.Request")).sent;
         let earned = match reserve {
-            0 => 0, // Nothing can be saved up.
+            0 => 0, // No budget accumulates.
             _ => (calls - 1) * u64::from(per_hundred_calls) / 100,
         };
         assert_eq!(requests, calls + u64::from(reserve) + earned, "{per_hundred_calls} {reserve}");
@@ -329,7 +329,7 @@ fn a_response_to_a_hedge_does_not_close_the_breaker_of_the_unresponsive_node() {
 /// mean m(1 − e^(−d/m)/2).
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_first_response_wins_and_the_tail_matches_its_closed_form() {
+fn the_first_hedged_response_wins_and_tail_latency_matches_the_closed_form() {
     let (mean, delay, calls) = (20_u64, 30_u64, 20_000_u64);
     let config = config(|config| {
         config.calls.timeout = Duration::from_secs(10);
