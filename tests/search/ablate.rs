@@ -44,7 +44,7 @@ fn wrong(arguments: &[&str]) -> String {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_step_of_two_phase_commit_is_needed_under_every_presumption_as_in_the_book() {
+fn the_ablation_table_of_two_phase_commit_matches_the_book() {
     let vary = "protocol.presume=Nothing,Abort,Commit,Mixed";
     let (code, table, stderr) =
         ablate(&["two_phase_commit", "-n", "250", "--vary", vary, "--markdown"]);
@@ -78,7 +78,7 @@ fn finds(step: &str, property: &str, seeds: u64) -> Vec<u64> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_counts_match_those_of_individual_seeds() {
+fn ablate_violation_counts_match_running_the_seeds_individually() {
     let steps = ["--step", "ForceDecision", "--step", "ForceOutcome"];
     let arguments = [&[SWARM, "-n", "60", "--format", "json"][..], &steps].concat();
     let (code, stdout, _) = ablate(&arguments);
@@ -98,7 +98,7 @@ fn the_counts_match_those_of_individual_seeds() {
 }
 
 #[test]
-fn a_step_whose_omission_goes_undetected_fails_the_command() {
+fn ablate_exits_with_code_1_if_an_omitted_step_goes_undetected() {
     let (code, stdout, _) = ablate(&[SWARM, "-n", "3", "--step", "RestoreLocks"]);
     assert_eq!(code, Some(1));
     assert!(stdout.contains("omitting RestoreLocks went undetected"), "{stdout}");
@@ -107,7 +107,7 @@ fn a_step_whose_omission_goes_undetected_fails_the_command() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn violating_another_property_does_not_count_as_catching_a_step() {
+fn ablate_does_not_count_a_violation_of_another_property_as_detection() {
     let cases = [
         ("ForcePromise", "durability", "conservation"),
         ("ForceCollecting", "atomic_commit.agreement", "conservation"),
@@ -126,7 +126,7 @@ fn violating_another_property_does_not_count_as_catching_a_step() {
 }
 
 #[test]
-fn a_property_that_no_scenario_checks_fails_the_command() {
+fn ablate_exits_with_code_1_if_no_scenario_checks_the_guarded_property() {
     let checks = "checks=[AtomicCommit]";
     let (code, stdout, _) = ablate(&[SWARM, "-n", "20", "--set", checks, "--step", "ForcePromise"]);
     assert_eq!(code, Some(1));
@@ -134,7 +134,7 @@ fn a_property_that_no_scenario_checks_fails_the_command() {
 }
 
 #[test]
-fn a_scenario_that_fails_with_every_step_in_place_fails_the_command() {
+fn ablate_exits_with_code_1_if_a_scenario_fails_with_no_step_omitted() {
     let broken = "ablate=[\"HoldLocks\"]";
     let (code, stdout, _) =
         ablate(&[SWARM, "-n", "20", "--set", broken, "--step", "AwaitEveryVote"]);
@@ -145,7 +145,7 @@ fn a_scenario_that_fails_with_every_step_in_place_fails_the_command() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_step_that_a_variant_does_not_use_is_shown_and_is_no_failure() {
+fn ablate_lists_a_step_that_a_variant_does_not_use_without_failing() {
     let abort = ["two_phase_commit", "--set", "protocol.presume=Abort", "-n", "20"];
     let steps = ["--step", "ForceCollecting", "--step", "HoldLocks"];
     let (code, stdout, stderr) = ablate(&[&abort[..], &steps].concat());
@@ -158,7 +158,7 @@ fn a_step_that_a_variant_does_not_use_is_shown_and_is_no_failure() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_protocol_has_two_spellings_and_threads_change_nothing() {
+fn ablate_output_is_the_same_for_both_protocol_spellings_and_any_thread_count() {
     let rest = ["-n", "40", "--step", "StayInDoubt", "--step", "ForcePromise"];
     let with = |name, jobs| {
         let (code, stdout, _) = ablate(&[&[name, "-j", jobs][..], &rest].concat());
@@ -172,7 +172,7 @@ fn a_protocol_has_two_spellings_and_threads_change_nothing() {
 }
 
 #[test]
-fn a_failure_is_shrunk_on_request() {
+fn ablate_shrinks_failures_with_the_shrink_flag() {
     let (code, stdout, _) =
         ablate(&[SWARM, "-n", "5", "--step", "HoldLocks", "--shrink", "--format", "jsonl"]);
     assert_eq!(code, Some(0), "{stdout}");
@@ -182,7 +182,7 @@ fn a_failure_is_shrunk_on_request() {
 }
 
 #[test]
-fn bad_flags_are_refused_with_reasons() {
+fn ablate_rejects_invalid_flags_with_a_reason() {
     let cases: &[(&[&str], &str)] = &[
         (&["two_phase_comit"], "did you mean `two_phase_commit`?"),
         (&["no_such_thing_at_all"], "neither a protocol nor a file"),

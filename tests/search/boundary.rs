@@ -1,4 +1,4 @@
-//! Safe ranges: the table of `sweep --vary`, and the search of `sweep --boundary`.
+//! Safe ranges of a setting: the table of `sweep --vary`, and the search of `sweep --boundary`.
 //!
 //! ```text
 //!   --boundary PATH=LOW..HIGH ──▶ failing │ passing ══ sweep --set PATH=VALUE
@@ -9,7 +9,7 @@ use crate::why::commands::{json, shell, stdout};
 const SWEEP: &str = "splitbrain sweep a_paused_holder_writes_late -n 20";
 
 #[test]
-fn vary_ends_with_a_table_of_all_cells() {
+fn sweep_vary_prints_a_table_of_all_setting_combinations() {
     let screen = stdout(&format!(
         "{SWEEP} --set expect=Holds --vary protocol.lease=100ms,1s --vary protocol.workers=2,3"
     ));
@@ -30,7 +30,7 @@ fn vary_ends_with_a_table_of_all_cells() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_plain_sweep_confirms_both_sides_of_a_boundary() {
+fn a_plain_sweep_confirms_the_failing_and_passing_side_of_a_boundary() {
     for (path, range) in [("protocol.lease", "50ms..2s"), ("faults.pause.do.for", "1ms..600ms")] {
         let search = format!("{SWEEP} --boundary {path}={range}");
         let result = &json(&search)[0];
@@ -60,7 +60,7 @@ fn a_failing_interval_inside_the_range_is_reported_as_not_monotonic() {
 }
 
 #[test]
-fn a_range_without_a_boundary_says_which_side_it_is_on() {
+fn a_range_without_a_boundary_is_reported_as_all_failing_or_all_passing() {
     for (range, code, text) in [
         ("protocol.workers=2..4", 1, "every value tried from 2 to 4 fails"),
         (
@@ -76,7 +76,7 @@ fn a_range_without_a_boundary_says_which_side_it_is_on() {
 }
 
 #[test]
-fn invalid_ranges_are_refused_with_a_reason() {
+fn invalid_boundary_ranges_are_rejected_with_a_reason() {
     for (flags, reason) in [
         ("protocol.lease", "PATH=LOW..HIGH"),
         ("protocol.scheme=Leases..Optimistic", "use --vary to compare"),
@@ -94,7 +94,7 @@ fn invalid_ranges_are_refused_with_a_reason() {
 }
 
 #[test]
-fn a_misspelt_coverage_requirement_is_refused() {
+fn a_misspelt_coverage_requirement_is_rejected() {
     let search = format!("{SWEEP} --require-exercised nope=50% --boundary protocol.lease=50ms..2s");
     assert_eq!(shell(&search).status.code(), Some(2));
 }

@@ -93,7 +93,7 @@ fn collect() -> SearchOptions {
 proptest! {
     #![proptest_config(crate::property_tests::seeded(256))]
     #[test]
-    fn it_finds_what_a_naive_search_finds(graph in graphs()) {
+    fn the_explorer_finds_the_same_states_as_a_naive_search(graph in graphs()) {
         let (naive, explored) = (naive(&graph), explore(&graph, &collect()));
         let report = &explored.report;
         let mut levels = BTreeMap::new();
@@ -114,7 +114,7 @@ proptest! {
     }
 
     #[test]
-    fn the_violation_it_stops_at_is_the_first_of_the_naive_search(graph in graphs()) {
+    fn the_explorer_stops_at_the_same_first_violation_as_a_naive_search(graph in graphs()) {
         let report = explore(&graph, &SearchOptions::default()).report;
         let first = naive(&graph).into_iter().find(|(state, ..)| graph.bad.contains(state));
         prop_assert_eq!(report.end == SearchEnd::Violated, first.is_some());
@@ -131,7 +131,7 @@ proptest! {
     }
 
     #[test]
-    fn it_reports_a_bound_only_if_that_bound_truncated_the_search(
+    fn the_explorer_reports_a_bound_only_if_the_bound_truncated_the_search(
         graph in graphs(), states_max in 0..32_u32, depth_max in 0..12_u32,
     ) {
         let naive = naive(&graph);
@@ -147,7 +147,7 @@ proptest! {
     }
 
     #[test]
-    fn without_a_symmetry_reducing_changes_nothing(graph in graphs()) {
+    fn symmetry_reduction_does_not_affect_a_model_without_symmetry(graph in graphs()) {
         let reduced = explore(&graph, &SearchOptions { symmetry: Symmetry::Reduce, ..collect() });
         prop_assert_eq!(reduced.report, explore(&graph, &collect()).report);
     }

@@ -1,4 +1,5 @@
-//! Fingerprints of real failures: one bug has few, and different kinds of violation differ.
+//! Fingerprints of real failures: one bug has few, and different kinds of violation have different
+//! ones.
 //!
 //! ```text
 //!   scenario × seeds ──▶ violations ──▶ fingerprints, with a message of each
@@ -42,7 +43,7 @@ fn failures(text: &str, omitted: Option<&str>, seeds: u64) -> BTreeMap<Fingerpri
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_omitted_step_has_few_fingerprints() {
+fn failures_from_one_omitted_step_have_few_distinct_fingerprints() {
     let registry = Registry::built_in();
     let protocol = registry.protocols().find(|protocol| protocol.name() == "TwoPhaseCommit");
     for step in protocol.expect("it is built in").steps() {
@@ -60,7 +61,7 @@ fn one_bug_has_one_fingerprint_per_property_however_many_values_its_witness_list
 }
 
 #[test]
-fn kinds_of_one_property_differ_and_a_released_fingerprint_names_only_its_own() {
+fn different_violations_of_one_property_have_distinct_and_stable_fingerprints() {
     let no_loss = |text| {
         let found = failures(text, None, 30).into_iter();
         found.filter(|(one, _)| one.property == "publication.no_loss").collect::<Vec<_>>()

@@ -66,7 +66,7 @@ fn one_transfer() -> Plan {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_number_of_cells_is_that_of_the_diagram() {
+fn the_fault_matrix_cell_count_matches_the_two_phase_commit_message_diagram() {
     let matrix = run(&one_transfer(), 1, RestartModes::Later, 0);
     let mut counted: BTreeMap<&str, usize> = BTreeMap::new();
     for cell in &matrix.cells {
@@ -80,10 +80,10 @@ fn the_number_of_cells_is_that_of_the_diagram() {
     let request = 1 + 3; // Two Prepare, a timer.
     let prepare = 1 + 4; // A force, the mark of the locks, a timer, Yes.
     let first_yes = 1 + 1; // The mark that votes are awaited.
-    let second_yes = 1 + 7; // A timer off, a force, an answer, two Decide, a mark, a timer.
-    let decide = 1 + 3; // A timer off, a force, Ack.
+    let second_yes = 1 + 7; // Cancel timer, force, reply, two Decide, step mark, timer.
+    let decide = 1 + 3; // Cancel timer, force, Ack.
     let first_ack = 1;
-    let second_ack = 1 + 2; // A timer off, a record that is not forced.
+    let second_ack = 1 + 2; // Cancel timer, unforced record.
     let crash = boots
         + request
         + 2 * prepare
@@ -94,7 +94,8 @@ fn the_number_of_cells_is_that_of_the_diagram() {
         + second_ack;
     // Prepared and Outcome twice, Decided once.
     let forces = 5;
-    // Three sides, three ways; a start, the request, four messages sent and handled, three records.
+    // Three partitions in three directions, at each of: the start, the request, four messages sent
+    // and handled, and three records.
     let (sides, phases) = (3, 1 + 1 + 4 + 4 + 3);
     let wanted = [
         ("lost", with_client),
@@ -103,7 +104,7 @@ fn the_number_of_cells_is_that_of_the_diagram() {
         ("twice", messages),
         ("again late", messages),
         ("crash", crash),
-        ("crash kept", 1), // Only the record that is not forced can be kept by luck.
+        ("crash kept", 1), // Only the unsynced record may or may not survive.
         ("crash forcing", forces),
         ("crash forcing kept", forces),
         ("cut", sides * phases),
@@ -119,7 +120,7 @@ fn the_number_of_cells_is_that_of_the_diagram() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn no_single_fault_and_no_sampled_pair_breaks_two_phase_commit() {
+fn two_phase_commit_tolerates_every_single_fault_and_sampled_fault_pairs() {
     for presume in PRESUMPTIONS {
         let plan = plan(&[("protocol.presume", presume), ("workload.clients", "2")]);
         let matrix = run(&plan, 3, RestartModes::LaterAndNever, 300);
@@ -137,12 +138,12 @@ fn no_single_fault_and_no_sampled_pair_breaks_two_phase_commit() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_missing_step_shows_in_the_matrix() {
+fn the_fault_matrix_detects_an_omitted_protocol_step() {
     let cases = [
         ("Abort", "ForcePromise", "durability", 2),
         ("Abort", "HoldLocks", "conservation", 5),
-        // One fault makes one node commit by presumption, and money goes missing; it takes two
-        // faults for a second node to abort.
+        // One fault makes one node commit by presumption, which violates conservation; a second
+        // node aborts only after two faults.
         ("Commit", "ForceCollecting", "conservation", 5),
         ("Abort", "AwaitEveryVote", "atomic_commit.validity", 2),
         ("Abort", "ForceDecision", "atomic_commit.agreement", 2),
@@ -170,7 +171,7 @@ fn a_missing_step_shows_in_the_matrix() {
 const SMALL_LOG: &str = "scenarios/wal/small_log.ron";
 
 #[test]
-fn no_single_fault_breaks_a_log_and_a_missing_fsync_shows() {
+fn the_wal_tolerates_every_single_fault_unless_an_fsync_is_omitted() {
     let broken = |sets: &[(&str, &str)]| {
         let plan = scenario(SMALL_LOG, sets);
         let matrix = run(&plan, 2, RestartModes::Later, 200);
@@ -193,7 +194,7 @@ fn no_single_fault_breaks_a_log_and_a_missing_fsync_shows() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_file_of_a_cell_gives_the_verdict_of_the_cell() {
+fn the_scenario_exported_for_a_matrix_cell_reproduces_its_verdict() {
     let ablate = r#"["ForceDecision"]"#;
     let plans = [
         plan(&[("protocol.presume", "Mixed"), ("protocol.refuse", r#"Chance("30%")"#)]),
@@ -245,7 +246,7 @@ fn the_file_of_a_cell_gives_the_verdict_of_the_cell() {
 }
 
 #[test]
-fn the_file_of_a_cell_that_panics_can_be_loaded_and_panics_again() {
+fn the_scenario_exported_for_a_panicking_matrix_cell_reproduces_the_panic() {
     let registry = Registry::built_in().with_protocol::<faulty::Panics>();
     let text = r#"Scenario(title: "planted", protocol: Panics,
         workload: Appends(rate: "20/s", until: "1s"), checks: [Progress], run: (for: "2s"))"#;
@@ -274,7 +275,7 @@ fn the_file_of_a_cell_that_panics_can_be_loaded_and_panics_again() {
 }
 
 #[test]
-fn without_operations_there_is_no_matrix() {
+fn a_fault_matrix_without_operations_is_an_error() {
     let plan = plan(&[("workload.until", "0ms")]);
     let registry = Registry::built_in();
     let catch = |function: &mut dyn FnMut()| {
@@ -314,7 +315,7 @@ fn folder(name: &str) -> PathBuf {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_map_agrees_with_its_data() {
+fn matrix_text_output_agrees_with_its_json_output() {
     let (code, screen, _) = splitbrain(&["matrix", HAPPY]);
     assert_eq!(code, Some(0), "{screen}");
     assert_eq!(splitbrain(&["matrix", HAPPY]).1, screen, "equal runs print equal bytes");
@@ -338,7 +339,7 @@ fn the_map_agrees_with_its_data() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_planted_bug_exits_with_1_and_the_printed_command_reproduces_it() {
+fn matrix_exits_with_code_1_on_a_bug_and_prints_a_command_that_reproduces_it() {
     let folder = folder("planted");
     let file = folder.join("cell.ron").display().to_string();
     let ablate = "ablate=[\"ForceDecision\"]";
@@ -359,7 +360,7 @@ fn a_planted_bug_exits_with_1_and_the_printed_command_reproduces_it() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_expected_violation_is_allowed() {
+fn matrix_exits_with_code_0_if_a_violation_is_expected() {
     let ablate = ["--set", "ablate=[\"ResendDecision\"]"];
     let (code, screen, _) = splitbrain(&[&["matrix", HAPPY][..], &ablate].concat());
     assert_eq!(code, Some(1), "{screen}");
@@ -371,7 +372,7 @@ fn an_expected_violation_is_allowed() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_expected_violation_must_occur_in_some_cell() {
+fn matrix_exits_with_code_1_if_no_cell_has_the_expected_violation() {
     let expect = ["--set", "expect=Violates(\"conservation\")"];
     let (code, screen, _) = splitbrain(&[&["matrix", HAPPY][..], &expect].concat());
     assert_eq!(code, Some(1), "{screen}");
@@ -379,7 +380,7 @@ fn an_expected_violation_must_occur_in_some_cell() {
 }
 
 #[test]
-fn a_matrix_that_exercises_nothing_is_inconclusive() {
+fn a_fault_matrix_that_exercises_no_property_is_inconclusive() {
     // No node stores anything: no transaction ever commits.
     let refuse = ["--set", "checks=[Durability]", "--set", "protocol.refuse=Chance(\"100%\")"];
     let (code, screen, _) = splitbrain(&[&["matrix", HAPPY][..], &refuse].concat());
@@ -389,7 +390,7 @@ fn a_matrix_that_exercises_nothing_is_inconclusive() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_picture_is_an_svg_with_a_square_for_every_position_that_has_a_cell() {
+fn the_matrix_svg_has_one_square_per_occupied_position() {
     let path = folder("picture").join("map.svg").display().to_string();
     let (code, screen, _) = splitbrain(&["matrix", HAPPY, "--svg", &path]);
     assert_eq!(code, Some(0));
@@ -414,7 +415,7 @@ fn the_picture_is_an_svg_with_a_square_for_every_position_that_has_a_cell() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn bad_flags_are_refused_with_reasons() {
+fn matrix_rejects_invalid_flags_with_a_reason() {
     let cases: &[(&[&str], &str)] = &[
         (&["matrix"], "SCENARIO"),
         (&["matrix", "scenarios"], "is a folder"),

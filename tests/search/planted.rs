@@ -66,7 +66,7 @@ fn swept(plan: &Plan) -> SweepResult {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_sweep_finds_every_planted_bug_and_nothing_in_the_sound_variants() {
+fn a_sweep_finds_every_planted_bug_and_no_violation_in_the_correct_variants() {
     for bug in &BUGS {
         let sound = swept(&swarm(bug.sound, bug.checks));
         assert!(sound.tally.failures.is_empty(), "{}: {:?}", bug.sound, sound.tally.failures);
@@ -99,7 +99,7 @@ fn faults_one_by_one(protocol: &str, checks: &str) -> Matrix {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_single_fault_shows_every_planted_bug_and_breaks_no_sound_variant() {
+fn the_fault_matrix_finds_every_planted_bug_and_passes_the_correct_variants() {
     for bug in &BUGS {
         let violated = |verdict: &CellVerdict| matches!(verdict, CellVerdict::Violated(_));
         let sound = faults_one_by_one(bug.sound, bug.checks);
@@ -134,7 +134,7 @@ fn explored(protocol: &str, checks: &str) -> ExploreResult {
 }
 
 #[test]
-fn exploring_every_order_finds_every_planted_bug_and_exhausts_the_sound_variants() {
+fn exploration_finds_every_planted_bug_and_passes_the_correct_variants() {
     for bug in &BUGS {
         let sound = explored(bug.sound, bug.checks).report;
         assert!(sound.is_exhausted() && sound.violations.is_empty(), "{:?}", sound.violations);
@@ -205,14 +205,14 @@ fn smaller(draft: &Draft) -> Vec<Draft> {
 fn fails_when_sound(bug: &Bug, mut draft: Draft) -> Vec<Fingerprint> {
     assert_eq!(draft.protocol, bug.planted);
     bug.sound.clone_into(&mut draft.protocol);
-    draft.run_for = Duration::from_secs(2); // A shrunk run ends where the failure shows.
+    draft.run_for = Duration::from_secs(2); // A shrunk run ends at the violation.
     let sound = plan(&draft.text());
     CapturedRun::of(&sound, Seed(7), &catch).fingerprints()
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn failing_seeds_shrink_to_a_few_faults_all_needed_that_the_sound_variant_survives() {
+fn planted_bug_failures_shrink_to_minimal_faults_that_correct_variants_tolerate() {
     for bug in &BUGS {
         for (seed, wanted) in failures(bug, 8) {
             let ShrinkResult { draft, before, runs, cut_short, .. } = shrunk(bug, seed, &wanted);
@@ -231,7 +231,7 @@ fn failing_seeds_shrink_to_a_few_faults_all_needed_that_the_sound_variant_surviv
 // Grouping failures by bug.
 
 #[test]
-fn seeds_that_show_one_bug_have_one_fingerprint() {
+fn seeds_that_fail_from_the_same_bug_have_the_same_fingerprint() {
     for bug in &BUGS {
         let found = failures(bug, 8);
         assert_eq!(found.len(), 8, "{}", bug.planted);
@@ -243,7 +243,7 @@ fn seeds_that_show_one_bug_have_one_fingerprint() {
 }
 
 #[test]
-fn two_bugs_that_break_one_property_have_two_fingerprints() {
+fn two_bugs_that_violate_one_property_have_different_fingerprints() {
     assert_eq!(SEND_FIRST.breaks, IMPATIENT.breaks);
     let of = |bug| failures(bug, 1).pop().expect("it is missed").1;
     let (send_first, impatient) = (of(&SEND_FIRST), of(&IMPATIENT));

@@ -109,7 +109,7 @@ fn smaller(draft: &Draft) -> Vec<Draft> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_failure_of_every_ablated_step_shrinks_to_a_handful_and_is_minimal() {
+fn the_failure_of_every_omitted_step_shrinks_to_a_small_minimal_scenario() {
     for step in Step::ALL {
         let plan = without(step.name);
         let (seed, wanted) = failures(&plan, step.guards, 1).pop().expect(step.name);
@@ -210,7 +210,7 @@ fn frozen_otherwise(plan: &Plan, seeds: Range<u64>) -> Vec<String> {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn a_frozen_run_equals_the_original() {
+fn a_run_frozen_into_a_script_replays_the_same_events() {
     for weather in ["Measured", "Mixed"] {
         let plan = plan(
             &SWARM.replace("swarm: PerSeed,", &format!("swarm: PerSeed, weather: {weather},")),
@@ -263,7 +263,7 @@ fn the_trace_reports_a_message_as_lost_however_large_its_payload() {
 }
 
 #[test]
-fn a_spent_budget_ends_the_search_at_once() {
+fn shrinking_stops_immediately_when_its_run_budget_is_exhausted() {
     let (registry, plan) = (Registry::built_in(), without("ForceDecision"));
     let (seed, wanted) = failures(&plan, "atomic_commit.agreement", 1).pop().expect("it is missed");
     let took = |work: &mut dyn FnMut()| {
@@ -295,7 +295,7 @@ fn shrunk_shipped(name: &str, seed: Seed, runs_max: u32) -> (Fingerprint, Shrink
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_client_that_retries_at_once_can_be_shrunk() {
+fn a_failure_with_immediate_client_retries_can_be_shrunk() {
     let (wanted, shrunk) = shrunk_shipped("partial_quorums_are_stale", Seed(1), 5_000);
     assert!(fails_so(&shrunk.draft, &wanted), "{}", shrunk.draft.text());
     assert!(shrunk.draft.operations.len() <= 6, "{}", shrunk.draft.text());
@@ -316,7 +316,7 @@ fn a_partition_with_an_empty_side_can_be_shrunk() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_partition_that_drops_many_messages_stays_a_partition() {
+fn shrinking_keeps_a_partition_instead_of_many_individual_message_losses() {
     for name in ["partition", "strict_quorum_waits"] {
         let (wanted, shrunk) = shrunk_shipped(name, Seed(1), 5_000);
         let text = shrunk.draft.text();
@@ -332,7 +332,7 @@ fn a_partition_that_drops_many_messages_stays_a_partition() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn shrinking_never_adds_oddities() {
+fn shrinking_never_increases_the_number_of_faults_and_scripted_deviations() {
     for plan in shipped() {
         let found = CapturedRun::of(&plan, Seed(1), &catch).fingerprints();
         let Some(wanted) = found.first() else { continue };
@@ -350,14 +350,14 @@ fn shrinking_never_adds_oddities() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_crash_stays_at_its_effect_when_nodes_also_message_themselves() {
+fn freezing_a_run_preserves_crash_points_when_nodes_message_themselves() {
     let cut = "siblings_are_kept";
     let plan = shipped().into_iter().find(|plan| plan.name == cut).expect("it is shipped");
     assert_eq!(frozen_otherwise(&plan, 1..40), [""; 0]);
 }
 
 #[test]
-fn injected_faults_get_names_that_no_rule_has() {
+fn frozen_faults_get_unique_ids_that_differ_from_existing_rule_ids() {
     let text = include_str!("../../scenarios/two_phase_commit/happy_path.ron");
     let faults = r#"faults: [
         (id: "a", when: Times(count: (2, 2), within: ("100ms", "1s")), do: Pause(node: Node("c"), for: "1ms")),
@@ -402,7 +402,7 @@ fn a_frozen_run_keeps_every_kind_of_fault_that_a_message_triggers() {
 }
 
 #[test]
-fn a_script_that_does_not_load_is_reported_as_such_and_not_as_nondeterminism() {
+fn a_script_that_fails_to_load_is_a_load_error_and_not_nondeterminism() {
     let plan_without = without("ForceDecision");
     let (seed, wanted) =
         failures(&plan_without, "atomic_commit.agreement", 1).pop().expect("it is missed");
@@ -417,7 +417,7 @@ fn a_script_that_does_not_load_is_reported_as_such_and_not_as_nondeterminism() {
 }
 
 #[test]
-fn a_scripted_sync_latency_is_removed_where_it_is_irrelevant() {
+fn shrinking_removes_an_irrelevant_scripted_fsync_latency() {
     let plan_without = without("ForceDecision");
     let (seed, wanted) =
         failures(&plan_without, "atomic_commit.agreement", 1).pop().expect("it is missed");
@@ -436,7 +436,7 @@ fn a_scripted_sync_latency_is_removed_where_it_is_irrelevant() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_failure_that_needs_one_refusal_does_not_shrink_to_a_hundred_orders() {
+fn a_failure_that_needs_one_rejected_step_shrinks_to_at_most_ten_orders() {
     let plan = plan(include_str!("../../scenarios/saga_orchestration/lost_update.ron"));
     let (seed, wanted) = &failures(&plan, "saga.balance", 1)[0];
     let orders = shrunk(&plan, *seed, wanted).draft.operations.len();

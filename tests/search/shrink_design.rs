@@ -1,4 +1,4 @@
-//! Shrinking keeps the design: the result is a run that the original scenario's system can have.
+//! Shrinking preserves the configuration: the result is a run that the original system can produce.
 //!
 //! ```text
 //!   shipped failures · drawn settings · known traps ──shrink──▶ text ──load──▶ audit
@@ -91,7 +91,7 @@ fn failing_seed(plan: &Plan, seed_max: u64) -> Option<Seed> {
     })
 }
 
-/// Shrinks the first failure of a run. Returns the result and the audit's objections to it.
+/// Shrinks the first failure of a run. Returns the result and the audit's findings.
 fn shrink_and_audit(
     registry: &Registry,
     original: &Plan,
@@ -143,13 +143,13 @@ fn audit_shipped(first: usize, stride: usize) -> usize {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_sample_of_the_shipped_failures_keeps_its_design() {
+fn shrinking_sampled_shipped_failures_stays_within_the_original_configuration() {
     assert!(audit_shipped(3, 10) >= 20);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_shipped_failure_keeps_its_design() {
+fn shrinking_every_shipped_failure_stays_within_the_original_configuration() {
     assert!(audit_shipped(0, 1) >= 220);
 }
 
@@ -177,7 +177,7 @@ fn with_drawn_setting(registry: &Registry, plan: &Plan, which: u64, random: u64)
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn failures_under_drawn_settings_keep_their_design() {
+fn shrinking_under_random_settings_stays_within_the_original_configuration() {
     let registry = Registry::built_in();
     let shipped = shipped_failures(&registry);
     let cases = amount(3, 20, 100);
@@ -205,7 +205,7 @@ fn failures_under_drawn_settings_keep_their_design() {
 }
 
 #[test]
-fn settings_stay_as_written() {
+fn shrinking_leaves_protocol_settings_unchanged() {
     let lease = audited(&shipped_text("locking/a_paused_holder_writes_late"), Seed(1));
     assert_eq!(
         lease.protocol,
@@ -217,7 +217,7 @@ fn settings_stay_as_written() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn an_outage_is_not_replaced_by_a_burst_of_requests() {
+fn shrinking_does_not_replace_an_outage_with_a_burst_of_requests() {
     let text = shipped_text("retry_storm/the_outage_ends_and_the_storm_stays");
     let registry = Registry::built_in();
     let shrunk = shrink_and_audit(&registry, &load_text(&registry, &text), Seed(1), 300);
@@ -230,7 +230,7 @@ fn an_outage_is_not_replaced_by_a_burst_of_requests() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_backoff_does_not_become_a_computation_that_outlasts_the_lease() {
+fn shrinking_does_not_replace_a_partition_with_a_timer_that_outlasts_the_lease() {
     let text = r#"Scenario(
         title: "A lock holder is cut off",
         protocol: Locking(scheme: Leases, lease: "100ms", think: "20ms"),
@@ -251,7 +251,7 @@ fn a_backoff_does_not_become_a_computation_that_outlasts_the_lease() {
 }
 
 #[test]
-fn unlucky_backoffs_are_not_replaced_by_synchronized_ones() {
+fn shrinking_does_not_replace_random_backoffs_with_synchronized_ones() {
     let registry = Registry::built_in().with_protocol::<backoff::Station>();
     let text = r#"Scenario(
         title: "collisions",
@@ -280,7 +280,7 @@ fn unlucky_backoffs_are_not_replaced_by_synchronized_ones() {
 }
 
 #[test]
-fn a_timer_follows_its_operation_when_earlier_ones_are_removed() {
+fn shrinking_keeps_a_timer_with_its_operation_when_earlier_ones_are_removed() {
     let text = r#"Scenario(
         title: "A sync passes an open transaction",
         protocol: DataSync(way: Polling(by: UpdatedAt, every: "100ms"), think_max: "40ms"),
@@ -294,7 +294,7 @@ fn a_timer_follows_its_operation_when_earlier_ones_are_removed() {
 }
 
 #[test]
-fn links_labels_and_disks_keep_their_own_latencies() {
+fn shrinking_preserves_per_link_per_message_and_disk_latencies() {
     let text = r#"Scenario(
         title: "a distant participant",
         protocol: TwoPhaseCommit(participants: 3),
@@ -316,7 +316,7 @@ fn links_labels_and_disks_keep_their_own_latencies() {
 }
 
 #[test]
-fn retries_still_go_to_another_server() {
+fn shrinking_preserves_retries_to_another_server() {
     let text = r#"Scenario(
         title: "every request is retried",
         protocol: Quorum(n: 3, r: One, w: One),
@@ -339,7 +339,7 @@ fn retries_still_go_to_another_server() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_result_says_which_node_counts_are_lower() {
+fn a_shrunk_scenario_lists_its_reduced_node_counts() {
     let run = "two_phase_commit/coordinator_dies_in_the_window@1";
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     let output = command.args(["shrink", run, "-o", "-"]).output().expect("the program starts");

@@ -124,7 +124,7 @@ fn size(draft: &Draft) -> (usize, usize) {
 }
 
 #[test]
-fn a_crash_that_a_message_triggers_stays_a_fault() {
+fn shrinking_keeps_a_message_triggered_crash_as_a_fault_rule() {
     let draft = minimal(
         r#"Scenario(
             title: "The coordinator crashes at a vote",
@@ -139,18 +139,18 @@ fn a_crash_that_a_message_triggers_stays_a_fault() {
 }
 
 #[test]
-fn a_failure_of_timers_needs_no_request() {
+fn a_failure_caused_only_by_timers_shrinks_to_zero_requests() {
     assert_eq!(size(&minimal(TIMERS)), (0, 0));
 }
 
 #[test]
-fn a_request_does_not_stay_as_another_chance_of_a_race() {
+fn a_race_that_any_request_can_trigger_shrinks_to_one_request() {
     let draft = minimal(RACE);
     assert_eq!(size(&draft), (0, 1), "{}", draft.text());
 }
 
 #[test]
-fn requests_that_only_delay_another_are_removed_and_the_others_keep_their_fields() {
+fn shrinking_removes_requests_that_only_add_delay_and_keeps_request_fields() {
     let text = minimal(QUEUE).text();
     let calls: Vec<&str> =
         text.lines().filter_map(|line| Some(line.split_once(" op: ")?.1)).collect();
@@ -163,7 +163,7 @@ fn requests_that_only_delay_another_are_removed_and_the_others_keep_their_fields
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_stop_request_at_any_moment_leaves_a_failing_scenario() {
+fn interrupting_shrinking_at_any_point_leaves_a_failing_scenario() {
     std::thread_local!(static POLLS_LEFT: Cell<u32> = const { Cell::new(0) });
     // Each run is long enough to poll for the request.
     let text = TIMERS.replace(r#"every: "500ms""#, r#"every: "4ms""#);

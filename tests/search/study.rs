@@ -129,7 +129,7 @@ fn told(study: &str, out: &Path, more: &[&str]) -> (String, BTreeMap<String, Str
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn one_two_and_seven_threads_give_the_same_bytes() {
+fn study_output_does_not_depend_on_the_thread_count() {
     let home = folder("threads");
     let study = small(&home);
     for more in [&[][..], &["--csv"], &["-f", "json"], &["-f", "jsonl"]] {
@@ -150,7 +150,7 @@ fn one_two_and_seven_threads_give_the_same_bytes() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_study_that_lost_some_cells_and_half_a_line_is_completed_to_the_same_bytes() {
+fn a_study_resumed_from_a_truncated_cache_gives_identical_output() {
     let home = folder("resumed");
     let study = small(&home);
     let whole = told(&study, &home.join("whole"), &[]);
@@ -171,7 +171,7 @@ fn a_study_that_lost_some_cells_and_half_a_line_is_completed_to_the_same_bytes()
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_cached_cell_is_reused_unless_its_runs_changed_or_a_fresh_start_is_requested() {
+fn a_cached_study_cell_is_reused_unless_its_runs_changed_or_fresh_is_requested() {
     let home = folder("kept");
     let study = small(&home);
     let whole = told(&study, &home, &["--csv"]);
@@ -188,7 +188,7 @@ fn a_cached_cell_is_reused_unless_its_runs_changed_or_a_fresh_start_is_requested
     let doubted = cells.replacen(&trials, "\"123456789\",", 1).replacen(hash, &"0".repeat(32), 1);
     fs::write(&path, doubted).unwrap();
     assert_eq!(told(&study, &home, &["--csv"]).0, whole.0);
-    // Other seeds are other cells.
+    // Different seeds have different cache keys.
     let other = told(&study, &home, &["--csv", "-n", "64"]).0;
     assert!(other.lines().nth(1).unwrap().ends_with(",64"), "{other}");
 }
@@ -274,7 +274,7 @@ fn compared(name: &str, seeds: u64) -> Vec<(String, f64, f64, u64, Unit)> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn lost_messages_abort_as_often_as_the_closed_form_says() {
+fn the_abort_rate_under_message_loss_matches_the_closed_form() {
     let compared = compared("abort_by_loss.ron", 2_000);
     assert_eq!(compared.len(), 28);
     for (place, value, p, n, _) in compared {
@@ -319,7 +319,7 @@ fn assert_fits(name: &str, seeds: u64, count: usize) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn staleness_fades_as_the_closed_form_says() {
+fn the_stale_read_probability_over_time_matches_the_closed_form() {
     assert_fits("staleness_over_time.ron", 10, 40);
     let study = study("staleness_over_time.ron");
     let (cells, measured) = measured(&study, 10);
@@ -335,13 +335,13 @@ fn staleness_fades_as_the_closed_form_says() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn waiting_for_k_of_n_replicas_takes_as_long_as_the_closed_form_says() {
+fn the_latency_of_waiting_for_k_of_n_replicas_matches_the_closed_form() {
     assert_fits("quorum_latency.ron", 40, 12);
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn availability_and_staleness_in_versions_are_those_of_the_closed_forms() {
+fn quorum_availability_and_version_staleness_match_the_closed_forms() {
     assert_fits("quorum_availability.ron", 1_000, 24);
     assert_fits("staleness_in_versions.ron", 10, 21);
 }
@@ -354,7 +354,7 @@ fn last_write_wins_loses_updates_as_predicted_for_both_clock_distributions() {
 }
 
 #[test]
-fn three_puts_leave_two_siblings_with_dots_and_three_without() {
+fn three_puts_leave_two_siblings_with_dotted_version_vectors_and_three_without() {
     let study = study("siblings.ron");
     let (cells, measured) = measured(&study, 1);
     let siblings = |vectors: usize, writes: usize| {
@@ -366,25 +366,25 @@ fn three_puts_leave_two_siblings_with_dots_and_three_without() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_scan_also_visits_each_deleted_row() {
+fn scan_cost_with_soft_deleted_rows_matches_the_closed_form() {
     assert_fits("deleted_rows.ron", 4, 12);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn write_throughput_grows_with_the_masters_and_routing_length_stays_constant() {
+fn write_throughput_and_routing_hops_by_number_of_masters_match_the_closed_forms() {
     assert_fits("masters_throughput.ron", 10, 12);
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_query_reads_half_of_the_events_between_two_snapshots() {
+fn an_event_sourced_query_replays_half_a_snapshot_interval_on_average() {
     assert_fits("replay_by_snapshots.ron", 3, 4);
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_store_grows_by_all_events_of_each_deposit() {
+fn event_store_size_grows_with_the_number_of_events_per_deposit() {
     let (cells, measured) = measured(&study("event_granularity.ron"), 1);
     assert_eq!(cells.len(), 24);
     for (cell, measured) in cells.iter().zip(&measured) {
@@ -399,7 +399,7 @@ fn a_store_grows_by_all_events_of_each_deposit() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_failover_loses_the_lag_and_reads_grow_with_replicas_as_the_closed_forms_say() {
+fn failover_data_loss_and_replica_read_throughput_match_the_closed_forms() {
     assert_fits("replicas_lost_by_lag.ron", 200, 12);
     assert_fits("replicas_throughput.ron", 3, 6);
 }
@@ -412,7 +412,7 @@ fn a_crash_leaves_one_divergent_row_per_write_in_flight_between_two_stores() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn fan_out_and_hedging_change_the_tail_as_the_closed_forms_say() {
+fn tail_latency_under_fan_out_and_hedging_matches_the_closed_forms() {
     assert_fits("tail_by_fan_out.ron", 8, 5);
     assert_fits("hedged_requests.ron", 20, 10);
 }
@@ -424,7 +424,7 @@ fn column(all: &[CellResult], measure: usize) -> Vec<f64> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_composed_report_is_the_freshest_and_depends_most_on_the_owners() {
+fn a_report_by_api_composition_is_freshest_but_slowest_and_least_available() {
     let (cells, all) = measured(&study("one_report.ron"), 2);
     let [latency, stale, load, answered] = [0, 1, 2, 3].map(|measure| column(&all, measure));
     assert!(stale[0] <= 0.0);
@@ -444,20 +444,20 @@ fn a_composed_report_is_the_freshest_and_depends_most_on_the_owners() {
 }
 
 #[test]
-fn only_a_shared_database_spreads_a_crash_or_a_report_to_the_catalog() {
+fn only_a_shared_database_lets_a_crash_or_heavy_query_affect_another_service() {
     let done = column(&measured(&study("blast_radius.ron"), 4).1, 0);
     assert!(done[0].min(done[2]) >= 1.0 && done[1].max(done[3]) < 0.8, "{done:?}");
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn retries_send_and_arrive_as_often_as_the_closed_forms_say() {
+fn retry_send_and_delivery_counts_match_the_closed_forms() {
     assert_fits("idempotency_retries.ron", 2_000, 48);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn the_table_of_bailis_and_others_is_reproduced_by_one_study() {
+fn the_pbs_studies_reproduce_the_tables_of_bailis_et_al() {
     // 24 latencies of reads, 24 of writes, 16 shares of stale reads.
     assert_fits("pbs.ron", 40, 64);
     assert_fits("t_visibility.ron", 80, 5);
@@ -465,7 +465,7 @@ fn the_table_of_bailis_and_others_is_reproduced_by_one_study() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn metrics_agree_with_each_other() {
+fn study_metrics_are_mutually_consistent() {
     let study = load(SMALL).unwrap();
     let (cells, all) = measured(&study, 40);
     let of = |name: &str| study.measures.iter().position(|measure| measure.name == name).unwrap();
@@ -485,7 +485,7 @@ fn metrics_agree_with_each_other() {
 }
 
 #[test]
-fn a_measure_that_no_seed_exercised_is_not_zero() {
+fn a_metric_without_samples_is_reported_as_missing_and_not_as_zero() {
     let home = folder("untried");
     let path = home.join("untried.ron");
     let untried = r#"Study(
@@ -549,7 +549,7 @@ fn every_shipped_study_runs_and_its_charts_show_every_cell() {
     }
 }
 
-/// The picture states the finding, and has a mark for each of its cells.
+/// The chart states the finding, and has a mark for each of its cells.
 fn shows(svg: &str, study: &Study, nth: usize, cells: usize, path: &str) {
     let document = roxmltree::Document::parse(svg).unwrap();
     let chart = &study.charts[nth];
@@ -575,7 +575,7 @@ fn shows(svg: &str, study: &Study, nth: usize, cells: usize, path: &str) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn folders_of_scenarios_are_run_without_the_studies_in_them() {
+fn check_and_list_skip_the_study_files_in_a_scenario_folder() {
     let output = call(&["check", "scenarios"]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     assert!(!text(&call(&["list", "scenarios"]).stdout).contains("studies"));
@@ -587,7 +587,7 @@ fn folders_of_scenarios_are_run_without_the_studies_in_them() {
 // Errors.
 
 #[test]
-fn an_error_is_shown_at_its_token_and_nothing_is_run() {
+fn an_invalid_study_is_reported_at_its_token_and_is_not_run() {
     let home = folder("mistakes");
     for (right, wrong, token, said) in [
         ("seeds: 70", "seeds: 0", "0,\n    measure", "at least one seed"),
@@ -648,7 +648,7 @@ fn an_error_is_shown_at_its_token_and_nothing_is_run() {
 }
 
 #[test]
-fn a_missing_scenario_and_seeds_beyond_the_last_are_refused() {
+fn a_study_with_a_missing_scenario_or_an_overflowing_seed_range_is_rejected() {
     let home = folder("absent");
     let path = home.join("absent.ron");
     let start = SMALL.find("Scenario(").unwrap();
@@ -667,7 +667,7 @@ fn a_missing_scenario_and_seeds_beyond_the_last_are_refused() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_study_of_a_scenario_file_equals_the_one_with_the_scenario_inside() {
+fn a_study_gives_the_same_result_with_an_inline_scenario_or_a_scenario_file() {
     let home = folder("file");
     let study = small(&home);
     let inline = told(&study, &home.join("inline"), &["--csv"]).0;

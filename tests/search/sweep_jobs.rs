@@ -96,7 +96,7 @@ fn swept(
 }
 
 #[test]
-fn two_threads_share_a_hundred_seeds_evenly() {
+fn a_sweep_splits_100_seeds_evenly_between_two_threads() {
     let executor = RoundRobin::new(2);
     swept(&blocking("Violates(\"no_blocking\")"), 100, Slice::WHOLE, &executor);
     assert_eq!(*executor.0.borrow(), [50, 50]);
@@ -104,7 +104,7 @@ fn two_threads_share_a_hundred_seeds_evenly() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn split_blocks_count_the_same_reruns_of_expected_failures() {
+fn a_parallel_sweep_counts_the_same_reruns_as_a_sequential_sweep() {
     let plan = blocking("Violates(\"no_blocking\")");
     for slice in [Slice::WHOLE, Slice { index: 2, of: 2 }] {
         let whole = swept(&plan, 300, slice, &SequentialExecutor);
@@ -118,7 +118,7 @@ fn split_blocks_count_the_same_reruns_of_expected_failures() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_failure_limit_stops_a_split_sweep_at_the_end_of_a_block() {
+fn the_failure_limit_stops_a_parallel_sweep_at_the_end_of_a_seed_block() {
     let plan = blocking("Holds");
     let whole = swept(&plan, 300, Slice::WHOLE, &SequentialExecutor);
     assert_eq!((whole.0.ending, whole.0.tally.seeds), (SweepStopReason::FailuresMax, 256));

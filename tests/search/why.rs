@@ -86,7 +86,7 @@ fn alternatives() -> &'static [Alternative] {
 }
 
 #[test]
-fn without_the_crash_it_holds() {
+fn why_identifies_a_crash_as_the_only_cause() {
     let plan = transfer(
         r#"faults: [(
             id: "window",
@@ -108,7 +108,7 @@ fn without_the_crash_it_holds() {
 }
 
 #[test]
-fn without_the_loss_it_holds() {
+fn why_identifies_a_lost_message_as_the_only_cause() {
     let lost = r#"script: (messages: [
         (from: "c", to: "p1", label: "Decide", topic: 1, fate: Lost),
     ]),"#;
@@ -117,7 +117,7 @@ fn without_the_loss_it_holds() {
 }
 
 #[test]
-fn without_the_delay_it_holds_and_also_with_less_than_the_reported_threshold() {
+fn why_identifies_a_delay_as_the_cause_and_reports_its_exact_threshold() {
     let late = |span: &str| {
         transfer(&format!(
             r#"script: (messages: [
@@ -144,7 +144,7 @@ fn without_the_delay_it_holds_and_also_with_less_than_the_reported_threshold() {
 }
 
 #[test]
-fn only_a_setting_that_fixes_the_failure_is_reported_as_a_fix() {
+fn why_reports_a_setting_as_a_fix_only_if_it_removes_the_violation() {
     let lost = r#"script: (messages: [
         (from: "c", to: "p1", label: "Decide", topic: 1, fate: Lost),
     ]),"#;
@@ -163,7 +163,7 @@ fn only_a_setting_that_fixes_the_failure_is_reported_as_a_fix() {
 }
 
 #[test]
-fn the_current_value_of_a_setting_is_not_tried_even_if_it_is_the_default() {
+fn why_does_not_try_the_current_value_of_a_setting_even_if_it_is_the_default() {
     let lost = r#"script: (messages: [
         (from: "c", to: "p1", label: "Decide", topic: 1, fate: Lost),
     ]),"#;
@@ -226,7 +226,7 @@ fn the_reported_effect_of_a_setting_matches_a_run_of_the_same_seed() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn without_the_failed_sync_the_log_has_what_it_acknowledged() {
+fn why_identifies_a_failed_fsync_as_the_cause_of_a_lost_write() {
     let text = include_str!("../../scenarios/wal/a_failed_sync_that_is_retried_loses.ron");
     let (wanted, changed) = asked(&plan(text), Seed(1), &[]);
     assert_eq!(wanted.property, "recovery.acknowledged");
@@ -238,7 +238,7 @@ fn without_the_failed_sync_the_log_has_what_it_acknowledged() {
 }
 
 #[test]
-fn without_the_lying_disk_the_log_has_what_it_acknowledged() {
+fn why_identifies_a_faked_fsync_as_the_cause_of_a_lost_write() {
     let text = include_str!("../../scenarios/wal/a_lying_sync_loses.ron");
     let (_, changed) = asked(&plan(text), Seed(1), &[]);
     let told = outcomes(&changed, CounterfactualKind::Without);
@@ -247,7 +247,7 @@ fn without_the_lying_disk_the_log_has_what_it_acknowledged() {
 }
 
 #[test]
-fn with_its_disk_kept_a_replica_remembers_what_it_acknowledged() {
+fn why_identifies_a_disk_wipe_as_the_cause_of_a_lost_quorum_write() {
     let text = include_str!("../../scenarios/quorum/wiped_disk_breaks_intersection.ron");
     let (_, changed) = asked(&plan(text), Seed(1), &[]);
     let told = outcomes(&changed, CounterfactualKind::Without);
@@ -257,7 +257,7 @@ fn with_its_disk_kept_a_replica_remembers_what_it_acknowledged() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn no_setting_fixes_a_partitioned_participant() {
+fn why_finds_no_setting_that_unblocks_a_partitioned_participant() {
     let plan = plan(include_str!("../../scenarios/two_phase_commit/partition.ron"));
     let (_, changed) = asked(&plan, Seed(1), alternatives());
     let told = outcomes(&changed, CounterfactualKind::Setting);

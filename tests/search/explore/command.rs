@@ -29,7 +29,7 @@ fn run(arguments: &[&str]) -> (i32, String, String) {
 }
 
 #[test]
-fn the_exit_code_distinguishes_exhausted_violated_and_truncated() {
+fn explore_exit_codes_distinguish_complete_violated_and_truncated_searches() {
     let (code, screen, _) = run(&["--crashes", "1"]);
     assert_eq!(code, 0, "{screen}");
     assert!(screen.contains("exhausted: every interleaving within these budgets"), "{screen}");
@@ -51,7 +51,7 @@ fn the_exit_code_distinguishes_exhausted_violated_and_truncated() {
 }
 
 #[test]
-fn what_cannot_be_explored_is_refused_with_the_reason() {
+fn explore_rejects_unsupported_options_with_a_reason() {
     for (arguments, reason) in [
         (&["--symmetry"][..], "no protocol declares a symmetry"),
         (&["--network", "multiset"], "--firings"),
@@ -76,7 +76,7 @@ fn what_cannot_be_explored_is_refused_with_the_reason() {
 }
 
 #[test]
-fn a_property_that_no_order_exercised_does_not_hold() {
+fn explore_exits_with_code_3_if_no_interleaving_exercises_a_property() {
     let (code, screen, _) = run(&["--set", "checks=[Durability]"]);
     assert_eq!(code, 3, "without a crash nothing can be forgotten: {screen}");
     assert!(screen.contains("not exercised: durability\n"), "{screen}");
@@ -99,7 +99,7 @@ fn a_property_that_no_order_exercised_does_not_hold() {
 }
 
 #[test]
-fn the_screen_says_what_was_left_out_and_how_to_repeat_the_exploration() {
+fn explore_prints_the_ignored_settings_and_a_command_to_reproduce_the_search() {
     let bounds = ["--max-states", "100", "--no-checks", "--set", "network.order=Fifo"];
     let (_, screen, _) = run(&bounds);
     let left_out = "left out   FIFO order on links (network.order: Fifo), all latencies";
@@ -118,7 +118,7 @@ fn a_specification_with_a_known_state_count_can_be_explored_by_name() {
 }
 
 #[test]
-fn equal_explorations_print_equal_bytes() {
+fn explore_output_is_deterministic() {
     let arguments = ["--crashes", "1", "--format", "json"];
     assert_eq!(run(&arguments), run(&arguments));
 }
@@ -161,7 +161,7 @@ fn a_counterexample_is_written_as_a_timed_scenario_that_reproduces_it() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn any_number_of_threads_prints_the_same() {
+fn explore_output_does_not_depend_on_the_thread_count() {
     for ablate in ["ablate=[]", "ablate=[\"ForceDecision\"]"] {
         let with = |jobs| run(&["--crashes", "1", "--set", ablate, "--jobs", jobs]);
         let alone = with("1");
@@ -172,7 +172,7 @@ fn any_number_of_threads_prints_the_same() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_checkpoint_is_resumed_and_no_other_file_is_overwritten() {
+fn explore_resumes_from_a_checkpoint_and_never_overwrites_another_file() {
     let path = format!("{}/explored.checkpoint", env!("CARGO_TARGET_TMPDIR"));
     _ = std::fs::remove_file(&path);
     let arguments = ["--crashes", "1", "--checkpoint", &path];
@@ -211,7 +211,7 @@ fn reworded(text: &str) -> String {
 }
 
 #[test]
-fn a_checkpoint_ignores_comments_layout_and_title_but_no_setting() {
+fn a_checkpoint_stays_valid_if_comments_layout_or_title_change_but_not_settings() {
     let checkpoint = format!("{}/reworded", env!("CARGO_TARGET_TMPDIR"));
     _ = std::fs::remove_file(&checkpoint);
     let text = std::fs::read_to_string("tests/released/checkpoints/own.ron").expect("it exists");
@@ -222,7 +222,7 @@ fn a_checkpoint_ignores_comments_layout_and_title_but_no_setting() {
 }
 
 #[test]
-fn a_released_checkpoint_is_resumed_for_an_unchanged_file_or_a_reworded_shipped_one() {
+fn a_checkpoint_from_an_earlier_release_resumes_only_if_its_settings_are_unchanged() {
     let resumes = |name: &str, text: &str, crashes| {
         let copy = format!("{}/released_{name}", env!("CARGO_TARGET_TMPDIR"));
         let released = format!("tests/released/checkpoints/{name}.checkpoint");

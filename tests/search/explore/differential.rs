@@ -146,7 +146,7 @@ fn covers_clocks<P: Protocol>(
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_state_of_a_last_write_wins_register_is_explored() {
+fn the_explorer_reaches_every_simulated_state_of_a_last_write_wins_register() {
     let scenario = r#"
         protocol: Quorum(n: 1, coordinators: 2, resend: Never),
         clocks: (offset_max: "5ms"),
@@ -168,7 +168,7 @@ fn every_state_of_a_last_write_wins_register_is_explored() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_state_of_keys_that_expire_is_explored() {
+fn the_explorer_reaches_every_simulated_state_of_expiring_idempotency_keys() {
     let scenario = r#"
         protocol: IdempotencyKey(fronts: 1, key_life: "200ms", sweep_interval: "150ms"),
         workload: Requests([
@@ -187,7 +187,7 @@ fn every_state_of_keys_that_expire_is_explored() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_state_of_a_takeover_is_explored() {
+fn the_explorer_reaches_every_simulated_state_of_a_standby_takeover() {
     let scenario = r#"
         protocol: Wal(
             acknowledge: Never,
@@ -241,7 +241,7 @@ fn compare(presume: &str, presumption: Presumption) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_state_after_a_process_crash_is_explored() {
+fn the_explorer_reaches_every_simulated_state_after_a_process_crash() {
     let faults = WEATHER.replace(r#"down: "1ms..300ms""#, r#"down: "1ms..300ms", disk: KeepCache"#);
     assert_ne!(faults, WEATHER);
     let plan = plan("participants: 2, presume: Abort", &faults);
@@ -253,7 +253,7 @@ fn every_state_after_a_process_crash_is_explored() {
 }
 
 #[test]
-fn every_reading_of_a_clock_is_explored() {
+fn the_explorer_reaches_every_simulated_clock_reading() {
     let settings = r#"clock: CLOCK, timers: [("1ms", "2900ms"), ("1ms", "2900ms")]"#;
     let explored = |clock: &str| {
         let plan = toy::plan(&settings.replace("CLOCK", clock), "");
@@ -272,18 +272,18 @@ fn every_reading_of_a_clock_is_explored() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_state_of_every_seed_is_explored_presuming_abort() {
+fn the_explorer_reaches_every_simulated_state_under_presumed_abort() {
     compare("Abort", Presumption::Abort);
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_state_of_every_seed_is_explored_presuming_commit() {
+fn the_explorer_reaches_every_simulated_state_under_presumed_commit() {
     compare("Commit", Presumption::Commit);
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_state_of_every_seed_is_explored_presuming_nothing() {
+fn the_explorer_reaches_every_simulated_state_under_presumed_nothing() {
     compare("Nothing", Presumption::Nothing);
 }

@@ -52,7 +52,7 @@ fn assert_alike(plan: &Plan, world: &WorldOptions, options: &SearchOptions) -> S
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_small_scenario_has_the_same_report_in_both_searches() {
+fn frontier_search_and_breadth_first_search_agree_on_every_small_scenario() {
     let folders = fs::read_dir("scenarios").expect("it is there").flatten();
     let files = folders.filter_map(|folder| fs::read_dir(folder.path()).ok()).flatten().flatten();
     let mut compared = 0;
@@ -68,7 +68,7 @@ fn every_small_scenario_has_the_same_report_in_both_searches() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn both_searches_report_every_kind_of_termination_equally() {
+fn frontier_search_and_breadth_first_search_report_the_same_stop_reason() {
     let whole = plan("participants: 2", "");
     assert!(assert_alike(&whole, &one_crash(), &SearchOptions::default()).is_exhausted());
     for depth_max in [0, 1, 7] {
@@ -87,7 +87,7 @@ fn both_searches_report_every_kind_of_termination_equally() {
 }
 
 #[test]
-fn a_split_exploration_has_the_same_counts_as_a_single_one() {
+fn a_resumed_exploration_has_the_same_counts_as_an_uninterrupted_one() {
     let (plan, world) = (plan("participants: 2", ""), one_crash());
     let expected = assert_alike(&plan, &world, &SearchOptions::default());
     let model = WorldModel::new(&plan, world.clone());

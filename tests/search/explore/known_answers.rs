@@ -36,7 +36,7 @@ fn multiset(budgets: Budgets) -> WorldOptions {
 }
 
 #[test]
-fn messages_to_n_nodes_give_two_to_the_n_states() {
+fn messages_to_n_nodes_give_two_to_the_power_of_n_states() {
     for n in 1..=6_u32 {
         let settings = format!("receivers: {n}, messages: 1");
         assert_eq!(count(&settings, quiet()), 1 << n, "as a set, {n}");
@@ -47,7 +47,7 @@ fn messages_to_n_nodes_give_two_to_the_n_states() {
 }
 
 #[test]
-fn a_node_that_records_the_arrival_order_distinguishes_all_orders() {
+fn the_explorer_distinguishes_all_arrival_orders_if_a_node_records_them() {
     for (n, ways) in [(1, 2), (2, 5), (3, 16), (4, 65), (5, 326), (6, 1957)] {
         let settings = format!("receivers: 1, messages: {n}, memory: Order");
         assert_eq!(count(&settings, multiset(Budgets::default())), ways, "{n} messages");
@@ -57,7 +57,7 @@ fn a_node_that_records_the_arrival_order_distinguishes_all_orders() {
 }
 
 #[test]
-fn a_duplicate_is_one_more_message() {
+fn one_message_with_one_allowed_duplicate_gives_five_states() {
     // One message, one duplicate allowed. Not duplicated: in flight, or delivered. Duplicated: 2, 1
     // or 0 in flight, where the receiver counts the deliveries.
     let budgets = Budgets { duplicates: 1, ..Budgets::default() };
@@ -72,7 +72,7 @@ fn timers(spans: &[(u64, u64)]) -> String {
 }
 
 #[test]
-fn timers_fire_in_any_order_or_in_the_order_of_their_ranges() {
+fn timers_fire_in_any_order_unless_ordered_by_their_delay_ranges() {
     let ordered = || WorldOptions { timers: TimerOrder::Ordered, ..quiet() };
     for n in 1..=5_u32 {
         let spans: Vec<_> = (1..=u64::from(n)).map(|nth| (10 * nth, 10 * nth)).collect();
@@ -86,7 +86,7 @@ fn timers_fire_in_any_order_or_in_the_order_of_their_ranges() {
 }
 
 #[test]
-fn an_endless_loop_is_one_state() {
+fn a_periodic_timer_adds_no_states() {
     let again = format!("{}, again: true", timers(&[(10, 10)]));
     assert_eq!(count(&again, quiet()), 1);
     let three = format!("{}, again: true", timers(&[(10, 10), (5, 5), (20, 20)]));
@@ -94,14 +94,14 @@ fn an_endless_loop_is_one_state() {
 }
 
 #[test]
-fn a_budget_of_firings_is_part_of_a_state() {
+fn the_remaining_timer_budget_is_part_of_the_state() {
     let budgets = Budgets { firings: Some(3), ..Budgets::default() };
     let again = format!("{}, again: true", timers(&[(10, 10)]));
     assert_eq!(count(&again, WorldOptions { budgets, ..quiet() }), 4);
 }
 
 #[test]
-fn choices_and_coins_branch_and_certain_coins_do_not() {
+fn random_choices_branch_unless_their_probability_is_zero_or_one() {
     assert_eq!(count("ways: 3", quiet()), 3);
     assert_eq!(count("ways: 16", quiet()), 16);
     assert_eq!(count("ways: 3, coin: \"10%\"", quiet()), 6);
@@ -110,7 +110,7 @@ fn choices_and_coins_branch_and_certain_coins_do_not() {
 }
 
 #[test]
-fn an_fsync_and_a_crash_make_seven_states() {
+fn exploring_one_fsync_and_one_crash_gives_seven_states() {
     // Before the crash: syncing; durable. After it: down with nothing; down with the record, which
     // was either synced or survived unsynced; syncing again; durable.
     let budgets = Budgets { crashes: 1, ..Budgets::default() };
@@ -119,14 +119,14 @@ fn an_fsync_and_a_crash_make_seven_states() {
 }
 
 #[test]
-fn an_operation_passes_through_each_of_its_states_once() {
+fn one_client_operation_gives_ten_states() {
     // Not yet sent; sent; syncing `Promised`; syncing `Done`; response in flight; completed. The
     // client may time out in each of the four intermediate states, and the node continues.
     assert_eq!(count("", WorldOptions::default()), 10);
 }
 
 #[test]
-fn clock_readings_are_choices_and_unbounded_duplication_is_refused() {
+fn exploration_accepts_clock_reads_and_rejects_unbounded_timers_on_a_multiset() {
     let refused = |settings: &str, options: WorldOptions| {
         let plan = plan(settings, "");
         let model = WorldModel::new(&plan, options);
@@ -142,7 +142,7 @@ fn clock_readings_are_choices_and_unbounded_duplication_is_refused() {
 }
 
 #[test]
-fn a_planted_swap_of_fsync_and_response_is_found() {
+fn exploration_finds_a_response_sent_before_its_fsync() {
     let budgets = Budgets { crashes: 1, ..Budgets::default() };
     let options = || WorldOptions { budgets, ..WorldOptions::default() };
     let sound = plan("", "Durability");

@@ -35,7 +35,7 @@ fn counts(explored: &ExploreResult) -> (u32, u64, u32) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn one_transaction_with_one_crash_is_exhausted_without_a_violation() {
+fn one_transaction_with_one_crash_is_fully_explored_without_a_violation() {
     for (presume, calm, crash) in [
         ("Nothing", (1_397, 12_538, 21), (9_562, 93_562, 24)),
         ("Abort", (474, 3_961, 21), (4_864, 41_193, 24)),
@@ -52,7 +52,7 @@ fn one_transaction_with_one_crash_is_exhausted_without_a_violation() {
     }
 }
 
-/// The properties that the first failing order violates; if none fails, all orders are explored.
+/// The properties that the first failing interleaving violates; if none fails, all are explored.
 fn broken(text: String, budgets: Budgets, network: Network) -> Option<String> {
     let plan = load(&Registry::built_in(), "clocks", &EditedText::new(text));
     let plan = plan.unwrap_or_else(|error| panic!("{:?}", error.mistakes));
@@ -65,7 +65,7 @@ fn broken(text: String, budgets: Budgets, network: Network) -> Option<String> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_last_write_is_lost_if_and_only_if_clocks_differ() {
+fn last_write_wins_loses_a_write_if_and_only_if_clocks_are_skewed() {
     let broken = |order: &str, also: &str| {
         let text = format!(
             r#"Scenario(
@@ -95,7 +95,7 @@ fn the_last_write_is_lost_if_and_only_if_clocks_differ() {
 }
 
 #[test]
-fn a_lease_expires_before_the_takeover_and_ignoring_it_gives_stale_reads() {
+fn exploration_finds_stale_reads_after_a_takeover_only_if_the_lease_is_ignored() {
     let broken = |ablate: &str| {
         let text = format!(
             r#"Scenario(
@@ -125,7 +125,7 @@ fn a_lease_expires_before_the_takeover_and_ignoring_it_gives_stale_reads() {
 }
 
 #[test]
-fn a_multiset_network_is_exhausted_within_its_budgets() {
+fn a_multiset_network_is_fully_explored_within_its_fault_budgets() {
     let budgets = Budgets { crashes: 1, losses: 1, firings: Some(1), ..Budgets::default() };
     let options = WorldOptions { network: Network::Multiset, budgets, ..WorldOptions::default() };
     let (_, explored) = explore(&plan("participants: 2, presume: Abort", ""), options);
@@ -133,7 +133,7 @@ fn a_multiset_network_is_exhausted_within_its_budgets() {
 }
 
 #[test]
-fn checks_multiply_the_states_only_by_their_own_state() {
+fn enabling_checks_adds_states_only_where_checker_state_differs() {
     let plan = plan("participants: 2, presume: Abort", "");
     let without =
         |budgets| WorldOptions { budgets, checks: Checks::Off, ..WorldOptions::default() };
@@ -246,7 +246,7 @@ const ABLATIONS: [(&str, &str, usize, &str); 10] = [
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_omission_that_is_detectable_without_clocks_has_a_counterexample() {
+fn exploration_finds_a_counterexample_for_every_clock_independent_omitted_step() {
     for (step, presume, operations, guards) in ABLATIONS {
         // Two transactions at one participant are enough for its locks.
         let participants = if operations == 1 { 2 } else { 1 };

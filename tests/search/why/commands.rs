@@ -1,4 +1,4 @@
-//! The screen of `why`: each command on it is pasted into a shell and must give the claimed result.
+//! The output of `why`: each printed command is run in a shell and must give the claimed result.
 //!
 //! ```text
 //!   why RUN ──▶ "change: claim" + command ──sh──▶ JSON of run or sweep ══ claim
@@ -48,7 +48,7 @@ pub(super) fn scratch(name: &str) -> PathBuf {
     folder.join(name)
 }
 
-/// One experiment on the screen.
+/// One experiment in the output.
 #[derive(Debug)]
 struct Line {
     change: String,
@@ -56,7 +56,7 @@ struct Line {
     command: String,
 }
 
-/// Runs `why`, checks every claim on its screen, and returns the screen and its experiments.
+/// Runs `why`, checks every claim in its output, and returns the output and its experiments.
 fn checked_why(arguments: &str) -> (String, Vec<Line>) {
     let output = shell(&format!("splitbrain why {arguments} --verbose"));
     let seed_passes = String::from_utf8_lossy(&output.stderr).contains("violates nothing");
@@ -148,13 +148,13 @@ fn check_shipped_failures(stride: usize) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_claim_about_some_shipped_failures_is_true() {
+fn commands_printed_by_why_give_the_claimed_results_for_sampled_failures() {
     check_shipped_failures(25);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
-fn every_claim_about_every_shipped_failure_is_true() {
+fn commands_printed_by_why_give_the_claimed_results_for_every_shipped_failure() {
     check_shipped_failures(1);
 }
 
@@ -163,7 +163,7 @@ proptest! {
 
     #[test]
     #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-    fn the_threshold_of_a_pause_follows_the_lease_that_the_user_set(
+    fn the_reported_pause_threshold_tracks_the_configured_lease_duration(
         lease in 60_u64..400,
         workers in 2..5,
         seed in 1..1_000,
@@ -186,7 +186,7 @@ proptest! {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_threshold_is_for_this_seed_and_a_restored_step_is_a_fix() {
+fn why_marks_a_threshold_as_seed_specific_and_a_restored_step_as_a_fix() {
     let (screen, lines) = checked_why(PAUSED);
     assert!(screen.contains("for this seed"), "{screen}");
     assert_eq!(find(&lines, "faults.pause=None").claim, "no violation");
@@ -197,14 +197,14 @@ fn a_threshold_is_for_this_seed_and_a_restored_step_is_a_fix() {
 }
 
 #[test]
-fn commands_exit_as_shown_even_if_a_change_keeps_another_fault_from_firing() {
+fn commands_printed_by_why_also_remove_faults_that_can_no_longer_fire() {
     let (screen, lines) = checked_why("raft/figure_8@1 --budget 60");
     assert!(find(&lines, "a_partition=None").command.contains("c_no_op_lost=None"), "{screen}");
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn fixes_are_derived_from_the_settings() {
+fn why_derives_fixes_from_the_protocol_settings() {
     for (run, fix) in [
         ("a_view_is_behind_its_reader@1", "protocol.reads=Token"),
         ("an_emptied_cart_is_full_again@1", "protocol.conflict=Set"),
@@ -216,7 +216,7 @@ fn fixes_are_derived_from_the_settings() {
 }
 
 #[test]
-fn a_cited_event_has_the_time_that_its_witness_states() {
+fn an_event_cited_by_why_has_the_same_timestamp_as_in_the_witness() {
     // The commit is traced at 501ms, and its fsync ends at 502ms.
     let screen = stdout(
         "splitbrain why a_clock_set_back_stops_the_takeover@1 --set protocol.takeover_after=10s --budget 1",
@@ -227,7 +227,7 @@ fn a_cited_event_has_the_time_that_its_witness_states() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_single_lost_message_is_named() {
+fn why_names_the_single_lost_message_that_caused_a_failure() {
     let run = "two_phase_commit/happy_path@1 --set network.loss=1% --set protocol.inquiry_interval=900ms \
                --set protocol.resend_interval=900ms --set 'checks=[NoBlocking(limit: \"500ms\")]' \
                --set workload.until=500ms";
@@ -238,7 +238,7 @@ fn a_single_lost_message_is_named() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn it_says_when_no_setting_helps() {
+fn why_reports_when_no_setting_fixes_the_failure() {
     let (screen, _) = checked_why("two_phase_commit/partition@1 --budget 2000");
     assert!(screen.contains("Found no fix"), "{screen}");
     assert!(!screen.contains("fixed in all"), "{screen}");
@@ -246,7 +246,7 @@ fn it_says_when_no_setting_helps() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn changes_that_avoid_one_seed_stop_the_work_or_break_a_property_are_no_fixes() {
+fn why_rejects_fixes_that_avoid_one_seed_stop_progress_or_add_a_violation() {
     let mut reasons = Vec::new();
     for run in
         ["an_emptied_cart_is_full_again@1", "a_store_forgets_its_tokens@1", "dedupe_row_apart@1"]
@@ -273,7 +273,7 @@ fn changes_that_avoid_one_seed_stop_the_work_or_break_a_property_are_no_fixes() 
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn faults_that_each_suffice_are_removed_together() {
+fn why_removes_independently_sufficient_faults_together() {
     let pause = |id| {
         format!(r#"(id: "{id}", when: At("20ms"), do: Pause(node: Node("w1"), for: "600ms"))"#)
     };
@@ -285,7 +285,7 @@ fn faults_that_each_suffice_are_removed_together() {
 }
 
 #[test]
-fn the_result_does_not_depend_on_the_threads_even_if_the_budget_ends() {
+fn why_output_does_not_depend_on_the_thread_count_even_with_an_exhausted_budget() {
     let with = |threads| json(&format!("splitbrain why {PAUSED} --budget 40 -j {threads}"));
     let one = with(1);
     assert_ne!(one["untried"], 0);
@@ -293,7 +293,7 @@ fn the_result_does_not_depend_on_the_threads_even_if_the_budget_ends() {
 }
 
 #[test]
-fn a_recording_that_differs_from_its_file_is_repeated_with_diff() {
+fn why_prints_diff_commands_for_a_recording_that_differs_from_its_scenario() {
     let file = scratch("cut_short.run").display().to_string();
     shell(&format!("splitbrain run {PAUSED} --until 900ms --record '{file}'"));
     let result = json(&format!("splitbrain why '{file}'"));
@@ -308,7 +308,7 @@ fn a_recording_that_differs_from_its_file_is_repeated_with_diff() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn loss_on_one_link_is_a_cause_and_its_shrunk_run_confirms_no_setting() {
+fn why_blames_loss_on_one_link_and_confirms_no_fix_from_a_scripted_run() {
     let (lossy, shrunk) = (scratch("lossy_link.ron"), scratch("lossy_link_shrunk.ron"));
     let scenario = r#"Scenario(
         title: "lossy link",
@@ -330,14 +330,14 @@ fn loss_on_one_link_is_a_cause_and_its_shrunk_run_confirms_no_setting() {
 }
 
 #[test]
-fn a_spent_budget_is_no_evidence_that_nothing_helps() {
+fn why_reports_an_exhausted_budget_instead_of_claiming_that_no_fix_exists() {
     let screen = stdout(&format!("splitbrain why {PAUSED} --budget 1"));
     assert!(screen.contains("within the budget") && !screen.contains("trying 0 other"), "{screen}");
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_fix_that_exposes_another_violation_is_listed_and_events_are_readable() {
+fn why_lists_a_fix_that_exposes_another_violation_and_does_not_truncate_events() {
     let file = scratch("lending.ron");
     fs::write(&file, LENDING).unwrap();
     let (screen, lines) = checked_why(&format!("'{}@1'", file.display()));

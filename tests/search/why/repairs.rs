@@ -106,7 +106,7 @@ fn false_fixes(failing: &str, repaired: &str, result: &Value) -> Vec<String> {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
-fn three_quarters_of_the_shipped_systems_get_a_repair_and_no_fix_fails_under_other_faults() {
+fn why_repairs_three_quarters_of_shipped_systems_and_no_fix_fails_other_faults() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/system");
     let files =
         fs::read_dir(folder).unwrap().map(|it| it.unwrap().file_name().into_string().unwrap());
@@ -127,7 +127,7 @@ fn three_quarters_of_the_shipped_systems_get_a_repair_and_no_fix_fails_under_oth
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_starter_gets_an_idempotency_key() {
+fn why_repairs_the_starter_system_with_an_idempotency_key() {
     let file = scratch("starter.ron");
     _ = fs::remove_file(&file);
     assert!(shell(&format!("splitbrain new system '{}'", file.display())).status.success());
@@ -170,7 +170,7 @@ fn a_repair_is_shown_as_a_diff_and_saved_only_to_a_new_file() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn each_kind_of_bug_gets_its_standard_repair() {
+fn why_suggests_the_standard_repair_for_each_kind_of_bug() {
     for (name, repair) in [
         ("abandoned_work", r#"once_per: "order""#),
         ("check_then_insert", "CREATE UNIQUE INDEX users_email_unique ON users (email);"),
@@ -190,7 +190,7 @@ fn each_kind_of_bug_gets_its_standard_repair() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_longer_lease_or_a_shorter_job_only_makes_a_late_write_rarer() {
+fn why_reports_a_longer_lease_or_a_shorter_job_as_a_mitigation_and_not_a_fix() {
     let result = json("splitbrain why a_paused_holder_writes_late@1");
     for setting in ["lease = 1s", "think = 2ms"] {
         let mut rarer = with_status(&result, "rarer");
@@ -203,7 +203,7 @@ fn a_longer_lease_or_a_shorter_job_only_makes_a_late_write_rarer() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
-fn other_timing_another_node_and_another_product_are_no_fixes() {
+fn why_does_not_report_timing_node_count_or_preset_changes_as_fixes() {
     for (run, fix, others) in [
         ("raft/figure_8@1", "CommitOwnTermOnly", &["election_", "heartbeat"][..]),
         ("system/tutorial_5@1", "SemiSynchronous", &["standbys", "preset", "= After("]),
@@ -218,7 +218,7 @@ fn other_timing_another_node_and_another_product_are_no_fixes() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_change_that_removes_the_event_that_a_final_check_reads_is_not_confirmed() {
+fn why_does_not_confirm_a_fix_that_removes_the_event_a_final_check_reads() {
     let scenario = r#"Scenario(
         title: "A job caches a row before its transaction commits",
         protocol: System(
@@ -255,7 +255,7 @@ fn a_change_that_removes_the_event_that_a_final_check_reads_is_not_confirmed() {
 }
 
 #[test]
-fn the_story_of_why_omits_a_fault_that_the_failure_does_not_need() {
+fn the_summary_printed_by_why_omits_irrelevant_faults() {
     let pause =
         r#"(id: "idle", when: At("1500ms"), do: Pause(node: Node("orders_db1"), for: "7ms"))"#;
     let run = format!("system/dual_write@1 --set 'faults[+1]={pause}'");
