@@ -1,14 +1,13 @@
-//! The page of a run in a real browser: it shows what the trace says, obeys keys, and runs nothing.
+//! A run's report page in a real browser: content, keyboard control and script injection.
 //!
 //! ```text
-//!   scenario ──run──▶ Run ──page──▶ file ──▶ headless Chromium ──▶ what stands there
-//!                      └──────── the same questions asked of the trace ────┘
+//!   scenario ──run──▶ Run ──page──▶ file ──▶ headless Chromium ──▶ rendered content
+//!                      └──────── expected values from the trace ───────────┘
 //! ```
 //!
-//! Skipped, with a reason, where there is no browser; with SPLITBRAIN_BROWSER_TESTS=1 it must be
-//! there. What the page computes (cones, sequences, intervals, states) is computed here again, the
-//! slow and obvious way, from the run. Pictures are not compared pixel by pixel, since fonts differ
-//! between machines; where things stand is asked of the page, and single pixels are sampled.
+//! Skipped without a browser, unless SPLITBRAIN_BROWSER_TESTS=1 requires one. What the page
+//! computes (causal cones, sequences, intervals, states) is recomputed naively from the run. Fonts
+//! differ between machines, so the tests check element positions and pixels, not screenshots.
 
 #![expect(
     clippy::disallowed_types,
@@ -66,7 +65,7 @@ const WINDOW: &str = "scenarios/two_phase_commit/coordinator_dies_in_the_window.
 const LATE: &str = "scenarios/two_phase_commit/duplicate_and_late_messages.ron";
 const HAPPY: &str = "scenarios/two_phase_commit/happy_path.ron";
 
-/// One browser at a time: times are measured here.
+/// Only one browser runs at a time, because these tests measure time.
 static ONE: Mutex<()> = Mutex::new(());
 
 /// A page in a browser, and the run that it shows.
@@ -87,7 +86,7 @@ fn plan_of(path: &str, sets: &[(&str, &str)]) -> Plan {
     load(&Registry::built_in(), &name.expect("a name"), &edited).expect("it is sound")
 }
 
-/// Writes the page of a run, and opens it with what stands behind `#`.
+/// Writes the report page of a run, and opens it with this URL fragment.
 fn shown(plan: Plan, options: &PageOptions, hash: &str) -> Option<Shown> {
     let browser = Browser::open()?;
     let run = plan.runner().run(Seed(1), Recording::Full);
@@ -103,13 +102,13 @@ fn window(hash: &str) -> Option<Shown> {
     shown(plan_of(WINDOW, &[]), &PageOptions::default(), hash)
 }
 
-/// One browser at a time, also after a test that failed.
+/// Takes the browser lock, even if a failed test has poisoned it.
 fn alone() -> std::sync::MutexGuard<'static, ()> {
     ONE.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
 impl Shown {
-    /// The fastest of three openings: what else the machine does makes one slower, never faster.
+    /// The fastest of three page loads: other load on the machine can only slow one down.
     fn opens_in(&self) -> Duration {
         let openings = (0..3).map(|_| {
             let began = Instant::now();
@@ -140,7 +139,7 @@ impl Shown {
         self.browser.script_with(script, &json!([selector]));
     }
 
-    /// Types into a field, as far as the page can tell.
+    /// Simulates typing into a field.
     fn fill(&self, selector: &str, text: &str) {
         let script = "const [selector, text] = arguments, field = document.querySelector(selector); \
                       field.value = text; field.dispatchEvent(new Event('input', {bubbles: true})); \
@@ -174,7 +173,7 @@ fn numbers(value: &Value) -> Vec<u64> {
 }
 
 #[test]
-fn a_page_opens_without_a_word_and_asks_for_nothing() {
+fn a_report_page_loads_without_console_errors_or_network_requests() {
     let _alone = alone();
     let Some(shown) = window("") else { return };
     shown.is_quiet();
@@ -202,10 +201,11 @@ fn a_page_opens_without_a_word_and_asks_for_nothing() {
 }
 
 #[test]
-fn blocked_intervals_are_those_of_the_trace() {
+fn blocked_intervals_on_the_report_page_match_the_trace() {
     let _alone = alone();
     let Some(shown) = window("#f=") else { return };
-    // From the signals, without the reports' own fold: from the first yes to the decision.
+    // Computed from the signals, independently of the report: from the first yes vote to the
+    // decision.
     let mut since: BTreeMap<(NodeId, String), u64> = BTreeMap::new();
     let mut expected: BTreeSet<(String, String, u64, u64)> = BTreeSet::new();
     for signal in &shown.run.signals {
@@ -236,7 +236,7 @@ fn blocked_intervals_are_those_of_the_trace() {
         })
         .collect();
     assert_eq!(told, expected);
-    // What is painted, frame by frame: every strip begins and ends at the height of its instant.
+    // In each painted frame, every strip starts and ends at the y coordinates of its interval.
     let mut painted: BTreeMap<(String, String), (u64, u64)> = BTreeMap::new();
     let height = shown.number("document.getElementById('scroller').scrollHeight");
     for top in (0..height).step_by(500) {
@@ -261,11 +261,11 @@ fn blocked_intervals_are_those_of_the_trace() {
 }
 
 #[test]
-fn a_blocked_node_is_seen_at_a_glance() {
+fn the_diagram_highlights_a_node_for_as_long_as_it_is_blocked() {
     let _alone = alone();
     let Some(shown) = window("#f=t15&s=time") else { return };
     shown.browser.settle();
-    // In true time, five of the seven seconds of every participant are painted as doubt.
+    // On the linear time scale, each participant is in doubt for five of the seven seconds.
     let script = "const pen = document.getElementById('canvas').getContext('2d'), height = document.getElementById('canvas').height; \
         const ground = [...pen.getImageData(3, 40, 1, 1).data].join(); const found = {}; \
         for (const strip of window.__sb.layout().strips) { if (strip.about !== 't15') continue; \
@@ -281,7 +281,7 @@ fn a_blocked_node_is_seen_at_a_glance() {
 }
 
 #[test]
-fn the_overview_alone_says_who_is_blocked_on_what_from_when_to_when() {
+fn the_overview_shows_the_node_transaction_and_times_of_each_blocked_interval() {
     let _alone = alone();
     let Some(shown) = window("") else { return };
     shown.browser.settle();
@@ -297,7 +297,7 @@ fn the_overview_alone_says_who_is_blocked_on_what_from_when_to_when() {
     let who: BTreeSet<&str> = blocked.iter().filter_map(|one| one["node"].as_str()).collect();
     assert_eq!(who, BTreeSet::from(["p1", "p2", "p3"]));
     assert_eq!(blocked.len(), 3, "each of them once");
-    // A bar covers its span of the width, in its lane, and says the name and the two instants.
+    // A bar spans its interval in its node's lane, and is labelled with the name, start and end.
     let wide = shown.number("document.getElementById('minimap').clientWidth") as f64;
     let end = shown.number("window.__sb.overview.until") as f64;
     let number = |one: &Value, key: &str| one[key].as_f64().expect("a number");
@@ -320,7 +320,7 @@ fn the_overview_alone_says_who_is_blocked_on_what_from_when_to_when() {
 }
 
 #[test]
-fn every_event_has_exactly_one_row() {
+fn every_event_has_exactly_one_row_in_the_event_table() {
     let _alone = alone();
     let Some(shown) = window("#f=") else { return };
     let all: Vec<u64> = shown.run.entries.iter().map(|entry| u64::from(entry.event.0)).collect();
@@ -363,7 +363,7 @@ fn every_event_has_exactly_one_row() {
 }
 
 #[test]
-fn choosing_evidence_shows_it_everywhere() {
+fn selecting_a_cited_event_selects_it_in_the_table_panel_and_diagram() {
     let _alone = alone();
     let Some(shown) = window("") else { return };
     let cited = shown.ask("[...document.querySelectorAll('.evidence button')].map((one) => Number(one.dataset.event))");
@@ -383,7 +383,7 @@ fn choosing_evidence_shows_it_everywhere() {
              return y > s.scrollTop && y < s.scrollTop + s.clientHeight; }})()"
         );
         assert_eq!(shown.ask(&seen), true, "#{event} is in the window of the diagram");
-        // The states that are told are those of the node it happened at, after its step.
+        // The panel shows the state of the event's node after the event.
         shown.press("#tab-state");
         shown.browser.settle();
         let who = shown.run.entries[event as usize - 1].who;
@@ -400,7 +400,7 @@ fn choosing_evidence_shows_it_everywhere() {
         assert!(after[0] <= event && event <= after[after.len() - 1], "{told}");
         shown.press("#tab-event");
     }
-    // And back: a click on an event in the diagram chooses it.
+    // Conversely, clicking an event in the diagram selects it.
     let script = "const l = window.__sb.layout(), s = document.getElementById('scroller'), box = s.getBoundingClientRect(); \
         const k = l.y.findIndex((y, k) => y > s.scrollTop + 60 && y < s.scrollTop + 300 && window.__sb.placeOf(l.shown[k]) !== null); \
         const [x, y] = window.__sb.placeOf(l.shown[k]); return [l.shown[k], box.left + x - s.scrollLeft, box.top + y - s.scrollTop]";
@@ -412,7 +412,7 @@ fn choosing_evidence_shows_it_everywhere() {
     assert_eq!(shown.selected(), at(0) as u64);
 }
 
-/// Whether an event is about a word, by cause and by place, the slow way.
+/// Naively computes whether an event relates to a term, through its cause or its node.
 struct Order<'a> {
     run: &'a Run,
     before: Vec<Option<usize>>,
@@ -441,7 +441,7 @@ impl<'a> Order<'a> {
         (cause != EventId(0) && (cause.0 as usize) <= place).then(|| cause.0 as usize - 1)
     }
 
-    /// Everything before an event: along causes only, or along places too.
+    /// The predecessors of an event: by causal links only, or also by order on each node.
     fn past(&self, place: usize, places_too: bool) -> BTreeSet<usize> {
         let (mut past, mut open) = (BTreeSet::new(), vec![place]);
         while let Some(one) = open.pop() {
@@ -453,7 +453,7 @@ impl<'a> Order<'a> {
 }
 
 #[test]
-fn sequences_and_cones_are_those_of_the_trace() {
+fn event_sequence_queries_and_causal_cones_on_the_page_match_the_trace() {
     let _alone = alone();
     let Some(shown) = window("#f=") else { return };
     let (order, words) = (Order::of(&shown.run), EventFormatter::of(&shown.run));
@@ -507,7 +507,7 @@ fn sequences_and_cones_are_those_of_the_trace() {
 }
 
 #[test]
-fn the_state_of_any_node_at_any_step_is_that_of_the_world() {
+fn the_state_panel_matches_the_simulator_for_any_node_at_any_event() {
     let _alone = alone();
     let Some(shown) = window("#f=&tab=state") else { return };
     let mut stepper = Stepper::new(&shown.plan, Seed(1));
@@ -554,7 +554,7 @@ fn the_state_of_any_node_at_any_step_is_that_of_the_world() {
 }
 
 #[test]
-fn everything_can_be_done_with_keys() {
+fn the_report_page_can_be_operated_by_keyboard_alone() {
     let _alone = alone();
     let Some(shown) = window("#f=") else { return };
     let press = |keys: &str| {
@@ -599,7 +599,7 @@ fn everything_can_be_done_with_keys() {
     assert_eq!(shown.ask("document.getElementById('help').open"), true);
     press("\u{e00c}");
     assert_eq!(shown.ask("document.getElementById('help').open"), false);
-    // In the table itself, arrows move and the focus follows.
+    // In the table, the arrow keys move the selection and the focus.
     shown.browser.script("document.querySelector('#rows tr[tabindex=\"0\"]').focus()");
     let before = shown.selected();
     assert_eq!(press("\u{e015}"), before + 1);
@@ -608,7 +608,7 @@ fn everything_can_be_done_with_keys() {
 }
 
 #[test]
-fn filters_hide_and_count_and_hidden_places_leave_bridges() {
+fn filters_hide_events_update_the_count_and_draw_arrows_across_hidden_nodes() {
     let _alone = alone();
     let Some(shown) = window("#f=") else { return };
     let all = shown.run.entries.len();
@@ -642,7 +642,7 @@ fn filters_hide_and_count_and_hidden_places_leave_bridges() {
     shown.is_quiet();
 }
 
-/// Which events the drawn arrows of a kind arrive at.
+/// The target events of the drawn arrows of a kind.
 fn arrivals(layout: &Value, kind: &str) -> BTreeSet<u64> {
     let arrows = layout["arrows"].as_array().expect("a list").iter();
     let of_kind = arrows.filter(|one| one["kind"] == kind);
@@ -650,7 +650,7 @@ fn arrivals(layout: &Value, kind: &str) -> BTreeSet<u64> {
 }
 
 #[test]
-fn lost_and_copied_messages_are_drawn_as_such() {
+fn lost_and_duplicated_messages_get_their_own_arrow_styles() {
     let _alone = alone();
     let plan = plan_of(LATE, &[]);
     let Some(shown) = shown(plan, &PageOptions::default(), "#f=") else { return };
@@ -672,9 +672,9 @@ fn lost_and_copied_messages_are_drawn_as_such() {
 }
 
 #[test]
-fn votes_that_come_after_the_coordinator_gave_up_are_drawn_as_late() {
+fn votes_that_arrive_after_the_coordinator_timeout_are_drawn_as_late() {
     let _alone = alone();
-    // A vote may be under way for 100 ms on each leg; a deadline below that is missed by many.
+    // Each leg of a vote may take 100 ms, so many votes miss a shorter deadline.
     let plan = plan_of(LATE, &[("protocol.vote_deadline", "\"60ms\"")]);
     let Some(shown) = shown(plan, &PageOptions::default(), "#f=") else { return };
     let run = &shown.run;
@@ -727,7 +727,7 @@ fn a_report_opens_on_the_causes_of_its_violation_with_their_nodes_in_view() {
 }
 
 #[test]
-fn the_story_and_its_picture_fill_the_first_screen_and_a_step_selects_its_event() {
+fn the_summary_and_its_figure_fit_the_first_screen_and_steps_select_events() {
     let _alone = alone();
     for scenario in [WINDOW, "scenarios/system/dual_write.ron"] {
         let Some(shown) = shown(plan_of(scenario, &[]), &PageOptions::default(), "") else {
@@ -756,7 +756,7 @@ fn the_story_and_its_picture_fill_the_first_screen_and_a_step_selects_its_event(
 }
 
 #[test]
-fn delivered_messages_are_solid_and_wrapped_ones_have_their_inner_name() {
+fn delivered_messages_have_solid_arrows_and_wrapped_ones_show_the_inner_label() {
     let _alone = alone();
     let plan = plan_of("scenarios/data_sync/small_data_sync.ron", &[]);
     let Some(shown) = shown(plan, &PageOptions::default(), "#f=") else { return };
@@ -770,7 +770,7 @@ fn delivered_messages_are_solid_and_wrapped_ones_have_their_inner_name() {
 }
 
 #[test]
-fn a_view_comes_back_from_its_address() {
+fn the_view_state_is_restored_from_the_url_fragment() {
     let _alone = alone();
     let Some(shown) = window("#f=") else { return };
     for hash in [
@@ -786,7 +786,7 @@ fn a_view_comes_back_from_its_address() {
         assert_eq!(shown.hash(), hash);
         assert_eq!(shown.layout(), before);
     }
-    // An address that makes no sense is as good as none.
+    // An invalid URL fragment is ignored.
     shown.browser.open_file(&shown.path, "#e=999999&hide=nobody&s=sideways&z=-3&tab=<b>&n=x&f=");
     assert_eq!(shown.selected(), 0);
     assert_eq!(numbers(&shown.layout()["shown"]).len(), shown.run.entries.len());
@@ -794,7 +794,7 @@ fn a_view_comes_back_from_its_address() {
 }
 
 #[test]
-fn hostile_names_are_only_shown() {
+fn markup_in_names_is_escaped_and_injected_scripts_do_not_run() {
     let _alone = alone();
     let registry = Registry::built_in().with_protocol::<hostile::Hostile>();
     let quoted = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
@@ -831,7 +831,7 @@ fn hostile_names_are_only_shown() {
     assert_eq!(shown.ask(strangers), true, "no element came of a name");
     assert_eq!(shown.ask("typeof window.pwned"), "undefined");
     shown.is_quiet();
-    // The second fence holds by itself: a script that somebody got in does not run.
+    // The Content Security Policy alone blocks an injected script.
     shown.browser.script(
         "const one = document.createElement('script'); one.textContent = 'window.pwned = 4'; document.body.append(one); \
          const box = document.createElement('div'); box.innerHTML = '<img src=x onerror=window.pwned=5>'; document.body.append(box);",
@@ -842,7 +842,7 @@ fn hostile_names_are_only_shown() {
 }
 
 #[test]
-fn it_is_light_and_dark_and_fits_a_narrow_window() {
+fn the_report_page_supports_light_and_dark_themes_and_narrow_windows() {
     let _alone = alone();
     let Some(shown) = window("") else { return };
     let ground = || shown.ask("getComputedStyle(document.body).backgroundColor").to_string();
@@ -877,7 +877,7 @@ fn it_is_light_and_dark_and_fits_a_narrow_window() {
 }
 
 #[test]
-fn on_paper_are_the_verdicts_and_no_controls() {
+fn the_print_layout_shows_the_verdicts_and_hides_the_controls() {
     let _alone = alone();
     let Some(shown) = window("") else { return };
     shown.browser.print_media();
@@ -894,7 +894,7 @@ fn on_paper_are_the_verdicts_and_no_controls() {
 }
 
 #[test]
-fn those_who_see_nothing_have_the_table_and_hear_what_is_chosen() {
+fn screen_readers_get_the_event_table_named_controls_and_selection_updates() {
     let _alone = alone();
     let Some(shown) = window("#f=") else { return };
     shown.browser.keys("j");
@@ -932,7 +932,7 @@ fn those_who_see_nothing_have_the_table_and_hear_what_is_chosen() {
 }
 
 #[test]
-fn fifty_thousand_events_open_in_under_three_seconds() {
+fn a_report_with_50_000_events_opens_in_under_three_seconds() {
     let _alone = alone();
     let sets =
         [("workload.rate", "\"900/s\""), ("workload.until", "\"10s\""), ("run.for", "\"12s\"")];
@@ -961,7 +961,7 @@ fn fifty_thousand_events_open_in_under_three_seconds() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn of_two_hundred_thousand_events_those_around_the_violation_are_told() {
+fn a_report_with_200_000_events_details_only_those_around_the_violation() {
     let _alone = alone();
     let sets = [
         ("workload.rate", "\"200/s\""),
@@ -977,7 +977,7 @@ fn of_two_hundred_thousand_events_those_around_the_violation_are_told() {
     assert!(all > 200_000, "{all}");
     let opened = shown.opens_in();
     assert!(opened.as_secs_f64() < 3.0, "it took {opened:?}");
-    // The window holds the evidence, and what came before it is three quarters of it.
+    // The detailed window contains the cited events, and three quarters of it precede them.
     let told = numbers(&shown.layout()["shown"]);
     let (first, last) = (told[0], told[told.len() - 1]);
     assert_eq!((told.len(), last - first), (50_000, 49_999));
@@ -994,7 +994,7 @@ fn of_two_hundred_thousand_events_those_around_the_violation_are_told() {
     shown.press("#tab-state");
     shown.browser.settle();
     assert_eq!(shown.selected(), cited);
-    // The state there is that of the world.
+    // The node state shown there matches the simulator.
     let who = NodeId(shown.run.entries[cited as usize - 1].who.0);
     let mut stepper = Stepper::new(&shown.plan, Seed(1));
     stepper.go(stepper.stop_of(EventId(cited as u32)));
@@ -1005,7 +1005,7 @@ fn of_two_hundred_thousand_events_those_around_the_violation_are_told() {
          cell.querySelectorAll('del').forEach((one) => one.remove()); return cell.textContent; }})()"
     );
     assert_eq!(shown.ask(&script), value.as_str());
-    // What is not told in detail is counted, but for what happens nowhere and is a band.
+    // Events outside the window are counted, except those without a node (drawn as bands).
     let nowhere = |kind: TraceKind| {
         matches!(kind, TraceKind::Cut | TraceKind::Mend | TraceKind::Refuse | TraceKind::Heal)
     };

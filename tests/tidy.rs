@@ -1,20 +1,20 @@
-//! The house rules, each one a test whose name is the rule.
+//! The repository's coding rules: each is a test whose name states the rule.
 //!
 //! ```text
-//!   tidy/tree.rs     which files there are      src · tests · scenarios
-//!   tidy/source.rs   what a file says           header · code · imports · functions
-//!   tidy/arrows.rs   rules between modules      who may import whom
-//!   tidy/build.rs    what keeps builds short    features · embedded files
+//!   tidy/tree.rs     file listing               src · tests · scenarios
+//!   tidy/source.rs   parts of a source file     header · code · imports · functions
+//!   tidy/arrows.rs   rules between modules      allowed imports
+//!   tidy/build.rs    build time limits          features · embedded files
 //!   tidy/parsing.rs  what reports may read      typed data · no printed text
-//!   tidy/walks.rs    how to add one             the tables of the hacking page
+//!   tidy/walks.rs    extension checklists       the tables of the hacking page
 //!   here             rules within files         every `file:line: what is wrong`, all at once
 //! ```
 //!
-//! A rule that needs a reviewer's mood is a wish, so what a review says twice moves here. Reading
-//! words and brackets was preferred to a parser: a rule must be checkable by eye. What clippy can
-//! say (`.clippy.toml`, `Cargo.toml`) is said there; what is here too must hold without clippy.
+//! A review comment that recurs becomes a test here. The tests scan tokens and brackets instead of
+//! using a parser, so that each rule is easy to verify by eye. Rules that clippy can enforce are in
+//! `.clippy.toml` and `Cargo.toml`; those that are also here must hold without clippy.
 //!
-//! To bend a rule, change the table that states it, with a reason beside it.
+//! To make an exception to a rule, add it to the rule's table with a reason.
 
 #[path = "tidy/arrows.rs"]
 mod arrows;
@@ -35,7 +35,8 @@ use tree::{all_rust, below_cli, checks, modules, read, registered, scenarios, sr
 /// Modules in which a float could make two machines disagree.
 const WITHOUT_FLOATS: [&str; 6] = ["base", "blocks", "checkers", "engine", "protocols", "workload"];
 
-/// Where serde makes us name floats in order to refuse them, and the files of serde's own names.
+/// Files that must name float types: to reject them in serde visitors, or to list serde's type
+/// names.
 const FLOAT_REFUSALS: [&str; 3] = ["fn serialize_f32(", "fn serialize_f64(", "fn visit_f64<"];
 const FLOAT_NAMES: [&str; 2] = ["src/base/labels.rs", "src/base/text/decode/access.rs"];
 
@@ -57,7 +58,7 @@ fn only_the_root_package_has_a_binary() {
 }
 
 #[test]
-fn every_file_begins_with_a_header() {
+fn every_rust_file_begins_with_a_module_doc_comment() {
     demand("begin with at least three lines of //!", &all_rust(), |source, broken| {
         let lines = source.header().len();
         if lines < 3 {
@@ -67,7 +68,7 @@ fn every_file_begins_with_a_header() {
 }
 
 #[test]
-fn every_header_has_a_picture() {
+fn the_module_doc_of_every_source_file_over_60_lines_has_a_diagram() {
     demand("draw a ```text block in the header", &src(), |source, broken| {
         let drawn = source.header().iter().any(|line| line.trim() == "```text");
         if 60 < source.text.lines().count() && !drawn && source.stem() != "compat" {
@@ -77,7 +78,7 @@ fn every_header_has_a_picture() {
 }
 
 #[test]
-fn a_long_file_says_why_and_none_is_very_long() {
+fn source_files_over_500_lines_give_a_reason_and_stay_under_800() {
     demand("split it, or say `This file is long because`", &src(), |source, broken| {
         let lines = source.production_lines;
         let excused = source.header().join("").contains("This file is long because");
@@ -88,7 +89,7 @@ fn a_long_file_says_why_and_none_is_very_long() {
 }
 
 #[test]
-fn functions_fit_on_a_screen() {
+fn functions_have_at_most_70_lines() {
     demand("a function has at most 70 lines", &src(), |source, broken| {
         for function in source.functions() {
             let lines = function.text.lines().count();
@@ -100,7 +101,7 @@ fn functions_fit_on_a_screen() {
 }
 
 #[test]
-fn nothing_is_unwrapped_left_undone_or_printed() {
+fn code_outside_the_cli_has_no_unwrap_todo_or_print() {
     let prints = ["print!", "println!", "eprint!", "eprintln!"];
     let undone = [".unwrap()", "todo!", "unimplemented!", "dbg!"];
     let words = [prints, undone].concat();
@@ -108,13 +109,13 @@ fn nothing_is_unwrapped_left_undone_or_printed() {
 }
 
 #[test]
-fn nothing_depends_on_the_machine() {
+fn code_outside_the_cli_uses_no_hash_maps_clocks_threads_or_environment() {
     let words = ["HashMap", "HashSet", "Instant", "SystemTime", "thread::", "std::env"];
     forbid("determinism: this lives in cli only", &below_cli(), &words);
 }
 
 #[test]
-fn no_floats_where_machines_must_agree() {
+fn deterministic_modules_use_no_floating_point() {
     let mut sources = modules(&WITHOUT_FLOATS);
     sources.retain(|source| !FLOAT_NAMES.contains(&source.path.as_str()));
     demand("integers only", &sources, |source, broken| {
@@ -129,7 +130,7 @@ fn no_floats_where_machines_must_agree() {
 }
 
 #[test]
-fn every_exception_to_a_lint_has_a_reason() {
+fn every_lint_suppression_has_a_reason() {
     demand("say `reason =`", &all_rust(), |source, broken| {
         for (line, attribute) in source.attributes() {
             let excepts =
@@ -154,7 +155,7 @@ fn every_property_test_has_a_fixed_seed() {
 }
 
 #[test]
-fn scenario_types_use_only_what_ron_reads_well() {
+fn scenario_types_avoid_serde_attributes_that_ron_cannot_parse_strictly() {
     let words = ["skip", "untagged", "flatten", "tag ="];
     demand(
         "RON cannot read this strictly",
@@ -162,7 +163,7 @@ fn scenario_types_use_only_what_ron_reads_well() {
         |source, broken| {
             for (line, attribute) in source.attributes() {
                 let serde = attribute.starts_with("serde(");
-                // What is left out when writing is nothing that reading could miss.
+                // Skipping a field during serialization does not affect parsing.
                 let attribute = attribute.replace("skip_serializing", "");
                 if serde && words.iter().any(|word| attribute.contains(word)) {
                     broken.push((line, attribute));
@@ -173,7 +174,7 @@ fn scenario_types_use_only_what_ron_reads_well() {
 }
 
 #[test]
-fn dispatch_names_every_message() {
+fn on_message_handlers_have_no_wildcard_match_arm() {
     demand("on_message has one arm per message", &modules(&["protocols"]), |source, broken| {
         for function in source.functions() {
             if function.name == "on_message" {
@@ -202,7 +203,7 @@ fn every_protocol_and_checker_is_in_its_registry() {
 }
 
 #[test]
-fn patterns_and_scenarios_belong_together() {
+fn every_protocol_has_a_scenario_folder_and_every_folder_a_protocol() {
     let mut patterns = registered("src/protocols");
     patterns.retain(|name| name != "process"); // Its scenarios come with their programs, in `sdk`.
     let scenarios = scenarios();
@@ -216,7 +217,7 @@ fn patterns_and_scenarios_belong_together() {
 }
 
 #[test]
-fn every_scenario_begins_with_its_story() {
+fn every_scenario_begins_with_a_descriptive_comment() {
     let untold = |path: &&String| {
         let text = read(path);
         let story: Vec<_> = text.lines().take_while(|line| line.starts_with("//")).collect();
@@ -228,7 +229,7 @@ fn every_scenario_begins_with_its_story() {
 }
 
 #[test]
-fn no_file_names_a_path_of_one_machine() {
+fn no_file_contains_a_machine_specific_path() {
     let paths = ["work/", "tmp/bash"].map(|path| format!("/{path}"));
     let mut found = Vec::new();
     for file in written() {
@@ -246,7 +247,7 @@ fn no_file_names_a_path_of_one_machine() {
     refuse("paths begin at the repository's root", &found);
 }
 
-/// Applies a rule to each file and fails with all that is broken, as lines and what is there.
+/// Applies a rule to each file, and fails with the line and text of every violation.
 fn demand(rule: &str, sources: &[Source], check: impl Fn(&Source, &mut Vec<(usize, String)>)) {
     let mut found = Vec::new();
     for source in sources {
@@ -258,7 +259,7 @@ fn demand(rule: &str, sources: &[Source], check: impl Fn(&Source, &mut Vec<(usiz
     refuse(rule, &found);
 }
 
-/// Fails wherever one of these words stands in code.
+/// Fails wherever one of these words occurs in code.
 fn forbid(rule: &str, sources: &[Source], words: &[&str]) {
     demand(rule, sources, |source, broken| {
         for word in words {
