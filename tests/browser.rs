@@ -320,7 +320,7 @@ fn the_overview_shows_each_blocked_node_with_its_transaction_and_interval() {
 }
 
 #[test]
-fn every_event_has_exactly_one_row() {
+fn every_event_has_exactly_one_row_in_the_event_table() {
     let _alone = alone();
     let Some(shown) = window("#f=") else { return };
     let all: Vec<u64> = shown.run.entries.iter().map(|entry| u64::from(entry.event.0)).collect();
@@ -599,7 +599,7 @@ fn keyboard_shortcuts_navigate_filter_zoom_and_search_the_report() {
     assert_eq!(shown.ask("document.getElementById('help').open"), true);
     press("\u{e00c}");
     assert_eq!(shown.ask("document.getElementById('help').open"), false);
-    // In the table itself, arrows move and the focus follows.
+    // In the table, the arrow keys move the selection and the focus.
     shown.browser.script("document.querySelector('#rows tr[tabindex=\"0\"]').focus()");
     let before = shown.selected();
     assert_eq!(press("\u{e015}"), before + 1);
@@ -932,7 +932,7 @@ fn screen_readers_get_the_event_table_labelled_controls_and_the_selection() {
 }
 
 #[test]
-fn fifty_thousand_events_open_in_under_three_seconds() {
+fn a_report_with_50_000_events_opens_in_under_three_seconds() {
     let _alone = alone();
     let sets =
         [("workload.rate", "\"900/s\""), ("workload.until", "\"10s\""), ("run.for", "\"12s\"")];
