@@ -54,7 +54,8 @@ fn html_on_a_node_card_is_rendered_as_text() {
     test(|page| {
         page.open("#scenario=saga_orchestration/happy_path");
         page.paste(&format!(
-            "Scenario(protocol: SagaOrchestration(steps: [(name: {EVIL:?}, service: Order)]), \
+            "Scenario(title: \"Markup\", \
+             protocol: SagaOrchestration(steps: [(name: {EVIL:?}, service: Order)]), \
              workload: Orders(rate: \"50/s\", until: \"1s\"), checks: [Saga], run: (for: \"2s\"))"
         ));
         page.enter("#clock", "1.5");

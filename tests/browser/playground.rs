@@ -180,14 +180,15 @@ fn raising_the_request_rate_makes_the_retry_storm_outlast_the_outage() {
 fn crashing_the_checkout_database_primary_promotes_a_standby() {
     test(|page| {
         page.open(CHECKOUT);
-        let standbys = || [page.status("orders_db2"), page.status("orders_db3")];
+        let role = |node| page.string(&format!("$('[data-node={node}]').dataset.role"));
+        let standbys = || ["orders_db2", "orders_db3"].map(role);
         page.enter("#clock", "1.5");
-        assert_eq!(standbys(), ["up", "up"]);
+        assert_eq!(standbys(), ["standby", "standby"]);
         page.enter("#clock", "0.5");
         crash(page, "orders_db1");
         page.enter("#clock", "1.5");
         assert_eq!(page.status("orders_db1"), "down");
-        assert!(standbys().contains(&"leader".to_owned()), "{:?}", standbys());
+        assert!(standbys().contains(&"primary".to_owned()), "{:?}", standbys());
         assert_eq!(outcome(page), "holds");
     });
 }

@@ -222,6 +222,7 @@ impl Page<'_> {
         self.click("#share");
         let link = self.string("$('#link').value");
         self.press(ESCAPE);
-        link
+        // Under `play`, the link is the quoted argument of a command.
+        link.strip_suffix('"').unwrap_or(&link).to_owned()
     }
 }

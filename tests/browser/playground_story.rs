@@ -84,7 +84,8 @@ fn tables_show_a_lost_update_and_clicking_a_row_follows_its_key() {
             "$('#contents').textContent.includes('balance 319 (uncommitted, request 10)')",
         );
         assert!(page.text("#contents [data-owner=bank1]").contains("balance 322"));
-        assert!(page.text("#contents [data-owner=db1]").contains("accounts id=1"));
+        assert!(page.text("#contents").contains("the lock on accounts id=1"));
+        assert!(page.text("#story-setup").contains("isolation: ReadCommitted"));
 
         let playhead = page.eval("parseFloat($('#playhead').style.left)");
         assert!(playhead.as_f64() > Some(50.0), "the timeline omits the idle end: {playhead}");

@@ -316,7 +316,7 @@ fn an_interrupted_grade_keeps_finished_parts_and_marks_the_rest_not_graded() {
     let (stdout, stderr) = (text(output.stdout), text(output.stderr));
     assert_eq!(output.status.code(), Some(130), "{stdout}{stderr}");
     assert!(stderr.contains("interrupted: "), "{stderr}");
-    assert_eq!(stdout.matches(": inconclusive: not graded: ").count(), open, "{stdout}");
+    assert_eq!(stdout.matches(".ron: not graded: ").count(), open, "{stdout}");
     let json: Value = serde_json::from_str(&read("g.json")).unwrap();
     assert_eq!(json["exercises"][1]["parts"][0]["outcome"], "inconclusive");
     assert_eq!(read("g.xml").matches("<skipped ").count(), open);

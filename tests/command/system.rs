@@ -115,7 +115,7 @@ fn a_shrunk_system_lists_its_calls_by_name_and_still_fails() {
     call(&home, 0, &format!("shrink failover.ron@1 {ASYNCHRONOUS} --guard -o small.ron"));
     let text = fs::read_to_string(home.join("small.ron")).unwrap();
     assert_has(&text, &["Requests([", r#"ask: Call(to: "shop.buy", fields: {"order": "#]);
-    assert_has(&call(&home, 1, "run small.ron"), &["db1 committed orders (order "]);
+    assert_has(&call(&home, 1, "run small.ron"), &["db1 committed a row of orders (order "]);
 }
 
 #[test]

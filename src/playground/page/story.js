@@ -1,7 +1,7 @@
 // Shows the narration: a caption above the view, the list of steps, and a mark on the nodes involved.
 
 import { announce } from "./activity.js";
-import { assign, button, byId, fill, html, plural, reveal, seconds } from "./dom.js";
+import { assign, button, byId, fill, html, plural, prose, reveal, seconds } from "./dom.js";
 import { narration } from "./narration.js";
 import { player } from "./player.js";
 import { session } from "./session.js";
@@ -50,7 +50,7 @@ function showList() {
     storyList,
     html("div", { class: "heading" }, ...heading),
     html("ol", {}, ...items),
-    !followed && failure && failure.setup.length > 0 && html("p", { id: "story-setup", class: "quiet" }, failure.setup.join(" ")),
+    !followed && failure && failure.setup.length > 0 && html("p", { id: "story-setup", class: "quiet" }, ...prose(failure.setup.join(" "))),
     followed && followed.total > steps.length && html("p", { class: "quiet" }, `These are the nearest of ${plural(followed.total, "step")}. For others, move in time and follow the key again.`),
   );
   shown = undefined;

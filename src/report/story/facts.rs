@@ -251,7 +251,7 @@ fn add_related(run: &Run, groups: Vec<Group<'_>>, subject: &mut Subject) {
         let last =
             nodes.last().filter(|_| is_write && signal.at + Duration::from_millis(1) <= until);
         let last = last.map(|node| {
-            format!("; {} only at {}", run.catalog.node(*node), until.as_seconds_text(3))
+            format!("; {} did so last, at {}", run.catalog.node(*node), until.as_seconds_text(3))
         });
         nodes.order();
         let names: Vec<String> = nodes.iter().map(|node| run.catalog.name(*node)).collect();
