@@ -51,7 +51,12 @@ pub(crate) fn page(registry: &Registry, topic: &str) -> Option<String> {
     let page = error_code_page(topic)
         .or_else(|| protocol_page(registry, topic))
         .or_else(|| preset::page(topic))
-        .or_else(|| step_pages(registry, topic))
+        .or_else(|| {
+            // `Fence` is a step of one protocol and an action of another.
+            let pages = [step_pages(registry, topic)?].into_iter();
+            let pages = pages.chain(setting_index::variant_page(registry, topic));
+            Some(pages.collect::<Vec<_>>().join("\n"))
+        })
         .or_else(|| check_page(registry, topic))
         .or_else(|| workload_page(registry, topic))
         .or_else(|| choice_pages(topic, "a fault", &fault_choices()))

@@ -73,7 +73,7 @@ pub(super) fn page(registry: &Registry, topic: &str) -> Option<String> {
 
 /// Returns the `explain` text for a variant such as `Drop`, with its meaning in each setting that
 /// accepts it.
-fn variant_page(registry: &Registry, topic: &str) -> Option<String> {
+pub(super) fn variant_page(registry: &Registry, topic: &str) -> Option<String> {
     let mut values = build_index(registry).values;
     values.retain(|value| names_match(value.choice.name, topic));
     let name = values.first()?.choice.name;

@@ -62,7 +62,10 @@ impl Plan {
         exceptions.order_by_key(|it| (it.faults.contains(&CLIENT_RETRIES), it.faults.is_empty()));
         let sentence = |exception: &Exception| match exception.settings {
             "" => exception.why.to_owned(),
-            settings => format!("{} [{settings}]", exception.why),
+            settings => match self.written_values(settings) {
+                Some(values) => format!("{} This scenario has {values}.", exception.why),
+                None => format!("{} This applies with {settings}.", exception.why),
+            },
         };
         let voiding = |property: &str| -> Vec<String> {
             let mut own: Vec<_> =
@@ -83,21 +86,31 @@ impl Plan {
         sentences
     }
 
+    /// Returns the protocol's settings that a condition names, as the scenario writes them.
+    fn written_values(&self, condition: &str) -> Option<String> {
+        let root = SyntaxTree::parse(&self.text).ok()?.root;
+        let fields = root.field(&self.text, "protocol")?.fields().iter();
+        let values: Vec<String> = fields
+            .map(|field| (field.name(&self.text), field.value.text(&self.text)))
+            .filter(|(name, _)| words(condition).any(|word| word == *name))
+            .map(|(name, value)| format!("`{name}: {}`", on_one_line(value)))
+            .collect();
+        (!values.is_empty()).then(|| values.join(", "))
+    }
+
     /// Returns the protocol as the scenario writes it, on one line, and the values of its preset.
     fn written_settings(&self) -> Option<String> {
         let root = SyntaxTree::parse(&self.text).ok()?.root;
         let node = root.field(&self.text, "protocol").filter(|it| !it.fields().is_empty())?;
-        let code = node.text(&self.text).lines().filter_map(|line| line.split("//").next());
-        let written = code.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ");
-        let written = written.replace("( ", "(").replace(", )", ")");
+        let written = on_one_line(node.text(&self.text));
         let is_written = |path: &str| words(&written).any(|it| Some(it) == words(path).last());
         let values = presets::of(&self.text).map_or(&[][..], |preset| preset.values).iter();
         let values: Vec<String> = (values.filter(|it| !is_written(it.setting)))
             .map(|it| format!("{}: {}", it.setting, it.value))
             .collect();
         Some(match values.is_empty() {
-            true => written,
-            false => format!("{written}, with {}", values.join(", ")),
+            true => format!("Settings: {written}"),
+            false => format!("Settings: {written}, with {}", values.join(", ")),
         })
     }
 
@@ -156,6 +169,13 @@ impl Plan {
             }
         }
     }
+}
+
+/// Joins the lines of a value in scenario syntax, without its comments.
+fn on_one_line(value: &str) -> String {
+    let code = value.lines().filter_map(|line| line.split("//").next());
+    let line = code.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ");
+    line.replace("( ", "(").replace(", )", ")")
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {

@@ -449,9 +449,14 @@ impl SummaryWriter<'_> {
             return format!("splitbrain sweep {}", shell_quote(&self.header.scenario))
                 + &program_flags();
         };
-        let text = "run more seeds with `-n`, or change the scenario to exercise this property; the \
-             next command explains how";
-        self.paragraph("undecided", "", text);
+        let mut text =
+            "run more seeds with `-n`, or change the scenario to exercise this property; \
+             the next command says what exercises it"
+                .to_owned();
+        if property.starts_with("end_to_end.") {
+            text += ". If the design cannot exercise it, list the others in `EndToEnd(only: […])`";
+        }
+        self.paragraph("undecided", "", &text);
         format!("splitbrain explain {property}")
     }
 }

@@ -350,3 +350,12 @@ fn explain_search_searches_even_if_the_term_has_a_page() {
     assert!(found.contains("splitbrain explain ValidateReads\n"), "{found}");
     assert!(!found.contains("also lists the other"), "{found}");
 }
+
+#[test]
+fn a_name_of_both_a_step_and_an_action_has_both_pages() {
+    let page = well(&["explain", "Fence"]);
+    assert!(
+        page.contains("a step of PrimaryReplica") && page.contains("handlers.do: Fence("),
+        "{page}"
+    );
+}

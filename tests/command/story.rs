@@ -161,6 +161,8 @@ fn the_setup_line_names_the_settings_that_permit_the_violation() {
         ("raft/stale_vote_counted", "Safeguard disabled in this run: A candidate counts only"),
         ("raft/endless_elections", "Raft(pre_vote: false, check_quorum: false)"),
         ("presets/cassandra", "r: One, w: One"),
+        ("quorum/partial_quorums_are_stale", "`r: One`"),
+        ("idempotency_key/keys_in_memory", "`keys: Memory`"),
         ("system/tutorial_5", "orders_db has `replication: Asynchronous`"),
         ("system/soft_deleted_name", "(name, deleted_at) unless a value is NULL"),
         ("system/view_document", "`resolve: OnWrite`"),
@@ -271,4 +273,21 @@ fn aimed_chaos_warns_that_deadlines_count_from_the_end_of_faults() {
 fn a_sql_statement_over_the_step_limit_makes_the_run_inconclusive() {
     let screen = run_text(3, "costly", COSTLY_SQL);
     assert!(screen.contains("takes more than 2000000 steps"), "{screen}");
+}
+
+#[test]
+fn the_summary_of_a_redelivered_job_shows_its_stale_read_and_the_lost_messages() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/common/stalled_lease_holder.ron");
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("story_stalled.ron");
+    fs::copy(file, path).unwrap();
+    let story =
+        |seed| story_of(&call(1, &format!("run ../story_stalled.ron@{seed} --chaos=aimed")));
+    let redelivered = story(7);
+    assert_eq!(redelivered.matches("→ paragraphs 9").count(), 2, "{redelivered}");
+    assert!(
+        redelivered.contains("had expired") && !redelivered.contains("lease_held"),
+        "{redelivered}"
+    );
+    let stalled = story(13);
+    assert!(stalled.contains("was lost") && stalled.contains("which took"), "{stalled}");
 }

@@ -84,7 +84,8 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             Exception::with(
                 &[DOWN_FOREVER],
                 &["replicas_agree", "progress"],
-                "Replicas catch up only from a primary, and a primary needs enough replicas and monitors.",
+                "Replicas catch up only from a primary, which needs enough replicas. Replacing a dead \
+                 one needs `failover`, which is off by default, and its monitors.",
                 &[
                     "primary_replica/a_node_never_returns@1",
                     "primary_replica/the_replicas_never_return@1",

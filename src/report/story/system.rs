@@ -319,6 +319,14 @@ impl Focus<'_> {
                 let callee = performed.action.target;
                 subject.attempts.extend(callee.map(|callee| (execution.node, callee, from, to)));
             }
+            for slow in
+                execution.actions.iter().filter(|it| self.activity.stall(execution, it).is_some())
+            {
+                let (from, to) = (slow.start.at, slow.end());
+                subject
+                    .attempts
+                    .extend(slow.action.target.map(|it| (execution.node, it, from, to)));
+            }
         }
     }
 

@@ -53,10 +53,11 @@ pub(super) fn view_steps(
     steps.map(|it| it.step.weighing(it.weight.max(72))).collect()
 }
 
-/// Returns the moment at which a cited execution got a lease that another one had not released.
+/// Returns the moment at which an execution of the story got a lease that another one had not released.
 pub(super) fn expired_lease(focus: &Focus<'_>) -> Option<Candidate> {
     let (activity, mut grants) = (focus.activity, Vec::new());
-    for execution in focus.own() {
+    let others = focus.others.iter().map(|&(index, _)| &activity.executions[index]);
+    for execution in focus.own().chain(others) {
         let Some(grant) = execution.actions.iter().find(|it| activity.is_grant(it)) else {
             continue;
         };

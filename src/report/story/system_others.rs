@@ -54,10 +54,21 @@ impl Focus<'_> {
         let is_repeated = self.executions.iter().any(|&index| self.activity.is_repeated(index));
         let table = self.anchors.last().and_then(Event::table);
         let row_key = self.anchors.last().and_then(|it| self.row_key(it));
-        let row = table.zip(row_key.as_ref().or(key)).filter(|_| !is_explained);
-        if let Some(other) = row.and_then(|(table, key)| self.overtaker(table, key)) {
+        let row = table.zip(row_key.as_ref().or(key));
+        let stale = row.and_then(|(table, key)| self.stale_read(table, key));
+        let row = row.filter(|_| !is_explained);
+        // Retries and redeliveries do not explain a write that is based on the work's own stale read.
+        let is_own_race = |[reader, writer]: &[usize; 2]| {
+            (is_explained || is_repeated)
+                && requests.len() == 1
+                && self.executions.contains(reader)
+                && !self.executions.contains(writer)
+        };
+        if let Some([reader, writer]) = stale.filter(is_own_race) {
+            (self.executions, self.others, self.table) = (vec![reader], vec![(writer, 0)], table);
+        } else if let Some(other) = row.and_then(|(table, key)| self.overtaker(table, key)) {
             (self.others, self.table) = (vec![(other, 0)], table);
-        } else if let Some(pair) = row.and_then(|(table, key)| self.stale_read(table, key)) {
+        } else if let Some(pair) = stale.filter(|_| !is_explained) {
             let others = pair.into_iter().filter(|index| !self.executions.contains(index));
             (self.others, self.table) = (others.map(|index| (index, 0)).collect(), table);
         } else if let Some(holder) = holder {
@@ -152,7 +163,7 @@ impl Focus<'_> {
         let pair = |(index, reader): (usize, &Execution<'_>)| {
             let is_of_row = |it: &&Performed<'_>| {
                 it.touches(table)
-                    && !it.has_failed()
+                    && !it.answer.is_some_and(|(_, answer)| answer.is_failure)
                     && it.action.fields.get(key.0).is_some_and(|own| key.1 == own.into())
             };
             let mut accesses = reader.actions.iter().filter(is_of_row);

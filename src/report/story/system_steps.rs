@@ -252,7 +252,10 @@ impl<'a> Activity<'a> {
             }
             Some((note, answer)) => {
                 let arrow = if answer.text.is_empty() { "" } else { " → " };
-                let text = format!("{}{arrow}{}", action.text, answer.text);
+                let mut text = format!("{}{arrow}{}", action.text, answer.text);
+                let stall = self.stall(execution, performed);
+                text.extend(stall.map(|time| format!(", which took {}", format_duration(time))));
+                let weight = if stall.is_some() { weight.max(78) } else { weight };
                 // A commit or a wait counts when it ends, so that no stale read follows it. A pause
                 // delays what follows its start.
                 let is_early = match self.pause_within(execution.node, performed) {
@@ -269,6 +272,20 @@ impl<'a> Activity<'a> {
             }
         });
         steps
+    }
+
+    /// Returns the length of a slow access to a store that no retry, lock or pause explains. A session
+    /// repeats a lost message without a retry of its action.
+    pub(super) fn stall(
+        &self,
+        execution: &Execution<'_>,
+        performed: &Performed<'_>,
+    ) -> Option<Duration> {
+        let time = performed.answer?.0.at.saturating_since(performed.start.at);
+        let is_explained = performed.has_failed()
+            || performed.blocked.is_some()
+            || self.pause_within(execution.node, performed).is_some();
+        (performed.is_access() && LONG <= time && !is_explained).then_some(time)
     }
 
     /// Returns whether an action obtained a lease. Of a lease service's answers, only a grant has fields.

@@ -148,8 +148,8 @@ const DIFFERENCES: &[Difference] = &[
         section: "leases",
         applies: |_, _| true,
         product: "Lease service",
-        text: "Its grants are durable. Redis restarts from its last snapshot, so it can grant a lock \
-               twice and repeat a token.",
+        text: "Grants are durable here. Real Redis restarts from its last snapshot, so it can grant \
+               a lock twice and repeat a token.",
     },
     Difference {
         section: "externals",

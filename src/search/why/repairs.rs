@@ -143,7 +143,9 @@ fn fencing_token(action: Action<'_>) -> Option<Change> {
     let lease = action.argument(0).filter(|_| action.name() == "Acquire")?;
     let fence = format!("Fence(\"{lease}\")");
     // A fenced read tells the database about the new holder before that holder writes.
-    let accesses = action.later().filter(|it| it.name() == "Transaction" || it.table().is_some());
+    let is_access =
+        |it: &Action<'_>| matches!(it.name(), "Transaction" | "Sql") || it.table().is_some();
+    let accesses = action.later().filter(is_access);
     let sets = accesses.filter_map(|access| match access.name() {
         "ReadStandby" => None,
         "Transaction" if access.source().contains(&fence) => None,

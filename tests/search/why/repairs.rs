@@ -263,3 +263,17 @@ fn the_summary_printed_by_why_omits_irrelevant_faults() {
     let screen = stdout(&format!("splitbrain why {run} --budget 100"));
     assert!(screen.contains("crashed") && !screen.contains("was paused"), "{screen}");
 }
+
+#[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+fn why_locks_or_fences_a_sql_read_that_precedes_its_transaction() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/common/stalled_lease_holder.ron");
+    let result = json(&format!("splitbrain why '{file}@7' --chaos=aimed"));
+    for repair in ["FOR UPDATE on docs", "a fencing token"] {
+        let mut fixes = with_status(&result, "fixes");
+        assert!(
+            fixes.any(|it| it["change"].as_str().unwrap().contains(repair)),
+            "{repair}: {result}"
+        );
+    }
+}

@@ -140,7 +140,9 @@ impl Confirmer {
         // A shrunk scenario draws nothing, so its seeds cannot tell a fix from a lucky change.
         let is_scripted = experimenter.failing.plan.setup.script.otherwise == ScriptFallback::Calm;
         if is_uniform && is_scripted && change.kind == CounterfactualKind::Setting {
-            return Some("the run is scripted, so try it with random faults".to_owned());
+            return Some(
+                "the run is scripted, so ask `why` about the original scenario".to_owned(),
+            );
         }
         change.series.as_ref()?;
         let mut moved = variations_for(experimenter, experimenter.failing.plan, Vec::new());

@@ -309,7 +309,13 @@ impl<'a> Action<'a> {
     /// Wraps the actions from this one to `last` in a transaction, with `first` in place of this one.
     pub(super) fn wrap_through(self, last: Self, first: String) -> Vec<Override> {
         let rest = || (self.index + 1..=last.index).map(|index| self.sibling(index));
-        let actions = [first].into_iter().chain(rest().map(|it| it.source().to_owned()));
+        // Transactions do not nest, so an inner one becomes part of the new one.
+        let nodes = rest().flat_map(|it| match it.name() {
+            "Transaction" => it.body(),
+            _ => std::slice::from_ref(it.node),
+        });
+        let actions =
+            [first].into_iter().chain(nodes.map(|it| it.text(self.handler.text).to_owned()));
         let body = match indentation(self.handler.text, self.node.span.start) {
             Some(indent) => {
                 let rows: String = actions.map(|it| format!("\n{indent}    {it},")).collect();
