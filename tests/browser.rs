@@ -202,7 +202,7 @@ fn a_report_page_loads_without_console_errors_or_network_requests() {
 }
 
 #[test]
-fn drawn_in_doubt_intervals_match_the_trace() {
+fn the_report_shows_the_same_in_doubt_intervals_as_the_trace() {
     let _alone = alone();
     let Some(shown) = window("#f=") else { return };
     // Computed from the signals, independently of the report: from the first yes to the decision.
@@ -453,7 +453,7 @@ impl<'a> Order<'a> {
 }
 
 #[test]
-fn sequence_search_and_causal_cones_match_happens_before_in_the_trace() {
+fn event_search_and_causal_history_follow_the_happens_before_order_of_the_trace() {
     let _alone = alone();
     let Some(shown) = window("#f=") else { return };
     let (order, words) = (Order::of(&shown.run), EventFormatter::of(&shown.run));
@@ -703,7 +703,7 @@ fn votes_that_arrive_after_the_coordinator_timeout_are_drawn_as_late() {
 }
 
 #[test]
-fn a_report_opens_on_the_causes_of_its_violation_with_their_nodes_in_view() {
+fn a_report_initially_shows_the_events_and_nodes_that_caused_the_violation() {
     let _alone = alone();
     let plan = plan_of("scenarios/primary_replica/a_deposed_primary_answers_reads.ron", &[]);
     let Some(shown) = shown(plan, &PageOptions::default(), "") else { return };

@@ -126,7 +126,7 @@ fn unfinished_work_survives_a_reload_and_verification_can_be_cancelled() {
 }
 
 #[test]
-fn html_in_a_task_an_answer_or_a_rejected_edit_is_rendered_as_text() {
+fn html_in_exercise_instructions_answers_and_rejected_edits_is_rendered_as_text() {
     test(|page| {
         page.open("#exercise=hello_drop");
         page.enter("[data-path=silent] input", QUOTED);

@@ -47,7 +47,7 @@ fn a_failing_run_opens_at_its_failure_summary_and_can_play_its_steps() {
 }
 
 #[test]
-fn a_late_fault_extends_the_run_and_a_seed_search_enables_chaos() {
+fn adding_a_late_fault_extends_the_run_and_searching_seeds_adds_random_faults() {
     test(|page| {
         page.open(HAPPY);
         page.enter("#clock", "3.88");

@@ -228,7 +228,7 @@ fn broken(text: &str) -> Vec<&'static str> {
 }
 
 #[test]
-fn a_logged_write_missing_from_the_recovered_pages_violates_recovery() {
+fn the_recovery_check_fails_if_a_logged_write_is_missing_after_recovery() {
     let found = broken(include_str!("account/pages_are_gone_and_the_log_is_not.ron"));
     assert_eq!(found, ["recovery.prefix", "recovery.acknowledged", "linearizable"]);
 }
@@ -251,7 +251,7 @@ fn last_write_wins_violates_the_concurrent_writes_check() {
 }
 
 #[test]
-fn a_crash_after_all_decisions_leaves_the_blocking_check_unexercised() {
+fn the_blocking_check_is_not_exercised_by_a_crash_after_all_transactions_are_decided() {
     let (_, run) = run_of(include_str!("account/a_crash_after_all_is_decided.ron").to_owned(), 1);
     assert_eq!(run.counters.nodes.crashes, 2);
     let judgement = &run.judgements[0];
@@ -260,7 +260,7 @@ fn a_crash_after_all_decisions_leaves_the_blocking_check_unexercised() {
 }
 
 #[test]
-fn reads_of_a_single_copy_are_never_stale_at_any_fsync_latency() {
+fn an_unreplicated_store_has_no_stale_reads_at_any_fsync_latency() {
     let text = include_str!("account/one_copy.ron");
     for force in ["0s", "1ns", "1ms"] {
         let text = text.replace("FORCE", force);

@@ -223,7 +223,7 @@ const ALWAYS_DETECTED: &[(&str, &str, Damage, &str, &str)] = &[
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn trace_mutations_are_detected_at_every_node_and_effect() {
+fn checkers_detect_a_corrupted_trace_event_wherever_it_occurs() {
     let mut missed = Vec::new();
     for &(scenario, check, damage, label, property) in ALWAYS_DETECTED {
         let path = format!("{}/scenarios/{scenario}.ron", env!("CARGO_MANIFEST_DIR"));

@@ -40,7 +40,7 @@ fn broken(log: &str) -> Vec<(&'static str, String)> {
 }
 
 #[test]
-fn each_sample_node_log_passes_and_fails_when_one_line_is_changed() {
+fn each_sample_node_log_passes_but_fails_after_a_one_line_edit() {
     // A log, an edit to it, and the properties that are then violated; the first with its message.
     let cases: [(&str, [&str; 2], &[&str], &str); 5] = [
         (

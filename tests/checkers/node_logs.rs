@@ -160,7 +160,7 @@ fn clock_skew_applies_between_clients_but_not_within_one() {
 }
 
 #[test]
-fn a_restart_without_replayed_facts_makes_the_verdict_unknown() {
+fn the_verdict_is_unknown_if_a_node_restarts_without_logging_what_it_recovered() {
     for (log, property, if_kept, if_lost) in [
         (OUTBOX_RESTART, "publication.no_loss", "holds", "VIOLATED"),
         (VOTER_RESTART, TERMINATION, "VIOLATED", "holds"),
@@ -311,7 +311,7 @@ fn a_malformed_line_is_an_error_unless_skip_invalid_is_set() {
 }
 
 #[test]
-fn format_1_exports_get_the_same_verdicts_as_in_the_release_that_wrote_them() {
+fn logs_exported_in_format_version_1_still_get_their_original_verdicts() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/checkers/node_logs/format_1");
     for name in ["event_sourcing", "primary_replica", "saga"] {
         let read = |extension| fs::read_to_string(folder.join(name).with_extension(extension));
@@ -339,7 +339,7 @@ const HEALED: &str = r#""event":"healed""#;
 const VOTED: &str = r#""states":{"Voted":[7,"Yes"]}"#;
 
 #[test]
-fn termination_is_unknown_if_a_crash_has_no_later_healed_event() {
+fn the_termination_verdict_is_unknown_if_no_healed_event_follows_the_last_crash() {
     let termination = |healed_at| {
         let mut events = vec![(1, "bank", VOTED), (2, "bank", CRASHED), (3, "bank", BOOTED)];
         events.extend([
@@ -378,7 +378,7 @@ fn a_large_backward_jump_in_timestamps_gets_a_warning() {
 }
 
 #[test]
-fn a_large_backward_time_jump_leaves_only_order_independent_violations() {
+fn only_order_independent_violations_are_reported_if_timestamps_jump_far_back() {
     let log = |decision: &str| {
         [
             states(1, "shop", &json!({"Voted": [7, "Yes"]})),
@@ -449,7 +449,7 @@ fn holds(node: &str, key: u32) -> String {
 }
 
 #[test]
-fn replica_agreement_is_unknown_if_a_possible_replica_never_reports_a_key() {
+fn replica_agreement_is_unknown_if_a_node_that_may_be_a_replica_never_logs_a_key() {
     let check = |header: &str, reports: &[(&str, u32)], verdict, parts: &[&str]| {
         let lines: String = reports.iter().map(|(node, key)| holds(node, *key)).collect();
         let log = format!("{{\"nodes\":[\"a\",\"b\",\"c\"]{header}}}\n{lines}{ENDED}");

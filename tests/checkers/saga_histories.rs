@@ -111,7 +111,7 @@ fn of_two(histories: &[Vec<Effect>]) -> BTreeSet<Vec<Line>> {
 }
 
 #[test]
-fn an_orchestrated_saga_produces_exactly_the_enumerated_histories() {
+fn an_orchestrated_saga_produces_every_valid_history_and_no_other() {
     for steps in 1..=4 {
         let histories = complete::of_chain(steps);
         let expected = of_one(&histories);
@@ -127,7 +127,7 @@ fn an_orchestrated_saga_produces_exactly_the_enumerated_histories() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn two_orchestrated_sagas_produce_exactly_the_enumerated_interleavings() {
+fn two_orchestrated_sagas_produce_every_valid_interleaving_and_no_other() {
     let steps = r#"[(name: "a", service: Order), (name: "b", service: Payment, after: ["a"])]"#;
     let expected = of_two(&complete::of_chain(2));
     // With 0, 2 or 2 effects each: the sum of C(a + b, a) over all pairs.
@@ -151,7 +151,7 @@ fn choreography(steps: usize, orders: u64) -> Plan {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_choreographed_saga_produces_exactly_the_enumerated_histories() {
+fn a_choreographed_saga_produces_every_valid_history_and_no_other() {
     for steps in 2..=4 {
         let expected = of_one(&choreographed(steps));
         assert_eq!(expected.len(), steps, "all done, or failed at one but the first");
@@ -161,7 +161,7 @@ fn a_choreographed_saga_produces_exactly_the_enumerated_histories() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn two_choreographed_sagas_produce_exactly_the_enumerated_interleavings() {
+fn two_choreographed_sagas_produce_every_valid_interleaving_and_no_other() {
     let expected = of_two(&choreographed(2));
     assert_eq!(expected.len(), 4 * 6);
     sees_exactly(&choreography(2, 2), &expected);

@@ -144,7 +144,7 @@ fn compare(deeds: &[Deed], length_max: usize, ends: &[Option<SagaOutcome>]) -> [
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_saga_checker_matches_the_definition_on_up_to_six_effects_of_three_steps() {
+fn the_saga_checker_matches_the_definition_on_all_histories_of_up_to_six_events() {
     compare(&[Do, Undo], 6, &[None, Some(Compensated)]);
 }
 
@@ -156,7 +156,7 @@ fn the_saga_checker_matches_the_definition_with_blocked_steps_and_every_outcome(
 }
 
 #[test]
-fn the_number_of_histories_of_one_saga_matches_the_closed_form() {
+fn a_saga_of_n_sequential_steps_has_n_plus_one_valid_histories() {
     for steps in 1..6 {
         let histories = complete::of_chain(steps);
         assert_eq!(histories.len(), steps + 1, "all done, or failed at one of the steps");
@@ -166,7 +166,7 @@ fn the_number_of_histories_of_one_saga_matches_the_closed_form() {
 }
 
 #[test]
-fn the_number_of_interleavings_of_two_sagas_matches_the_closed_form() {
+fn the_number_of_interleavings_of_two_sagas_is_a_sum_of_binomial_coefficients() {
     for steps in 1..4 {
         let histories = complete::of_chain(steps);
         let lengths: Vec<u64> = histories.iter().map(|one| one.len() as u64 + 1).collect();

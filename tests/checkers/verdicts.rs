@@ -104,14 +104,14 @@ fn violated_in(text: &str, replacements: &[(&str, &str)], seed: u64) -> Vec<&'st
 }
 
 #[test]
-fn witnesses_pass_their_recheck_if_one_event_has_similar_facts() {
+fn a_violation_is_confirmed_even_if_one_event_emits_several_similar_facts() {
     let text = include_str!("../../scenarios/event_sourcing/swarm_partitions.ron");
     let violated = violated_in(text, &[("checks:", r#"ablate: ["CheckVersion"], checks:"#)], 1);
     assert!(violated.contains(&"event_streams.rules"), "{violated:?}");
 }
 
 #[test]
-fn log_shipping_witnesses_pass_their_recheck_in_logs_with_terms() {
+fn a_log_shipping_violation_is_confirmed_in_a_replicated_log_with_terms() {
     let text = include_str!("../../scenarios/primary_replica/swarm.ron");
     let wipes = [
         (r#"down: "20ms..400ms""#, r#"down: "20ms..400ms", disk: Wipe"#),
@@ -205,7 +205,7 @@ fn a_deadline_is_counted_from_the_end_of_faults() {
 }
 
 #[test]
-fn the_quiet_tail_extends_no_deadline_in_a_fault_free_run() {
+fn a_run_without_faults_gets_no_deadline_extension_from_the_quiet_tail() {
     let commit = include_str!("verdicts/a_decision_is_late.ron");
     for start in ["1000ms", "1700ms"] {
         assert_as_expected(&commit.replace("1700ms", start), 1);
@@ -217,7 +217,7 @@ fn the_quiet_tail_extends_no_deadline_in_a_fault_free_run() {
 }
 
 #[test]
-fn a_crashed_node_left_unrepaired_when_faults_end_still_counts_as_holding_data() {
+fn data_on_a_crashed_node_counts_as_lost_only_if_the_crash_is_permanent() {
     let text = include_str!("verdicts/the_only_holder_of_a_write_is_not_repaired.ron");
     let mut skipped = 0;
     for seed in 1..=20 {
@@ -285,7 +285,7 @@ fn a_monotonic_reads_witness_names_the_stale_read_and_not_an_earlier_legal_one()
 }
 
 #[test]
-fn the_chart_of_a_violation_does_not_depend_on_trace_or_witness_text() {
+fn rewording_trace_and_witness_text_does_not_change_the_violation_chart() {
     for (name, expected) in [
         ("locking/a_paused_holder_writes_late", "after its lease ended"),
         ("raft/figure_8", "entry 2 at n0"),

@@ -187,7 +187,7 @@ fn requests_scheduled_after_the_run_ends_make_a_pass_inconclusive() {
 }
 
 #[test]
-fn clients_stopped_by_the_quiet_tail_are_inconclusive_only_if_hiding_a_violation() {
+fn requests_unsent_at_the_quiet_tail_are_inconclusive_only_if_they_hide_a_violation() {
     let cut = Scenario::new("cut", &AUDIT.replace(r#"from: "4s""#, r#"from: "2850ms""#));
     let warning = "the quiet tail stops these clients after 2 of their 3 requests";
     cut.assert_run_and_sweep_report(3, &[warning, "it is violated if clients continue"]);
@@ -196,7 +196,7 @@ fn clients_stopped_by_the_quiet_tail_are_inconclusive_only_if_hiding_a_violation
 }
 
 #[test]
-fn clients_stopped_by_the_run_end_are_inconclusive_only_if_hiding_a_violation() {
+fn requests_unsent_at_the_run_end_are_inconclusive_only_if_they_hide_a_violation() {
     let cut = Scenario::new("outlasts", &AUDIT.replace(r#"from: "4s""#, r#"from: "5850ms""#));
     let warning = "the run ends after 2 of these clients";
     cut.assert_run_and_sweep_report(3, &[warning, "if clients send all their requests"]);
@@ -205,7 +205,7 @@ fn clients_stopped_by_the_run_end_are_inconclusive_only_if_hiding_a_violation() 
 }
 
 #[test]
-fn clients_stopped_by_until_are_inconclusive_only_if_hiding_a_violation() {
+fn requests_unsent_at_the_until_time_are_inconclusive_only_if_they_hide_a_violation() {
     let text = AUDIT.replace(r#"from: "4s""#, r#"from: "4s", until: "4150ms""#);
     let cut = Scenario::new("until", &text);
     let warning = "`until` is reached after 2 of these clients";
@@ -254,7 +254,7 @@ fn an_unmet_leads_to_rule_with_a_deadline_after_the_run_is_inconclusive() {
 }
 
 #[test]
-fn a_pending_leads_to_rule_passes_only_if_its_trigger_is_recent() {
+fn an_unmet_leads_to_rule_passes_only_if_it_was_triggered_just_before_the_run_ended() {
     let text = SHIPPING.replace(r#"refuses: "25%""#, r#"latency: Fixed("300ms")"#);
     let busy = Scenario::new("busy", &text.replace(r#"until: "2s", "#, "").replace("1min", "2s"));
     let note = busy.json(0, "run s.ron")["checks"][0]["note"].take();
@@ -264,7 +264,7 @@ fn a_pending_leads_to_rule_passes_only_if_its_trigger_is_recent() {
 }
 
 #[test]
-fn a_deadline_after_the_run_does_not_make_an_expected_violation_inconclusive() {
+fn a_run_with_its_expected_violation_passes_even_if_another_rule_is_not_yet_due() {
     let rules =
         r#"expect: Violates("rules.free"), checks: [Rules({"free": Never(event: "psp.charge"), "#;
     let expected = Scenario::new("expected", &SHIPPING.replace("checks: [Rules({", rules));
@@ -334,7 +334,7 @@ fn a_check_that_does_not_apply_has_no_verdict() {
 }
 
 #[test]
-fn a_goodput_sweep_of_a_system_passes_unless_attempts_is_set() {
+fn the_goodput_check_on_a_system_is_inconclusive_only_if_it_limits_attempts() {
     let text = r#"Scenario(title: "t", checks: [Goodput(within: "200ms")], run: (for: "2s"),
         protocol: System(services: {"api": (handlers: [(on: Request("get"), do: [Reply])])}),
         workload: Calls([(to: "api.get", rate: "50/s", until: "1s")]),

@@ -167,7 +167,7 @@ fn a_zero_length_timer_is_reported_with_its_handler() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_failure_of_a_protocol_without_topics_is_shrunk_to_its_message() {
+fn a_custom_protocol_failure_shrinks_to_one_lost_message_without_message_topics() {
     let output = told("waits.ron", "", "shrink FILE@1 -o -");
     let (said, scenario) = (text(&output.stderr), text(&output.stdout));
     assert_eq!(output.status.code(), Some(0), "{said}");

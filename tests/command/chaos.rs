@@ -104,7 +104,7 @@ fn run_reports_when_a_chaos_fault_is_outside_the_protocol_guarantees() {
 }
 
 #[test]
-fn chaos_aimed_appears_in_suggested_commands_and_equals_mode_aimed() {
+fn the_chaos_aimed_flag_equals_the_scenario_setting_and_is_kept_in_suggested_commands() {
     let folder = folder("chaos_aimed");
     let sweep = folder.expect(1, &["sweep", "s.ron", "--chaos=aimed", "-n", "100", "-j", "1"]);
     let run = printed(&sweep, "run s.ron");

@@ -148,7 +148,7 @@ fn a_run_that_exercises_no_check_exits_with_3() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_scenario_may_expect_a_minimum_set_of_violations() {
+fn a_scenario_can_expect_named_violations_and_allow_additional_ones() {
     const STALE: &str = "scenarios/quorum/partial_quorums_are_stale.ron";
     let expecting = |command: &str, expect: &str| {
         let expect = format!("expect={expect}");

@@ -160,7 +160,7 @@ fn exercise_list_shows_available_and_planned_exercises() {
 }
 
 #[test]
-fn following_the_task_of_the_first_exercise_solves_it() {
+fn the_first_exercise_can_be_solved_by_following_its_instructions() {
     let desk = desk("first");
     let (code, stdout, _) = call(&desk, &["verify"]);
     assert_eq!(code, Some(1));
@@ -258,7 +258,7 @@ fn exercise_watch_verifies_on_save_and_exits_when_all_exercises_are_solved() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn grade_awards_points_per_part_and_is_deterministic_for_a_salt() {
+fn grade_awards_points_per_part_and_gives_the_same_result_for_the_same_salt() {
     let desk = desk("grade");
     solve(&desk, "two_phase_blocking");
     let scenario = desk.join("00_hello_drop/scenario.ron");

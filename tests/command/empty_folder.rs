@@ -78,7 +78,7 @@ fn built_in_scenarios_and_studies_work_in_an_empty_folder() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn run_accepts_the_run_address_it_prints_and_suggests_the_next_command() {
+fn run_prints_an_identifier_that_reproduces_the_run_and_suggests_the_next_command() {
     let home = folder("addresses");
     let last = |text: &str| text.lines().last().unwrap().to_owned();
     let first = well(&home, &format!("run {WINDOW} --seed 2"));

@@ -243,7 +243,7 @@ fn suggested_commands_quote_file_names_for_the_shell() {
 }
 
 #[test]
-fn sweep_prefixes_a_file_name_that_starts_with_a_dash_with_dot_slash() {
+fn a_command_suggested_by_sweep_escapes_a_file_name_that_starts_with_a_dash() {
     let home = folder("dashes");
     let window = "scenarios/two_phase_commit/coordinator_dies_in_the_window.ron";
     let window = Path::new(env!("CARGO_MANIFEST_DIR")).join(window);

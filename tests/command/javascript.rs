@@ -10,7 +10,7 @@ use splitbrain::search::summary::shell_quote;
 use std::{io::Write as _, process::Command};
 
 #[test]
-fn the_javascript_register_is_linearizable() {
+fn the_example_register_written_in_javascript_is_linearizable() {
     let required = std::env::var_os("SPLITBRAIN_NODE");
     // The interpreter's own path starts faster than a version manager's wrapper.
     let probe = "assert(parseInt(process.versions.node) >= 18); process.execPath";

@@ -127,7 +127,7 @@ fn sweep_failed_finds_saved_seeds_for_any_spelling_of_the_scenario_path() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn failures_quarantined_by_the_first_release_stay_quarantined() {
+fn a_quarantine_file_from_the_first_release_still_matches_its_failures() {
     let out = folder("released");
     let arguments = [
         "sweep",

@@ -221,7 +221,7 @@ fn a_panic_is_shrunk_explained_and_replayed() {
 }
 
 #[test]
-fn explore_distinguishes_the_orders_in_which_the_library_was_updated() {
+fn explore_finds_an_order_dependent_bug_in_a_wrapped_library() {
     let command = "explore x.ron --operations 2 --network multiset --firings 0";
     let panicked = call(&folder("explore_bug", "bug: AssumesOrder"), command, 1);
     assert_contains(&panicked, &["item 1 is <late>"]);

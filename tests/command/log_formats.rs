@@ -317,7 +317,7 @@ fn the_timestamp_field_is_detected_from_the_whole_log_file() {
 }
 
 #[test]
-fn events_with_equal_timestamps_are_reversed_in_a_newest_first_log() {
+fn a_newest_first_log_is_read_in_reverse_including_events_with_equal_timestamps() {
     let home = home("log_newest_first");
     let paid = |events: &[Event]| {
         let rows = lines(events, |(at, name, order)| format!("{},{name},{order}", date(at)));

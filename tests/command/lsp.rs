@@ -212,7 +212,7 @@ fn a_diagnostic_underlines_the_invalid_token_and_clears_after_the_fix() {
 }
 
 #[test]
-fn warnings_keep_their_positions_when_chaos_edits_the_rules() {
+fn warnings_underline_the_right_tokens_in_a_scenario_with_chaos_enabled() {
     let rule = r#""soon": LeadsTo(after: "request", any_of: "lent", within: "2s"), "once""#;
     let text = library(r#""once""#, rule)
         .replace("run: (", r#"chaos: (mode: Aimed), clients: (timeout: "9ms"), run: ("#);

@@ -69,7 +69,7 @@ fn run_and_explain_list_the_behaviour_that_a_preset_does_not_model() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_shrunk_scenario_keeps_the_link_order_that_overrides_its_preset() {
+fn shrinking_keeps_a_message_order_setting_that_overrides_the_preset() {
     let shrunk = format!("{}/presets_shrunk.ron", env!("CARGO_TARGET_TMPDIR"));
     let failing = "tests/command/presets/kafka_2_without_faults.ron@1";
     let (code, text) =

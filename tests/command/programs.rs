@@ -135,7 +135,7 @@ fn scenario_config_and_recording_files_cannot_start_a_program() {
 }
 
 #[test]
-fn check_without_a_program_validates_all_but_program_defined_names() {
+fn the_check_command_validates_all_but_message_names_if_no_program_is_given() {
     let folder = Folder::with_script("check", "", ANSWER);
     let fault = |event: &str, node: &str| {
         format!(

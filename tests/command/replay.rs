@@ -375,7 +375,7 @@ fn stepping_back_and_forth_gives_the_same_state_as_stepping_forward() {
 }
 
 #[test]
-fn replay_to_an_event_prints_the_timeline_and_then_the_node_states() {
+fn replaying_up_to_an_event_prints_the_timeline_and_then_the_node_states() {
     let told = splitbrain(&["replay", "cooperative_termination_helps@1", "--to", "21"]);
     assert_eq!(told.code, Some(0), "{}", told.stderr);
     let (timeline, states) = told.stdout.split_once("\nafter #21").unwrap();
@@ -406,7 +406,7 @@ fn decisive(run: &Run) -> EventId {
 }
 
 #[test]
-fn dropping_the_decisive_message_flips_the_verdict_and_saves_a_scenario() {
+fn dropping_a_message_during_replay_changes_the_verdict_and_can_be_saved_as_a_scenario() {
     let origin = plan(HELPS, &[]);
     let was = run(&origin, 1);
     assert_eq!(verdict(&was, "no_blocking"), "holds");

@@ -154,7 +154,7 @@ fn the_lease_summary_shows_the_expiry_and_omits_an_unrelated_partition() {
 }
 
 #[test]
-fn the_setup_line_names_the_settings_that_permit_the_violation() {
+fn the_failure_summary_names_the_settings_that_permit_the_violation() {
     for (scenario, text) in [
         ("cdc/polling_misses_late_commits", "skips transactions that commit late"),
         ("soft_delete/what_no_copy_had_is_lost", "Replication is asynchronous"),

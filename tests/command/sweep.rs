@@ -399,7 +399,7 @@ fn kept(folder: &Path) -> Vec<PathBuf> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_failure_of_a_vary_sweep_is_saved_as_a_reproducing_scenario() {
+fn a_sweep_over_several_settings_saves_a_scenario_that_reproduces_each_failure() {
     let home = fresh("artifacts").join("finds");
     let vary = ["--vary", "protocol.presume=Abort,Nothing", "--artifacts", home.to_str().unwrap()];
     let ablate = ["--set", "ablate=[\"AwaitEveryVote\"]"];

@@ -188,7 +188,7 @@ fn the_architecture_section_of_the_checkout_report_has_every_link_type() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn matrix_skips_idle_time_and_explore_rejects_a_system() {
+fn for_a_system_scenario_matrix_ignores_idle_time_and_explore_reports_an_error() {
     let home = folder("matrix");
     let cells = |run_for: &str| {
         let line = format!("matrix failover.ron -k 1 -f json --set run.for={run_for}");

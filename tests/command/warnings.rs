@@ -168,7 +168,7 @@ fn inapplicable_checks_are_inconclusive_instead_of_false_positives() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn no_swarm_scenario_exercises_a_check_that_is_reported_as_inapplicable() {
+fn checks_reported_as_inapplicable_are_never_exercised_by_swarm_scenarios() {
     let with_settings = |name: &str| match name {
         "NoBlocking" | "CopyLag" => format!("{name}(limit: \"1s\")"),
         "Staleness" => format!("{name}(k: 1)"),

@@ -258,7 +258,7 @@ fn every_export_format_includes_the_field_names_of_custom_types() {
 }
 
 #[test]
-fn a_frozen_scenario_keeps_custom_requests_and_gives_the_same_verdicts() {
+fn a_run_saved_as_a_scenario_keeps_its_custom_requests_and_verdicts() {
     let plan = plan(REQUESTS);
     let run = run(&plan);
     let text = freeze(&plan, &run).text();

@@ -350,7 +350,7 @@ fn a_retried_operation_that_takes_effect_twice_violates_linearizability() {
 }
 
 #[test]
-fn each_retry_of_an_operation_gets_independent_random_draws() {
+fn allowing_more_retries_does_not_change_the_events_of_the_first_attempt() {
     let text = |attempts: u32| {
         format!(
             r#"Scenario(

@@ -210,7 +210,7 @@ fn single_stepping_gives_the_same_trace_hash_as_running_to_the_end() {
 
 /// In this seed, `EachEffect` draws a crash point just past the effects of a database's election.
 #[test]
-fn election_events_do_not_change_the_trace_hash_of_a_released_run() {
+fn election_events_do_not_change_trace_hashes_from_earlier_releases() {
     let text = std::fs::read_to_string("scenarios/system/checkout.ron").expect("it is shipped");
     let plan = load(&Registry::built_in(), "checkout", &EditedText::new(text)).expect("it loads");
     assert_eq!(plan.runner().judge(Seed(58)).0, 0x2572_54cc_62b4_e1c5_a353_fa4e_c95f_6f81);
@@ -218,7 +218,7 @@ fn election_events_do_not_change_the_trace_hash_of_a_released_run() {
 
 /// In these seeds, chaos draws one of the types of message that the fault-free run never sends.
 #[test]
-fn unused_message_types_do_not_change_released_trace_hashes_under_chaos() {
+fn unused_message_types_do_not_change_chaos_trace_hashes_from_earlier_releases() {
     for (name, seed, hash) in [
         ("checkout", 9, 0x2ca6_8929_a298_e9f2_d490_415b_7e7c_1a0d),
         ("checkout_sql", 6, 0x8d4c_dd69_7e2f_36ef_3f0d_8a47_65c7_6e6b),

@@ -137,7 +137,7 @@ fn every_family(test: impl Fn(&mut Report, &str, &[u64])) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn random_draws_for_adjacent_keys_are_uniform() {
+fn random_values_derived_from_adjacent_keys_are_uniform() {
     every_family(|report, family, words| {
         let mut sorted: Vec<f64> = words.iter().map(|&word| unit(word)).collect();
         sorted.sort_by(f64::total_cmp);
@@ -153,7 +153,7 @@ fn random_draws_for_adjacent_keys_are_uniform() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_byte_of_a_random_draw_is_uniform() {
+fn every_byte_of_a_random_value_is_uniform() {
     every_family(|report, family, words| {
         for byte in 0..8 {
             let mut counts = [0; 256];
@@ -167,7 +167,7 @@ fn every_byte_of_a_random_draw_is_uniform() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn every_bit_of_a_random_draw_is_unbiased() {
+fn every_bit_of_a_random_value_is_unbiased() {
     every_family(|report, family, words| {
         for bit in 0..64 {
             let ones = words.iter().filter(|&&word| word >> bit & 1 == 1).count() as f64;
@@ -179,7 +179,7 @@ fn every_bit_of_a_random_draw_is_unbiased() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn random_draws_for_adjacent_keys_are_independent() {
+fn random_values_derived_from_adjacent_keys_are_independent() {
     every_family(|report, family, words| {
         for lag in 1..=16 {
             let pairs = words.iter().copied().zip(words[lag..].iter().copied());
@@ -198,7 +198,7 @@ fn random_draws_for_adjacent_keys_are_independent() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn triples_of_draws_for_adjacent_keys_are_uniform_in_three_dimensions() {
+fn triples_of_random_values_from_adjacent_keys_are_uniform_in_three_dimensions() {
     every_family(|report, family, words| {
         let mut counts = [0; 512];
         for triple in words.windows(3).step_by(3) {
@@ -211,7 +211,7 @@ fn triples_of_draws_for_adjacent_keys_are_uniform_in_three_dimensions() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn differences_between_draws_for_adjacent_keys_are_uniform() {
+fn differences_between_random_values_from_adjacent_keys_are_uniform() {
     every_family(|report, family, words| {
         for (what, combine) in [
             ("difference", u64::wrapping_sub as fn(u64, u64) -> u64),
@@ -275,7 +275,7 @@ fn along_topics(sibling: &Sibling) -> Vec<u64> {
 }
 
 #[test]
-fn draws_for_keys_that_differ_in_one_component_are_independent() {
+fn random_values_derived_from_keys_that_differ_in_one_component_are_independent() {
     let mut report = Report(Vec::new());
     let all: Vec<_> = siblings().iter().map(|sibling| (sibling.0, along_topics(sibling))).collect();
     for (place, (first, words)) in all.iter().enumerate() {
@@ -356,7 +356,7 @@ fn flipping_one_key_bit_flips_half_of_the_output_bits() {
 }
 
 #[test]
-fn draws_for_a_grid_of_keys_collide_no_more_often_than_chance() {
+fn random_values_derived_from_similar_keys_collide_no_more_often_than_chance() {
     let draws = draws();
     let mut words = Vec::new();
     for from in 0..16 {
@@ -393,7 +393,7 @@ fn bounded_random_integers_are_uniform_for_every_bound() {
 }
 
 #[test]
-fn random_draws_match_their_golden_values() {
+fn generated_random_values_match_their_golden_values() {
     let words: Vec<String> =
         [(1, "Prepare", 1, 0), (1, "Prepare", 2, 3), (2, "Yes", 1, 0), (u64::MAX, "Yes", 0, 7)]
             .into_iter()

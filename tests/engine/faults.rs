@@ -65,7 +65,7 @@ fn assert_share(count: u64, n: u64, p: f64) {
 }
 
 #[test]
-fn the_probe_protocol_produces_the_baseline_trace_without_faults() {
+fn the_test_protocol_produces_the_expected_trace_without_faults() {
     let run = run(FORCE, "");
     let expected = [
         "0 p1 boot",
@@ -83,7 +83,7 @@ fn the_probe_protocol_produces_the_baseline_trace_without_faults() {
 // Crashes.
 
 #[test]
-fn a_crash_before_a_step_interrupts_its_handler_exactly_there() {
+fn a_crash_injected_before_a_protocol_step_stops_the_handler_at_that_step() {
     let faults = r#"(id: "x", when: Before(event: Step("ForceHeard"), node: "p1", nth: 2), do: Crash(node: Actor, down: "5ms"))"#;
     let run = run(FORCE, faults);
     let expected = [
@@ -121,7 +121,7 @@ fn a_crash_after_an_fsync_leaves_the_record_durable_and_nothing_sent() {
 }
 
 #[test]
-fn a_crash_before_a_send_loses_that_message_and_after_it_does_not() {
+fn a_message_is_sent_only_if_its_sender_crashes_after_the_send_and_not_before() {
     for (when, sent) in [("Before", false), ("After", true)] {
         let faults = format!(
             r#"(id: "x", when: {when}(event: Send("Answer"), node: "p1", nth: 2), do: Crash(node: Actor, down: "5ms"))"#
@@ -170,7 +170,7 @@ fn fates_of_a_drawn_crash(cut: &str) -> BTreeMap<Vec<String>, u32> {
 }
 
 #[test]
-fn a_random_crash_occurs_at_once_or_after_any_effect_of_the_next_handler() {
+fn a_random_crash_occurs_immediately_or_at_any_crash_point_of_the_next_handler() {
     let fates = fates_of_a_drawn_crash("");
     let crash_last =
         |lines: &[&str]| -> Vec<String> { lines.iter().map(|&line| line.to_owned()).collect() };
@@ -545,7 +545,7 @@ fn an_action_that_cannot_apply_to_the_triggering_message_is_rejected_at_load() {
 }
 
 #[test]
-fn the_each_message_trigger_fires_with_the_configured_probability() {
+fn a_per_message_fault_is_injected_with_the_configured_probability() {
     let faults = r#"(id: "x", when: EachMessage(chance: "30%", label: "Ask"), do: Lose)"#;
     let settings = r#"asks: 5000, every: "10us""#;
     let run = plan(settings, faults, "").runner().run(Seed(1), Recording::HashOnly);
@@ -557,7 +557,7 @@ fn the_each_message_trigger_fires_with_the_configured_probability() {
 // Triggers.
 
 #[test]
-fn the_times_trigger_injects_faults_within_its_count_range_and_window() {
+fn a_fault_with_a_count_range_is_injected_that_many_times_within_its_time_window() {
     let faults = r#"(id: "x", when: Times(count: (1, 4), within: ("20ms", "30ms")), do: Pause(node: Node("p2"), for: "1ns"))"#;
     let runs = runs("asks: 0", faults, "", 2_000);
     let mut numbers = BTreeMap::new();
@@ -594,7 +594,7 @@ fn the_poisson_trigger_injects_faults_at_its_mean_interval_within_its_window() {
 }
 
 #[test]
-fn the_each_force_trigger_fires_at_the_fsyncs_of_the_named_nodes() {
+fn a_per_fsync_fault_is_injected_only_on_the_named_nodes() {
     let faults = r#"(id: "x", when: EachForce(chance: "25%", nodes: Nodes(["p1"])), do: StallDisk(node: Actor, for: "5us"))"#;
     let settings = r#"force: true, asks: 2000, every: "10us""#;
     let fields = r#"disk: (force: Fixed("1us")), run: (for: "1s"),"#;
@@ -610,7 +610,7 @@ fn the_each_force_trigger_fires_at_the_fsyncs_of_the_named_nodes() {
 }
 
 #[test]
-fn the_each_effect_trigger_crashes_before_every_effect_with_equal_probability() {
+fn a_per_effect_crash_is_equally_likely_at_every_crash_point_of_a_handler() {
     let faults = r#"(id: "x", when: EachEffect(chance: "20%", nodes: Nodes(["p1"])), do: Crash(node: Actor, down: "1us"))"#;
     let settings = r#"gossip: true, asks: 4000, every: "10us""#;
     let fields = r#"network: (latency: Fixed("1us")), run: (for: "1s"),"#;
@@ -665,7 +665,7 @@ fn a_fault_can_target_a_node_other_than_the_one_that_triggered_it() {
 // Budget, swarm, healing.
 
 #[test]
-fn the_fault_budget_skips_and_counts_random_faults_that_exceed_it() {
+fn random_faults_that_exceed_the_fault_budget_are_skipped_and_counted() {
     let faults = r#"
         (id: "x", when: Times(count: (1, 1), within: ("15ms", "15ms")), do: Crash(node: Node("p1"), down: "10ms", cut: Boundary)),
         (id: "y", when: Times(count: (1, 1), within: ("20ms", "20ms")), do: Crash(node: Node("p2"), down: "10ms", cut: Boundary)),
@@ -928,7 +928,7 @@ fn a_randomly_timed_partition_blocks_all_messages_until_it_heals() {
 // Links.
 
 #[test]
-fn per_message_type_latency_applies_on_every_link_plus_the_link_distance() {
+fn a_latency_set_for_a_message_type_applies_on_every_link_and_distance_adds_to_it() {
     let network = r#"network: (
         latency: Fixed("1ms"),
         links: [

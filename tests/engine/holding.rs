@@ -111,7 +111,7 @@ fn a_pause_after_an_fsync_defers_the_reply() {
 }
 
 #[test]
-fn a_pause_before_a_timer_a_boot_or_a_request_defers_its_handler() {
+fn pausing_a_node_before_a_timer_boot_or_request_defers_the_handler() {
     let pause = |when: &str| {
         let faults = format!(r#"(id: "x", when: {when}, do: Pause(node: Actor, for: "15ms"))"#);
         story_of(&run("", &faults, ""), "a")

@@ -278,7 +278,7 @@ fn disk_reads_and_seeks_take_simulated_time() {
 }
 
 #[test]
-fn bit_rot_and_misdirected_io_count_as_effective_only_when_encountered() {
+fn a_disk_corruption_counts_as_having_an_effect_only_if_the_node_encounters_it() {
     let rots = r#"(id: "rots", when: At("50ms"), do: BadDisk(node: Node("s"), how: Rots(file: Some("log"), sector: Some(1)))),"#;
     let requests = write(10, 0, 7) + &write(20, 1, 7) + &read(80, 1) + &read(150, 0);
     let hidden = run("", &requests, &(rots.to_owned() + CRASH));

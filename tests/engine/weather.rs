@@ -117,7 +117,7 @@ fn the_pct_latency_model_delays_about_two_messages_per_run_and_no_others() {
 }
 
 #[test]
-fn the_pos_latency_model_spans_orders_of_magnitude_until_faults_end() {
+fn pos_model_latencies_vary_by_orders_of_magnitude_until_faults_end() {
     let told = travels("Pos", 3);
     let healed = Time::from_secs(4);
     let before = || told.iter().filter(|(_, sent, _)| *sent < healed);

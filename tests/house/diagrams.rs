@@ -105,7 +105,7 @@ fn every_violation_diagram_fits_a_screen_and_shows_its_witness_and_cited_events(
 }
 
 #[test]
-fn the_fault_behind_a_violation_is_drawn_and_an_unrelated_one_is_not() {
+fn a_diagram_shows_the_fault_that_caused_the_violation_and_omits_unrelated_faults() {
     for (name, kind, is_drawn) in [
         ("two_phase_commit/coordinator_dies_in_the_window", TraceKind::Crash, true),
         ("two_phase_commit/coordinator_dies_in_the_window", TraceKind::Cut, false),
@@ -132,7 +132,7 @@ fn a_blocked_transaction_is_drawn_alone_with_its_waiting_time_collapsed() {
 }
 
 #[test]
-fn an_omitted_step_is_marked_and_executed_steps_are_left_out() {
+fn a_diagram_marks_the_omitted_protocol_step_and_hides_the_executed_steps() {
     let diagram = Diagram::of("locking/a_paused_holder_writes_late");
     let mentions: Vec<_> = diagram.texts.iter().filter(|text| text.1.contains("step ")).collect();
     assert!(2 <= mentions.len(), "the heading and a row name it: {mentions:?}");
@@ -142,7 +142,7 @@ fn an_omitted_step_is_marked_and_executed_steps_are_left_out() {
 }
 
 #[test]
-fn a_passing_run_shows_a_write_being_replicated_with_unwrapped_message_names() {
+fn the_diagram_of_a_passing_run_shows_a_replicated_write_with_inner_message_names() {
     let diagram = Diagram::of("data_sync/small_data_sync");
     let labels = diagram.texts_of("label");
     assert!(["o1", "Publish", "Batch"].iter().all(|name| labels.contains(name)), "{labels:?}");
@@ -151,7 +151,7 @@ fn a_passing_run_shows_a_write_being_replicated_with_unwrapped_message_names() {
 }
 
 #[test]
-fn the_cause_of_a_violation_is_drawn() {
+fn a_diagram_shows_the_events_that_caused_the_violation() {
     for (name, texts) in [
         (
             "migration/a_copy_brings_a_deleted_row_back",
@@ -230,7 +230,7 @@ fn a_node_that_missed_a_write_has_a_column() {
 }
 
 #[test]
-fn a_passing_run_states_its_verdicts_and_counts_the_events_after_the_excerpt() {
+fn the_diagram_of_a_passing_run_shows_its_verdicts_and_the_number_of_omitted_events() {
     let diagram = Diagram::of("cdc/small_table");
     assert!(diagram.shows("No violation was found: copy.order holds, copy.complete holds"));
     let folded = diagram.texts_of("folded");

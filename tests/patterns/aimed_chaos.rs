@@ -73,7 +73,7 @@ fn aimed_chaos_finds_a_pause_longer_than_a_lease_in_5_percent_of_seeds() {
 }
 
 #[test]
-fn the_median_seed_completes_at_least_half_of_its_operations() {
+fn at_least_half_of_the_operations_complete_under_aimed_chaos_in_the_median_run() {
     let median = |plan: Plan| {
         let mut runner = plan.runner();
         let completed = (1..=amount(101, 101, 1_001)).map(|seed| {
@@ -160,7 +160,7 @@ fn a_leads_to_deadline_counts_from_the_end_of_faults_and_is_still_enforced() {
 }
 
 #[test]
-fn a_frozen_aimed_chaos_run_replays_every_delivery_and_outage() {
+fn an_aimed_chaos_run_saved_as_a_scenario_replays_every_delivery_and_outage() {
     let events = |run: &Run| -> Vec<_> {
         let kept = [TraceKind::Deliver, TraceKind::Crash, TraceKind::Pause, TraceKind::Cut];
         let entries = run.entries.iter().filter(|entry| kept.contains(&entry.kind));

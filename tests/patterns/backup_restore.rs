@@ -117,7 +117,7 @@ fn recovery_time_is_downtime_plus_three_messages_plus_reading_the_backup() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_restore_loses_half_a_backup_interval_of_transfers_on_average() {
+fn a_restore_loses_the_transfers_of_half_a_backup_interval_on_average() {
     let lost = r#"[(id: "lost", when: Times(count: (1, 1), within: ("200ms", "400ms")),
         do: Crash(node: Node("s1"), down: "1us", disk: Wipe, cut: Boundary))]"#;
     let sets = [

@@ -155,7 +155,7 @@ fn mean(values: &[f64]) -> (f64, f64) {
 /// write, of duration f, waits for the disk and sees it. So polling adds (T - f)²/2T on average.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn replication_lag_matches_the_closed_form_for_tailing_and_polling() {
+fn replication_lag_matches_the_analytical_formula_for_tailing_and_polling() {
     let calm = ("2/s", "500s", r#"run: (for: "505s")"#);
     let milliseconds =
         |story: &Story| -> Vec<f64> { story.lags.iter().map(|lag| *lag as f64 / 1e6).collect() };
@@ -184,7 +184,7 @@ fn replication_lag_matches_the_closed_form_for_tailing_and_polling() {
 /// Poisson with mean and variance rL.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn changes_lost_with_the_source_are_poisson_with_mean_rate_times_lag() {
+fn the_number_of_changes_lost_with_the_source_database_is_poisson_distributed() {
     const TRIALS: u64 = 400;
     let polled = r#"capture: Polling(by: Version, every: "100ms"), batch_max: 1000,"#;
     let lost: Vec<f64> = (1..=TRIALS)

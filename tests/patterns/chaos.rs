@@ -268,7 +268,7 @@ fn chaos_adds_a_quiet_tail_to_a_scenario_that_has_none() {
 /// The brokers of these protocols share one sync among queued forces, which can fail too.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_frozen_chaos_run_replays_every_delivery_and_crash() {
+fn a_chaos_run_saved_as_a_scenario_replays_every_delivery_and_crash() {
     let events = |run: &Run| -> Vec<_> {
         let kept = [TraceKind::Deliver, TraceKind::Crash, TraceKind::Pause];
         let entries = run.entries.iter().filter(|entry| kept.contains(&entry.kind));

@@ -41,7 +41,7 @@ fn last_write_wins_loses_a_write_only_if_its_timestamp_is_earlier() {
 }
 
 #[test]
-fn the_times_in_a_scenario_count_from_the_start_of_the_run() {
+fn a_backward_clock_jump_does_not_shift_the_times_configured_in_a_scenario() {
     // A jump after the last event moves the origin and nothing else.
     let text = r#"Scenario(
         title: "t",

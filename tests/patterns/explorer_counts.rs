@@ -74,7 +74,7 @@ fn the_transaction_commit_model_has_34_states_at_depth_7() {
 }
 
 #[test]
-fn two_phase_commit_over_a_message_set_has_the_closed_form_states_and_depth() {
+fn two_phase_commit_has_the_predicted_state_count_and_search_depth() {
     for n in 1..=6 {
         let report = two_phase(n, Network::Set, Crashes::None);
         assert_eq!(u64::from(report.distinct), powers(n, [2, 4, 6]), "n = {n}");
@@ -91,7 +91,7 @@ fn two_phase_commit_generates_as_many_states_as_tlc() {
 }
 
 #[test]
-fn two_phase_commit_over_a_message_multiset_has_the_closed_form_state_count() {
+fn two_phase_commit_with_a_multiset_network_has_the_predicted_state_count() {
     for n in 1..=5 {
         let report = two_phase(n, Network::Multiset, Crashes::None);
         assert_eq!(u64::from(report.distinct), powers(n, [2, 4, 8]), "n = {n}");
@@ -100,7 +100,7 @@ fn two_phase_commit_over_a_message_multiset_has_the_closed_form_state_count() {
 }
 
 #[test]
-fn two_phase_commit_with_message_loss_has_the_closed_form_count_and_blocks() {
+fn two_phase_commit_can_block_on_message_loss_and_has_the_predicted_state_count() {
     for n in 1..=5 {
         let report = two_phase(n, Network::Lossy, Crashes::None);
         assert_eq!(u64::from(report.distinct), powers(n, [3, 5, 12]), "n = {n}");
@@ -109,7 +109,7 @@ fn two_phase_commit_with_message_loss_has_the_closed_form_count_and_blocks() {
 }
 
 #[test]
-fn two_phase_commit_with_a_coordinator_crash_has_the_closed_form_count_and_blocks() {
+fn two_phase_commit_can_block_on_a_coordinator_crash_and_has_the_predicted_state_count() {
     for n in 1..=5 {
         let report = two_phase(n, Network::Set, Crashes::Coordinator);
         let expected = powers(n, [2, 4, 6]) + powers(n, [2, 3, 4]);
@@ -119,7 +119,7 @@ fn two_phase_commit_with_a_coordinator_crash_has_the_closed_form_count_and_block
 }
 
 #[test]
-fn two_phase_commit_over_a_multiset_with_a_crash_has_the_golden_state_counts() {
+fn two_phase_commit_with_a_multiset_network_and_a_crash_has_the_predicted_state_count() {
     for (n, pinned) in [(1, 25), (2, 139), (3, 871), (4, 5_935)] {
         let report = two_phase(n, Network::Multiset, Crashes::Coordinator);
         assert_eq!(report.distinct, pinned, "n = {n}");
@@ -129,7 +129,7 @@ fn two_phase_commit_over_a_multiset_with_a_crash_has_the_golden_state_counts() {
 }
 
 #[test]
-fn symmetry_reduction_of_two_phase_commit_leaves_one_state_per_orbit() {
+fn symmetry_reduction_of_two_phase_commit_gives_the_predicted_state_count() {
     for n in 1..=7 {
         let choice = ModelParams { size: Some(n), ..ModelParams::default() };
         let report = explore("two_phase", choice, Symmetry::Reduce);
@@ -141,21 +141,21 @@ fn symmetry_reduction_of_two_phase_commit_leaves_one_state_per_orbit() {
 }
 
 #[test]
-fn a_backup_coordinator_has_1245_states_at_depth_15() {
+fn the_backup_coordinator_model_has_1245_states_at_depth_15() {
     let report = of_size("backup_coordinator", 3);
     assert_eq!((report.distinct, report.depth()), (1_245, 15));
     assert_eq!(properties(&report), [""; 0]);
 }
 
 #[test]
-fn commitment_by_simple_broadcast_has_54944_states_at_depth_21_and_blocks() {
+fn atomic_commit_with_simple_broadcast_can_block_and_has_54944_states() {
     let report = of_size("blocking_commitment", 3);
     assert_eq!((report.distinct, report.depth()), (54_944, 21));
     assert_eq!(properties(&report), ["no_blocking"]);
 }
 
 #[test]
-fn commitment_by_reliable_broadcast_has_4284_states_at_depth_19_and_never_blocks() {
+fn atomic_commit_with_reliable_broadcast_never_blocks_and_has_4284_states() {
     let report = of_size("non_blocking_commitment", 2);
     assert_eq!((report.distinct, report.depth()), (4_284, 19));
     assert_eq!(properties(&report), [""; 0]);
@@ -214,7 +214,7 @@ fn factorial(n: u64) -> u64 {
 }
 
 #[test]
-fn messages_to_separate_nodes_have_many_schedules_and_one_terminal_state() {
+fn every_delivery_order_of_messages_to_separate_nodes_ends_in_the_same_state() {
     for n in 1..=8_u32 {
         let report = of_size("independent_deliveries", n);
         assert_eq!((report.distinct, report.depth(), report.terminal), (1 << n, n + 1, 1));
@@ -224,7 +224,7 @@ fn messages_to_separate_nodes_have_many_schedules_and_one_terminal_state() {
 }
 
 #[test]
-fn messages_to_one_log_have_one_terminal_state_per_schedule() {
+fn every_delivery_order_of_messages_to_one_log_ends_in_a_different_state() {
     for n in 1..=7_u32 {
         let report = of_size("deliveries_to_a_log", n);
         let all = factorial(u64::from(n));
@@ -262,7 +262,7 @@ fn orbits<M: Model>(model: &M) -> usize {
 }
 
 #[test]
-fn symmetry_reduction_matches_the_orbit_count_of_an_unreduced_search() {
+fn symmetry_reduction_keeps_one_state_per_equivalence_class_and_the_same_violations() {
     use splitbrain::explore::models::{
         atomic_commitment::{AtomicCommitment, Broadcast},
         backup_coordinator::BackupCoordinator,

@@ -120,7 +120,7 @@ fn read_only_participants_skip_phase_two() {
 }
 
 #[test]
-fn without_a_presumption_read_only_participants_take_part_in_phase_two() {
+fn read_only_participants_take_part_in_phase_two_under_presumed_nothing() {
     for n in 1..=5 {
         let run = run(&settings(n, "Nothing", ""), TRANSFER);
         assert_eq!(messages(&run), 4 * n);
@@ -151,7 +151,7 @@ fn abort_message_and_log_counts_match_mohan_lindsay_and_obermarck() {
 }
 
 #[test]
-fn costs_of_a_commit_begun_by_a_resource_manager_match_gray_and_lamport() {
+fn message_and_log_counts_of_a_participant_initiated_commit_match_gray_and_lamport() {
     for n in 1..=5 {
         for (seat, sent) in [("Apart", 3 * n - 1), ("CoLocated", 3 * n - 3)] {
             let begin =

@@ -111,7 +111,7 @@ fn falls_in_the_model(name: &str, step: &str, operations: usize, budgets: Budget
 }
 
 #[test]
-fn exploration_detects_omitted_steps_that_prevent_races() {
+fn exploration_finds_a_violation_when_a_step_that_prevents_a_race_is_omitted() {
     assert!(falls_in_the_model("small_key", "CompareVersion", 2, budgets(0, 0)));
     assert!(falls_in_the_model("small_key", "CompareBody", 3, budgets(0, 0)));
     assert!(falls_in_the_model("small_reservation", "SayInProgress", 2, budgets(0, 1)));
@@ -167,7 +167,7 @@ fn counted(run: &Run) -> [u64; 3] {
 /// twice or more. With a key none is. The tolerance is four standard deviations.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn sends_deliveries_and_double_charges_equal_their_closed_forms() {
+fn request_and_double_charge_counts_under_message_loss_match_their_expected_values() {
     const RUNS: u64 = 4_000;
     let n = RUNS as f64;
     for (a, b) in [(10, 10), (20, 5), (0, 30)] {

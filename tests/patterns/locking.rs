@@ -94,7 +94,7 @@ fn transfers(scheme: &str, accounts: u32) -> u64 {
 }
 
 #[test]
-fn pessimistic_locking_is_faster_under_contention_and_optimistic_without() {
+fn pessimistic_locking_is_faster_than_optimistic_locking_only_under_contention() {
     let both = |accounts| ["Optimistic", "Pessimistic"].map(|scheme| transfers(scheme, accounts));
     let ([again, waits], [free, locked]) = (both(4), both(64));
     assert!(again * 10 < waits * 9, "{again} with versions, {waits} with locks");

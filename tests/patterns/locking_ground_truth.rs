@@ -96,7 +96,7 @@ fn call_counts_of_20_contending_clients_match_brookers_backoff_simulator() {
 }
 
 #[test]
-fn clients_in_lockstep_make_one_call_per_unfinished_client_in_each_round() {
+fn n_clients_retrying_in_lockstep_make_n_times_n_plus_one_over_two_calls() {
     for clients in [1, 2, 7, 20, 33] {
         for backoff in [TABLE[0].2, TABLE[1].2] {
             let calls = calls(clients, backoff, r#"Fixed("10ms")"#, 2);

@@ -79,7 +79,7 @@ fn siblings(plan: &Plan) -> usize {
 }
 
 #[test]
-fn three_puts_leave_two_siblings_with_dotted_version_vectors_and_three_without() {
+fn dotted_version_vectors_avoid_a_false_sibling_that_plain_version_vectors_keep() {
     assert_eq!(siblings(&scenario("multi_master/three_puts", &[])), 2);
     let plain = [("protocol.conflict", "Siblings(Plain)")];
     assert_eq!(siblings(&scenario("multi_master/three_puts", &plain)), 3);
@@ -145,7 +145,7 @@ fn exploration_finds_divergent_masters_when_a_step_is_omitted() {
 }
 
 #[test]
-fn a_witness_passes_its_recheck_when_log_replay_emits_a_fact_twice() {
+fn a_violation_is_confirmed_even_if_log_replay_emits_the_same_fact_twice() {
     let text = r#"Scenario(
         title: "Two values are replayed",
         protocol: MultiMaster(masters: 2),

@@ -200,7 +200,7 @@ fn watched(plan: &Plan) -> Watch {
 }
 
 #[test]
-fn an_outbox_id_gap_loses_one_event_and_the_why_command_blames_the_cursor() {
+fn a_gap_in_outbox_ids_loses_one_event_and_why_identifies_the_polling_cursor() {
     let plan = OUTBOX.scenario("id_gap", &[]);
     let Watch { committed, effects, .. } = watched(&plan);
     assert_eq!((committed.len(), effects.len()), (2, 1));

@@ -87,7 +87,7 @@ impl Watch {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn sends_and_deliveries_under_loss_equal_their_closed_forms() {
+fn outbox_send_and_delivery_counts_under_message_loss_match_their_expected_values() {
     for (requests, answers) in [(10, 10), (30, 0), (0, 30), (20, 40)] {
         let lost = |id: &str, percent: u32, label: &str| {
             let at = format!(r#"EachMessage(chance: "{percent}%", label: "Broker.{label}")"#);

@@ -21,7 +21,7 @@ fn no_acknowledged_write_is_lost_and_no_term_has_two_primaries() {
 }
 
 #[test]
-fn a_message_from_before_a_crash_counts_as_neither_a_lease_nor_a_heartbeat() {
+fn a_delayed_message_sent_before_a_crash_is_not_accepted_as_a_lease_or_heartbeat() {
     let held = hold(&REPLICAS.scenario("an_old_response_is_no_lease", &[]), 3);
     assert_eq!(held.exercised["linearizable"], 3);
     let seeds = SEEDS / 5;

@@ -64,7 +64,7 @@ fn a_writer_and_a_reader_are_linearizable_in_every_interleaving() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn a_writer_and_a_reader_are_linearizable_with_a_crash_a_loss_a_duplicate_or_timers() {
+fn a_writer_and_a_reader_are_linearizable_in_every_interleaving_with_one_fault_or_timers() {
     let plan = scenario("quorum/small_register", &[]);
     for (faults, golden) in [
         ([1, 0, 0], (920_535, 5_160_942, 31)),

@@ -265,7 +265,7 @@ fn the_freshness_of_reads_right_after_a_write_matches_bailis_et_al() {
 /// these are the true quantiles.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn one_read_in_a_thousand_is_stale_at_the_exact_t_visibility_quantile() {
+fn one_read_in_a_thousand_is_stale_at_the_predicted_delay_after_a_write() {
     let ymmr = Environment { write: YMMR_WRITE_AS_PRINTED, ..YMMR };
     for (environment, quorum, gap) in [
         (SSD, (1, 1), "1967us"),
@@ -327,7 +327,7 @@ fn choose(n: u32, k: u32) -> f64 {
 /// Bailis and others, equation 2: p = C(N − W, R) / C(N, R), and p^k beyond k versions.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn version_staleness_with_random_quorums_matches_the_closed_form() {
+fn version_staleness_with_random_quorums_matches_the_analytical_formula() {
     for (n, r, w) in [(3, 1, 1), (3, 1, 2), (5, 2, 2), (5, 1, 3), (4, 2, 1)] {
         let behind = versions_behind(n, r, w);
         let missed = choose(n - w, r) / choose(n, r);
@@ -439,7 +439,7 @@ fn loses(gap: f64, bound: f64) -> f64 {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn writes_lost_to_coordinator_clock_skew_match_the_closed_form() {
+fn writes_lost_to_coordinator_clock_skew_match_the_analytical_formula() {
     const SEEDS: u64 = 20_000;
     for gap in [0_u32, 20, 50, 100, 150, 199, 200, 250] {
         let (later, end) = (1_000 + gap, 2_000);
@@ -479,7 +479,7 @@ fn writes_lost_to_coordinator_clock_skew_match_the_closed_form() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn writes_lost_to_client_clock_skew_match_the_closed_form() {
+fn writes_lost_to_client_clock_skew_match_the_analytical_formula() {
     let plan = plan(
         r#"Scenario(
             title: "two clients",

@@ -62,7 +62,7 @@ fn random_faults_detect_every_omitted_raft_step() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_failure_of_each_omitted_raft_step_shrinks_to_at_most_100_lines() {
+fn a_failure_caused_by_omitting_any_raft_step_shrinks_to_at_most_100_lines() {
     for step in &steps() {
         let swarm = swarm_for(step.name);
         let seed = RAFT.first_fall(swarm, step).expect("the swarm finds it");
@@ -82,7 +82,7 @@ fn the_failure_of_each_omitted_raft_step_shrinks_to_at_most_100_lines() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn random_faults_find_a_lease_that_outlasts_the_election_timeout() {
+fn lease_reads_violate_linearizability_under_excessive_clock_drift() {
     let plan = RAFT.scenario("swarm_leases", &[("clocks.drift_max", "300000ppm")]);
     let mut runner = plan.runner();
     assert!((1..=20_000).any(|seed| falls("linearizable", &runner.judge(Seed(seed)).1)));

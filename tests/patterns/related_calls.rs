@@ -67,7 +67,7 @@ fn a_follow_up_call_inherits_fields_and_is_sent_within_its_delay_range() {
 }
 
 #[test]
-fn follow_up_calls_match_their_share_and_chains_add_and_override_fields() {
+fn follow_up_calls_occur_at_the_configured_rate_and_can_add_or_override_fields() {
     let calls = format!(
         r#"{CHECKOUT}, ({CANCEL}, share: "25%", fields: {{"why": Is(1), "by": Is(1)}}),
         (to: "shop.refund", follows: "shop.cancel", after: "1ms", fields: {{"by": Is(2)}})"#
@@ -80,7 +80,7 @@ fn follow_up_calls_match_their_share_and_chains_add_and_override_fields() {
 }
 
 #[test]
-fn zipf_draws_each_key_in_inverse_proportion_to_its_rank() {
+fn zipf_samples_each_key_in_inverse_proportion_to_its_rank() {
     let calls =
         r#"(to: "shop.checkout", rate: "5000/s", operations_max: 2940, fields: {"item": Zipf(6)})"#;
     let rule = |item| {
@@ -150,7 +150,7 @@ fn shrinking_keeps_the_call_that_a_follow_up_needs() {
 }
 
 #[test]
-fn the_explorer_generates_the_same_operations_as_a_timed_run() {
+fn the_explorer_generates_the_same_operations_as_a_simulated_run() {
     let plan =
         shop(&format!(r#"({CANCEL}, after: "0s..50ms", share: "50%"), {CHECKOUT}"#), NO_CANCEL);
     let planned = first_operations(&plan.setup, &plan.catalog, Seed(1), 20);
@@ -198,7 +198,7 @@ fn each_follow_up_configuration_error_is_reported_at_its_position_with_a_fix() {
 }
 
 #[test]
-fn a_handler_field_missing_from_a_call_and_its_follow_up_is_a_load_error() {
+fn loading_fails_if_a_follow_up_call_lacks_a_field_that_its_handler_needs() {
     let first = CHECKOUT.replace("order", "item");
     let text = text(&format!("{first}, ({CANCEL})"), NO_CANCEL);
     let error =

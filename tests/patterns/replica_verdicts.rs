@@ -60,7 +60,7 @@ fn a_replica_that_missed_every_write_violates_replica_agreement() {
 }
 
 #[test]
-fn an_exported_log_keeps_replica_placement_and_unrepaired_replicas() {
+fn an_exported_log_records_which_nodes_are_replicas_and_which_never_recovered() {
     let missed = judge_export("missed", MISSES_EVERY_WRITE, str::to_owned);
     assert!(missed.contains("but r3 holds no value"), "{missed}");
     let never_repaired = MISSES_EVERY_WRITE
@@ -128,7 +128,7 @@ fn a_permanently_crashed_node_that_holds_balances_violates_conservation() {
 }
 
 #[test]
-fn a_witness_passes_its_recheck_when_replay_reports_a_sibling_several_times() {
+fn a_violation_is_confirmed_even_if_log_replay_reports_a_sibling_several_times() {
     let text = r#"Scenario(
         title: "t",
         protocol: MultiMaster(masters: 2, conflict: Siblings(Plain)),
@@ -164,7 +164,7 @@ fn a_deposed_primary_does_not_serve_a_session_token_from_a_later_term() {
 }
 
 #[test]
-fn a_restarted_replica_ignores_the_commit_index_of_a_late_duplicate() {
+fn a_restarted_replica_ignores_the_commit_index_in_a_delayed_duplicate_message() {
     let late = [("network.replay_after", r#"LogUniform("20ms", "500ms")"#)];
     let results =
         scenario("primary_replica/swarm_replacements", &late).runner().judge(Seed(5986)).1;

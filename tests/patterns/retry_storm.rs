@@ -124,7 +124,7 @@ fn explore(sets: &[(&str, &str)]) -> SearchReport {
 }
 
 #[test]
-fn two_attempts_in_two_layers_send_at_most_four_requests_and_reach_that_bound() {
+fn two_layers_with_two_attempts_each_send_exactly_four_requests_in_the_worst_case() {
     let report = explore(&[]);
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
     assert_eq!((report.distinct, report.depth()), (12_615, 15));

@@ -155,7 +155,7 @@ fn chain(n: u64) -> String {
 /// neighbours, which gives n + k − 1 events and 2n + k − 3 deliveries.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn saga_message_counts_match_the_closed_form() {
+fn saga_message_counts_match_the_analytical_formula() {
     for n in [2, 3, 4, 6, 9] {
         let run = one_order(&chain(n), "Never");
         assert_eq!((run.counters.operations.ok, messages(&run)), (1, 4 * n), "{n} steps");
@@ -179,7 +179,7 @@ fn saga_message_counts_match_the_closed_form() {
 /// If each of n − 1 steps refuses with probability p, a fraction (1 − p)^(n − 1) succeeds.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_saga_success_rate_matches_the_closed_form() {
+fn the_saga_success_rate_matches_the_analytical_formula() {
     for (n, percent) in [(2, 10), (3, 30), (5, 10), (6, 20)] {
         let text = format!(
             r#"Scenario(

@@ -92,7 +92,7 @@ fn messages(run: &Run) -> u64 {
 /// A successful chain of n steps costs a request and a response per step: 2n. If the k-th step
 /// refuses, k steps were requested and k − 1 are compensated: 2k + 2(k − 1).
 #[test]
-fn saga_message_counts_match_the_closed_form() {
+fn saga_message_counts_match_the_analytical_formula() {
     for n in [1, 2, 3, 5, 8, 13] {
         let run = one_order(&chain(n), "Never");
         assert_eq!((run.counters.operations.ok, messages(&run)), (1, 2 * n), "{n} steps");
@@ -115,7 +115,7 @@ fn saga_message_counts_match_the_closed_form() {
 /// If each of n steps refuses with probability p, a fraction (1 − p)^n succeeds.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_saga_success_rate_matches_the_closed_form() {
+fn the_saga_success_rate_matches_the_analytical_formula() {
     for (n, percent) in [(1, 30), (2, 10), (3, 30), (5, 10), (8, 5)] {
         let text = format!(
             r#"Scenario(

@@ -67,7 +67,7 @@ fn collect_unreadable(plan: &Plan, name: &str, events: u64, found: &mut BTreeMap
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn traces_of_shipped_scenarios_print_no_debug_dump_packed_number_or_node_index() {
+fn traces_of_shipped_scenarios_contain_no_debug_output_or_raw_internal_numbers() {
     let (mut found, mut scenarios) = (BTreeMap::new(), 0);
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
     for folder in fs::read_dir(root).expect("the scenarios").flatten() {

@@ -144,7 +144,7 @@ fn a_standby_with_a_stalled_disk_does_not_take_over_during_the_lease() {
 }
 
 #[test]
-fn repeated_bit_rot_in_one_sector_does_not_restore_the_sector() {
+fn corrupting_a_sector_twice_does_not_undo_the_corruption() {
     let text = r#"Scenario(
         title: "two Rots in one sector",
         protocol: Wal(acknowledge: Group(window: "0s"), checkpoint: Never, segment_bytes: 65536),

@@ -145,7 +145,7 @@ fn ablate_exits_with_code_1_if_a_scenario_fails_with_no_step_omitted() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn ablate_lists_a_step_that_a_variant_does_not_use_without_failing() {
+fn ablate_lists_a_step_unused_by_the_protocol_variant_and_still_succeeds() {
     let abort = ["two_phase_commit", "--set", "protocol.presume=Abort", "-n", "20"];
     let steps = ["--step", "ForceCollecting", "--step", "HoldLocks"];
     let (code, stdout, stderr) = ablate(&[&abort[..], &steps].concat());
@@ -158,7 +158,7 @@ fn ablate_lists_a_step_that_a_variant_does_not_use_without_failing() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn ablate_output_is_the_same_for_both_protocol_spellings_and_any_thread_count() {
+fn ablate_output_does_not_depend_on_thread_count_or_protocol_name_spelling() {
     let rest = ["-n", "40", "--step", "StayInDoubt", "--step", "ForcePromise"];
     let with = |name, jobs| {
         let (code, stdout, _) = ablate(&[&[name, "-j", jobs][..], &rest].concat());

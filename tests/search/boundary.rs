@@ -30,7 +30,7 @@ fn sweep_vary_prints_a_table_of_all_setting_combinations() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_plain_sweep_confirms_the_failing_and_passing_side_of_a_boundary() {
+fn a_sweep_fails_on_one_side_of_a_reported_boundary_value_and_passes_on_the_other() {
     for (path, range) in [("protocol.lease", "50ms..2s"), ("faults.pause.do.for", "1ms..600ms")] {
         let search = format!("{SWEEP} --boundary {path}={range}");
         let result = &json(&search)[0];

@@ -390,7 +390,7 @@ fn a_fault_matrix_that_exercises_no_property_is_inconclusive() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_matrix_svg_has_one_square_per_occupied_position() {
+fn the_matrix_svg_has_one_square_per_non_blank_cell_of_the_text_output() {
     let path = folder("picture").join("map.svg").display().to_string();
     let (code, screen, _) = splitbrain(&["matrix", HAPPY, "--svg", &path]);
     assert_eq!(code, Some(0));

@@ -212,7 +212,7 @@ fn fails_when_sound(bug: &Bug, mut draft: Draft) -> Vec<Fingerprint> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn planted_bug_failures_shrink_to_minimal_faults_that_correct_variants_tolerate() {
+fn planted_bugs_shrink_to_minimal_scenarios_that_the_correct_protocol_passes() {
     for bug in &BUGS {
         for (seed, wanted) in failures(bug, 8) {
             let ShrinkResult { draft, before, runs, cut_short, .. } = shrunk(bug, seed, &wanted);

@@ -129,7 +129,7 @@ fn the_failure_of_every_omitted_step_shrinks_to_a_small_minimal_scenario() {
 }
 
 #[test]
-fn a_shrunk_scenario_depends_on_no_seed_and_passes_once_the_step_is_restored() {
+fn a_shrunk_scenario_fails_with_any_seed_and_passes_once_the_bug_is_fixed() {
     let plan_without = without("ForceDecision");
     let (seed, wanted) =
         failures(&plan_without, "atomic_commit.agreement", 1).pop().expect("it is missed");
@@ -210,7 +210,7 @@ fn frozen_otherwise(plan: &Plan, seeds: Range<u64>) -> Vec<String> {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn a_run_frozen_into_a_script_replays_the_same_events() {
+fn a_run_saved_as_a_scripted_scenario_replays_the_same_events() {
     for weather in ["Measured", "Mixed"] {
         let plan = plan(
             &SWARM.replace("swarm: PerSeed,", &format!("swarm: PerSeed, weather: {weather},")),
@@ -350,14 +350,14 @@ fn shrinking_never_increases_the_number_of_faults_and_scripted_deviations() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn freezing_a_run_preserves_crash_points_when_nodes_message_themselves() {
+fn a_run_saved_as_a_scenario_keeps_its_crash_points_if_nodes_message_themselves() {
     let cut = "siblings_are_kept";
     let plan = shipped().into_iter().find(|plan| plan.name == cut).expect("it is shipped");
     assert_eq!(frozen_otherwise(&plan, 1..40), [""; 0]);
 }
 
 #[test]
-fn frozen_faults_get_unique_ids_that_differ_from_existing_rule_ids() {
+fn faults_in_a_run_saved_as_a_scenario_get_unique_ids() {
     let text = include_str!("../../scenarios/two_phase_commit/happy_path.ron");
     let faults = r#"faults: [
         (id: "a", when: Times(count: (2, 2), within: ("100ms", "1s")), do: Pause(node: Node("c"), for: "1ms")),
@@ -376,7 +376,7 @@ fn frozen_faults_get_unique_ids_that_differ_from_existing_rule_ids() {
 }
 
 #[test]
-fn a_frozen_run_keeps_every_kind_of_fault_that_a_message_triggers() {
+fn a_run_saved_as_a_scenario_keeps_every_kind_of_message_triggered_fault() {
     let text = include_str!("../../scenarios/two_phase_commit/happy_path.ron");
     let actions = [
         r#"Crash(node: Actor, down: "5ms..30ms")"#,
@@ -402,7 +402,7 @@ fn a_frozen_run_keeps_every_kind_of_fault_that_a_message_triggers() {
 }
 
 #[test]
-fn a_script_that_fails_to_load_is_a_load_error_and_not_nondeterminism() {
+fn shrinking_reports_an_invalid_scenario_as_a_load_error_and_not_as_nondeterminism() {
     let plan_without = without("ForceDecision");
     let (seed, wanted) =
         failures(&plan_without, "atomic_commit.agreement", 1).pop().expect("it is missed");

@@ -143,13 +143,13 @@ fn audit_shipped(first: usize, stride: usize) -> usize {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn shrinking_sampled_shipped_failures_stays_within_the_original_configuration() {
+fn a_sample_of_shipped_failures_shrinks_to_runs_that_the_original_settings_allow() {
     assert!(audit_shipped(3, 10) >= 20);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn shrinking_every_shipped_failure_stays_within_the_original_configuration() {
+fn every_shipped_failure_shrinks_to_a_run_that_the_original_settings_allow() {
     assert!(audit_shipped(0, 1) >= 220);
 }
 
@@ -177,7 +177,7 @@ fn with_drawn_setting(registry: &Registry, plan: &Plan, which: u64, random: u64)
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn shrinking_under_random_settings_stays_within_the_original_configuration() {
+fn failures_under_random_settings_shrink_to_runs_that_those_settings_allow() {
     let registry = Registry::built_in();
     let shipped = shipped_failures(&registry);
     let cases = amount(3, 20, 100);
@@ -280,7 +280,7 @@ fn shrinking_does_not_replace_random_backoffs_with_synchronized_ones() {
 }
 
 #[test]
-fn shrinking_keeps_a_timer_with_its_operation_when_earlier_ones_are_removed() {
+fn shrinking_keeps_the_timer_of_an_operation_when_earlier_operations_are_removed() {
     let text = r#"Scenario(
         title: "A sync passes an open transaction",
         protocol: DataSync(way: Polling(by: UpdatedAt, every: "100ms"), think_max: "40ms"),

@@ -274,7 +274,7 @@ fn compared(name: &str, seeds: u64) -> Vec<(String, f64, f64, u64, Unit)> {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_abort_rate_under_message_loss_matches_the_closed_form() {
+fn the_abort_rate_under_message_loss_matches_the_analytical_formula() {
     let compared = compared("abort_by_loss.ron", 2_000);
     assert_eq!(compared.len(), 28);
     for (place, value, p, n, _) in compared {
@@ -285,7 +285,7 @@ fn the_abort_rate_under_message_loss_matches_the_closed_form() {
 }
 
 #[test]
-fn deterministic_measures_equal_their_closed_forms() {
+fn deterministic_two_phase_commit_metrics_equal_their_formulas_exactly() {
     for (name, cells) in [
         ("in_doubt_by_delay.ron", 12),
         ("in_doubt_by_downtime.ron", 7),
@@ -319,7 +319,7 @@ fn assert_fits(name: &str, seeds: u64, count: usize) {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_stale_read_probability_over_time_matches_the_closed_form() {
+fn the_stale_read_probability_over_time_matches_the_analytical_formula() {
     assert_fits("staleness_over_time.ron", 10, 40);
     let study = study("staleness_over_time.ron");
     let (cells, measured) = measured(&study, 10);
@@ -335,13 +335,13 @@ fn the_stale_read_probability_over_time_matches_the_closed_form() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_latency_of_waiting_for_k_of_n_replicas_matches_the_closed_form() {
+fn the_latency_of_waiting_for_k_of_n_replicas_matches_the_analytical_formula() {
     assert_fits("quorum_latency.ron", 40, 12);
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn quorum_availability_and_version_staleness_match_the_closed_forms() {
+fn quorum_availability_and_version_staleness_match_the_analytical_formulas() {
     assert_fits("quorum_availability.ron", 1_000, 24);
     assert_fits("staleness_in_versions.ron", 10, 21);
 }
@@ -354,7 +354,7 @@ fn last_write_wins_loses_updates_as_predicted_for_both_clock_distributions() {
 }
 
 #[test]
-fn three_puts_leave_two_siblings_with_dotted_version_vectors_and_three_without() {
+fn dotted_version_vectors_avoid_a_false_sibling_that_plain_version_vectors_keep() {
     let study = study("siblings.ron");
     let (cells, measured) = measured(&study, 1);
     let siblings = |vectors: usize, writes: usize| {
@@ -366,13 +366,13 @@ fn three_puts_leave_two_siblings_with_dotted_version_vectors_and_three_without()
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn scan_cost_with_soft_deleted_rows_matches_the_closed_form() {
+fn scan_cost_with_soft_deleted_rows_matches_the_analytical_formula() {
     assert_fits("deleted_rows.ron", 4, 12);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn write_throughput_and_routing_hops_by_number_of_masters_match_the_closed_forms() {
+fn write_throughput_and_routing_hops_by_number_of_masters_match_the_analytical_formulas() {
     assert_fits("masters_throughput.ron", 10, 12);
 }
 
@@ -399,7 +399,7 @@ fn event_store_size_grows_with_the_number_of_events_per_deposit() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn failover_data_loss_and_replica_read_throughput_match_the_closed_forms() {
+fn failover_data_loss_and_replica_read_throughput_match_the_analytical_formulas() {
     assert_fits("replicas_lost_by_lag.ron", 200, 12);
     assert_fits("replicas_throughput.ron", 3, 6);
 }
@@ -412,7 +412,7 @@ fn a_crash_leaves_one_divergent_row_per_write_in_flight_between_two_stores() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn tail_latency_under_fan_out_and_hedging_matches_the_closed_forms() {
+fn tail_latency_under_fan_out_and_hedging_matches_the_analytical_formulas() {
     assert_fits("tail_by_fan_out.ron", 8, 5);
     assert_fits("hedged_requests.ron", 20, 10);
 }
@@ -451,7 +451,7 @@ fn only_a_shared_database_lets_a_crash_or_heavy_query_affect_another_service() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn retry_send_and_delivery_counts_match_the_closed_forms() {
+fn retry_send_and_delivery_counts_match_the_analytical_formulas() {
     assert_fits("idempotency_retries.ron", 2_000, 48);
 }
 
@@ -511,7 +511,7 @@ fn a_metric_without_samples_is_reported_as_missing_and_not_as_zero() {
 }
 
 #[test]
-fn a_study_that_differs_from_its_closed_form_fails() {
+fn a_study_that_differs_from_its_analytical_formula_fails() {
     let home = folder("differs");
     let path = home.join("differs.ron");
     let shipped = fs::read_to_string(format!("{STUDIES}/abort_by_loss.ron")).unwrap();

@@ -154,7 +154,7 @@ fn values_of_the_wrong_type_are_rejected() {
 }
 
 #[test]
-fn an_unreadable_line_causes_no_follow_on_errors() {
+fn an_invalid_invocation_line_causes_no_second_error_for_its_completion() {
     let text =
         lines(&[(0, "invoke", "raed", "null"), (0, "ok", "read", "1"), (1, "ok", "read", "1")]);
     refused(

@@ -96,7 +96,7 @@ fn a_set_read_with_a_duplicate_element_is_illegal() {
 }
 
 #[test]
-fn strings_are_split_into_appends_where_that_is_unambiguous() {
+fn a_string_read_is_parsed_as_the_sequence_of_values_appended_to_it() {
     let text = |second: &str, seen: &str| {
         format!(
             "{{:process 0 :type :invoke :f :append :value \"ab\"}}\n{{:process 0 :type :ok :f :append}}
@@ -151,7 +151,7 @@ fn judge_accepts_a_folder_and_reports_a_bank_without_reads_as_not_exercised() {
 }
 
 #[test]
-fn node_logs_are_checked_by_the_same_checks_as_runs() {
+fn judge_applies_the_atomic_commit_check_to_a_node_log() {
     let line =
         |node: &str, fact: &str| format!("{{\"time\":1,\"node\":\"{node}\",\"states\":{fact}}}\n");
     let votes = line("a", "{\"Voted\":[7,\"Yes\"]}") + &line("b", "{\"Voted\":[7,\"Yes\"]}");

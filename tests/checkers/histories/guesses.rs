@@ -58,7 +58,7 @@ const PAIRS: &str = ":client 0 :op :put :value [:x 1]; :client 0 :op :put :value
 const THREADS: &str = ":pid 10 :thread :main :op :txn :ops [[:w :x 1]]; :pid 11 :thread :main :op :txn :ops [[:r :x nil]]";
 
 #[test]
-fn ambiguous_one_line_calls_get_the_right_verdict_or_name_the_option_to_set() {
+fn judge_checks_an_ambiguous_history_correctly_or_names_the_option_that_resolves_it() {
     for (fields, options, code, part) in WHOLE_CALLS {
         assert_judged(&file("whole_guess.edn", &calls(fields, NOON, 2)), options, *code, part);
     }
@@ -90,7 +90,7 @@ fn events(functions: [&str; 2], fields: [&str; 4]) -> String {
 }
 
 #[test]
-fn a_result_field_takes_precedence_over_an_argument_repeated_in_the_completion() {
+fn a_call_result_is_read_from_the_result_field_and_not_from_a_repeated_argument() {
     for (functions, fields, code) in [
         (["generate"; 2], [":value 1", ":value 1 :result 7", ":value 2", ":value 2 :result 7"], 1),
         (["generate"; 2], [":arg :a", ":arg :a :result 1", ":arg :a", ":arg :a :result 2"], 0),
@@ -122,7 +122,7 @@ fn judge_reports_how_it_interpreted_extra_time_and_key_fields() {
 }
 
 #[test]
-fn files_with_shared_thread_ids_and_overlapping_times_need_the_files_option() {
+fn judge_asks_for_the_files_option_if_logs_share_thread_ids_and_overlap_in_time() {
     let logs = |name, first| {
         let one = calls(":thread 1 :op :put :value 1; :thread 2 :op :get :result 1", first, 6);
         let two = calls(":thread 1 :op :put :value 2; :thread 2 :op :get :result 2", first + 2, 2);

@@ -546,7 +546,7 @@ fn registers_may_have_initial_values() {
 }
 
 #[test]
-fn a_completion_with_other_writes_than_its_invocation_is_an_error() {
+fn a_transaction_whose_invocation_and_completion_list_different_writes_is_an_error() {
     let text = "{:process 0 :type :invoke :value [[:append x 1]]}\n\
                 {:process 0 :type :ok :value [[:append x 11]]}";
     let mistakes = read(text, ObjectKind::ListAppend).expect_err("a typo");

@@ -231,7 +231,7 @@ fn random_case(kind: ObjectKind, choices: &mut Choices) -> Case {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn level_checks_match_the_definitions_on_random_histories_of_up_to_five() {
+fn isolation_checks_match_the_definitions_on_random_histories_of_up_to_5_transactions() {
     for kind in ObjectKind::ALL {
         let mut choices = Choices(41);
         let cases: Vec<Case> = (0..2_000).map(|_| random_case(kind, &mut choices)).collect();
@@ -296,7 +296,7 @@ fn a_write_skew_report_at_repeatable_read_includes_a_note_on_postgresql() {
 }
 
 #[test]
-fn the_state_limit_bounds_the_checks_of_transactions() {
+fn an_isolation_check_is_inconclusive_when_it_reaches_the_state_limit() {
     // A serial history, logged one client after the other.
     let steps = |n: usize| format!("[:r {} {}] [:w {} {n}]", (n - 1) % 5, n - 1, n % 5);
     let mut all: Vec<(usize, String)> = (1..200).map(|n| (n % 7, steps(n))).collect();

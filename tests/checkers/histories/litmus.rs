@@ -100,7 +100,7 @@ fn a_read_must_return_the_last_write_or_a_concurrent_write() {
 }
 
 #[test]
-fn the_legal_results_are_reported_for_every_kind_of_response() {
+fn a_linearizability_violation_states_the_allowed_result_for_every_data_type() {
     for (model, lines, legal) in [
         (Model::CasRegister, ["0: write 3 @0..5", "0: cas 1 2 @10..20"], "cas 3 -> 2"),
         (Model::KvAppend, ["0: append 1 @0..5", "0: list @10..20"], "read -> [1]"),

@@ -205,7 +205,7 @@ proptest! {
     }
 
     #[test]
-    fn a_legal_history_stays_legal_when_calls_are_widened_or_reads_removed(
+    fn a_history_stays_linearizable_when_a_call_takes_longer_or_a_read_is_removed(
         (model, mut ops) in any_history(),
         place in any::<prop::sample::Index>(),
         how in 0..4_u8,

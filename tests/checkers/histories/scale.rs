@@ -18,7 +18,7 @@ use std::time::Instant;
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_hundred_thousand_calls_on_a_register_with_unique_values_need_no_search() {
+fn a_register_history_of_100_000_calls_with_unique_values_is_checked_without_search() {
     let mut numbers = Numbers(1);
     let load =
         Load { model: Model::Register, processes: 20, calls: 100_000, values: 0, unknown: 50 };

@@ -34,7 +34,7 @@ fn is_below(folder: &Path, name: &str) -> bool {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-fn every_command_of_a_task_or_hint_runs_and_every_cited_file_exists() {
+fn commands_in_exercise_instructions_and_hints_run_and_the_files_they_name_exist() {
     let mut failures = Vec::new();
     for exercise in &course().exercises {
         let desk = desk(&format!("commands_{}", exercise.id));
@@ -73,7 +73,7 @@ fn every_command_of_a_task_or_hint_runs_and_every_cited_file_exists() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn solved_files_meet_their_expectations_in_run_and_sweep() {
+fn the_scenarios_of_solved_exercises_give_their_expected_results_in_run_and_sweep() {
     let (desk, mut failures) = (desk("solved"), Vec::new());
     for exercise in &course().exercises {
         solve(&desk, &exercise.id);

@@ -200,7 +200,7 @@ fn settings_include_their_schema_and_setting_one_leaves_the_others_unchanged() {
 /// Sets every setting to the value that its control shows, which must not change any value.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "runs two scenarios of every group; run it with --release")]
-fn setting_every_control_to_its_displayed_value_keeps_the_trace_hash() {
+fn resubmitting_the_displayed_value_of_every_setting_does_not_change_the_run() {
     let server = Server::start(&[]);
     let list = server.call(json!({ "type": "list" }));
     for group in array(&list["scenarios"]).chunk_by(|a, b| a["group"] == b["group"]) {

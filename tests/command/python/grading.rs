@@ -64,7 +64,7 @@ fn each_typical_mistake_loses_the_points_of_its_scenario() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_wrong_program_loses_points_and_its_failure_is_reproduced() {
+fn grade_gives_a_wrong_program_partial_marks_and_a_command_to_reproduce_its_failure() {
     let Some(project) = Project::new("grade-skeleton", &["--lab", CONSUMER]) else { return };
     // The grader uses its own scenarios.
     fs::copy(project.folder.0.join("1_no_faults.ron"), project.folder.0.join("3_crashes.ron"))

@@ -125,7 +125,7 @@ fn misspelt_names_are_errors_at_load_time() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_call_after_a_commit_lost_in_failover_violates_no_orphans() {
+fn an_external_call_is_reported_as_an_orphan_if_failover_loses_the_preceding_commit() {
     let Some(project) = project("service_failover") else { return };
     let commit = "async with ctx.db.transaction() as tx: tx.insert('rows', ctx.fields['id'])";
     write_handler(&project, &format!("{commit}\n    await ctx.call('psp.charge')"));

@@ -190,7 +190,7 @@ fn only_a_running_handler_renews_a_lease() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_lost_commit_orphans_only_effects_of_the_same_poller_iteration() {
+fn a_lost_commit_makes_only_the_calls_of_the_same_polling_iteration_orphans() {
     let Some(project) = small("poller_failover") else { return };
     let standby = r#"standbys: 1, replication: Asynchronous, failover: After("500ms"), schema:"#;
     let cut = r#"faults: [(id: "f", when: Before(event: Step("app.go.here")),

@@ -226,7 +226,7 @@ fn the_broker_applies_every_event_once_despite_crashes_and_checkpoints() {
 /// Crashes at every crash point of every handler of a small run, one at a time.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_crash_at_any_effect_of_any_handler_loses_and_duplicates_nothing() {
+fn the_broker_neither_loses_nor_duplicates_events_at_any_crash_point() {
     let config = config(|config| config.broker.checkpoints = Checkpoints::Every(7));
     let mut cut = 0;
     for (watch, events) in
@@ -378,7 +378,7 @@ fn away(mut setup: RunSetup) -> RunSetup {
 /// Sends 1/((1−a)(1−b)) and deliveries 1/(1−b), within four standard errors.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn at_least_once_send_and_delivery_counts_match_the_closed_form() {
+fn broker_send_and_delivery_counts_under_message_loss_match_their_expected_values() {
     let config = config(|config| {
         config.producers = 1;
         config.broker.producers = Producers::Plain;

@@ -272,7 +272,7 @@ pub(crate) fn lose(setup: &mut RunSetup, requests: u64, responses: u64) {
 /// and a share of (1−s)^k unknown, with s = (1−a)(1−b), where they have k attempts.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn sends_deliveries_and_unknown_outcomes_equal_the_closed_forms() {
+fn rpc_send_delivery_and_timeout_counts_under_message_loss_match_their_expected_values() {
     for (a, b, attempts_max) in [(10, 10, u16::MAX), (30, 5, u16::MAX), (25, 0, 3), (20, 40, 2)] {
         let config = config(|config| {
             config.calls.retry = Retry::Immediate;

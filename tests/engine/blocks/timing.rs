@@ -296,7 +296,7 @@ fn a_breaker_with_two_probes_closes_after_both_and_opens_after_one_that_fails() 
 /// Server 1 is partitioned permanently. Hedges to server 2 complete every call, but a response from
 /// server 2 is no evidence that server 1 is back.
 #[test]
-fn a_response_to_a_hedge_does_not_close_the_breaker_of_the_unresponsive_node() {
+fn a_hedged_response_from_another_server_does_not_close_the_circuit_breaker() {
     let config = config(|config| {
         *config = breaker(2, 100, 1);
         (config.servers, config.hedge) = (2, HedgeTo::Next);
@@ -329,7 +329,7 @@ fn a_response_to_a_hedge_does_not_close_the_breaker_of_the_unresponsive_node() {
 /// mean m(1 − e^(−d/m)/2).
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn the_first_hedged_response_wins_and_tail_latency_matches_the_closed_form() {
+fn the_first_hedged_response_wins_and_tail_latency_matches_the_analytical_formula() {
     let (mean, delay, calls) = (20_u64, 30_u64, 20_000_u64);
     let config = config(|config| {
         config.calls.timeout = Duration::from_secs(10);

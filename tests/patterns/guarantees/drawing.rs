@@ -189,7 +189,7 @@ fn by_path(printed: &str) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn default_settings_are_indexed_by_path() {
+fn printed_default_settings_are_parsed_into_a_map_from_path_to_value() {
     let printed = "Outbox(\n    publish: Polling(\n        interval: \"20ms\",\n    ),\n    relays: 1,\n    \
                    broker: Settings(\n        batch_max: 16,\n    ),\n)";
     let values = by_path(printed);

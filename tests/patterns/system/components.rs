@@ -241,7 +241,7 @@ fn consumer(settings: &str, actions: &str) -> String {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_redelivery_repairs_a_dual_write_only_if_its_write_succeeds_again() {
+fn redelivery_repairs_a_dual_write_that_upserts_but_not_one_that_inserts() {
     let crash = r#"(id: "crash", when: Before(event: Step("worker.E.Publish"), nth: 3), do: Crash(node: Actor, down: "100ms"))"#;
     let lost = |write| {
         let system = consumer("", &format!(r#"{write}("rows", {{}}), Publish("out", "Stored")"#));

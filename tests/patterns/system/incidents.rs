@@ -372,7 +372,7 @@ fn six_kinds_of_view_match_their_event_streams_under_crashes() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn one_setting_repairs_each_small_failing_example() {
+fn each_small_failing_example_passes_after_one_setting_is_changed() {
     for (name, path, value) in [
         ("view_key_value", "protocol.views.price_list.ordering", "Version"),
         ("view_document", "protocol.views.order_page.join.resolve", "OnRead"),

@@ -125,7 +125,7 @@ fn a_failover_monitor_that_loses_its_term_still_elects_a_primary() {
 }
 
 #[test]
-fn an_event_is_lost_if_its_redelivered_handler_exits_before_publishing() {
+fn an_event_is_lost_if_the_handler_returns_before_publishing_it_on_redelivery() {
     let lost = |handler: &str| violated(&on_event(handler), &crash_before("E.Publish"), &[]);
     let update = format!(r#"Update("states", {{"state": "done"}}), {PUBLISH}"#);
     let guard = r#"Read("states"), Require(field: "state", is: Is("new"))"#;
@@ -136,7 +136,7 @@ fn an_event_is_lost_if_its_redelivered_handler_exits_before_publishing() {
 }
 
 #[test]
-fn a_retry_that_publishes_repairs_a_dual_write() {
+fn a_client_retry_publishes_the_event_that_a_crash_in_a_dual_write_lost() {
     let (system, fault) =
         (on_request(&format!(r#"Upsert("rows", {{}}), {PUBLISH}"#)), crash_before("run.Publish"));
     assert_eq!(violated(&system, &fault, &[]), [EVENTS_DELIVERED, VIEWS_MATCH]);
@@ -144,7 +144,7 @@ fn a_retry_that_publishes_repairs_a_dual_write() {
 }
 
 #[test]
-fn a_write_requires_its_later_event_unless_an_action_in_between_is_rejected() {
+fn an_unpublished_event_counts_as_lost_after_a_crash_but_not_after_a_rejected_call() {
     let system = |call| on_request(&format!(r#"{INSERT}, Call(to: "api.{call}"), {PUBLISH}"#));
     let lost = violated(&system("pay"), &crash_before("run.Publish"), &[]);
     assert_eq!(lost, [EVENTS_DELIVERED, VIEWS_MATCH]);
@@ -169,7 +169,7 @@ fn an_event_is_no_orphan_if_another_handler_already_inserted_its_row() {
 }
 
 #[test]
-fn a_rejected_write_orphans_its_event_unless_the_handler_compensates() {
+fn an_event_is_an_orphan_if_its_write_is_rejected_and_the_handler_does_not_compensate() {
     let orphans = |actions: &str, on_failure: &str| {
         let handler = format!(
             r#"(on: Request("run"), do: [{PUBLISH}, {actions}], on_failure: [{on_failure}])"#
@@ -183,7 +183,7 @@ fn a_rejected_write_orphans_its_event_unless_the_handler_compensates() {
 }
 
 #[test]
-fn an_external_effect_is_an_orphan_if_the_source_of_the_row_it_read_is_lost() {
+fn an_external_call_is_an_orphan_if_it_used_a_copy_of_a_row_that_was_lost() {
     let system = r#"databases: {"first": (tables: {"rows": (key: "id")}), "second": (tables: {"copies": (key: "id")})},
         externals: {"api": (operations: {"pay": ()})},
         services: {"shop": (handlers: [

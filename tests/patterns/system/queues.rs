@@ -115,7 +115,7 @@ fn a_prefetched_job_is_redelivered_after_a_worker_crash_despite_early_acks() {
 }
 
 #[test]
-fn a_job_still_invisible_at_the_end_is_unknown_unless_the_check_has_a_deadline() {
+fn a_job_within_its_visibility_timeout_at_run_end_is_unknown_unless_a_deadline_is_set() {
     let hidden = Jobs { queue: "preset: Sqs", faults: KILL, ..ONE };
     assert!(matches!(hidden.run().0, Verdict::Unknown(reason) if reason.contains("lengthen")));
     Jobs { check: r#"EndToEnd(within: "5s")"#, ..hidden }.assert(false, "started 1");

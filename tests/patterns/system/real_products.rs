@@ -85,7 +85,7 @@ fn logical_decoding_publishes_a_commit_that_the_failover_loses() {
 }
 
 #[test]
-fn a_restarted_primary_acknowledges_a_commit_that_no_standby_has() {
+fn a_primary_can_lose_an_acknowledged_commit_unless_its_recovery_waits_for_a_standby() {
     let text = failover("", &crash("db1", "1200ms", r#""100ms""#), "writes_kept");
     assert_needs(&text, "end_to_end.writes_kept", ("protocol.databases.db.recovery_waits", "true"));
 }

@@ -262,14 +262,14 @@ fn an_event_published_in_a_transaction_that_rolls_back_is_an_orphan() {
 }
 
 #[test]
-fn an_event_skipped_by_a_caught_rejection_does_not_count_as_lost() {
+fn an_event_does_not_count_as_lost_if_a_caught_rejection_skips_its_publish() {
     let actions =
         r#"Try(do: [UPDATE, If(when: "$k = 1", then: [Refuse("no")]), Publish("orders", "E")])"#;
     assert!(!publisher_violates(actions, "end_to_end.events_delivered"));
 }
 
 #[test]
-fn an_outbox_event_is_a_deletion_only_if_its_transaction_only_deletes() {
+fn an_outbox_event_is_marked_as_a_deletion_only_if_all_its_writes_are_deletes() {
     let deletion = r#"Sql("DELETE FROM t WHERE id = 2"), Outbox("orders", "E")"#;
     assert!(publisher_violates(&format!("Transaction([{deletion}])"), "rules.not_deleted"));
     assert!(!publisher_violates(
@@ -279,7 +279,7 @@ fn an_outbox_event_is_a_deletion_only_if_its_transaction_only_deletes() {
 }
 
 #[test]
-fn set_transaction_isolation_works_as_the_first_statement_despite_deduplication() {
+fn set_transaction_isolation_must_come_first_and_works_with_deduplication_enabled() {
     let level = r#"Sql("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")"#;
     let run = |first: &str, second: &str| {
         let actions = format!(r#"Transaction([{first}, {second}, Outbox("orders", "E")])"#);

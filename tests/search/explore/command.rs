@@ -126,7 +126,7 @@ fn explore_output_is_deterministic() {
 /// The shortest counterexample of each ablation also occurs in the timed scenario that is written.
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn a_counterexample_is_written_as_a_timed_scenario_that_reproduces_it() {
+fn a_counterexample_is_saved_as_a_scenario_that_reproduces_it_in_the_simulator() {
     let registry = Registry::built_in();
     for (step, presume, operations) in [
         ("ForcePromise", "Abort", 1),

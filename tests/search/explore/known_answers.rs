@@ -36,7 +36,7 @@ fn multiset(budgets: Budgets) -> WorldOptions {
 }
 
 #[test]
-fn messages_to_n_nodes_give_two_to_the_power_of_n_states() {
+fn exploring_one_message_to_each_of_n_nodes_finds_two_to_the_power_of_n_states() {
     for n in 1..=6_u32 {
         let settings = format!("receivers: {n}, messages: 1");
         assert_eq!(count(&settings, quiet()), 1 << n, "as a set, {n}");
@@ -57,7 +57,7 @@ fn the_explorer_distinguishes_all_arrival_orders_if_a_node_records_them() {
 }
 
 #[test]
-fn one_message_with_one_allowed_duplicate_gives_five_states() {
+fn exploring_one_message_that_may_be_duplicated_once_finds_five_states() {
     // One message, one duplicate allowed. Not duplicated: in flight, or delivered. Duplicated: 2, 1
     // or 0 in flight, where the receiver counts the deliveries.
     let budgets = Budgets { duplicates: 1, ..Budgets::default() };
@@ -119,14 +119,14 @@ fn exploring_one_fsync_and_one_crash_gives_seven_states() {
 }
 
 #[test]
-fn one_client_operation_gives_ten_states() {
+fn exploring_one_client_operation_finds_ten_states() {
     // Not yet sent; sent; syncing `Promised`; syncing `Done`; response in flight; completed. The
     // client may time out in each of the four intermediate states, and the node continues.
     assert_eq!(count("", WorldOptions::default()), 10);
 }
 
 #[test]
-fn exploration_accepts_clock_reads_and_rejects_unbounded_timers_on_a_multiset() {
+fn exploration_allows_clock_reads_but_needs_a_timer_limit_with_a_multiset_network() {
     let refused = |settings: &str, options: WorldOptions| {
         let plan = plan(settings, "");
         let model = WorldModel::new(&plan, options);

@@ -133,7 +133,7 @@ fn a_multiset_network_is_fully_explored_within_its_fault_budgets() {
 }
 
 #[test]
-fn enabling_checks_adds_states_only_where_checker_state_differs() {
+fn enabling_checks_adds_explored_states_only_if_the_checker_state_differs() {
     let plan = plan("participants: 2, presume: Abort", "");
     let without =
         |budgets| WorldOptions { budgets, checks: Checks::Off, ..WorldOptions::default() };
@@ -246,7 +246,7 @@ const ABLATIONS: [(&str, &str, usize, &str); 10] = [
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn exploration_finds_a_counterexample_for_every_clock_independent_omitted_step() {
+fn exploration_detects_every_omitted_step_that_does_not_depend_on_clocks() {
     for (step, presume, operations, guards) in ABLATIONS {
         // Two transactions at one participant are enough for its locks.
         let participants = if operations == 1 { 2 } else { 1 };

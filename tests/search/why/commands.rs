@@ -186,7 +186,7 @@ proptest! {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn why_marks_a_threshold_as_seed_specific_and_a_restored_step_as_a_fix() {
+fn why_labels_a_threshold_as_seed_specific_and_restoring_an_omitted_step_as_a_fix() {
     let (screen, lines) = checked_why(PAUSED);
     assert!(screen.contains("for this seed"), "{screen}");
     assert_eq!(find(&lines, "faults.pause=None").claim, "no violation");
@@ -197,7 +197,7 @@ fn why_marks_a_threshold_as_seed_specific_and_a_restored_step_as_a_fix() {
 }
 
 #[test]
-fn commands_printed_by_why_also_remove_faults_that_can_no_longer_fire() {
+fn a_why_command_that_removes_a_fault_also_removes_the_faults_that_depend_on_it() {
     let (screen, lines) = checked_why("raft/figure_8@1 --budget 60");
     assert!(find(&lines, "a_partition=None").command.contains("c_no_op_lost=None"), "{screen}");
 }
@@ -246,7 +246,7 @@ fn why_reports_when_no_setting_fixes_the_failure() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn why_rejects_fixes_that_avoid_one_seed_stop_progress_or_add_a_violation() {
+fn why_rejects_a_fix_that_helps_only_one_seed_stops_progress_or_adds_a_violation() {
     let mut reasons = Vec::new();
     for run in
         ["an_emptied_cart_is_full_again@1", "a_store_forgets_its_tokens@1", "dedupe_row_apart@1"]
@@ -273,7 +273,7 @@ fn why_rejects_fixes_that_avoid_one_seed_stop_progress_or_add_a_violation() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn why_removes_independently_sufficient_faults_together() {
+fn why_removes_two_faults_together_if_either_alone_causes_the_violation() {
     let pause = |id| {
         format!(r#"(id: "{id}", when: At("20ms"), do: Pause(node: Node("w1"), for: "600ms"))"#)
     };
@@ -308,7 +308,7 @@ fn why_prints_diff_commands_for_a_recording_that_differs_from_its_scenario() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn why_blames_loss_on_one_link_and_confirms_no_fix_from_a_scripted_run() {
+fn why_identifies_a_lossy_link_and_does_not_confirm_fixes_on_a_shrunk_scenario() {
     let (lossy, shrunk) = (scratch("lossy_link.ron"), scratch("lossy_link_shrunk.ron"));
     let scenario = r#"Scenario(
         title: "lossy link",

@@ -106,7 +106,7 @@ fn false_fixes(failing: &str, repaired: &str, result: &Value) -> Vec<String> {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
-fn why_repairs_three_quarters_of_shipped_systems_and_no_fix_fails_other_faults() {
+fn why_repairs_at_least_75_percent_of_failing_shipped_systems_with_no_false_fix() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/system");
     let files =
         fs::read_dir(folder).unwrap().map(|it| it.unwrap().file_name().into_string().unwrap());
@@ -218,7 +218,7 @@ fn why_does_not_report_timing_node_count_or_preset_changes_as_fixes() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn why_does_not_confirm_a_fix_that_removes_the_event_a_final_check_reads() {
+fn why_does_not_confirm_a_fix_that_only_removes_the_event_being_checked() {
     let scenario = r#"Scenario(
         title: "A job caches a row before its transaction commits",
         protocol: System(
