@@ -52,13 +52,18 @@ pub(super) fn plan(task: u64, rest: &[Instruction], ctx: &mut Ctx<'_>) {
             Kind::Publish { topic, name, .. } => format!("published {name} to {topic}"),
             Kind::Call(callee) => format!("called {}", callee.operation),
             Kind::Transaction { ops, .. } => format!("ran {}", keyed_text(ops)),
-            Kind::Statement(statement) if statement.ops.is_empty() => "committed".to_owned(),
+            Kind::Statement(statement) if is_commit(&statement.ops) => "committed".to_owned(),
             Kind::Statement(_) => "ran its next statement".to_owned(),
             Kind::Remote(store, ..) => format!("updated {store}"),
             _ => continue,
         };
         return ctx.note(|| Work::Plans { task, action });
     }
+}
+
+/// A commit has no operation, except for its note of the events that the handler still has to publish.
+fn is_commit(ops: &[Op]) -> bool {
+    ops.iter().all(|op| matches!(op, Op::Owe { .. }))
 }
 
 fn keyed_text(ops: &[Op]) -> String {
@@ -147,7 +152,7 @@ pub(super) fn statement(statement: &Statement, database: usize, model: &Model) -
         _ => None,
     });
     let (kind, text) = match &statement.ops[..] {
-        [] => (ActionKind::Commit, "COMMIT".to_owned()),
+        ops if is_commit(ops) => (ActionKind::Commit, "COMMIT".to_owned()),
         ops => {
             let is_write = ops.iter().any(Op::is_write);
             let text = match sql {
