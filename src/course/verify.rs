@@ -176,7 +176,9 @@ impl PartReport {
         let elsewhere = self.elsewhere.iter();
         let perturbed =
             elsewhere.flat_map(|one| one.found.iter().map(|found| (found, &one.sets[..])));
-        unperturbed.chain(perturbed).find(|(found, _)| found.stands != ClaimStatus::Met)
+        let unmet = unperturbed.chain(perturbed).filter(|(it, _)| it.stands != ClaimStatus::Met);
+        // A violation explains a failure better than a property that was not exercised.
+        unmet.min_by_key(|(found, _)| found.stands != ClaimStatus::Broken)
     }
 }
 

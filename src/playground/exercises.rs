@@ -6,7 +6,8 @@
 //!   verify:   a file's text ──assess──▶ points · feedback · failing runs
 //! ```
 //!
-//! The page keeps the student's texts, and changes them with `edit`. Solutions are never sent.
+//! The page keeps the student's texts, and changes them with `edit`. It hides
+//! the hints until they are asked for, but nothing in the built-in course is secret.
 
 use super::{
     Backend, SeedText,

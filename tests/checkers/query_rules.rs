@@ -128,7 +128,7 @@ fn an_always_rule_sees_only_complete_commits_including_deletions() {
 fn an_always_rule_detects_a_transient_violation_that_a_later_commit_repairs() {
     let query = "SELECT shop, n FROM totals WHERE n = 3";
     let witness = witness(run(&keyed(""), &always(query)));
-    assert!(witness.sentence.ends_with("returned the row (shop 1, n 3)"), "{witness:?}");
+    assert!(witness.sentence.contains("returned the row (shop 1, n 3);"), "{witness:?}");
     let [write] = cited(&witness)[..] else { panic!("{witness:?}") };
     assert!(write.starts_with("totals.updated (") && write.contains("n 3"), "{write}");
     assert_eq!(run(&keyed(""), &finally(query)).verdict, Verdict::Holds);
@@ -167,7 +167,7 @@ fn query_rules_see_initial_rows_and_committed_changes_of_sql_tables() {
     assert_eq!(run(SCHEMA, &always("SELECT 1 FROM stock WHERE free < -2")).verdict, Verdict::Holds);
     let oversold = witness(run(SCHEMA, &always("SELECT * FROM stock WHERE free < 0")));
     let row = "(item 1, free -1, price 9.50, note NULL)";
-    assert!(oversold.sentence.ends_with(row), "{oversold:?}");
+    assert!(oversold.sentence.contains(row), "{oversold:?}");
     assert_eq!(cited(&oversold), ["stock.updated (item 1, free -1, price 9.50)"]);
 
     let total = "SELECT sum(free * price) AS total FROM stock HAVING sum(free * price) <>";

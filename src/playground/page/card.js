@@ -105,7 +105,7 @@ export function roleOf({ status }, card) {
  */
 export function drawCard(heading, card, width) {
   const { name, status } = heading, role = roleOf(heading, card);
-  const hasKind = !name.startsWith(heading.role) && (!card?.role || status === "down" || width > 200) && heading.role !== role?.text;
+  const hasKind = !name.startsWith(heading.role) && (!card?.role || status === "down") && heading.role !== role?.text;
   const head = html("div", { class: "head" }, html("b", {}, name), hasKind && html("span", { class: "kind" }, heading.role), role && drawBadge(role, "role"));
   if (!card || width < DETAILED_WIDTH_MIN) return html("div", { class: `face ${card ? "small" : ""}` }, head);
   /** @type {Badge[]} */

@@ -30,12 +30,14 @@ pub(super) fn of(node: &PrimaryReplica, context: &CardContext<'_, PrimaryReplica
     if let Some(primary) = node.primary.filter(|_| node.role == Role::Follower) {
         card = card.badge(format!("follows {}", context.name(primary)), Tone::Plain);
     }
+    // The commit index is volatile, but a crash does not undo a commit.
+    let committed = context.crashed_state().unwrap_or(node).commit_index;
     let mut cells = Vec::new();
     for (lsn, entry) in (1..).zip(node.log.entries_after(Lsn(0), usize::MAX).0.iter()) {
         let term = node.log.entry_position(Lsn(lsn)).0.0;
         let cell = CardCell::new(format!("k{}={}", entry.key, entry.value));
         let cell = cell.caption(format!("{lsn} T{term}")).tone(Tone::Series(term));
-        cells.push(cell.tentative(Lsn(lsn) > node.commit_index));
+        cells.push(cell.tentative(Lsn(lsn) > committed));
     }
     card.strip("log (dashed: uncommitted)", cells)
 }

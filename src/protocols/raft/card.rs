@@ -39,10 +39,12 @@ pub(super) fn of(server: &Raft, context: &CardContext<'_, Raft>) -> Card {
     } else if let Some(deadline) = context.deadline(&Timer::Heartbeat) {
         card = card.countdown("heartbeat", deadline, config.heartbeat_interval);
     }
-    card.strip("log (dashed: uncommitted)", log_cells(server))
+    // The commit index is volatile, but a crash does not undo a commit.
+    let known = context.crashed_state().unwrap_or(server);
+    card.strip("log (dashed: uncommitted)", log_cells(server, known))
 }
 
-fn log_cells(server: &Raft) -> Vec<CardCell> {
+fn log_cells(server: &Raft, known: &Raft) -> Vec<CardCell> {
     let compacted = server.log.last_included().index;
     let mut cells = Vec::new();
     if compacted > 0 {
@@ -60,7 +62,7 @@ fn log_cells(server: &Raft) -> Vec<CardCell> {
             Command::Client(_, _, operation) => operation.to_string(),
         };
         let cell = CardCell::new(text).caption(format!("{index} T{}", entry.term));
-        cells.push(cell.tone(Tone::Series(entry.term)).tentative(index > server.commit_index));
+        cells.push(cell.tone(Tone::Series(entry.term)).tentative(index > known.commit_index));
     }
     cells
 }

@@ -56,8 +56,15 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
     let anchors: Vec<Event> = cited.iter().filter_map(|it| anchor(&activity, it)).collect();
     let (finding, executions, others) = (run.finding(property), Vec::new(), Vec::new());
     let is_unfinished = finding.kind == FindingKind::Unfinished;
-    let mut focus =
-        Focus { activity: &activity, anchors, executions, others, table: None, is_unfinished };
+    let mut focus = Focus {
+        activity: &activity,
+        anchors,
+        executions,
+        others,
+        table: None,
+        has_stale_read: false,
+        is_unfinished,
+    };
     let mut subject = Subject::default();
     subject.candidates.extend(cited.iter().map(|citation| evidence(&activity, citation)));
     let requests: Vec<OpId> =
@@ -223,6 +230,8 @@ pub(super) struct Focus<'a> {
     pub(super) others: Vec<(usize, u8)>,
     /// The table on which the two sides conflict. Its accesses outweigh other ordinary steps.
     pub(super) table: Option<Symbol>,
+    /// Whether one side wrote a row of that table after the other had changed what it read.
+    pub(super) has_stale_read: bool,
     /// Whether the violation is about what should have followed the anchors.
     is_unfinished: bool,
 }
@@ -338,7 +347,10 @@ impl Focus<'_> {
             _ if is_loop && !anchors().any(|it| agrees(&performed.action.fields, it)) => 0,
             // The cited event tells the effect of a call or a commit.
             ..60 if anchors().any(|it| self.covers(performed, it)) => 20,
-            ..70 if self.table.is_some_and(|table| performed.touches(table)) => weight + 8,
+            ..70 if self.table.is_some_and(|table| performed.touches(table)) => {
+                let is_cause = self.has_stale_read && performed.action.kind == ActionKind::Read;
+                if is_cause { 89 } else { weight + 8 }
+            }
             // Work on other tables, or after its cited effect.
             ..70 if self.table.is_some() && performed.action.kind != ActionKind::Commit
                 || !self.is_unfinished

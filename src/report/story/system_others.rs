@@ -66,11 +66,13 @@ impl Focus<'_> {
         };
         if let Some([reader, writer]) = stale.filter(is_own_race) {
             (self.executions, self.others, self.table) = (vec![reader], vec![(writer, 0)], table);
+            self.has_stale_read = true;
         } else if let Some(other) = row.and_then(|(table, key)| self.overtaker(table, key)) {
             (self.others, self.table) = (vec![(other, 0)], table);
         } else if let Some(pair) = stale.filter(|_| !is_explained) {
             let others = pair.into_iter().filter(|index| !self.executions.contains(index));
             (self.others, self.table) = (others.map(|index| (index, 0)).collect(), table);
+            self.has_stale_read = true;
         } else if let Some(holder) = holder {
             self.others.push((holder, 1));
         } else if !is_explained && !is_repeated {
@@ -179,10 +181,13 @@ impl Focus<'_> {
             };
             Some([index, all.iter().position(is_writer)?])
         };
-        let has_succeeded = |it: &Execution<'_>| matches!(it.end, Some((_, None)));
+        // The cited work has committed, even if a fault kept it from succeeding.
+        let has_committed = |index: &usize| {
+            matches!(all[*index].end, Some((_, None))) || self.executions.contains(index)
+        };
         let readers = all.iter().enumerate().rev();
-        let readers =
-            readers.filter(|(_, it)| it.start.at <= until && has_succeeded(it) && has(it, key));
+        let readers = readers
+            .filter(|(index, it)| it.start.at <= until && has_committed(index) && has(it, key));
         readers.take(SEARCHED_MAX).find_map(pair)
     }
 

@@ -148,6 +148,13 @@ fn cards_show_both_the_deposed_and_the_new_raft_leader_as_leaders() {
 }
 
 #[test]
+fn the_card_of_a_crashed_leader_keeps_its_committed_entries() {
+    let server = Server::start(&[]);
+    let cards = cards_at(&server, &server.open("raft/leader_crashes"), "1", 100);
+    assert_eq!(cards[0]["strips"][0]["cells"][0]["is_tentative"], false, "{}", cards[0]);
+}
+
+#[test]
 fn cards_of_a_blocked_commit_show_prepared_participants_and_no_decision() {
     let server = Server::start(&[]);
     let text = server.open("two_phase_commit/coordinator_dies_in_the_window");

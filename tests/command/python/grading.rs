@@ -136,3 +136,20 @@ fn a_timeout_during_program_startup_is_inconclusive() {
     let (screen, _) = project.grade(3, CONSUMER, "-j 5");
     assert_says(&screen, &["did not reply within 10s while starting", "5 of 5 parts"]);
 }
+
+#[test]
+fn grade_refuses_to_guess_which_folders_are_submissions() {
+    let Some(project) = Project::new("grade-ambiguous", &["--lab", CONSUMER]) else { return };
+    let grade = format!("exercise grade --lab {CONSUMER} --seeds 1 --in class");
+    project.submit("ann", &solution(CONSUMER));
+    fs::create_dir(project.folder.0.join("class/ben")).unwrap();
+    assert_says(&project.expect(2, &grade), &["only `ann` has the program", "--each"]);
+
+    project.submit("ben/draft", "");
+    project.submit("ben/final", "");
+    project.folder.write("class/node.py", "");
+    assert_says(&project.expect(2, &grade), &["it and its subfolders have the program"]);
+
+    let screen = project.expect(0, &format!("{grade} --each"));
+    assert_says(&screen, &["ann", "ben", "have the program: remove one"]);
+}

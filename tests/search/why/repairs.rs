@@ -268,8 +268,11 @@ fn the_summary_printed_by_why_omits_irrelevant_faults() {
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn why_locks_or_fences_a_sql_read_that_precedes_its_transaction() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/common/stalled_lease_holder.ron");
-    let result = json(&format!("splitbrain why '{file}@7' --chaos=aimed"));
-    for repair in ["FOR UPDATE on docs", "a fencing token"] {
+    // Without the lease, only the row lock applies.
+    let no_lease = "--set 'protocol.services.worker.handlers[0].do[0]=Emit(\"began\")' \
+                    --set 'protocol.services.worker.handlers[0].do[4]=Emit(\"ended\")'";
+    for (sets, repair) in [("", "a fencing token"), (no_lease, "FOR UPDATE on docs")] {
+        let result = json(&format!("splitbrain why '{file}@7' --chaos=aimed {sets}"));
         let mut fixes = with_status(&result, "fixes");
         assert!(
             fixes.any(|it| it["change"].as_str().unwrap().contains(repair)),

@@ -135,23 +135,51 @@ fn find_submissions(
 ) -> Result<(Vec<Submission>, bool), String> {
     let name = super::Workspace::open_submission(root)?.name();
     let has_program = |folder: &Path| launcher.names_file_in(folder);
-    // An unpacked archive has the program one level deeper.
-    let locate = |folder: &Path| {
-        let nested = submissions::entries(folder).into_iter().map(|(_, path)| path);
-        std::iter::once(folder.to_owned()).chain(nested).find(|path| has_program(path))
-    };
     let entries = submissions::entries(root);
     if each && entries.is_empty() {
         return Err(format!("{} has no subfolders", root.display()));
     }
-    let mut located: Vec<PathBuf> = entries.iter().filter_map(|(_, path)| locate(path)).collect();
-    if !each && (has_program(root) || located.len() < 2) {
-        let nested = located.pop().filter(|_| !has_program(root));
-        return Ok((vec![(name, Ok(nested.unwrap_or_else(|| root.to_owned())))], false));
-    }
-    let submission = |(name, path): (String, PathBuf)| match path.is_file() {
-        true => (name, Err(submissions::ARCHIVE_MESSAGE.to_owned())),
-        false => (name, Ok(locate(&path).unwrap_or(path))),
+    let with_program =
+        || entries.iter().filter(|(_, path)| !programs_in(path, launcher).is_empty());
+    let is_class = each || 2 <= with_program().count();
+    // Guessing would drop students from the grades unnoticed.
+    let doubt = match with_program().next() {
+        Some(_) if is_class && has_program(root) => Some("it and its subfolders have".to_owned()),
+        Some((only, _)) if !is_class && !has_program(root) && 1 < entries.len() => {
+            Some(format!("of its {} subfolders, only `{only}` has", entries.len()))
+        }
+        _ => None,
     };
-    Ok((entries.into_iter().map(submission).collect(), true))
+    if let Some(doubt) = doubt.filter(|_| !each) {
+        return Err(format!(
+            "{} can be one submission or a class, because {doubt} the program: add --each to grade \
+             every subfolder, or name the program's folder with --in",
+            root.display()
+        ));
+    }
+    let locate = |folder: &Path| match &programs_in(folder, launcher)[..] {
+        _ if folder.is_file() => Err(submissions::ARCHIVE_MESSAGE.to_owned()),
+        [] => Ok(folder.to_owned()),
+        [only] => Ok(only.clone()),
+        [one, other, ..] => Err(format!(
+            "both {} and {} have the program: remove one",
+            one.display(),
+            other.display()
+        )),
+    };
+    if !is_class {
+        let folder = with_program().next().filter(|_| !has_program(root));
+        return Ok((vec![(name, locate(folder.map_or(root, |(_, path)| path)))], false));
+    }
+    Ok((entries.iter().map(|(name, path)| (name.clone(), locate(path))).collect(), true))
+}
+
+/// Returns the folder if it has the program, or else those of its subfolders that have it, as after
+/// unpacking an archive.
+fn programs_in(folder: &Path, launcher: &ProgramLauncher) -> Vec<PathBuf> {
+    if launcher.names_file_in(folder) {
+        return vec![folder.to_owned()];
+    }
+    let nested = submissions::entries(folder).into_iter().map(|(_, path)| path);
+    nested.filter(|path| launcher.names_file_in(path)).collect()
 }
