@@ -17,6 +17,9 @@ use std::{env, fs, io, path::Path};
 /// Only `explain` reads the book, so the WebAssembly build omits it.
 const BOOK: &str = "book/src";
 
+/// The static site serves this folder's scripts as files, so the WebAssembly build omits them.
+const REPORT: &str = "src/report/page";
+
 /// Each folder, and the table that it becomes.
 const FOLDERS: [(&str, &str); 6] = [
     ("book/course", "course.rs"),
@@ -24,7 +27,7 @@ const FOLDERS: [(&str, &str); 6] = [
     ("scenarios", "scenarios.rs"),
     ("src/playground/page", "playground.rs"),
     ("src/report/architecture", "architecture.rs"),
-    ("src/report/page", "report.rs"),
+    (REPORT, "report.rs"),
 ];
 
 fn main() -> io::Result<()> {
@@ -46,7 +49,10 @@ fn main() -> io::Result<()> {
             println!("cargo::rerun-if-changed={folder}");
         }
         // Literals, because cargo watches every file that `include_str!` names.
-        let files = if is_omitted { Vec::new() } else { read::files_below(Path::new(folder))? };
+        let mut files = if is_omitted { Vec::new() } else { read::files_below(Path::new(folder))? };
+        if is_wasm && folder == REPORT {
+            files.retain(|(path, _)| !path.ends_with(".js"));
+        }
         fs::write(Path::new(&out).join(table), format!("({folder:?}, &{files:?})"))?;
     }
     Ok(())

@@ -4,7 +4,7 @@
 #   book/playground/build.sh [FOLDER]     the book in FOLDER (book/book), the playground in FOLDER/play
 #
 # Needs mdbook and Rust's target wasm32-unknown-unknown. mdbook empties FOLDER first. Binaryen's
-# wasm-opt is optional, and makes the compressed module 2 % smaller.
+# wasm-opt is optional, and makes the compressed module 3 % smaller.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -47,7 +47,8 @@ rustc --edition 2024 book/playground/trim.rs -o "$TARGET_DIR/trim"
 "$TARGET_DIR/trim" <"$TARGET_DIR/$TARGET/release/splitbrain_playground.wasm" >"$play/splitbrain.wasm"
 if command -v wasm-opt >/dev/null; then
     # These are the features that Rust enables for the target.
-    wasm-opt -O1 --enable-{bulk-memory,multivalue,mutable-globals,nontrapping-float-to-int} \
+    wasm-opt -O1 --merge-similar-functions \
+        --enable-{bulk-memory,multivalue,mutable-globals,nontrapping-float-to-int} \
         --enable-{reference-types,sign-ext} "$play/splitbrain.wasm" -o "$play/splitbrain.wasm"
 fi
 cp src/report/page/{page,parts,waterfall}.css "$play/report"

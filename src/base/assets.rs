@@ -40,7 +40,7 @@ pub(crate) static SCENARIOS: Assets = assets!("scenarios.rs");
 pub(crate) static PLAYGROUND: Assets = assets!("playground.rs");
 /// The style sheet of a report's architecture section.
 pub(crate) static ARCHITECTURE: Assets = assets!("architecture.rs");
-/// The scripts, style sheets and body of a report.
+/// The scripts, style sheets and body of a report. WebAssembly omits the scripts.
 pub(crate) static REPORT: Assets = assets!("report.rs");
 
 impl Assets {
