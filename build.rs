@@ -51,7 +51,7 @@ fn main() -> io::Result<()> {
         // Literals, because cargo watches every file that `include_str!` names.
         let mut files = if is_omitted { Vec::new() } else { read::files_below(Path::new(folder))? };
         if is_wasm && folder == REPORT {
-            files.retain(|(path, _)| !path.ends_with(".js"));
+            files.retain(|(path, _)| Path::new(path).extension().is_none_or(|it| it != "js"));
         }
         fs::write(Path::new(&out).join(table), format!("({folder:?}, &{files:?})"))?;
     }

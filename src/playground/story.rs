@@ -25,8 +25,8 @@ use crate::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// The number of requests that a waterfall draws with their context.
-const REQUESTS_MAX: usize = 4;
+/// The number of requests whose actions all fit into a waterfall.
+const REQUESTS_MAX: usize = 3;
 const STEPS_MAX: usize = 40;
 
 /// Returns the story that `splitbrain run` prints.

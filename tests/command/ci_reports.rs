@@ -52,7 +52,7 @@ fn a_command_that_cannot_run_writes_a_junit_report_with_a_failed_case() {
 }
 
 #[test]
-fn judge_writes_a_failed_junit_case_exactly_when_its_exit_code_is_nonzero() {
+fn the_judge_command_writes_a_failed_junit_case_exactly_when_its_exit_code_is_nonzero() {
     let home = folder("ci_judge");
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("book/samples");
     for (code, line, message) in [

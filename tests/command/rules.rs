@@ -106,7 +106,7 @@ fn every_listed_event_occurs_in_a_shipped_scenario_of_its_protocol() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn judge_gives_exported_events_the_same_verdicts_as_the_run() {
+fn the_judge_command_gives_exported_events_the_same_verdicts_as_the_run() {
     let folder = Folder::new("export");
     let scenario =
         fs::read_to_string(format!("{ROOT}/scenarios/rules/every_kind_of_rule.ron")).unwrap();

@@ -156,7 +156,7 @@ const TWO_HOLDERS: &str =
 {:process 1 :type :invoke :f :acquire} {:process 1 :type :ok :f :acquire}";
 
 #[test]
-fn an_interrupted_judge_reports_the_histories_checked_so_far() {
+fn an_interrupted_history_check_reports_the_histories_checked_so_far() {
     let first = out("lock.edn");
     std::fs::create_dir_all(out("")).unwrap();
     std::fs::write(&first, TWO_HOLDERS).unwrap();
@@ -167,7 +167,7 @@ fn an_interrupted_judge_reports_the_histories_checked_so_far() {
 }
 
 #[test]
-fn judge_reads_all_of_a_named_pipe() {
+fn the_judge_command_reads_all_of_a_named_pipe() {
     let mut child = start(&["judge", "/dev/stdin"]);
     child.stdin.take().unwrap().write_all(TWO_HOLDERS.as_bytes()).unwrap();
     assert_eq!(child.wait_with_output().unwrap().status.code(), Some(1));

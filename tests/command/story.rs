@@ -97,6 +97,25 @@ fn the_dual_write_summary_shows_the_crash_and_the_missing_publish() {
 }
 
 #[test]
+fn a_lock_taken_with_a_skewed_clock_is_attributed_to_the_clock_and_not_to_isolation() {
+    assert_tells("system/skewed_lock", &["clock jumped", "each instance reads its own clock"]);
+    assert!(!story_of(&call(0, "run system/skewed_lock")).contains("isolation"));
+}
+
+#[test]
+fn steps_at_the_same_time_are_listed_in_causal_order() {
+    assert_tells("system/view_search", &["queried search", "refused catalog.add"]);
+    let restart = story_of(&call(0, "run primary_replica/a_lost_disk_waits_for_the_operator"));
+    assert_eq!(restart.matches("restarted").count(), 1, "{restart}");
+}
+
+#[test]
+fn an_event_that_a_view_counts_twice_is_shown_before_and_after_the_crash() {
+    let steps = ["applied the event (order 5", "cdc1 crashed", "(order 5", "again"];
+    assert_tells("system/view_time_series", &steps);
+}
+
+#[test]
 fn the_summary_of_a_race_shows_both_transactions() {
     assert_tells("system/lost_deposit", &["#10) ran SELECT", "#12) ran SELECT", "#10) ran COMMIT"]);
     assert_tells("system/write_skew", &["#2) ran SELECT", "#1) ran SELECT", "doctor bob"]);

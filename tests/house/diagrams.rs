@@ -224,7 +224,7 @@ fn a_node_not_involved_in_the_violation_has_no_column() {
 }
 
 #[test]
-fn a_node_that_missed_a_write_has_a_column() {
+fn the_diagram_includes_a_node_that_missed_a_write() {
     let diagram = Diagram::of("migration/a_crash_between_two_writes");
     assert!(diagram.texts_of("name").contains(&"new"), "{:?}", diagram.texts_of("name"));
 }

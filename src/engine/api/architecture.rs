@@ -35,6 +35,8 @@ pub(crate) struct Caveat {
 pub(crate) enum Occasion {
     /// A named event with this last part, such as `elected`.
     Event(&'static str),
+    /// The clock of one of its nodes jumped.
+    ClockJump,
     /// A crash or a pause.
     Outage,
     /// A handler failed.

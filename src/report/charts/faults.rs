@@ -48,6 +48,9 @@ pub(super) fn of(run: &Run, spans: &RunSpans) -> Vec<Fault> {
     for span in &spans.down {
         let what = format!("{} down", node_name(run, span.subject.node));
         let mut fault = period(what, span.since, span.until, Scope::Node(span.subject.node));
+        if span.until == Some(span.since) {
+            fault.text = format!("{} restarted", node_name(run, span.subject.node));
+        }
         if !span.subject.data_loss.is_empty() {
             fault.text = format!("{}, {}", fault.text, span.subject.data_loss);
         }

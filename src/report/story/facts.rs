@@ -131,6 +131,7 @@ fn cited<'r>(
         let weight = match signals.first().map(|signal| signal.what) {
             // The fault has a step of its own.
             Some(SignalKind::Crashed(_)) => 0,
+            Some(SignalKind::Booted(_)) if restarted_at_once(run, citation) => 0,
             _ if subject.candidates.len() < CITED_MAX => CITED,
             _ => 62,
         };
@@ -169,6 +170,11 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
     subject.candidates.extend(more.into_iter().flatten().filter(|it| is_new(it) && !is_told(it)));
     subject.candidates.extend(remarks(run, &|at, _, _| at <= until));
     subject
+}
+
+fn restarted_at_once(run: &Run, boot: &Citation) -> bool {
+    let mut down = RunSpans::of(run).down.into_iter();
+    down.any(|it| Some(it.subject.node) == boot.node && it.since == boot.at)
 }
 
 pub(super) fn cited_step(run: &Run, citation: &Citation) -> Step {

@@ -200,6 +200,12 @@ fn all(run: &Run) -> Vec<Fault> {
     faults
 }
 
+pub(super) fn is_clock_jump(run: &Run, step: &Step) -> bool {
+    let entries = run.entries.iter().filter(|entry| Some(entry.event) == step.event);
+    let mut injections = entries.filter_map(|entry| run.injection(entry));
+    injections.any(|injection| matches!(injection.what, FaultAction::JumpClock { .. }))
+}
+
 fn disturbance_text(run: &Run, formatter: &EventFormatter<'_>, entry: &TraceEntry) -> String {
     let node = formatter.name(entry.who);
     match run.injection(entry).map(|injection| &injection.what) {

@@ -46,18 +46,27 @@ pub(in crate::report) fn safeguard(step: &StepInfo) -> String {
 fn caveats(run: &Run, subject: &Subject) -> Vec<String> {
     let Some(architecture) = &run.catalog.architecture else { return Vec::new() };
     let spans = RunSpans::of(run);
-    let outage = |Candidate { step, .. }: &Candidate| {
+    let fault = |Candidate { step, .. }: &Candidate| {
         let node = step.node.filter(|_| step.kind == StepKind::Fault)?;
         let is_down = spans.down.iter().any(|it| (it.subject.node, it.since) == (node, step.at));
         let is_paused = spans.paused.iter().any(|it| (it.subject, it.since) == (node, step.at));
-        (is_down || is_paused).then(|| (super::system::role_of(run, node), Occasion::Outage))
+        let occasion = if is_down || is_paused {
+            Occasion::Outage
+        } else {
+            super::faults::is_clock_jump(run, step).then_some(Occasion::ClockJump)?
+        };
+        Some((super::system::role_of(run, node), occasion))
     };
-    let outages: Vec<_> = subject.candidates.iter().filter_map(outage).collect();
+    let faults: Vec<_> = subject.candidates.iter().filter_map(fault).collect();
     let mut caveats: Vec<_> = architecture.caveats.iter().collect();
     caveats.retain(|caveat| {
-        subject.occasions.iter().chain(&outages).any(|it| *it == (caveat.role, caveat.occasion))
+        subject.occasions.iter().chain(&faults).any(|it| *it == (caveat.role, caveat.occasion))
             && caveat.harm.is_none_or(|harm| subject.harms.contains(&harm))
     });
+    // Handlers that a wrong clock let overlap are not a matter of isolation.
+    if caveats.iter().any(|caveat| caveat.occasion == Occasion::ClockJump) {
+        caveats.retain(|caveat| caveat.occasion != Occasion::Race);
+    }
     caveats.order_by_key(|caveat| caveat.occasion);
     let mut known = Set::new();
     caveats.into_iter().filter(|it| known.insert(&it.text)).map(|it| it.text.clone()).collect()

@@ -117,6 +117,11 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
         .occasions
         .extend(cited.iter().filter_map(|it| Some((role_of(run, it.node?), Occasion::Use))));
     add_occasions(&focus, &mut subject);
+    // Within one event, a handler's outcome follows the response that caused it.
+    let is_outcome = |it: &Event| matches!(it.name_parts().1, "succeeded" | "refused" | "failed");
+    if focus.anchors.len() == cited.len() && focus.anchors.iter().all(is_outcome) {
+        subject.candidates.rotate_left(cited.len());
+    }
     subject.keys.extend(key.map(|(name, value)| Key::new(name.as_str(), &value.to_string())));
     subject
 }

@@ -49,8 +49,15 @@ pub(super) fn view_steps(
     events.retain(|event| anchors.iter().all(|it| it.request() != event.request()));
     let mut told = Set::new();
     events.retain(|event| told.insert((event.id, &event.fields)));
-    let steps = events.into_iter().filter_map(|event| activity.event_step(event));
-    steps.map(|it| it.step.weighing(it.weight.max(72))).collect()
+    let step = |event: &Event| {
+        let Candidate { mut step, weight } = activity.event_step(event)?;
+        let is = |other: Option<&Event>| other.is_some_and(|it| std::ptr::eq(it, event));
+        if is(repeated) {
+            step.text.push_str(" again");
+        }
+        Some(step.weighing(weight.max(if is(first) || is(repeated) { 80 } else { 72 })))
+    };
+    events.into_iter().filter_map(step).collect()
 }
 
 /// Returns the moment at which an execution of the story got a lease that another one had not released.

@@ -331,7 +331,7 @@ fn a_missing_set_element_is_reported_with_a_two_call_witness() {
 }
 
 #[test]
-fn judge_uses_the_same_exit_codes_as_the_other_commands() {
+fn the_judge_command_uses_the_same_exit_codes_as_the_other_commands() {
     let held = ["--model", "register"];
     let nothing = file("nothing.jsonl", "");
     assert_eq!(judge(&nothing, &held).code, Some(3), "nothing was exercised");
@@ -359,7 +359,7 @@ fn judge_uses_the_same_exit_codes_as_the_other_commands() {
 }
 
 #[test]
-fn judge_exits_with_code_3_when_the_search_limit_is_reached() {
+fn the_judge_command_exits_with_code_3_when_the_search_limit_is_reached() {
     let values: Vec<String> = (0..12).map(|value| value.to_string()).collect();
     let mut events = vec![(50, "invoke", "write", "[]"), (50, "ok", "write", "[]")];
     for kind in ["invoke", "ok"] {

@@ -138,7 +138,7 @@ fn a_mutex_violation_after_1000_rounds_has_a_two_call_witness() {
 }
 
 #[test]
-fn judge_accepts_a_folder_and_reports_a_bank_without_reads_as_not_exercised() {
+fn the_judge_command_accepts_a_folder_and_reports_a_bank_without_reads_as_not_exercised() {
     let run = file("store/run/history.edn", EDN);
     file("store/run/results.edn", "{:valid? true}");
     let store = run.parent().and_then(std::path::Path::parent).expect("a folder").to_owned();
@@ -151,7 +151,7 @@ fn judge_accepts_a_folder_and_reports_a_bank_without_reads_as_not_exercised() {
 }
 
 #[test]
-fn judge_applies_the_atomic_commit_check_to_a_node_log() {
+fn the_judge_command_applies_the_atomic_commit_check_to_a_node_log() {
     let line =
         |node: &str, fact: &str| format!("{{\"time\":1,\"node\":\"{node}\",\"states\":{fact}}}\n");
     let votes = line("a", "{\"Voted\":[7,\"Yes\"]}") + &line("b", "{\"Voted\":[7,\"Yes\"]}");

@@ -58,7 +58,7 @@ const PAIRS: &str = ":client 0 :op :put :value [:x 1]; :client 0 :op :put :value
 const THREADS: &str = ":pid 10 :thread :main :op :txn :ops [[:w :x 1]]; :pid 11 :thread :main :op :txn :ops [[:r :x nil]]";
 
 #[test]
-fn judge_checks_an_ambiguous_history_correctly_or_names_the_option_that_resolves_it() {
+fn the_judge_command_checks_an_ambiguous_history_correctly_or_names_the_option_that_resolves_it() {
     for (fields, options, code, part) in WHOLE_CALLS {
         assert_judged(&file("whole_guess.edn", &calls(fields, NOON, 2)), options, *code, part);
     }
@@ -102,7 +102,7 @@ fn a_call_result_is_read_from_the_result_field_and_not_from_a_repeated_argument(
 }
 
 #[test]
-fn judge_reports_how_it_interpreted_extra_time_and_key_fields() {
+fn the_judge_command_reports_how_it_interpreted_extra_time_and_key_fields() {
     let objects = [":object :a", ":object :a", ":object :b", ":object :b"];
     let times = [":time 5", ":time 6", ":time 1", ":time 2"];
     for (extra, options, code, part) in [
@@ -122,7 +122,7 @@ fn judge_reports_how_it_interpreted_extra_time_and_key_fields() {
 }
 
 #[test]
-fn judge_asks_for_the_files_option_if_logs_share_thread_ids_and_overlap_in_time() {
+fn the_judge_command_asks_for_the_files_option_if_logs_share_thread_ids_and_overlap_in_time() {
     let logs = |name, first| {
         let one = calls(":thread 1 :op :put :value 1; :thread 2 :op :get :result 1", first, 6);
         let two = calls(":thread 1 :op :put :value 2; :thread 2 :op :get :result 2", first + 2, 2);

@@ -129,7 +129,7 @@ fn conflicting_indexes_and_timestamps_are_reported() {
 }
 
 #[test]
-fn judge_suggests_the_files_option_if_it_is_unclear_whether_files_form_one_history() {
+fn the_judge_command_suggests_the_files_option_if_it_is_unclear_whether_files_form_one_history() {
     let (early, late) = ([":time \"1s\"", ":time \"2s\""], [":time \"3s\"", ":time \"4s\""]);
     let apart = [":time \"1000s\"", ":time \"1001s\""];
     let pair = |name, first, process, second| {

@@ -177,7 +177,7 @@ fn edn(calls: &[(&str, &str, &str)]) -> String {
 const TRANSFER: (&str, &str, &str) = ("transfer", "{:from 0 :to 1 :amount 5}", "nil");
 
 #[test]
-fn judge_detects_the_bank_counter_and_unique_id_models_and_names_their_anomalies() {
+fn the_judge_command_detects_the_bank_counter_and_unique_id_models_and_names_their_anomalies() {
     let read = |value| ("read", "nil", value);
     let cases: [(&[_], _); 9] = [
         (&[read("{0 9, 1 0}"), TRANSFER, read("{0 4, 1 0}")], "bank.total: wrong-total"),
@@ -198,7 +198,7 @@ fn judge_detects_the_bank_counter_and_unique_id_models_and_names_their_anomalies
 }
 
 #[test]
-fn judge_options_set_the_initial_state_and_allow_overdrafts() {
+fn the_judge_command_options_set_the_initial_state_and_allow_overdrafts() {
     let bank = file("overdraft.edn", &edn(&[TRANSFER, ("read", "nil", "{0 -1, 1 5}")]));
     for (initial, code) in [("4", 0), ("{\"0\":4,\"1\":0}", 0), ("5", 1), ("much", 2)] {
         let output = judge(&bank, &["--allow-negative", "--initial", initial]);

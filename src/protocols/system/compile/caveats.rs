@@ -19,7 +19,7 @@ use crate::{
     engine::api::architecture::{
         Caveat,
         Harm::{self, Duplicate, Loss},
-        Occasion::{self, Event, Failure, Inserts, Outage, Race, Redelivery, Use},
+        Occasion::{self, ClockJump, Event, Failure, Inserts, Outage, Race, Redelivery, Use},
     },
     protocols::prelude::*,
 };
@@ -41,6 +41,7 @@ pub(super) fn of(model: &Model) -> Vec<Caveat> {
     }
     list.add_queues(model);
     list.add_stores(model);
+    list.add_clocks(model);
     list.0
 }
 
@@ -61,6 +62,17 @@ impl Caveats {
 
     fn add(&mut self, owner: Symbol, on: Occasion, harm: impl Into<Option<Harm>>, setting: &str) {
         self.add_at((owner, owner), on, harm, setting);
+    }
+
+    fn add_clocks(&mut self, model: &Model) {
+        for service in &model.services {
+            let mut actions =
+                service.handlers.iter().flat_map(|it| it.actions.iter().chain(&it.on_failure));
+            if actions.any(|it| super::fault_hints::reads_clock(&it.kind)) {
+                let text = "`now()` outside SQL statements: each instance reads its own clock";
+                self.add(service.name, ClockJump, None, text);
+            }
+        }
     }
 
     fn add_databases(&mut self, model: &Model) {

@@ -196,7 +196,7 @@ impl Builder<'_> {
                 held.transaction = matches!(statement.role, StatementRole::InTransaction)
                     .then(|| self.add_session(statement.database, nodes));
             }
-            Kind::Control(ref control) if reads_clock(control) => {
+            Kind::Control(_) if reads_clock(&instruction.kind) => {
                 self.hints.clock_readers = self.hints.clock_readers.union(nodes);
             }
             Kind::Program(index) => self.add_program(index, nodes),
@@ -254,7 +254,9 @@ fn second_backoff(retry: Retry) -> Duration {
     }
 }
 
-fn reads_clock(control: &Control) -> bool {
+/// Returns whether an action reads its instance's clock. SQL statements read the database's.
+pub(super) fn reads_clock(kind: &InstructionKind) -> bool {
+    let InstructionKind::Control(control) = kind else { return false };
     match control {
         Control::Let(values) => values.iter().any(|(_, value)| value.reads_clock()),
         Control::If(condition, _) => condition.reads_clock(),
