@@ -308,5 +308,5 @@ fn the_summary_of_a_redelivered_job_shows_its_stale_read_and_the_lost_messages()
         "{redelivered}"
     );
     let stalled = story(13);
-    assert!(stalled.contains("was lost") && stalled.contains("which took"), "{stalled}");
+    assert!(stalled.contains("was lost") && stalled.contains("took 1.4s"), "{stalled}");
 }

@@ -102,17 +102,7 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
         subject.candidates.extend(view_steps(&activity, view, &focus.anchors, key.as_ref()));
     }
     subject.candidates.extend(missing.into_iter().chain(expired_lease(&focus)));
-    let last = cited.last().map_or(Time::MAX, |it| it.at);
-    subject.candidates.extend(omitted(run, last));
-    let is_own = |at: Time, node: NodeId, key: Option<Scalar>| match key {
-        Some(key) => {
-            let mut fields = focus.anchors.iter().flat_map(|it| &it.fields);
-            cited.iter().any(|it| it.node == Some(node))
-                && fields.any(|(name, value)| is_data(*name) && *value == key.into())
-        }
-        None => at <= last && focus.own().any(|it| it.node == node),
-    };
-    subject.candidates.extend(remarks(run, &is_own));
+    add_omissions_and_remarks(&focus, cited, &mut subject);
     subject
         .occasions
         .extend(cited.iter().filter_map(|it| Some((role_of(run, it.node?), Occasion::Use))));
@@ -124,6 +114,21 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
     }
     subject.keys.extend(key.map(|(name, value)| Key::new(name.as_str(), &value.to_string())));
     subject
+}
+
+fn add_omissions_and_remarks(focus: &Focus<'_>, cited: &[Citation], subject: &mut Subject) {
+    let run = focus.activity.run;
+    let last = cited.last().map_or(Time::MAX, |it| it.at);
+    subject.candidates.extend(omitted(run, last));
+    let is_own = |at: Time, node: NodeId, key: Option<Scalar>| match key {
+        Some(key) => {
+            let mut fields = focus.anchors.iter().flat_map(|it| &it.fields);
+            cited.iter().any(|it| it.node == Some(node))
+                && fields.any(|(name, value)| is_data(*name) && *value == key.into())
+        }
+        None => at <= last && focus.own().any(|it| it.node == node),
+    };
+    subject.candidates.extend(remarks(run, &is_own));
 }
 
 fn evidence(activity: &Activity<'_>, citation: &Citation) -> Candidate {
@@ -347,15 +352,15 @@ impl Focus<'_> {
     fn weigh(&self, execution: &Execution<'_>, performed: &Performed<'_>, weight: u8) -> u8 {
         let anchors = || self.anchors.iter().filter(|it| it.request() == execution.request());
         let is_loop = execution.request().is_none() && anchors().next().is_some();
+        let is_contested = self.table.is_some_and(|table| performed.touches(table));
+        let is_stale_read = self.has_stale_read && performed.action.kind == ActionKind::Read;
         match weight {
             // An iteration for another row.
             _ if is_loop && !anchors().any(|it| agrees(&performed.action.fields, it)) => 0,
             // The cited event tells the effect of a call or a commit.
             ..60 if anchors().any(|it| self.covers(performed, it)) => 20,
-            ..70 if self.table.is_some_and(|table| performed.touches(table)) => {
-                let is_cause = self.has_stale_read && performed.action.kind == ActionKind::Read;
-                if is_cause { 89 } else { weight + 8 }
-            }
+            ..89 if is_contested && is_stale_read => 89,
+            ..70 if is_contested => weight + 8,
             // Work on other tables, or after its cited effect.
             ..70 if self.table.is_some() && performed.action.kind != ActionKind::Commit
                 || !self.is_unfinished
