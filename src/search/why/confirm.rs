@@ -192,7 +192,10 @@ fn sweep_baseline(experimenter: &mut Experimenter<'_>) -> Option<Totals> {
         // Every candidate repeats these seeds, so only a lack of failures justifies a large share.
         let has_failures = totals.failing >= FAILURES_MIN;
         let share = remaining / if has_failures { 10 } else { 4 };
-        if has_failures && totals.seeds >= SEEDS_WANTED || share < size * cost_per_seed {
+        let affordable = share / cost_per_seed / SWEEP_SIZES[0] * SWEEP_SIZES[0];
+        let size = if has_failures { size } else { size.min(affordable) };
+        if has_failures && totals.seeds >= SEEDS_WANTED || affordable < size || size <= totals.seeds
+        {
             break;
         }
         let seeds = totals.seeds + 1..=size;
