@@ -81,8 +81,27 @@ pub(super) fn paragraph(doc: &str) -> String {
 /// Returns the settings that have a control.
 pub(super) fn settings(registry: &Registry, plan: &Plan) -> Vec<Setting> {
     let mut all = settings_and_sections(registry, plan);
-    all.retain(|setting| !setting.is_section);
+    let inactive = all.iter().filter(|setting| has_inactive_default(setting, &all));
+    let inactive: Vec<String> = inactive.map(|setting| setting.path.clone()).collect();
+    all.retain(|setting| !setting.is_section && !inactive.contains(&setting.path));
     all
+}
+
+/// Returns whether writing a service's omitted setting changes its behaviour or is an error, even
+/// with the default value. A control would show a value that is not in effect.
+fn has_inactive_default(setting: &Setting, all: &[Setting]) -> bool {
+    let Some((parent, name)) = setting.path.rsplit_once('.') else { return false };
+    let has_sibling = |name: &str, value: &str| {
+        all.iter().any(|it| it.value == value && it.path.rsplit_once('.') == Some((parent, name)))
+    };
+    !setting.written
+        && parent.starts_with("protocol.services.")
+        && match name {
+            "storage_timeout" => true,
+            "redelivery" | "dead_letters" => has_sibling("on_error", "Skip"),
+            "drain_timeout" => has_sibling("graceful", "false"),
+            _ => false,
+        }
 }
 
 /// Returns all settings, each after the section that contains it.

@@ -218,6 +218,25 @@ fn resubmitting_the_displayed_value_of_every_setting_does_not_change_the_run() {
 }
 
 #[test]
+fn a_default_that_is_not_in_effect_has_no_control() {
+    let server = Server::start(&[]);
+    let has_control = |text: &str, name: &str| {
+        let path = format!("protocol.services.loyalty.{name}");
+        array(&server.run(text)["settings"]).iter().any(|setting| setting["path"] == path)
+    };
+    let set = |text: &str, name: &str, value: &str| {
+        let path = format!("protocol.services.loyalty.{name}");
+        server.edit(text, json!({ "type": "set", "path": path, "value": value }))
+    };
+    let skipping = server.open("system/abandoned_work");
+    let redelivering = set(&skipping, "consumer.on_error", "Redeliver");
+    let changed = set(&redelivering, "storage_timeout", "\"1s\"");
+    for name in ["consumer.redelivery", "consumer.dead_letters", "storage_timeout"] {
+        assert!(!has_control(&skipping, name) && has_control(&changed, name), "{name}");
+    }
+}
+
+#[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_violation_from_an_omitted_step_is_found_shrunk_and_explained() {
     let server = Server::start(&[]);
