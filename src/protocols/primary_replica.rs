@@ -237,7 +237,7 @@ crate::steps! {
         /// the primary had after that boot.
         FillFirst => "staleness.time",
         /// A replica that lags behind a client's session token redirects the client to the primary.
-        /// A primary does not serve a client whose token is from a later term.
+        /// A primary does not serve a client whose token is ahead of its term or its commit index.
         HonourToken => "sessions.monotonic_reads",
         /// A replica truncates entries that the new primary does not have.
         CutTail => "replicas_agree",
@@ -529,11 +529,12 @@ impl PrimaryReplica {
         self.commit_index >= self.leader.term_start && self.has_lease(ctx)
     }
 
-    /// Returns whether the client has seen a later term. Without a lease, that may be the only sign
-    /// of a failover. The request is redirected once this node hears from the new primary.
+    /// Returns whether the client has seen a later term, or an entry that only a successor committed.
+    /// Without a lease, that may be the only sign of a failover. The request is redirected once this
+    /// node hears from the new primary.
     fn is_deposed_by_token(&self, op: OpId, ctx: &mut Ctx<'_>) -> bool {
         ctx.config().reads == Reads::Token
-            && LogPosition::term_of_token(ctx.session_token(op)) > self.last_led_term
+            && LogPosition(self.last_led_term, self.commit_index).token() < ctx.session_token(op)
             && ctx.step(Step::HonourToken)
     }
 

@@ -164,6 +164,14 @@ fn a_deposed_primary_does_not_serve_a_session_token_from_a_later_term() {
 }
 
 #[test]
+fn a_deposed_primary_does_not_serve_a_session_token_that_only_its_successor_committed() {
+    let plan = scenario("primary_replica/swarm_tokens_manual_failover", &[]);
+    let results = plan.runner().judge(Seed(1546)).1;
+    assert!(!falls("sessions.monotonic_reads", &results));
+    assert!(!falls("sessions.read_your_writes", &results));
+}
+
+#[test]
 fn a_restarted_replica_ignores_the_commit_index_in_a_delayed_duplicate_message() {
     let late = [("network.replay_after", r#"LogUniform("20ms", "500ms")"#)];
     let results =

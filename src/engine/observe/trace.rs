@@ -83,8 +83,8 @@ use crate::{
 ///   `outbox`, `primary_replica` and `wal`. Previously the clock stopped at zero.
 /// - A second `Rots` of a sector corrupts another byte. Previously it repaired the first.
 /// - A restarted replica that serves reads sends a boot nonce when it joins, and a primary defers a
-///   client whose session token is from a later term. Affects `primary_replica` scenarios with
-///   `reads: AnyReplica` or `Token`. Previously both could serve stale reads.
+///   client whose session token is ahead of its term or commit index. Affects `primary_replica`
+///   scenarios with `reads: AnyReplica` or `Token`. Previously both could serve stale reads.
 /// - `two_phase_commit/cooperative_termination_helps` has one transaction. Previously a concurrent
 ///   one blocked in some seeds.
 /// - Listed requests in the quiet tail, and those of clients that start there, are sent. Previously

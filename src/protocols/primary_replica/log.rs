@@ -50,10 +50,6 @@ impl LogPosition {
     pub(super) fn token(self) -> u64 {
         u64::from(self.0.0) << 32 | u64::from(self.1.0)
     }
-
-    pub(super) fn term_of_token(token: u64) -> Term {
-        Term((token >> 32) as u32)
-    }
 }
 
 /// A write in the log, with the id of its request.
