@@ -233,7 +233,9 @@ fn row_locks_repair_the_booking_system_under_its_own_workload_and_faults() {
     let (repaired, booking) = (text("system/double_booking_repaired"), text("system/booking"));
     let (system, _) = repaired.split_once("    workload:").expect("it has a workload");
     let (_, rest) = booking.split_once("    workload:").expect("it has a workload");
-    let plan = plan("booking", &format!("{system}    workload:{rest}"), &[]);
+    // Without the wait, PostgreSQL may serve a commit after a restart and then lose it in a failover.
+    let waits = [("protocol.databases.db.recovery_waits", "true")];
+    let plan = plan("booking", &format!("{system}    workload:{rest}"), &waits);
     hold(&plan, amount(2, 20, 1_000)).assert_exercised(13, 0);
 }
 
