@@ -95,9 +95,10 @@ class Outbox(unittest.TestCase):
     def assert_both(self, cursor: str, scenario: str, no_event_lost: str) -> list[str]:
         """The server and the simulation get these verdicts from one rules file."""
         log = recipe("outbox_gap.py", "--cursor", cursor)
+        simulated = f"scenarios/outbox/{scenario}.ron"
         outputs = [
             execute(SPLITBRAIN, "judge", "-", "--rules", RULES, stdin=log).stdout,
-            execute(SPLITBRAIN, "run", f"scenarios/outbox/{scenario}.ron", "--rules", RULES).stdout,
+            execute(SPLITBRAIN, "run", simulated, "--rules", RULES, "--verbose").stdout,
         ]
         expected = {"no_event_lost": no_event_lost, "no_phantom_event": "holds"}
         for output in outputs:
