@@ -56,8 +56,8 @@ pub(super) struct CheckGaps {
     inapplicable: Option<String>,
     /// The reason that some requests of the workload are never sent.
     unsent: Option<String>,
-    /// A property that the protocol cannot exercise and that the scenario did not configure.
-    unrequested: Option<&'static str>,
+    /// The properties that no run can exercise and that the scenario did not configure.
+    unrequested: Vec<&'static str>,
     /// Set if the run can end before the check's deadline.
     late_deadline: Option<deadlines::LateDeadline>,
 }

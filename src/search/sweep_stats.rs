@@ -114,8 +114,11 @@ impl SweepStats {
     /// Records one seed's result for one property.
     pub(super) fn record_check(&mut self, judgement: &CheckResult) {
         let stats = entry(&mut self.properties, judgement.property);
-        stats.exercised += u64::from(judgement.exercised > 0);
-        stats.occasions += judgement.exercised;
+        // A property without a bound counts what it measures, but nothing could have violated it.
+        let occasions =
+            if judgement.verdict == Verdict::NotExercised { 0 } else { judgement.exercised };
+        stats.exercised += u64::from(occasions > 0);
+        stats.occasions += occasions;
         stats.violated += u64::from(matches!(judgement.verdict, Verdict::Violated(_)));
         stats.unknown += u64::from(matches!(judgement.verdict, Verdict::Unknown(_)));
     }

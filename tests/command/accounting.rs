@@ -347,6 +347,19 @@ fn the_goodput_check_on_a_system_is_inconclusive_only_if_it_limits_attempts() {
 }
 
 #[test]
+fn a_sweep_does_not_claim_a_staleness_property_that_has_no_bound() {
+    let text = r#"Scenario(title: "t", checks: [Staleness(k: 1)], run: (for: "1s"),
+        protocol: Quorum(r: All),
+        workload: ReadAfterWrite(clients: 1, gap: "0ms", writes: 1, rounds: 5))"#;
+    let by_versions = Scenario::new("staleness", text);
+    let counts = &by_versions.json(0, "sweep s.ron -n 3")["counts"]["properties"];
+    assert_eq!(counts["staleness.versions"]["exercised"], 3);
+    assert_eq!(counts["staleness.time"]["exercised"], 0);
+    by_versions.with("k: 1", "").call(3, "sweep s.ron -n 3");
+    by_versions.with("k: 1)", "), Progress").call(0, "sweep s.ron -n 3");
+}
+
+#[test]
 fn a_fault_that_no_seed_injects_makes_a_sweep_inconclusive() {
     let fault = r#"faults: [(id: "x", when: After(event: Send("Response"), node: "psp1", nth: 999),
         do: Crash(node: Node("shop1"), down: "1ms"))], checks:"#;

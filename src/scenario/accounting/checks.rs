@@ -3,6 +3,7 @@
 //! ```text
 //!   checks: [Publication], protocol: Cdc ───▶ warning[SB0401]; it neither holds nor is violated
 //!   Goodput(attempts: 3), protocol: System ─▶ warning[SB0401]; goodput.attempts is not exercised
+//!   Staleness(k: 1) ────────────────────────▶ a sweep need not exercise staleness.time
 //! ```
 //!
 //! A check that does not apply sees only some of the facts that it needs. It still runs, so that
@@ -10,6 +11,7 @@
 
 use super::mark_unexercised;
 use crate::{
+    checkers::history::STALENESS,
     engine::events::custom::CustomType as _,
     scenario::{applicability::applies_to, plan::Plan, prelude::*},
     vocabulary::patterns::Arrived,
@@ -17,6 +19,18 @@ use crate::{
 
 pub(super) fn after_loading(registry: &Registry, plan: &mut Plan) {
     let Plan { protocol, text, catalog, checks, warnings, .. } = plan;
+    let is_alone = checks.len() == 1;
+    for check in
+        checks.iter_mut().filter(|it| it.name == "Staleness" && registry.is_built_in(it.name))
+    {
+        let is_unset = |name| check.node.field(text, name).is_none_or(|it| it.text(text) == "None");
+        let bounds = ["k", "t"].into_iter().zip(STALENESS);
+        let unset: Vec<_> = bounds.filter(|(name, _)| is_unset(name)).map(|it| it.1).collect();
+        // A sweep that checks nothing at all stays inconclusive.
+        if !is_alone || unset.len() < STALENESS.len() {
+            check.gaps.unrequested = unset;
+        }
+    }
     if !registry.is_built_in(protocol) {
         return;
     }
@@ -31,7 +45,7 @@ pub(super) fn after_loading(registry: &Registry, plan: &mut Plan) {
         } else if check.name == "Goodput" && !catalog.words.contains(&Arrived::INFO) {
             let reason = format!("{protocol} does not report the attempts of an operation");
             let setting = check.node.field(text, "attempts");
-            check.gaps.unrequested = setting.is_none().then_some("goodput.attempts");
+            check.gaps.unrequested.extend(setting.is_none().then_some("goodput.attempts"));
             warnings.extend(setting.map(|setting| {
                 let message = format!("`attempts` cannot be checked: {reason}");
                 let warning = Diagnostic::warning(Code::NotApplicable, setting.span, message);
@@ -62,7 +76,7 @@ pub(super) fn after_run(plan: &Plan, results: &mut [CheckResult]) {
 impl Plan {
     /// Returns the properties that a sweep passes without exercising.
     pub(crate) fn unrequested_properties(&self) -> impl Iterator<Item = &'static str> {
-        self.checks.iter().filter_map(|check| check.gaps.unrequested)
+        self.checks.iter().flat_map(|check| check.gaps.unrequested.iter().copied())
     }
 
     /// Creates the checkers of the checks that apply to the protocol.
