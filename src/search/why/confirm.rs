@@ -16,7 +16,7 @@ mod other_faults;
 mod totals;
 
 pub(super) use self::other_faults::prefer_robust_fixes;
-use self::totals::{FAILURES_MIN, Totals, compare};
+use self::totals::{FAILURES_MIN, Requirements, Totals, compare};
 use super::{Evidence, Experiment, Experimenter, Observation, experimenter::event_limit};
 use crate::search::prelude::*;
 use std::ops::ControlFlow;
@@ -235,7 +235,7 @@ fn sweep_changed(
         });
     let is_swept = is_complete && totals.seeds == baseline.seeds;
     objection
-        .or_else(|| is_swept.then(|| compare(&totals, baseline, plan.sweep.exercised, property)))
+        .or_else(|| is_swept.then(|| compare(&totals, baseline, &Requirements::of(plan), property)))
 }
 
 fn object_in_other_seed(

@@ -89,11 +89,13 @@ impl Observation {
         matches!(self.undecided, Some(Verdict::Unknown(_)))
     }
 
+    /// Returns the overrides that remove the scripted faults that did not fire, which `run` rejects.
+    fn removals(&self) -> impl Iterator<Item = Override> {
+        self.unfired.iter().rev().map(|(index, id)| (fault_path(*index, id), "None".to_owned()))
+    }
+
     /// Returns the evidence that repeats this run, which had these overrides beside its change.
     pub(crate) fn evidence(&self, seed: Seed, varied: &[Override]) -> Evidence {
-        // `run` rejects a scripted fault that never fires. Removing it does not change the run.
-        let unfired = self.unfired.iter().rev();
-        let removals = unfired.map(|(index, id)| (fault_path(*index, id), "None".to_owned()));
         let is_inconclusive = self.has_unknown || self.is_vacuous;
         let result = match self.failures.is_empty() {
             _ if self.is_cut_off => CommandResult::Inconclusive,
@@ -101,7 +103,7 @@ impl Observation {
             true if is_inconclusive => CommandResult::Inconclusive,
             true => CommandResult::Holds,
         };
-        let sets = varied.iter().cloned().chain(removals).collect();
+        let sets = varied.iter().cloned().chain(self.removals()).collect();
         Evidence { seeds: Seeds::One(seed), sets, result }
     }
 }
@@ -204,6 +206,23 @@ impl FailingRun<'_> {
             checked.is_some_and(|it| it.end.outcome == StopReason::LimitReached);
         Some(observation).filter(|_| !has_stopped())
     }
+
+    /// Runs the failing seed with overrides, as the command of its evidence does. That command
+    /// removes the faults that do not fire, which lengthens the fault-free period that checks see.
+    fn observe_change(&self, sets: &[Override], events_max: u64) -> Option<Observation> {
+        let observe = |plan: &Plan| {
+            self.observe(plan, &mut limited_runner(plan, events_max), self.captured.run.seed)
+        };
+        let plan = self.plan_with(sets)?;
+        let observed = Observation { design: design_digest(&plan), ..observe(&plan)? };
+        if observed.unfired.is_empty() || observed.is_cut_off {
+            return Some(observed);
+        }
+        let sets: Vec<Override> = sets.iter().cloned().chain(observed.removals()).collect();
+        let Some(plan) = self.plan_with(&sets) else { return Some(observed) };
+        let (Observation { unfired, design, cost, .. }, again) = (observed, observe(&plan)?);
+        Some(Observation { unfired, design, cost: cost + again.cost, ..again })
+    }
 }
 
 fn design_digest(plan: &Plan) -> u64 {
@@ -294,13 +313,7 @@ impl<'a> Experimenter<'a> {
         let (failing, events_max) = (self.failing, event_limit(self.original.events));
         let make_worker = || -> JobFn<'_, Vec<Observation>> {
             Box::new(|job| {
-                let Some(plan) = failing.plan_with(&changes[job as usize].sets) else {
-                    return Vec::new();
-                };
-                let mut runner = limited_runner(&plan, events_max);
-                let observed = failing.observe(&plan, &mut runner, failing.captured.run.seed);
-                let design = design_digest(&plan);
-                observed.into_iter().map(|observed| Observation { design, ..observed }).collect()
+                Vec::from_iter(failing.observe_change(&changes[job as usize].sets, events_max))
             })
         };
         let workers = if changes.len() == 1 { &SequentialExecutor } else { self.workers };

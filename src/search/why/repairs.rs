@@ -70,6 +70,31 @@ pub(super) fn repairs(
     changes
 }
 
+/// A read of a table that precedes a write of it, outside the transaction of that write.
+pub(super) struct SplitAccess {
+    pub(super) handler: String,
+    pub(super) table: String,
+    /// Whether the handler catches a failure of the write.
+    pub(super) is_in_try: bool,
+}
+
+pub(super) fn split_accesses(failing: &FailingRun<'_>) -> Vec<SplitAccess> {
+    let text = &failing.plan.text;
+    let Ok(tree) = SyntaxTree::parse(text) else { return Vec::new() };
+    let handlers = System::new(text, &tree, &failing.target.property).handlers();
+    let reads = handlers.iter().flat_map(Handler::actions).filter(|it| !it.is_write());
+    let accesses = reads.filter_map(|read| {
+        let table = read.accessed_table()?;
+        let is_apart =
+            |it: Action<'_>| read.transaction().is_none() || it.transaction() != read.transaction();
+        let mut writes = read.following().filter(|it| it.is_write() && is_apart(*it));
+        let write = writes.find(|it| it.accessed_table() == Some(table))?;
+        let (handler, table) = (read.handler.name.clone(), table.to_owned());
+        Some(SplitAccess { handler, table, is_in_try: write.is_in_try() })
+    });
+    accesses.collect()
+}
+
 fn repair(description: String, sets: Vec<Override>) -> Change {
     let description = format!("with {description}");
     Change { description, kind: CounterfactualKind::Setting, sets, series: None }

@@ -216,6 +216,20 @@ fn why_derives_fixes_from_the_protocol_settings() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+fn a_sweep_printed_by_why_passes_without_exercising_a_property_that_has_no_bound() {
+    let (screen, lines) = checked_why("cassandra@1 --budget 400");
+    assert!(find(&lines, "protocol.r=All").command.starts_with("splitbrain sweep"), "{screen}");
+}
+
+#[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+fn a_command_that_removes_an_unfired_fault_gives_the_claimed_result() {
+    let (screen, lines) = checked_why("a_copy_keeps_a_dangling_reference@1 --budget 400");
+    assert!(lines.iter().any(|line| line.claim.ends_with("no longer fires")), "{screen}");
+}
+
+#[test]
 fn an_event_cited_by_why_has_the_same_timestamp_as_in_the_witness() {
     // The commit is traced at 501ms, and its fsync ends at 502ms.
     let screen = stdout(

@@ -255,6 +255,17 @@ fn why_does_not_confirm_a_fix_that_only_removes_the_event_being_checked() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+fn why_does_not_confirm_an_isolation_level_for_a_read_and_a_write_in_separate_transactions() {
+    let result = why_of_copy(&shipped("system/reconciliation_race"), "");
+    let is_isolation = |it: &&Value| it["change"].as_str().unwrap().contains("isolation");
+    assert_eq!(with_status(&result, "fixes").find(is_isolation), None);
+    let change = with_status(&result, "unconfirmed").find(is_isolation).unwrap();
+    let reason = change["fix"]["reason"].as_str().unwrap();
+    assert!(reason.starts_with("shop.reconcile reads and writes orders in separate"), "{reason}");
+}
+
+#[test]
 fn the_summary_printed_by_why_omits_irrelevant_faults() {
     let pause =
         r#"(id: "idle", when: At("1500ms"), do: Pause(node: Node("orders_db1"), for: "7ms"))"#;

@@ -14,6 +14,7 @@ use super::{
         Change, CounterfactualKind, Evidence, Experiment, Experimenter, FailingRun, Observation,
         Override, Seeds,
         experimenter::event_limit,
+        repairs::split_accesses,
         variations::{Variation, variations},
     },
     Confirmer, FixStatus, FixValidation,
@@ -92,6 +93,10 @@ impl Confirmer {
         if let Some(name) = vanished_event(&captured.run, &changed, property) {
             let doubt =
                 format!("{name} no longer occurs, so the check may have nothing to compare");
+            (fix.status, fix.reason) = (FixStatus::Unconfirmed, doubt);
+            return;
+        }
+        if let Some(doubt) = aborts_by_chance(&experimenter.failing, change, &changed) {
             (fix.status, fix.reason) = (FixStatus::Unconfirmed, doubt);
             return;
         }
@@ -184,11 +189,31 @@ fn vanished_event<'r>(original: &'r Run, changed: &Run, property: &str) -> Optio
     if finding.kind != FindingKind::Unfinished {
         return None;
     }
-    let events_of = |run: &Run| Recorder::of(Arc::new(EventTypes::of(&run.catalog)), &run.signals);
     let (before, after) = (events_of(original), events_of(changed));
-    let occurs = |events: &Recorder, name: &str| events.indices().any(|it| events.name(it) == name);
     let mut names = finding.cited.iter().map(|cited| cited.name.as_str());
     names.find(|name| occurs(&before, name) && !occurs(&after, name))
+}
+
+fn events_of(run: &Run) -> Recorder {
+    Recorder::of(Arc::new(EventTypes::of(&run.catalog)), &run.signals)
+}
+
+fn occurs(events: &Recorder, name: &str) -> bool {
+    events.indices().any(|it| events.name(it) == name)
+}
+
+/// Doubts an isolation level that aborts a handler whose read and write are separate transactions.
+/// That happens only while the write overlaps its rival, and not if the rival commits just before.
+fn aborts_by_chance(failing: &FailingRun<'_>, change: &Change, changed: &Run) -> Option<String> {
+    change.sets.iter().find(|(path, _)| path.ends_with(".isolation"))?;
+    let events = events_of(changed);
+    let mut accesses = split_accesses(failing).into_iter();
+    let access =
+        accesses.find(|it| it.is_in_try || occurs(&events, &format!("{}.failed", it.handler)))?;
+    Some(format!(
+        "{} reads and writes {} in separate transactions, which no isolation level protects",
+        access.handler, access.table
+    ))
 }
 
 /// Doubts a limit or timeout of a system under which requests fail: they may be the ones that raced.

@@ -10,7 +10,7 @@ use super::{
     super::{CommandResult, Evidence, Observation, Seeds},
     FixStatus, FixValidation,
 };
-use crate::base::table::Table;
+use crate::{base::table::Table, scenario::plan::Plan, search::floors::CoverageFloor};
 
 /// The number of seeds that must fail in the unchanged scenario to confirm a fix. An ineffective
 /// change then passes all seeds by chance with a probability below 1 %.
@@ -19,6 +19,23 @@ pub(super) const FAILURES_MIN: u64 = 5;
 /// property, that a fix must keep. It is low because a real fix, such as synchronous replication,
 /// may cost two thirds of the throughput.
 const WORK_PERCENT_MIN: u64 = 20;
+
+/// The number of seeds in which `sweep` requires each property to be exercised.
+pub(super) struct Requirements {
+    general: u64,
+    floors: Vec<CoverageFloor>,
+}
+
+impl Requirements {
+    pub(super) fn of(plan: &Plan) -> Self {
+        Self { general: plan.sweep.exercised, floors: CoverageFloor::implied_by(plan) }
+    }
+
+    fn minimum(&self, property: &str, seeds: u64) -> u64 {
+        let own = self.floors.iter().find(|floor| floor.of.as_deref() == Some(property));
+        own.map_or(self.general, |floor| floor.least.of(seeds))
+    }
+}
 
 /// Totals over the seeds of a sweep.
 #[derive(Default)]
@@ -64,10 +81,11 @@ impl Totals {
         self.violations.get(property).copied().unwrap_or(0)
     }
 
-    /// Returns the result of `sweep`, which needs each property exercised in `exercised_min` seeds.
-    fn result(&self, exercised_min: u64) -> CommandResult {
-        let unexercised = self.unexercised.iter().map(|(_, seeds)| *seeds).max().unwrap_or(0);
-        let is_untested = self.seeds - unexercised < exercised_min
+    /// Returns the result of `sweep`.
+    fn result(&self, required: &Requirements) -> CommandResult {
+        let mut unexercised = self.unexercised.iter();
+        let is_untested = self.seeds < required.general
+            || unexercised.any(|(it, idle)| self.seeds - idle < required.minimum(it, self.seeds))
             || self.unfired.iter().any(|(_, seeds)| *seeds == self.seeds);
         match self.violations.is_empty() {
             false => CommandResult::Violated,
@@ -81,7 +99,7 @@ impl Totals {
 pub(super) fn compare(
     changed: &Totals,
     baseline: &Totals,
-    exercised_min: u64,
+    required: &Requirements,
     property: &str,
 ) -> FixValidation {
     let seeds = changed.seeds;
@@ -114,7 +132,7 @@ pub(super) fn compare(
             (completed < 90).then_some(less_work).into_iter().chain(others).collect();
         (FixStatus::Fixes, costs.join("; "))
     };
-    let result = changed.result(exercised_min);
+    let result = changed.result(required);
     let evidence = Evidence { seeds: Seeds::UpTo(seeds), sets: Vec::new(), result };
     let exposes_other = worse.is_some();
     FixValidation {
@@ -140,8 +158,9 @@ mod tests {
     #[test]
     fn a_fix_keeps_the_work_and_the_other_properties_and_needs_a_failing_baseline() {
         let baseline = totals(&[("p", 40), ("q", 10)], 1_000);
+        let required = Requirements { general: 1, floors: Vec::new() };
         let status =
-            |changed: &Totals, baseline: &Totals| compare(changed, baseline, 1, "p").status;
+            |changed: &Totals, baseline: &Totals| compare(changed, baseline, &required, "p").status;
         assert_eq!(status(&totals(&[("q", 12)], 800), &baseline), FixStatus::Fixes);
         assert_eq!(status(&totals(&[("q", 60)], 1_000), &baseline), FixStatus::Rejected);
         assert_eq!(status(&totals(&[], 100), &baseline), FixStatus::Rejected);

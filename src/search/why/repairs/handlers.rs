@@ -235,6 +235,11 @@ impl<'a> Action<'a> {
         }
     }
 
+    /// Returns the table of a keyed action, or of a statement that has exactly one.
+    pub(super) fn accessed_table(self) -> Option<&'a str> {
+        self.table().or_else(|| Statement::of(self)?.table())
+    }
+
     /// Returns the list and the index of the enclosing transaction.
     pub(super) fn transaction(self) -> Option<(&'a str, usize)> {
         self.list.scope.transaction.as_ref().map(|(list, index)| (list.as_str(), *index))

@@ -87,7 +87,7 @@ impl<'a> Statement<'a> {
     }
 
     /// Returns the table of a statement that has exactly one, without an alias.
-    fn table(self) -> Option<&'a str> {
+    pub(super) fn table(self) -> Option<&'a str> {
         let clause = self.clause(if self.is("UPDATE") { "UPDATE" } else { "FROM" })?;
         clause.chars().all(is_word_part).then_some(clause)
     }
