@@ -70,7 +70,7 @@ pub(super) fn repairs(
     changes
 }
 
-/// A read of a table that precedes a write of it, outside the transaction of that write.
+/// A write of a table that its handler has read, but only outside the transaction of that write.
 pub(super) struct SplitAccess {
     pub(super) handler: String,
     pub(super) table: String,
@@ -82,14 +82,14 @@ pub(super) fn split_accesses(failing: &FailingRun<'_>) -> Vec<SplitAccess> {
     let text = &failing.plan.text;
     let Ok(tree) = SyntaxTree::parse(text) else { return Vec::new() };
     let handlers = System::new(text, &tree, &failing.target.property).handlers();
-    let reads = handlers.iter().flat_map(Handler::actions).filter(|it| !it.is_write());
-    let accesses = reads.filter_map(|read| {
-        let table = read.accessed_table()?;
-        let is_apart =
-            |it: Action<'_>| read.transaction().is_none() || it.transaction() != read.transaction();
-        let mut writes = read.following().filter(|it| it.is_write() && is_apart(*it));
-        let write = writes.find(|it| it.accessed_table() == Some(table))?;
-        let (handler, table) = (read.handler.name.clone(), table.to_owned());
+    let accesses = handlers.iter().flat_map(Handler::actions).filter_map(|write| {
+        let table = write.written_table()?;
+        let is_earlier = |it: &Action<'_>| it.node.span.start < write.node.span.start;
+        let reads = || write.handler.actions().filter(is_earlier).filter(|it| it.reads(table));
+        let is_protected = write.transaction().is_some()
+            && reads().any(|read| read.transaction() == write.transaction());
+        reads().next().filter(|_| !is_protected)?;
+        let (handler, table) = (write.handler.name.clone(), table.to_owned());
         Some(SplitAccess { handler, table, is_in_try: write.is_in_try() })
     });
     accesses.collect()

@@ -23,6 +23,22 @@ use splitbrain::{
 };
 use std::{fs, path::Path};
 
+/// Two simultaneous requests redeem a card that covers only one.
+const GIFT_CARD: &str = r#"Scenario(
+    title: "A gift card is redeemed twice",
+    protocol: System(
+        databases: {"db": (preset: PostgreSql, schema: "
+            CREATE TABLE cards (id int PRIMARY KEY, balance int NOT NULL);
+            INSERT INTO cards VALUES (1, 10);
+        ")},
+        services: {"shop": (database: "db", handlers: [(on: Request("redeem"), do: [ACTIONS])])},
+    ),
+    network: (latency: Fixed("1ms"), client: (latency: Fixed("1ms"))),
+    workload: Calls([(to: "shop.redeem", clients: 2, think: "0ms", operations_max: 1)]),
+    checks: [Rules({"covered": Finally(no_rows: "SELECT id FROM cards WHERE balance < 0")})],
+    run: (for: "1s"),
+)"#;
+
 /// Copies a scenario to a neutral name, away from its sibling, and returns the result of `why`.
 fn why_of_copy(text: &str, flags: &str) -> Value {
     let file = scratch(&format!("{:x}.ron", hash_text(&format!("{text}{flags}"))));
@@ -257,12 +273,25 @@ fn why_does_not_confirm_a_fix_that_only_removes_the_event_being_checked() {
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn why_does_not_confirm_an_isolation_level_for_a_read_and_a_write_in_separate_transactions() {
-    let result = why_of_copy(&shipped("system/reconciliation_race"), "");
-    let is_isolation = |it: &&Value| it["change"].as_str().unwrap().contains("isolation");
-    assert_eq!(with_status(&result, "fixes").find(is_isolation), None);
-    let change = with_status(&result, "unconfirmed").find(is_isolation).unwrap();
-    let reason = change["fix"]["reason"].as_str().unwrap();
-    assert!(reason.starts_with("shop.reconcile reads and writes orders in separate"), "{reason}");
+    let aliased = shipped("system/reconciliation_race").replace("FROM orders W", "FROM orders o W");
+    let (read, write) = (
+        r#"Sql("SELECT balance FROM cards WHERE id = 1"), If(when: "$balance < 10", then: [Refuse("empty")])"#,
+        r#"Sql("UPDATE cards SET balance = balance - 10 WHERE id = 1")"#,
+    );
+    let card = |actions: String| GIFT_CARD.replace("ACTIONS", &actions);
+    for (text, is_protected) in [
+        (aliased, false),
+        (card(format!("Transaction([{read}]), Transaction([{write}])")), false),
+        (card(format!("{read}, Transaction([{read}, {write}])")), true),
+    ] {
+        let result = why_of_copy(&text, "--budget 3000");
+        let is_isolation = |it: &&Value| it["change"].as_str().unwrap().contains("isolation");
+        let is_fix = with_status(&result, "fixes").any(|it| is_isolation(&it));
+        let mut doubts = with_status(&result, "unconfirmed").filter(is_isolation);
+        let is_doubted =
+            doubts.any(|it| it["fix"]["reason"].as_str().unwrap().contains("separate"));
+        assert_eq!((is_fix, is_doubted), (is_protected, !is_protected), "{text}\n{result}");
+    }
 }
 
 #[test]

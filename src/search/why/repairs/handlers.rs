@@ -235,9 +235,14 @@ impl<'a> Action<'a> {
         }
     }
 
-    /// Returns the table of a keyed action, or of a statement that has exactly one.
-    pub(super) fn accessed_table(self) -> Option<&'a str> {
-        self.table().or_else(|| Statement::of(self)?.table())
+    pub(super) fn written_table(self) -> Option<&'a str> {
+        self.table().or_else(|| Statement::of(self)?.target()).filter(|_| self.is_write())
+    }
+
+    pub(super) fn reads(self, table: &str) -> bool {
+        let is_named =
+            self.table() == Some(table) || Statement::of(self).is_some_and(|it| it.mentions(table));
+        is_named && !self.is_write()
     }
 
     /// Returns the list and the index of the enclosing transaction.

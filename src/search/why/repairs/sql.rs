@@ -87,9 +87,24 @@ impl<'a> Statement<'a> {
     }
 
     /// Returns the table of a statement that has exactly one, without an alias.
-    pub(super) fn table(self) -> Option<&'a str> {
+    fn table(self) -> Option<&'a str> {
         let clause = self.clause(if self.is("UPDATE") { "UPDATE" } else { "FROM" })?;
         clause.chars().all(is_word_part).then_some(clause)
+    }
+
+    /// Returns the table that an `UPDATE`, `INSERT` or `DELETE` changes.
+    pub(super) fn target(self) -> Option<&'a str> {
+        let clause = if self.is("INSERT") {
+            self.clause("INTO")
+        } else {
+            self.clause("UPDATE").or(self.clause("FROM"))
+        };
+        clause?.split(|c| !is_word_part(c)).next()
+    }
+
+    /// Whether a name occurs anywhere, including joins and subqueries.
+    pub(super) fn mentions(self, name: &str) -> bool {
+        self.sql.split(|c| !is_word_part(c)).any(|word| word.eq_ignore_ascii_case(name))
     }
 
     /// Returns the two sides of a condition such as `id = $payer`.
