@@ -161,7 +161,7 @@ fn an_event_published_before_its_write_is_an_orphan_if_the_write_is_lost() {
 }
 
 #[test]
-fn an_event_is_no_orphan_if_another_handler_already_inserted_its_row() {
+fn the_no_orphans_check_accepts_an_event_whose_row_another_handler_already_inserted() {
     let system = shop(&format!(
         r#"(on: Request("run"), do: [{PUBLISH}, {INSERT}, Call(to: "shop.again")]), (on: Request("again"), do: [{PUBLISH}, {INSERT}])"#
     ));

@@ -272,7 +272,7 @@ fn why_does_not_confirm_a_fix_that_only_removes_the_event_being_checked() {
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
-fn why_does_not_confirm_an_isolation_level_for_a_read_and_a_write_in_separate_transactions() {
+fn stricter_isolation_is_not_reported_as_a_fix_if_the_read_and_write_are_separate_transactions() {
     let aliased = shipped("system/reconciliation_race").replace("FROM orders W", "FROM orders o W");
     let (read, write) = (
         r#"Sql("SELECT balance FROM cards WHERE id = 1"), If(when: "$balance < 10", then: [Refuse("empty")])"#,
