@@ -46,13 +46,17 @@ impl Server {
             client.query(SETTINGS);
             client
         };
+        let mut monitor = connect();
+        // Autovacuum locks a catalog to truncate it, and a session would report that as a wait.
+        monitor.query("ALTER SYSTEM SET autovacuum = off");
+        monitor.query("SELECT pg_reload_conf()");
         let sessions = std::array::from_fn(|_| {
             let mut client = connect();
             let pid = client.query("SELECT pg_backend_pid()").concat().concat();
             Session { client, pid, waiting: None }
         });
         Self {
-            monitor: connect(),
+            monitor,
             sessions,
             definitions: String::new(),
             level: Isolation::ReadCommitted,
