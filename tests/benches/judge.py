@@ -90,6 +90,7 @@ def main() -> int:
     parser.add_argument("--transactions", type=int, default=200_000)
     parser.add_argument("--rounds", type=int, default=7)
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--no-targets", action="store_true", help="exit with 0 at any ratio")
     options = parser.parse_args()
 
     with tempfile.TemporaryDirectory() as folder:
@@ -105,7 +106,7 @@ def main() -> int:
             old, new = compare([options.old, options.new], arguments, code, options.rounds)
             print(f"{name:16}{old:8.3f}s{new:8.3f}s{new / old:8.2f}{target:8.2f}")
             has_missed |= new > target * old
-    return int(has_missed)
+    return int(has_missed and not options.no_targets)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,26 @@
+# Runs the short checks on every push and pull request. actionlint accepts this file, but it has never
+# run on GitHub.
+name: checks
+
+on:
+  push:
+    branches: ["**"]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  short:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          # cargo-semver-checks compares the API with that of an earlier commit.
+          fetch-depth: 0
+      - run: .ci/run
