@@ -96,12 +96,14 @@ pub mod base;
 pub mod engine;
 mod sql;
 
+mod blueprint;
 pub mod trackers;
 pub mod vocabulary;
 
 pub mod blocks;
 pub mod checkers;
 pub mod protocols;
+mod system;
 pub mod workload;
 
 pub mod scenario;

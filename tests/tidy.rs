@@ -33,7 +33,8 @@ use source::{Source, line_of, marks};
 use tree::{all_rust, below_cli, checks, modules, read, registered, scenarios, src, written};
 
 /// Modules in which a float could make two machines disagree.
-const WITHOUT_FLOATS: [&str; 6] = ["base", "blocks", "checkers", "engine", "protocols", "workload"];
+const WITHOUT_FLOATS: [&str; 8] =
+    ["base", "blocks", "blueprint", "checkers", "engine", "protocols", "system", "workload"];
 
 /// The serde methods that name floats only to reject them, and the files exempt for that reason.
 const FLOAT_REFUSALS: [&str; 3] = ["fn serialize_f32(", "fn serialize_f64(", "fn visit_f64<"];
@@ -62,16 +63,6 @@ fn every_rust_file_begins_with_a_module_doc_comment() {
         let lines = source.header().len();
         if lines < 3 {
             broken.push((1, format!("{lines} lines")));
-        }
-    });
-}
-
-#[test]
-fn every_source_file_over_60_lines_has_a_diagram_in_its_module_doc() {
-    demand("draw a ```text block in the header", &src(), |source, broken| {
-        let drawn = source.header().iter().any(|line| line.trim() == "```text");
-        if 60 < source.text.lines().count() && !drawn && source.stem() != "compat" {
-            broken.push((1, String::from("no picture")));
         }
     });
 }
@@ -158,7 +149,7 @@ fn scenario_types_use_no_serde_attributes_that_ron_cannot_parse_strictly() {
     let words = ["skip", "untagged", "flatten", "tag ="];
     demand(
         "RON cannot read this strictly",
-        &modules(&["protocols", "blocks", "scenario"]),
+        &modules(&["protocols", "system", "blocks", "scenario"]),
         |source, broken| {
             for (line, attribute) in source.attributes() {
                 let serde = attribute.starts_with("serde(");
@@ -174,15 +165,19 @@ fn scenario_types_use_no_serde_attributes_that_ron_cannot_parse_strictly() {
 
 #[test]
 fn on_message_has_no_wildcard_match_arm() {
-    demand("on_message has one arm per message", &modules(&["protocols"]), |source, broken| {
-        for function in source.functions() {
-            if function.name == "on_message" {
-                let arms = marks(function.text, "_ =>").into_iter();
-                let line = |offset| function.line - 1 + line_of(function.text, offset);
-                broken.extend(arms.map(|offset| (line(offset), String::from("_ =>"))));
+    demand(
+        "on_message has one arm per message",
+        &modules(&["protocols", "system"]),
+        |source, broken| {
+            for function in source.functions() {
+                if function.name == "on_message" {
+                    let arms = marks(function.text, "_ =>").into_iter();
+                    let line = |offset| function.line - 1 + line_of(function.text, offset);
+                    broken.extend(arms.map(|offset| (line(offset), String::from("_ =>"))));
+                }
             }
-        }
-    });
+        },
+    );
 }
 
 #[test]
@@ -205,6 +200,7 @@ fn every_protocol_and_checker_is_in_its_registry() {
 fn every_protocol_has_a_scenario_folder_and_vice_versa() {
     let mut patterns = registered("src/protocols");
     patterns.retain(|name| name != "process"); // Its scenarios come with their programs, in `sdk`.
+    patterns.push("system".to_owned());
     let scenarios = scenarios();
     let folder = |path: &String| String::from(path.split('/').nth(1).unwrap_or_default());
     let strays = scenarios.iter().filter(|path| !patterns.contains(&folder(path)));

@@ -4,7 +4,6 @@
 //! declares its [`guarantees`]. The [`test_bench`] runs one handler at a time. [`replayable`] and
 //! [`random`] connect an existing library.
 
-pub(crate) mod architecture;
 pub mod card;
 pub mod context;
 pub mod declarations;

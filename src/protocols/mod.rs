@@ -57,8 +57,6 @@ pub mod cqrs;
 
 mod raft;
 
-mod system;
-
 mod process;
 
 /// The protocol that runs a user's program. It is not in [`all`], whose protocols run by themselves.
@@ -88,6 +86,6 @@ pub fn all() -> Vec<Box<dyn ProtocolFactory>> {
         Box::new(FactoryOf::<retry_storm::RetryStorm>::new()),
         Box::new(FactoryOf::<cqrs::Cqrs>::new()),
         Box::new(FactoryOf::<raft::Raft>::new()),
-        Box::new(FactoryOf::<system::System>::new()),
+        Box::new(FactoryOf::<crate::system::System>::new()),
     ]
 }

@@ -6,7 +6,7 @@
 
 pub(super) use crate::{
     base::{
-        fields::{Fields, Scalar},
+        fields::Scalar,
         ids::{NodeId, NodeSet, OpId, Topic},
         list::List,
         settings::{Bounds, SettingsSchema},

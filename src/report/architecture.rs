@@ -19,7 +19,7 @@ use crate::report::prelude::*;
 /// Renders the section, or returns `None` if the protocol has no architecture. `beside` is markup
 /// that stands next to the diagram.
 pub(super) fn section(run: &Run, waterfall: Option<&Waterfall>, beside: &str) -> Option<String> {
-    let architecture = run.catalog.architecture.as_deref()?;
+    let architecture = run.catalog.architecture()?;
     Some(format!(
         "<details id=\"architecture\" open><summary>Architecture</summary>\n<div class=\"parts\">\n\
          <div class=\"graph\"><div tabindex=\"0\" role=\"group\" aria-label=\"Diagram\">{}</div>\n{}</div>\n\

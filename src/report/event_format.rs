@@ -114,7 +114,7 @@ struct Printed {
 /// Formats the named events of a user's system or program, and the lines that it printed, by event.
 fn printed(run: &Run) -> Table<EventId, Printed> {
     let mut printed = Table::<EventId, Printed>::new();
-    let is_users = run.catalog.runs_program || run.catalog.architecture.is_some();
+    let is_users = run.catalog.runs_program || run.catalog.is_system();
     for value in FactDecoder::all(if is_users { &run.signals } else { &[] }) {
         let Some(event) = NamedEvent::decode(&value.said) else { continue };
         let line = match &event.fields[..] {

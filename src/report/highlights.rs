@@ -94,7 +94,7 @@ fn first_violation(run: &Run) -> Option<Time> {
 /// Returns the elections of a system's databases and brokers, and its restores and change stream gaps.
 fn system_events(run: &Run) -> (Vec<Highlight>, Vec<Highlight>) {
     let (mut elections, mut data_losses) = (Vec::new(), Vec::new());
-    let signals = if run.catalog.architecture.is_some() { &run.signals[..] } else { &[] };
+    let signals = if run.catalog.is_system() { &run.signals[..] } else { &[] };
     for value in FactDecoder::all(signals).filter(|value| !value.replayed) {
         let Some(event) = NamedEvent::decode(&value.said) else { continue };
         let Some((component, verb)) = event.name.as_str().split_once('.') else { continue };
@@ -139,8 +139,7 @@ fn crashes(run: &Run, spans: &RunSpans) -> Vec<Highlight> {
 fn describe_crash(run: &Run, down: &TimeSpan<Downtime>) -> String {
     // The components of a system share one step for all forced writes, which locates nothing.
     let is_informative = |step: &u16| {
-        run.catalog.architecture.is_none()
-            || usize::from(*step) >= run.catalog.ablatable_steps().len()
+        !run.catalog.is_system() || usize::from(*step) >= run.catalog.ablatable_steps().len()
     };
     let last_step = down.subject.last_step.filter(is_informative);
     let interrupted = match (down.subject.next_step, &down.subject.forcing, last_step) {

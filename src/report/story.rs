@@ -41,11 +41,9 @@ use crate::{
         ids::{OpId, Seed},
         order::Order as _,
     },
+    blueprint::architecture::{Harm, Occasion},
     checkers::CheckResult,
-    engine::{
-        api::architecture::{Harm, Occasion},
-        observe::trace::Recording,
-    },
+    engine::observe::trace::Recording,
     report::prelude::*,
     scenario::plan::ExpectationResult,
 };
@@ -203,7 +201,7 @@ impl Story {
     /// Returns `None` unless the result is a violation.
     pub(crate) fn about(run: &Run, result: &CheckResult, faults: Faults<'_>) -> Option<Self> {
         let Verdict::Violated(witness) = &result.verdict else { return None };
-        let mut subject = match run.catalog.architecture {
+        let mut subject = match run.catalog.architecture() {
             Some(_) => system::subject(run, result.property, witness),
             None => facts::subject(run, result.property, witness),
         };

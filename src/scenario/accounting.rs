@@ -67,7 +67,7 @@ pub(super) fn after_loading(registry: &Registry, plan: &mut Plan, root: &SyntaxN
     requests::after_loading(plan, root);
     checks::after_loading(registry, plan);
     deadlines::after_loading(registry, plan);
-    let deploys = plan.catalog.architecture.iter().flat_map(|system| &system.deploys);
+    let deploys = plan.catalog.architecture().into_iter().flat_map(|system| &system.deploys);
     for &(due, span) in deploys.filter(|(due, _)| Time::ZERO + *due >= plan.setup.end) {
         let message =
             format!("the run ends before a restart of this deploy, which is due at {due}");

@@ -44,7 +44,7 @@ impl Plan {
         rules: &[RuleReport],
         crashes: u64,
     ) -> Vec<String> {
-        if self.catalog.architecture.is_some() || self.catalog.runs_program {
+        if self.catalog.is_system() || self.catalog.runs_program {
             return Vec::new();
         }
         let was_injected = |word: &str| {

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   main → cli → playground → { diagnosis, editor → manual } → { search, explore, study, course, report } → scenario
-//!     scenario → { protocols, workload } → blocks → vocabulary → engine → base
+//!     scenario → { protocols → system, workload } → blocks → vocabulary → engine → base
+//!     { system, checkers, search, report } → blueprint → { engine, sql }
 //!     scenario → checkers → trackers → vocabulary         { search, study, report } → trackers
 //! ```
 //!
@@ -18,23 +19,47 @@ use crate::{
 };
 
 /// The allowed imports of each module. A row names only rows above it, so there is no cycle.
-const ARROWS: [(&str, &[&str]); 19] = [
+const ARROWS: [(&str, &[&str]); 21] = [
     ("base", &[]),
     ("sql", &["base"]),
-    ("engine", &["base", "sql"]),
+    ("engine", &["base"]),
+    ("blueprint", &["base", "sql", "engine"]),
     ("vocabulary", &["base", "sql", "engine"]),
     ("trackers", &["base", "engine", "vocabulary"]),
-    ("checkers", &["base", "sql", "engine", "vocabulary", "trackers"]),
+    ("checkers", &["base", "sql", "engine", "blueprint", "vocabulary", "trackers"]),
     ("blocks", &["base", "engine", "vocabulary"]),
-    ("protocols", &["base", "sql", "engine", "vocabulary", "blocks"]),
+    ("system", &["base", "sql", "engine", "blueprint", "vocabulary", "blocks"]),
+    ("protocols", &["base", "engine", "vocabulary", "blocks", "system"]),
     ("workload", &["base", "engine", "vocabulary"]),
-    ("scenario", &["base", "engine", "vocabulary", "checkers", "blocks", "protocols", "workload"]),
+    (
+        "scenario",
+        &[
+            "base",
+            "engine",
+            "blueprint",
+            "vocabulary",
+            "checkers",
+            "blocks",
+            "protocols",
+            "workload",
+        ],
+    ),
     ("explore", &["base", "engine", "vocabulary", "checkers", "scenario"]),
     (
         "search",
-        &["base", "engine", "vocabulary", "trackers", "checkers", "blocks", "scenario", "explore"],
+        &[
+            "base",
+            "engine",
+            "blueprint",
+            "vocabulary",
+            "trackers",
+            "checkers",
+            "blocks",
+            "scenario",
+            "explore",
+        ],
     ),
-    ("report", &["base", "engine", "vocabulary", "trackers", "checkers", "scenario"]),
+    ("report", &["base", "engine", "blueprint", "vocabulary", "trackers", "checkers", "scenario"]),
     (
         "study",
         &["base", "engine", "vocabulary", "trackers", "checkers", "scenario", "search", "report"],
@@ -48,7 +73,20 @@ const ARROWS: [(&str, &[&str]); 19] = [
         "manual",
         &["base", "engine", "checkers", "blocks", "protocols", "workload", "scenario", "study"],
     ),
-    ("editor", &["base", "sql", "engine", "checkers", "workload", "scenario", "study", "manual"]),
+    (
+        "editor",
+        &[
+            "base",
+            "sql",
+            "engine",
+            "blueprint",
+            "checkers",
+            "workload",
+            "scenario",
+            "study",
+            "manual",
+        ],
+    ),
     (
         "playground",
         &[
@@ -66,6 +104,16 @@ const ARROWS: [(&str, &[&str]); 19] = [
             "editor",
         ],
     ),
+];
+
+/// The layers of `system`, each with the others that it may import. `Config`, `Step` and `System`
+/// are the protocol's own types, which the engine's context is generic over.
+const SYSTEM_LAYERS: [(&str, &[&str]); 5] = [
+    ("settings", &[]),
+    ("model", &["settings"]),
+    ("compile", &["settings", "model", "Step"]),
+    ("components", &["settings", "model", "Step", "System"]),
+    ("dispatch", &["settings", "model", "compile", "components", "Config", "Step"]),
 ];
 
 /// The modules that may import everything.
@@ -156,6 +204,39 @@ fn no_protocol_imports_another() {
             let is_pattern = names.get(1).is_some_and(|name| patterns.contains(name));
             let another = is_pattern && names[0] == "protocols" && names[1] != own;
             if another && !["mod", "compat"].contains(&source.stem()) {
+                broken.push((line, names.join("::")));
+            }
+        }
+    });
+}
+
+#[test]
+fn the_layers_of_system_import_only_downward() {
+    let mut sources = modules(&["system"]);
+    sources.retain(|source| !["mod", "prelude"].contains(&source.stem()));
+    assert!(sources.len() > SYSTEM_LAYERS.len());
+    demand("this import runs against the layers of `system`", &sources, |source, broken| {
+        let own = source.path.split('/').nth(2).unwrap_or_default().trim_end_matches(".rs");
+        let Some((_, allowed)) = SYSTEM_LAYERS.iter().find(|(layer, _)| *layer == own) else {
+            return broken.push((1, format!("{own} is not a layer")));
+        };
+        for (line, names) in source.imports() {
+            if let [top, target, ..] = &names[..]
+                && top == "system"
+                && ![own, "prelude"].contains(&target.as_str())
+                && !allowed.contains(&target.as_str())
+            {
+                broken.push((line, format!("{own} imports {}", names.join("::"))));
+            }
+        }
+    });
+}
+
+#[test]
+fn only_the_registry_of_protocols_imports_system() {
+    demand("read the blueprint instead", &modules(&["protocols"]), |source, broken| {
+        for (line, names) in source.imports() {
+            if names[0] == "system" && source.path != "src/protocols/mod.rs" {
                 broken.push((line, names.join("::")));
             }
         }

@@ -62,7 +62,7 @@ impl Target<'_> {
 
 fn tables_of(catalog: &Catalog) -> Vec<Table<'_>> {
     let mut tables = Vec::new();
-    for declared in &catalog.tables {
+    for declared in catalog.tables() {
         let watched = |name, key, columns: &[Symbol]| WatchedTable {
             database: declared.database,
             name,

@@ -190,7 +190,7 @@ impl Recorder {
     fn is_work(&self, fact: Fact) -> bool {
         let starts_handler =
             |name: i64| Symbol::from_bits(name as u64).as_str().ends_with(".started");
-        self.types.catalog.architecture.is_none()
+        !self.types.catalog.is_system()
             || matches!(fact, Fact::Own { kind, value, .. } if kind == EVENT.kind && starts_handler(value))
     }
 

@@ -248,7 +248,7 @@ pub(crate) fn explore(environment: &Environment<'_>, arguments: &Arguments) -> C
                 "`explore` cannot compare the states of a program: use `matrix` or `sweep`",
             );
         }
-        Ok(loaded) if loaded.iter().any(|file| file.plan.catalog.architecture.is_some()) => {
+        Ok(loaded) if loaded.iter().any(|file| file.plan.catalog.is_system()) => {
             return environment.usage_error(
                 "`explore` cannot check a `System`, whose polling timers make its state space \
                  infinite: use `matrix` or `sweep`",

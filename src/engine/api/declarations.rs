@@ -8,9 +8,7 @@
 //! Most protocols declare their steps and labels as Rust types. A protocol that runs a user's
 //! architecture or program takes them from the scenario or from that program instead.
 
-use super::{
-    architecture::Architecture, fault_hints::FaultHints, program::Launcher, protocol::StepInfo,
-};
+use super::{fault_hints::FaultHints, program::Launcher, protocol::StepInfo};
 use crate::{
     base::{
         symbol::Symbol,
@@ -25,9 +23,8 @@ use crate::{
         },
         prelude::*,
     },
-    sql,
 };
-use std::sync::Arc;
+use std::{any::Any, fmt, panic::RefUnwindSafe, sync::Arc};
 
 /// Describes a custom value, or returns `None` to print its name and fields.
 pub(crate) type Describer = fn(&Catalog, &CustomValue) -> Option<String>;
@@ -54,32 +51,35 @@ pub struct Declarations {
     pub(crate) unused_types: Vec<&'static CustomTypeInfo>,
     /// Whether any node runs in the user's program.
     pub(crate) runs_program: bool,
-    /// The components of a user's system.
-    pub(crate) architecture: Option<Arc<Architecture>>,
+    /// Whether all messages and state are the JSON of a user's program, which is shown as is.
+    pub(crate) is_all_users_text: bool,
+    pub(crate) attachment: Attachment,
     /// The targets of aimed chaos.
     pub(crate) fault_hints: Option<Arc<FaultHints>>,
     /// The nodes that must store each register, if the protocol replicates registers.
     pub(crate) placement: Option<Placement>,
-    /// The tables that query rules can read.
-    pub(crate) tables: Vec<DeclaredTables>,
 }
 
-/// The tables of one database.
-#[derive(Clone, Debug)]
-pub(crate) struct DeclaredTables {
-    pub(crate) database: Symbol,
-    pub(crate) schema: Option<Arc<sql::Schema>>,
-    pub(crate) keyed: Vec<KeyedTable>,
+/// A value that a protocol passes to the layers above the engine, which does not read it.
+#[derive(Clone, Default)]
+pub(crate) struct Attachment(Option<Arc<dyn Any + Send + Sync + RefUnwindSafe>>);
+
+impl Attachment {
+    pub(crate) fn new(value: impl Any + Send + Sync + RefUnwindSafe) -> Self {
+        Self(Some(Arc::new(value)))
+    }
+
+    /// Returns the value, if it has this type.
+    pub(crate) fn get<T: Any>(&self) -> Option<&T> {
+        let value: &dyn Any = self.0.as_deref()?;
+        value.downcast_ref()
+    }
 }
 
-/// A table without a schema, whose rows are identified by one field.
-#[derive(Clone, Debug)]
-pub(crate) struct KeyedTable {
-    pub(crate) name: Symbol,
-    pub(crate) key: Symbol,
-    pub(crate) columns: Vec<Symbol>,
-    /// Whether a row may have fields that are not known at load time.
-    pub(crate) is_open: bool,
+impl fmt::Debug for Attachment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Attachment").finish_non_exhaustive()
+    }
 }
 
 impl Declarations {

@@ -223,20 +223,15 @@ impl Core {
         NodeView { conditions, state, log, timers, behind_force, inbox }
     }
 
-    /// Returns whether all messages and state are the JSON of a user's program, which is shown as is.
-    fn is_all_users_text(&self) -> bool {
-        self.catalog.runs_program && self.catalog.architecture.is_none()
-    }
-
     pub(crate) fn format_value(&self, value: &dyn Debug) -> String {
-        if self.is_all_users_text() {
+        if self.catalog.is_all_users_text {
             return format!("{value:?}");
         }
         readable(&marked(value), &self.catalog.nodes)
     }
 
     fn format_state(&self, state: &dyn Debug) -> Vec<(String, String)> {
-        if self.is_all_users_text() {
+        if self.catalog.is_all_users_text {
             return debug_fields(&format!("{state:?}"));
         }
         let mut fields = debug_fields(&marked(state));

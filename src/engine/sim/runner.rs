@@ -25,9 +25,8 @@ use crate::{
     },
     engine::{
         api::{
-            architecture::Architecture,
             card::Card,
-            declarations::{Declarations, DeclaredTables, Describer, LoadContext},
+            declarations::{Attachment, Declarations, Describer, LoadContext},
             fault_hints::FaultHints,
             guarantees::{Exception, GuaranteeInfo},
             protocol::{
@@ -272,14 +271,13 @@ pub struct Catalog {
     pub(crate) events: Vec<EventSchema>,
     /// Whether any node runs in the user's program.
     pub(crate) runs_program: bool,
-    /// The components of a user's system.
-    pub(crate) architecture: Option<Arc<Architecture>>,
+    /// Whether all messages and state are the JSON of a user's program, which is shown as is.
+    pub(crate) is_all_users_text: bool,
+    pub(crate) attachment: Attachment,
     /// The targets of aimed chaos, if the protocol declares them.
     pub(crate) fault_hints: Option<Arc<FaultHints>>,
     /// The nodes that must store each register, if that is known.
     pub(crate) placement: Option<Placement>,
-    /// The tables that query rules can read.
-    pub(crate) tables: Vec<DeclaredTables>,
     /// The events that are computed from the protocol's facts.
     pub(crate) derived: &'static [DerivedEvent],
     /// The names of saga steps in those events, by index.
@@ -313,10 +311,10 @@ impl Catalog {
             words: Vec::new(),
             events: Vec::new(),
             runs_program: false,
-            architecture: None,
+            is_all_users_text: false,
+            attachment: Attachment::default(),
             fault_hints: None,
             placement: None,
-            tables: Vec::new(),
             derived: &[],
             saga_steps: Vec::new(),
             terms: "",
@@ -378,10 +376,10 @@ impl Catalog {
             words: Vec::new(),
             events: declared.events,
             runs_program: declared.runs_program,
-            architecture: declared.architecture,
+            is_all_users_text: declared.is_all_users_text,
+            attachment: declared.attachment,
             fault_hints: declared.fault_hints,
             placement: declared.placement,
-            tables: declared.tables,
             derived: declared.derived,
             saga_steps: declared.saga_steps,
             terms: declared.terms,

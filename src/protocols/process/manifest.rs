@@ -70,6 +70,7 @@ impl Manifest {
             steps: self.steps.clone(),
             labels: [&self.messages, &self.records, &self.timers].map(owned),
             runs_program: true,
+            is_all_users_text: true,
             ..Declarations::default()
         }
     }

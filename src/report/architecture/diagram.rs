@@ -12,10 +12,8 @@
 use super::layout::{BOX, Layout};
 use crate::{
     base::order::Order as _,
-    engine::{
-        api::architecture::{Architecture, Component, ComponentKind, Link, LinkKind},
-        faults::{FaultAction, script::RandomDecision},
-    },
+    blueprint::architecture::{Architecture, Component, ComponentKind, Link, LinkKind},
+    engine::faults::{FaultAction, script::RandomDecision},
     report::{
         event_format::symbol,
         prelude::*,

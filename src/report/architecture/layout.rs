@@ -10,7 +10,7 @@
 //! by call depth was rejected, because it grows wider than a screen.
 
 use crate::{
-    engine::api::architecture::{Architecture, ComponentKind, Link, LinkKind},
+    blueprint::architecture::{Architecture, ComponentKind, Link, LinkKind},
     report::svg::{Point, point},
 };
 
@@ -162,7 +162,7 @@ fn curve(start: Point, end: Point, start_offset: f64, end_offset: f64) -> Vec<Po
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::api::architecture::Component;
+    use crate::blueprint::architecture::Component;
     use ComponentKind::*;
 
     #[test]

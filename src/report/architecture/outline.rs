@@ -9,14 +9,14 @@ use super::{
     layout::{BOX, Layout},
 };
 use crate::{
-    engine::api::architecture::{Component, ComponentKind, Link},
+    blueprint::architecture::{Component, ComponentKind, Link},
     report::{prelude::*, svg::Point},
 };
 use serde_json::{Value, json};
 
 /// Returns `None` if the protocol has no architecture.
 pub(crate) fn outline(run: &Run) -> Option<Value> {
-    let architecture = run.catalog.architecture.as_deref()?;
+    let architecture = run.catalog.architecture()?;
     let layout = Layout::of(architecture);
     let pair = |point: &Point| json!([point.x, point.y]);
     let component = |(component, corner): (&Component, &Point)| {

@@ -16,8 +16,8 @@ use super::{
     Candidate, Faults, Subject, and_list,
 };
 use crate::{
+    blueprint::architecture::ComponentKind,
     engine::{
-        api::architecture::ComponentKind,
         faults::{
             DiskFault, FaultAction,
             script::{Injection, RandomDecision},
@@ -109,9 +109,7 @@ fn weight(run: &Run, subject: &Subject, (first, last): (Time, Time), fault: &Fau
     match fault.class {
         _ if fault.is_moot || last < since && subject.is_complete => 0,
         Class::Message if subject.attempts.iter().any(is_unanswered) => 86,
-        Class::Message if run.catalog.architecture.is_none() && subject.work.iter().any(is_hit) => {
-            56
-        }
+        Class::Message if !run.catalog.is_system() && subject.work.iter().any(is_hit) => 56,
         Class::Message => 0,
         _ if subject.work.iter().any(is_hit) => 94,
         Class::Crash | Class::Pause if fault.nodes.iter().all(is_service) => {
@@ -120,9 +118,7 @@ fn weight(run: &Run, subject: &Subject, (first, last): (Time, Time), fault: &Fau
         _ if since <= last && first <= until => 88,
         // Only replicas still differ after a partition or a pause of a system.
         Class::Partition | Class::Pause
-            if run.catalog.architecture.is_some()
-                && until < first
-                && !fault.nodes.iter().any(is_replica) =>
+            if run.catalog.is_system() && until < first && !fault.nodes.iter().any(is_replica) =>
         {
             0
         }
@@ -253,7 +249,7 @@ fn message_text(
 
 fn crash_text(run: &Run, down: &TimeSpan<Downtime>) -> String {
     let Downtime { node, next_step, ref forcing, ref data_loss, is_planned, .. } = down.subject;
-    let (node, is_system) = (run.catalog.node(node), run.catalog.architecture.is_some());
+    let (node, is_system) = (run.catalog.node(node), run.catalog.is_system());
     // A system's story names the interrupted action in a step of its own.
     let moment = match next_step.filter(|step| !is_system && !run.catalog.is_omitted(*step)) {
         Some(step) => format!(" just before step {}", run.catalog.step(step)),

@@ -27,7 +27,7 @@ use crate::{
 
 /// Returns the steps that concern a key, in the order of time.
 pub(crate) fn follow(run: &Run, key: &Key) -> Vec<Step> {
-    let mut candidates = match run.catalog.architecture {
+    let mut candidates = match run.catalog.architecture() {
         Some(_) => of_system(run, key),
         None => of_events(run, key),
     };

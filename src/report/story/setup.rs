@@ -14,8 +14,7 @@ use super::{
     Candidate, Subject, WIDTH,
 };
 use crate::{
-    base::order::Order as _,
-    engine::api::{architecture::Occasion, protocol::StepInfo},
+    base::order::Order as _, blueprint::architecture::Occasion, engine::api::protocol::StepInfo,
     report::prelude::*,
 };
 
@@ -44,7 +43,7 @@ pub(in crate::report) fn safeguard(step: &StepInfo) -> String {
 }
 
 fn caveats(run: &Run, subject: &Subject) -> Vec<String> {
-    let Some(architecture) = &run.catalog.architecture else { return Vec::new() };
+    let Some(architecture) = run.catalog.architecture() else { return Vec::new() };
     let spans = RunSpans::of(run);
     let fault = |Candidate { step, .. }: &Candidate| {
         let node = step.node.filter(|_| step.kind == StepKind::Fault)?;

@@ -22,9 +22,9 @@ use crate::{
         ids::OpId,
         symbol::Symbol,
     },
+    blueprint::architecture::{ComponentKind, Harm, Occasion},
     checkers::{Citation, CitedEvent, FindingKind, Witness},
     engine::{
-        api::architecture::{ComponentKind, Harm, Occasion},
         events::{custom::DecodedValue, named::EventValue},
         observe::work::{ActionKind, Input},
     },
@@ -46,7 +46,7 @@ pub(super) fn role_of(run: &Run, node: NodeId) -> &'static str {
 /// Returns the kind of the component that a node runs.
 pub(super) fn kind_of(run: &Run, node: NodeId) -> Option<ComponentKind> {
     let role = role_of(run, node);
-    let mut components = run.catalog.architecture.as_ref()?.components.iter();
+    let mut components = run.catalog.architecture()?.components.iter();
     components.find(|component| component.role == role).map(|component| component.kind)
 }
 
@@ -283,7 +283,7 @@ impl Focus<'_> {
 
     /// Returns the key of a row of a keyed table.
     pub(super) fn row_key(&self, event: &Event) -> Option<(Symbol, EventValue)> {
-        let mut tables = self.activity.run.catalog.tables.iter().flat_map(|it| &it.keyed);
+        let mut tables = self.activity.run.catalog.tables().iter().flat_map(|it| &it.keyed);
         let table = tables.find(|table| table.name.as_str() == event.name_parts().0)?;
         Some((table.key, event.get(table.key)?.clone()))
     }

@@ -16,9 +16,9 @@ use super::{
 };
 use crate::{
     base::symbol::Symbol,
+    blueprint::architecture::{Harm, Occasion},
     checkers::Citation,
     engine::{
-        api::architecture::{Harm, Occasion},
         events::{custom::CustomValue, named::EventValue},
         observe::work::{ActionKind, Input},
     },

@@ -15,8 +15,8 @@ use super::{
 };
 use crate::{
     base::symbol::Symbol,
+    blueprint::architecture::ComponentKind,
     engine::{
-        api::architecture::ComponentKind,
         events::named::EventValue,
         observe::work::{ActionKind, Input},
     },

@@ -15,8 +15,8 @@ use super::{
 };
 use crate::{
     base::{ids::OpId, symbol::Symbol},
+    blueprint::architecture::ComponentKind,
     engine::{
-        api::architecture::ComponentKind,
         events::{
             custom::{DecodedValue, FactDecoder},
             named::{EventValue, NamedEvent},

@@ -201,7 +201,7 @@ pub(in crate::report) struct Waterfall {
 impl Waterfall {
     /// Returns `None` if the run is not of a system, or has nothing to show.
     pub(in crate::report) fn of(run: &Run, story: Option<&Story>) -> Option<Self> {
-        run.catalog.architecture.as_ref()?;
+        run.catalog.architecture()?;
         let activity = Activity::of(run);
         let group = |owner| Group { owner: Some(owner), rows: rows::of(&activity, owner) };
         let (mut first, mut last) = (Group::default(), Group::default());

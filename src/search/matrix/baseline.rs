@@ -88,7 +88,7 @@ impl Baseline {
     /// A system polls and sends heartbeats until the run ends. Its trace is cut after the last client
     /// or named event, so that faults are injected only while it works. Cells still run to the end.
     pub(super) fn new(draft: Draft, mut run: Run) -> Self {
-        if run.catalog.architecture.is_some() {
+        if run.catalog.is_system() {
             let named =
                 FactDecoder::all(&run.signals).filter(|value| value.said.kind == EVENT.kind);
             let ends = run.entries.iter().filter(|entry| entry.kind == TraceKind::End);

@@ -148,7 +148,7 @@ impl FailingRun<'_> {
     }
 
     pub(super) fn is_system(&self) -> bool {
-        self.plan.catalog.architecture.is_some()
+        self.plan.catalog.is_system()
     }
 
     /// Returns the scenario as written, before names are resolved.

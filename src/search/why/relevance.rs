@@ -10,7 +10,7 @@
 
 use super::{Experiment, Experimenter, FailingRun, fault_path};
 use crate::{
-    engine::api::architecture::{Architecture, ComponentKind, LinkKind},
+    blueprint::architecture::{Architecture, ComponentKind, LinkKind},
     scenario::model::Group,
     search::prelude::*,
 };
@@ -28,7 +28,9 @@ pub(super) struct Relevance {
 impl Relevance {
     pub(super) fn of(experimenter: &Experimenter<'_>, causes: &[Experiment]) -> Self {
         let failing = &experimenter.failing;
-        let Some(architecture) = &failing.plan.catalog.architecture else { return Self::default() };
+        let Some(architecture) = failing.plan.catalog.architecture() else {
+            return Self::default();
+        };
         let mut names = witness_names(failing);
         let faults = failing.scenario().map(|scenario| scenario.faults).unwrap_or_default();
         for (index, fault) in faults.iter().enumerate() {

@@ -18,8 +18,8 @@ use super::{
 };
 use crate::{
     base::ids::OpId,
+    blueprint::architecture::ComponentKind,
     engine::{
-        api::architecture::ComponentKind,
         events::signal::Signal,
         observe::work::{ActionKind, Input},
     },
@@ -172,7 +172,8 @@ fn event_row(activity: &Activity<'_>, event: &Event) -> Option<Row> {
     let label = describe_event(event.name.as_str(), data.map(|(name, value)| (name, value)));
     let (source, _) = event.name_parts();
     let identity = (ComponentKind::Topic, source, role_of(activity.run, event.node));
-    let mut components = activity.run.catalog.architecture.iter().flat_map(|it| &it.components);
+    let mut components =
+        activity.run.catalog.architecture().into_iter().flat_map(|it| &it.components);
     let mark = Mark::new(event.at, None, Some(event.id));
     Some(Row {
         topic: components.any(|it| (it.kind, it.name, it.role) == identity).then_some(source),

@@ -1,0 +1,24 @@
+//! The tables of a system's databases.
+//!
+//! Query rules resolve their names in them, and stories find the keys of rows.
+
+use crate::{base::symbol::Symbol, sql};
+use std::sync::Arc;
+
+/// The tables of one database.
+#[derive(Clone, Debug)]
+pub(crate) struct DeclaredTables {
+    pub(crate) database: Symbol,
+    pub(crate) schema: Option<Arc<sql::Schema>>,
+    pub(crate) keyed: Vec<KeyedTable>,
+}
+
+/// A table without a schema, whose rows are identified by one field.
+#[derive(Clone, Debug)]
+pub(crate) struct KeyedTable {
+    pub(crate) name: Symbol,
+    pub(crate) key: Symbol,
+    pub(crate) columns: Vec<Symbol>,
+    /// Whether a row may have fields that are not known at load time.
+    pub(crate) is_open: bool,
+}

@@ -1,0 +1,234 @@
+//! The calling side of a component: routing and retries on top of `blocks::rpc`.
+//!
+//! ```text
+//!   call ──▶ the presumed leader, a standby or a random instance
+//!     timeout · Rejected · Failed · NotLeader ──▶ the next node, after the policy's backoff
+//! ```
+//!
+//! A request that is unsafe to repeat, such as a transaction without an idempotency key, is sent
+//! again only after `NotLeader`. Its timeout ends the call with an unknown outcome.
+
+use super::{Ctx, deploy, model};
+use crate::{
+    blocks::rpc::{self, AbandonReason, CallOutcome, Caller, CompletedCall},
+    engine::{api::protocol::CircuitState, observe::work::Work},
+    system::{
+        Step, System,
+        model::{
+            messages::{Record, Request, Response},
+            route::{Pick, Route},
+            values::Reason,
+        },
+        prelude::*,
+    },
+};
+use serde::Serialize;
+
+/// The call ids of one boot, and between two losses of the boot count.
+const IDS_PER_BOOT: u64 = 1_000_000_000;
+const IDS_PER_DISK: u64 = 100_000 * IDS_PER_BOOT;
+
+/// Picks one of at most 16 nodes at random.
+pub(super) fn any_of(nodes: NodeSet, topic: Topic, ctx: &mut Ctx<'_>) -> NodeId {
+    let index = if nodes.len() > 1 { ctx.choose("instance", topic, nodes.len().into()) } else { 0 };
+    nodes.iter().nth(index as usize).expect("a component has a node")
+}
+
+impl Route {
+    fn first(self) -> NodeId {
+        self.nodes.iter().next().expect("a component has a node")
+    }
+
+    fn after(self, node: NodeId) -> NodeId {
+        self.nodes.iter().find(|&next| next > node).unwrap_or(self.first())
+    }
+
+    pub(super) fn policy<'a>(self, ctx: &Ctx<'a>) -> &'a rpc::Settings {
+        &model(ctx).policies[usize::from(self.policy)]
+    }
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct OpenCall<W> {
+    waiter: W,
+    route: Route,
+    /// The destination of the latest attempt, or of the next one during a backoff.
+    node: NodeId,
+    /// The reason to report if no attempt is left.
+    reason: Reason,
+}
+
+/// A node's open calls. `W` identifies the work that waits for each.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Client<W> {
+    caller: Caller<Request>,
+    open: Table<CallId, OpenCall<W>>,
+    /// The presumed leader of each replicated component, by its first node.
+    leaders: Table<NodeId, NodeId>,
+    /// Durable.
+    boots: u32,
+    last_id: u64,
+}
+
+impl<W> Default for Client<W> {
+    fn default() -> Self {
+        Self {
+            caller: Caller::default(),
+            open: Table::new(),
+            leaders: Table::new(),
+            boots: 0,
+            last_id: 0,
+        }
+    }
+}
+
+impl<W: Copy> Client<W> {
+    pub(super) fn apply_boot(&mut self, boots: u32) {
+        self.boots = boots;
+    }
+
+    /// Starts a new range of ids, so that a response to an earlier boot matches no call.
+    pub(super) fn on_boot(&mut self, ctx: &mut Ctx<'_>) {
+        self.last_id =
+            u64::from(ctx.log_losses()) * IDS_PER_DISK + u64::from(self.boots) * IDS_PER_BOOT;
+        self.boots += 1;
+        _ = ctx.force_grouped(Step::Force, Record::Booted(self.boots));
+    }
+
+    /// Returns a number that increases over all boots of this node.
+    pub(super) fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// Returns the id that the next call gets.
+    pub(super) fn peek_id(&self) -> u64 {
+        self.last_id + 1
+    }
+
+    /// Starts a call. Fails at once if the callee's circuit breaker is open.
+    pub(super) fn call(
+        &mut self,
+        waiter: W,
+        route: Route,
+        request: Request,
+        topic: Topic,
+        ctx: &mut Ctx<'_>,
+    ) -> Result<CallId, Reason> {
+        let leader = self.leaders.get(&route.first()).copied().unwrap_or(route.first());
+        let node = match route.pick {
+            Pick::Standby if route.nodes.len() > 1 => {
+                any_of(route.nodes.minus(NodeSet::of(leader)), topic, ctx)
+            }
+            Pick::Leader | Pick::Standby => leader,
+            Pick::Any => any_of(deploy::routable(route.nodes, ctx), topic, ctx),
+        };
+        let id = CallId(self.next_id());
+        if self
+            .caller
+            .call::<Response, System>(id, (node, request), route.policy(ctx), ctx)
+            .is_some()
+        {
+            return Err(Reason::CircuitOpen);
+        }
+        self.open.insert(id, OpenCall { waiter, route, node, reason: Reason::Timeout });
+        Ok(id)
+    }
+
+    /// Drops a call. Its request may still be executed.
+    pub(super) fn abandon(&mut self, id: CallId, ctx: &mut Ctx<'_>) {
+        self.open.remove(&id);
+        self.caller.abandon(id, ctx);
+    }
+
+    /// Returns the waiter and the response if the call has ended.
+    pub(super) fn on_response(
+        &mut self,
+        from: NodeId,
+        id: CallId,
+        response: Response,
+        ctx: &mut Ctx<'_>,
+    ) -> Option<(W, Response)> {
+        let OpenCall { route, node, .. } = *self.open.get(&id)?;
+        let (reason, hint) = match response {
+            Response::NotLeader(hint) => (Reason::Unavailable, hint),
+            Response::Rejected(reason) | Response::Failed(reason) => (reason, None),
+            response => {
+                let completed =
+                    self.caller.on_response(from, (id, response), route.policy(ctx), ctx);
+                return self.complete(completed?);
+            }
+        };
+        if from != node {
+            return None; // The failure of an earlier attempt.
+        }
+        ctx.cancel_timer(rpc::Timer::Timeout(id));
+        self.fail_attempt(id, reason, hint, ctx)
+    }
+
+    /// Returns the waiter and `Failed` if the timer has ended a call.
+    pub(super) fn on_timer(
+        &mut self,
+        timer: rpc::Timer,
+        ctx: &mut Ctx<'_>,
+    ) -> Option<(W, Response)> {
+        let policy = match timer {
+            rpc::Timer::Timeout(id) => return self.fail_attempt(id, Reason::Timeout, None, ctx),
+            rpc::Timer::Retry(id) => self.open.get(&id)?.route.policy(ctx),
+            _ => &rpc::Settings::default(), // A breaker's timers use no policy.
+        };
+        let completed = self.caller.on_timer(timer, (policy, rpc::Steps { retry: None }), ctx);
+        self.complete(completed?)
+    }
+
+    fn fail_attempt(
+        &mut self,
+        id: CallId,
+        reason: Reason,
+        hint: Option<NodeId>,
+        ctx: &mut Ctx<'_>,
+    ) -> Option<(W, Response)> {
+        let call = self.open.get_mut(&id)?;
+        let (route, failed) = (call.route, call.node);
+        let routable = Route { nodes: deploy::routable(route.nodes, ctx), ..route };
+        (call.node, call.reason) = (hint.unwrap_or(routable.after(failed)), reason);
+        if route.pick == Pick::Leader {
+            let leader = self.leaders.or_insert_with(route.first(), || route.first());
+            // Another call may already have found the new leader.
+            if *leader == failed || hint.is_some() {
+                *leader = call.node;
+            }
+            call.node = *leader;
+        }
+        let (waiter, next) = (call.waiter, call.node);
+        if reason == Reason::Timeout && !route.is_repeatable {
+            self.abandon(id, ctx);
+            return Some((waiter, Response::Failed(reason)));
+        }
+        let completed = self.caller.fail_over(id, next, route.policy(ctx), ctx);
+        if completed.is_none() && hint.is_none() {
+            ctx.note(|| Work::Retried { call: id.0, reason: reason.as_str() });
+        }
+        self.complete(completed?)
+    }
+
+    fn complete(&mut self, completed: CompletedCall<Request, Response>) -> Option<(W, Response)> {
+        let OpenCall { waiter, reason, .. } = self.open.remove(&completed.id)?;
+        let response = match completed.outcome {
+            CallOutcome::Answered(response) => response,
+            CallOutcome::Unknown(call) if call.why == AbandonReason::Breaker => {
+                Response::Failed(Reason::Timeout)
+            }
+            CallOutcome::Unknown(_) | CallOutcome::NeverSent(_) => Response::Failed(reason),
+        };
+        Some((waiter, response))
+    }
+
+    pub(super) fn waiters(&self) -> impl Iterator<Item = &W> {
+        self.open.values().map(|call| &call.waiter)
+    }
+
+    pub(super) fn breakers(&self) -> Vec<(NodeId, CircuitState)> {
+        self.caller.circuits()
+    }
+}

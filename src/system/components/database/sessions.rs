@@ -1,0 +1,468 @@
+//! The primary's sessions: each holds one transaction, and runs each of its statements once.
+//!
+//! ```text
+//!   Statement ──▶ Running ──▶ Idle ──▶ … ──▶ Committing ──commit index──▶ Ended
+//!                   ▲  └──▶ Waiting ──1 s in a cycle──▶ 40P01
+//!                   └─────────┘ the lock is free
+//!   the client reboots, is unreachable or stays idle ──▶ Reset: the transaction rolls back
+//! ```
+//!
+//! Sessions and locks live only in the memory of one term's primary. A transaction that arrives as
+//! one request, from a program or a saga, has a session too, so that it respects the locks.
+
+mod card;
+mod commit;
+mod execution;
+
+use super::Database;
+use crate::{
+    sql::{self, Engine, TxnId},
+    system::{
+        components::{Ctx, model},
+        model::{
+            messages::{
+                Message, ReplyTo, Response, Timer,
+                database::{Intents, SagaUpdate, Transaction, TransactionKind},
+                database_log::Change,
+                session::{Ending, Reply, Statement, Status},
+            },
+            op::Op,
+            values::{Context, Shared, id_of, topic_of},
+        },
+        prelude::*,
+        settings::Isolation,
+    },
+};
+use execution::{Progress, Work};
+use serde::{Serialize, Serializer};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    fmt,
+};
+
+/// PostgreSQL's `deadlock_timeout`.
+const DEADLOCK_TIMEOUT: Duration = Duration::from_secs(1);
+/// The interval at which the primary looks for clients that are gone.
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The client's node and its number for the session.
+type SessionId = (NodeId, u64);
+
+/// The request that a session is working on, or has last answered.
+#[derive(Clone)]
+struct Request {
+    number: u32,
+    term: u32,
+    /// The boot of a connection's client.
+    incarnation: u16,
+    ops: Shared<Vec<Op>>,
+    commits: bool,
+    /// The sender of a `once_per` key.
+    owner: (NodeId, CallId),
+    topic: Topic,
+    announced: Intents,
+    saga: Option<Box<SagaUpdate>>,
+}
+
+#[derive(Clone)]
+enum State {
+    /// It waits for a lock of this transaction.
+    Waiting(TxnId),
+    /// Its log entry is not yet committed.
+    Committing(Shared<Reply>),
+    Idle(Shared<Reply>),
+}
+
+/// A session with an open transaction.
+#[derive(Clone)]
+struct Session {
+    txn: TxnId,
+    /// `None` for a connection; otherwise the transaction was one request.
+    reply_to: Option<ReplyTo>,
+    unreachable_since: Option<Time>,
+    request: Request,
+    state: State,
+    progress: Progress,
+    work: Work,
+}
+
+/// The volatile state of a primary with concurrent transactions.
+#[derive(Clone)]
+pub(super) struct Sessions {
+    engine: Engine,
+    /// The index of the term's first entry. Nothing is served until it is committed.
+    term_start: u32,
+    /// The statements that arrived before the primary could serve.
+    backlog: BTreeMap<SessionId, Shared<Statement>>,
+    open: BTreeMap<SessionId, Session>,
+    by_txn: Table<TxnId, SessionId>,
+    /// The last reply of each ended session, or `None` after a reset, until its client closes it.
+    ended: BTreeMap<SessionId, Option<Shared<Reply>>>,
+    /// Each client has closed its sessions below this one.
+    oldest: Table<NodeId, u64>,
+    /// The prepared transactions, each with the index of its entry, in the order of the log.
+    committing: VecDeque<(u32, SessionId)>,
+    /// Commits up to this index may become visible. A node reads no message while it forces its log,
+    /// but a statement that arrives meanwhile must still find the locks and the old rows.
+    flushed: u32,
+    outbox_ids: u32,
+    is_probing: bool,
+    /// A digest of everything that has changed this state.
+    history: u64,
+}
+
+impl Serialize for Sessions {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_u64(self.history)
+    }
+}
+
+impl fmt::Debug for Sessions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let waiting = self.open.values().filter(|it| matches!(it.state, State::Waiting(_)));
+        write!(f, "{} open transactions, {} waiting", self.open.len(), waiting.count())
+    }
+}
+
+impl Sessions {
+    fn record(&mut self, input: &impl Serialize) {
+        self.history = id_of(&(self.history, input));
+    }
+}
+
+impl Database {
+    /// Rebuilds the tables from the log, at the start of a term.
+    pub(super) fn begin_sessions(&mut self, ctx: &Ctx<'_>) {
+        let Some(schema) = &model(ctx).schemas[self.index] else { return };
+        let mut engine = Engine::new(schema.clone());
+        for (position, entry) in self.data.replica.log().after(0) {
+            for change in &entry.changes {
+                if let Change::Tables(writes) = change {
+                    engine.apply(position.index, writes);
+                }
+            }
+        }
+        self.sessions = Some(Box::new(Sessions {
+            engine,
+            term_start: self.data.last().index,
+            backlog: BTreeMap::new(),
+            open: BTreeMap::new(),
+            by_txn: Table::new(),
+            ended: BTreeMap::new(),
+            oldest: Table::new(),
+            committing: VecDeque::new(),
+            flushed: 0,
+            outbox_ids: 0,
+            is_probing: false,
+            history: 0,
+        }));
+    }
+
+    fn sessions(&mut self) -> &mut Sessions {
+        self.sessions.as_mut().expect("the primary has sessions")
+    }
+
+    /// Returns whether this node may run statements: it has the lease, and its log is committed.
+    pub(super) fn serves_sessions(&self, ctx: &mut Ctx<'_>) -> bool {
+        self.sessions.as_ref().is_some_and(|it| it.term_start <= self.data.replica.commit())
+            && self.data.replica.has_lease(&self.model(ctx).group, ctx.now())
+    }
+
+    pub(crate) fn on_connect(&self, from: NodeId, ctx: &mut Ctx<'_>) {
+        if self.sessions.is_some() {
+            ctx.send(from, Message::Connected(self.index as u16, self.data.last().term));
+        }
+    }
+
+    pub(crate) fn on_statement(
+        &mut self,
+        from: NodeId,
+        statement: Shared<Statement>,
+        ctx: &mut Ctx<'_>,
+    ) {
+        if self.sessions.is_none() || statement.term != self.data.last().term {
+            let reset =
+                Message::Reset { session: statement.session, old_term: Some(statement.term) };
+            return ctx.send(from, reset);
+        }
+        self.end_recovery(ctx);
+        if self.serves_sessions(ctx) {
+            self.accept(from, &statement, ctx);
+        } else {
+            let backlog = &mut self.sessions().backlog;
+            let id = (from, statement.session);
+            if backlog.get(&id).is_none_or(|earlier| earlier.number < statement.number) {
+                backlog.insert(id, statement);
+            }
+        }
+        self.settle(None, ctx);
+    }
+
+    fn accept(&mut self, from: NodeId, statement: &Shared<Statement>, ctx: &mut Ctx<'_>) {
+        let (id, number) = ((from, statement.session), statement.number);
+        self.sessions().record(&(from, statement));
+        self.forget_sessions(from, statement.oldest_session, ctx);
+        let sessions = self.sessions();
+        if statement.session < sessions.oldest[&from] {
+            return;
+        }
+        let topic = topic_of(&statement.context.fields);
+        let is_rollback = statement.ending == Ending::Rollback;
+        match (sessions.open.get(&id), sessions.ended.get(&id)) {
+            (Some(session), _) if number < session.request.number => {}
+            (Some(session), _) if number == session.request.number => {
+                sessions.report(id, session, ctx);
+            }
+            (_, Some(Some(reply))) if number <= reply.number => send_reply(from, reply, topic, ctx),
+            _ if is_rollback => {
+                self.close(id, ctx);
+                let reply = Shared::new(Reply::plain(
+                    id.1,
+                    number,
+                    statement.term,
+                    Response::Ok,
+                    Status::RolledBack,
+                ));
+                send_reply(from, &reply, topic, ctx);
+                self.sessions().ended.insert(id, Some(reply));
+            }
+            (None, ended) if ended.is_some() || number > 0 => {
+                ctx.send(from, Message::Reset { session: id.1, old_term: None });
+            }
+            _ => {
+                let request = Request {
+                    number,
+                    term: statement.term,
+                    incarnation: statement.incarnation,
+                    ops: statement.ops.clone(),
+                    commits: statement.ending == Ending::Commit,
+                    owner: (from, CallId(statement.task)),
+                    topic,
+                    announced: statement.announced.clone(),
+                    saga: None,
+                };
+                self.start(id, None, request, statement.context.clone(), ctx);
+            }
+        }
+    }
+
+    /// Runs a transaction that arrived as one request.
+    pub(super) fn run_in_session(
+        &mut self,
+        to: ReplyTo,
+        transaction: Transaction,
+        ctx: &mut Ctx<'_>,
+    ) {
+        let id = (to.node, to.id.0);
+        self.sessions().record(&(to, &transaction));
+        if self.sessions().open.contains_key(&id) {
+            return;
+        }
+        let Transaction { ops, context, kind, announced } = transaction;
+        let saga = if let TransactionKind::Saga(update) = kind { Some(update) } else { None };
+        let (owner, topic, term) = (to.request(), to.topic, self.data.last().term);
+        let request = Request {
+            number: 0,
+            term,
+            incarnation: 0,
+            ops,
+            commits: true,
+            owner,
+            topic,
+            announced,
+            saga,
+        };
+        self.start(id, Some(to), request, context, ctx);
+    }
+
+    /// Starts a request, and the session's transaction if it is the first.
+    fn start(
+        &mut self,
+        id: SessionId,
+        reply_to: Option<ReplyTo>,
+        request: Request,
+        context: Context,
+        ctx: &mut Ctx<'_>,
+    ) {
+        let settings = &self.model(ctx).settings;
+        let (sessions, progress) = (self.sessions(), Progress::new(context));
+        let session = if let Some(session) = sessions.open.remove(&id) {
+            assert!(
+                matches!(session.state, State::Idle(_)),
+                "a session runs one statement at a time"
+            );
+            if settings.idle_in_transaction_session_timeout.is_some() {
+                ctx.cancel_timer(Timer::IdleTimeout(session.txn.0));
+            }
+            Session { request, progress, ..session }
+        } else {
+            let txn = sessions.engine.begin(match settings.isolation {
+                Some(Isolation::RepeatableRead) => sql::Isolation::RepeatableRead,
+                Some(Isolation::Serializable) => sql::Isolation::Serializable,
+                _ => sql::Isolation::ReadCommitted,
+            });
+            sessions.by_txn.insert(txn, id);
+            if !request.commits && !std::mem::replace(&mut sessions.is_probing, true) {
+                ctx.set_timer(PROBE_INTERVAL, Timer::ProbeClients);
+            }
+            let state = State::Waiting(txn);
+            let work = Work::default();
+            Session { txn, reply_to, unreachable_since: None, request, state, progress, work }
+        };
+        self.proceed(id, session, ctx);
+    }
+
+    /// Commits what is replicated, and continues what has stopped waiting. Returns whether it did
+    /// anything.
+    pub(super) fn advance_sessions(&mut self, ctx: &mut Ctx<'_>) -> bool {
+        let Some(sessions) = &mut self.sessions else { return false };
+        let commit = self.data.replica.commit().min(sessions.flushed);
+        if let Some(&(index, id)) =
+            sessions.committing.front().filter(|(index, _)| *index <= commit)
+        {
+            sessions.committing.pop_front();
+            sessions.record(&index);
+            let session = sessions.open.remove(&id).expect("a prepared transaction stays open");
+            let State::Committing(reply) = session.state.clone() else {
+                unreachable!("a prepared transaction only commits")
+            };
+            sessions.engine.commit(session.txn, Some(index));
+            sessions.end(id, &session, reply, ctx);
+            return true;
+        }
+        if !self.serves_sessions(ctx) {
+            return false;
+        }
+        let sessions = self.sessions();
+        if let Some(txn) = sessions.engine.next_ready() {
+            ctx.cancel_timer(Timer::DeadlockCheck(txn.0));
+            let id = sessions.by_txn[&txn];
+            let session = sessions.open.remove(&id).expect("a waiting transaction is open");
+            self.proceed(id, session, ctx);
+        } else if let Some(((from, _), statement)) = sessions.backlog.pop_first() {
+            self.accept(from, &statement, ctx);
+        } else {
+            return false;
+        }
+        true
+    }
+
+    /// Rolls back a session's transaction. As in PostgreSQL, a statement that commits by itself
+    /// runs to its end without its client.
+    fn close(&mut self, id: SessionId, ctx: &mut Ctx<'_>) {
+        let sessions = self.sessions();
+        if sessions
+            .open
+            .get(&id)
+            .is_none_or(|it| it.request.commits || matches!(it.state, State::Committing(_)))
+        {
+            return;
+        }
+        let txn = sessions.open.remove(&id).expect("the session is open").txn;
+        sessions.engine.rollback(txn);
+        sessions.by_txn.remove(&txn);
+        sessions.ended.insert(id, None);
+        ctx.cancel_timer(Timer::DeadlockCheck(txn.0));
+    }
+
+    /// Drops the sessions that a client has closed.
+    fn forget_sessions(&mut self, client: NodeId, oldest: u64, ctx: &mut Ctx<'_>) {
+        let sessions = self.sessions();
+        let known = sessions.oldest.entry_or_default(client);
+        if oldest <= *known {
+            return;
+        }
+        *known = oldest;
+        let closed = (client, 0)..(client, oldest);
+        let open: Vec<SessionId> = sessions.open.range(closed.clone()).map(|(id, _)| *id).collect();
+        open.into_iter().for_each(|id| self.close(id, ctx));
+        let ended = &mut self.sessions().ended;
+        while let Some((&id, _)) = ended.range(closed.clone()).next() {
+            ended.remove(&id);
+        }
+    }
+
+    pub(super) fn on_session_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
+        let Some(sessions) = &mut self.sessions else { return };
+        sessions.record(&timer);
+        if let Timer::Flushed(index) = timer {
+            sessions.flushed = sessions.flushed.max(index);
+            return;
+        }
+        let (Timer::DeadlockCheck(txn) | Timer::IdleTimeout(txn)) = timer else {
+            return self.probe_clients(ctx);
+        };
+        let Some(&id) = sessions.by_txn.get(&TxnId(txn)) else { return };
+        match (timer, &sessions.open[&id].state) {
+            (Timer::IdleTimeout(_), State::Idle(_)) => self.reset(id, ctx),
+            (Timer::DeadlockCheck(_), State::Waiting(_)) => {
+                if let Some(error) = sessions.engine.detect_deadlock(TxnId(txn)) {
+                    let mut session = sessions.open.remove(&id).expect("the session is open");
+                    session.progress.interruption = Some(error);
+                    self.proceed(id, session, ctx);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn reset(&mut self, id: SessionId, ctx: &mut Ctx<'_>) {
+        self.close(id, ctx);
+        ctx.send(id.0, Message::Reset { session: id.1, old_term: None });
+    }
+
+    /// Resets the sessions of clients that have rebooted, or have not answered for `keepalive`.
+    fn probe_clients(&mut self, ctx: &mut Ctx<'_>) {
+        let (keepalive, now) = (self.model(ctx).settings.keepalive, ctx.now());
+        let mut lost = Vec::new();
+        for (&id, session) in self.sessions().open.iter_mut().filter(|(_, it)| !it.request.commits)
+        {
+            let is_lost = match ctx.probe(id.0) {
+                Some(boot) => {
+                    session.unreachable_since = None;
+                    session.request.incarnation != boot
+                }
+                None => {
+                    now.saturating_since(*session.unreachable_since.get_or_insert(now)) >= keepalive
+                }
+            };
+            lost.extend(is_lost.then_some(id));
+        }
+        lost.into_iter().for_each(|id| self.reset(id, ctx));
+        let sessions = self.sessions();
+        sessions.is_probing = sessions.open.values().any(|session| !session.request.commits);
+        if sessions.is_probing {
+            ctx.set_timer(PROBE_INTERVAL, Timer::ProbeClients);
+        }
+    }
+}
+
+impl Sessions {
+    /// Tells a connection's client the state of its latest statement.
+    fn report(&self, (client, id): SessionId, session: &Session, ctx: &mut Ctx<'_>) {
+        let holder = match &session.state {
+            _ if session.reply_to.is_some() => return,
+            State::Idle(reply) => return send_reply(client, reply, session.request.topic, ctx),
+            State::Waiting(txn) => self.by_txn.get(txn).copied(),
+            State::Committing(_) => None,
+        };
+        ctx.send(client, Message::Waiting { session: id, holder });
+    }
+
+    /// Sends the last reply of a session whose transaction has ended.
+    fn end(&mut self, id: SessionId, session: &Session, reply: Shared<Reply>, ctx: &mut Ctx<'_>) {
+        self.by_txn.remove(&session.txn);
+        if let Some(to) = session.reply_to {
+            return to.send(reply.response.clone(), ctx);
+        }
+        send_reply(id.0, &reply, session.request.topic, ctx);
+        self.ended.insert(id, Some(reply));
+    }
+}
+
+fn send_reply(client: NodeId, reply: &Shared<Reply>, topic: Topic, ctx: &mut Ctx<'_>) {
+    match reply.response {
+        Response::Refused(_) => ctx.send(client, Message::SqlError(topic, reply.clone())),
+        _ => ctx.send(client, Message::Rows(topic, reply.clone())),
+    }
+}

@@ -1,0 +1,117 @@
+//! Commits a session's transaction as one log entry.
+//!
+//! ```text
+//!   journal ──replayed at the commit's position──▶ changes ──prepare──▶ Entry ●
+//!   commit index ──▶ the rows become visible, the locks are freed, the client is answered
+//! ```
+//!
+//! The transaction has locked every row that it writes, so the replay finds them as it left them.
+
+use super::{
+    Session, SessionId, State,
+    execution::{JournalEntry, reason_of},
+};
+use crate::system::{
+    components::{
+        Ctx,
+        database::{Database, transaction::Execution},
+    },
+    model::{
+        messages::{
+            Response, Timer,
+            database_log::{Change, StoredResult},
+            session::Status,
+        },
+        op::Op,
+        values::Reason,
+    },
+    prelude::*,
+};
+
+impl Database {
+    pub(super) fn commit(&mut self, id: SessionId, mut session: Session, ctx: &mut Ctx<'_>) {
+        let context = session.progress.context.clone();
+        if session.work.is_failed {
+            // PostgreSQL answers the COMMIT of an aborted transaction with ROLLBACK, and no error.
+            let response = match session.reply_to {
+                Some(_) => Response::Refused(Reason::Refused),
+                None => Response::Done(context),
+            };
+            return self.answer(id, session, response, ctx);
+        }
+        let commit = self.next_commit(ctx);
+        let mut execution = Execution::new(self.data.state(ctx), context.clone(), commit, ctx);
+        if let Some(update) = session.request.saga.take()
+            && let Err(response) = execution.advance_saga(*update)
+        {
+            // The saga's state may not be committed yet, so the response waits for the log.
+            let to = session.reply_to.expect("a saga's transaction is one request");
+            self.sessions().engine.rollback(session.txn);
+            self.sessions().by_txn.remove(&session.txn);
+            return self.data.hold(to, response);
+        }
+        let once_key = session.work.once_key;
+        for entry in std::mem::take(&mut session.work.journal) {
+            match entry {
+                JournalEntry::Keyed { op: Op::Owe { .. }, .. }
+                    if execution.changes.is_empty() && once_key.is_none() => {}
+                JournalEntry::Keyed { op, context, outbox_id } => {
+                    (execution.result.context, execution.outbox_id) = (context, outbox_id);
+                    execution.perform(&op).expect("a locked row has not changed");
+                }
+                JournalEntry::Rows(changes, context) => {
+                    execution.result.context = context;
+                    changes
+                        .into_iter()
+                        .for_each(|change| execution.write_schema_row(self.index, change));
+                }
+            }
+        }
+        execution.result.context = context;
+        let (mut changes, response) = execution.finish();
+        if let Some(key) = once_key {
+            let stored =
+                StoredResult { by: Some(session.request.owner), response: response.clone() };
+            changes.push(Change::OnceKey(key, stored.into()));
+        }
+        self.commit_changes(id, session, changes, response, ctx);
+    }
+
+    /// Ends the transaction with these changes, and answers once they are committed.
+    pub(super) fn commit_changes(
+        &mut self,
+        id: SessionId,
+        mut session: Session,
+        mut changes: Vec<Change>,
+        response: Response,
+        ctx: &mut Ctx<'_>,
+    ) {
+        let index = self.data.last().index + 1;
+        let sessions = self.sessions();
+        let writes = match sessions.engine.prepare(session.txn) {
+            Ok(writes) => writes,
+            Err(error) => {
+                let response = Response::Refused(reason_of(&error));
+                session.progress.error = Some(error);
+                let reply = session.reply(id, response, Status::RolledBack);
+                return sessions.end(id, &session, reply, ctx);
+            }
+        };
+        let announced =
+            session.request.announced.take().filter(|_| matches!(response, Response::Committed(_)));
+        let reply = session.reply(id, response, Status::Committed);
+        if changes.is_empty() {
+            assert!(writes.rows.is_empty(), "the journal has every written row");
+            sessions.engine.commit(session.txn, None);
+            return sessions.end(id, &session, reply, ctx);
+        }
+        session.state = State::Committing(reply);
+        sessions.committing.push_back((index, id));
+        sessions.open.insert(id, session);
+        let feeds: List<u16> = changes.iter().filter_map(Change::feed).collect();
+        changes.push(Change::Tables(writes.into()));
+        self.append_announced(changes, announced, ctx);
+        ctx.set_timer(Duration::from_nanos(1), Timer::Flushed(index));
+        feeds.iter().for_each(|&feed| self.wake_feed(feed, ctx));
+    }
+}

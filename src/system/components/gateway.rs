@@ -1,0 +1,75 @@
+//! The gateway: a stateless load balancer between the clients and the services.
+//!
+//! ```text
+//!   client ──Call──▶ gateway ──▶ a random instance          adds the field `request`
+//!          ◀── done │ not done ──┘                          an unknown outcome gets no response
+//! ```
+//!
+//! It neither retries nor checks health. Clients retry as the scenario's `clients` section says.
+
+use super::{Ctx, client::any_of, deploy, model};
+use crate::{
+    system::{
+        model::{
+            Model, ServiceModel,
+            messages::{Invocation, Message, Response},
+            values::REQUEST,
+        },
+        prelude::*,
+        settings::Trigger,
+    },
+    vocabulary::{
+        calls::Call,
+        system::{Subscribed, Unpaired},
+    },
+};
+
+pub(crate) fn forward(op: OpId, ctx: &mut Ctx<'_>) {
+    let Some(Call { to, fields }) = ctx.custom_request(op) else {
+        return ctx.reply(op, Answer::NotDone);
+    };
+    let context = fields.with(*REQUEST, Scalar::Int(op.0.into())).into();
+    let instance = any_of(deploy::routable(model(ctx).operation(to).nodes, ctx), op.into(), ctx);
+    let call = Invocation { operation: to, context, idempotency_key: None, pair: None };
+    ctx.send(instance, Message::Call(CallId(op.0.into()), call));
+}
+
+pub(crate) fn respond(id: CallId, response: &Response, ctx: &mut Ctx<'_>) {
+    match response {
+        Response::Done(_) => ctx.reply(OpId(id.0 as u32), Answer::Done),
+        Response::Refused(_) | Response::Rejected(_) => {
+            ctx.reply(OpId(id.0 as u32), Answer::NotDone);
+        }
+        _ => {}
+    }
+}
+
+/// Reports every subscription of the system, once per run.
+pub(crate) fn report_subscriptions(model: &Model, facts: &mut Facts) {
+    for ServiceModel { name: consumer, handlers, .. } in &model.services {
+        for handler in handlers {
+            // The workers of a queue are one consumer, whichever service they belong to.
+            let (consumer, topic, name) = match handler.trigger {
+                Trigger::Event(topic, name) => (*consumer, topic, name),
+                Trigger::Job(queue, name) => (queue, queue, name),
+                _ => continue,
+            };
+            facts.emit_custom(&Subscribed { consumer, topic, name: Some(name) });
+        }
+    }
+    for (topic, operation) in model.external_operations() {
+        let webhook = operation.webhook.as_ref();
+        if let Some(instance) = webhook.and_then(|it| it.callee.route.nodes.iter().next()) {
+            let consumer = model.nodes[usize::from(instance.0)].0.role.into();
+            facts.emit_custom(&Subscribed { consumer, topic, name: None });
+        }
+    }
+    let deploys = model.services.iter().filter(|it| it.settings.deploy.is_some()).count() as u16;
+    model
+        .unpaired
+        .iter()
+        .for_each(|&(topic, name)| facts.emit_custom(&Unpaired { topic, name, deploys }));
+    for view in model.subscriptions.iter().filter(|subscription| subscription.group.is_none()) {
+        facts.emit_custom(&Subscribed { consumer: view.consumer, topic: view.topic, name: None });
+    }
+}

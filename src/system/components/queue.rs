@@ -1,0 +1,367 @@
+//! A work queue: one durable node that hands each job to one worker at a time.
+//!
+//! ```text
+//!   Produce ──▶ ● Delayed ──▶ Ready ──Fetch──▶ ● Held ──Settle──▶ ● removed
+//!                   ▲           ▲               │ │ └─ acknowledged early ──▶ ● Taken
+//!                   │           └─ timeout, lost connection
+//!                   └─ backoff ◀── failed ──────┘              too often ──▶ dead letter
+//! ```
+//!
+//! A fetch is a long poll. Its response is kept and sent again, as TCP would, so that only a crash
+//! loses a delivery. A receipt is the number of the delivery, and only the latest one is valid.
+
+mod jobs;
+
+use super::{
+    Ctx,
+    card::{self, LISTED_MAX, counted, keyed_cell},
+    model,
+};
+use crate::{
+    blocks::rpc::Backoff,
+    engine::api::card::{Card, Tone},
+    system::{
+        Step,
+        model::{
+            LONG_POLL, Named,
+            messages::{
+                ReplyTo, Request, Response, Timer,
+                broker::Produce,
+                queue::{
+                    Addition, DeliveredJob, Fetch, Progress, QueueRecord, Receipt, Settle, State,
+                },
+            },
+            values::{Event, EventKind, REQUEST, Shared, id_of, qualified, topic_of},
+        },
+        prelude::*,
+        settings::{JobOrder, QueueSettings},
+    },
+    vocabulary::system::{AwaitsRetry, Deferred, GivenUp, Merged},
+};
+use jobs::Jobs;
+use serde::Serialize;
+use std::collections::VecDeque;
+
+/// The interval at which a queue with a `connection_timeout` looks for workers that are gone.
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+/// The maximum number of jobs in one response.
+const BATCH_MAX: u32 = 256;
+
+/// A worker's latest fetch.
+#[derive(Clone, Debug, Serialize)]
+struct Connection {
+    fetch: CallId,
+    response: Option<Response>,
+    unreachable_since: Option<Time>,
+}
+
+/// The state of a queue.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Queue {
+    index: usize,
+    jobs: Jobs,
+    /// The fetches that wait for a job, oldest first.
+    parked: VecDeque<(ReplyTo, Fetch)>,
+    connections: Table<NodeId, Connection>,
+    is_probing: bool,
+}
+
+impl Queue {
+    /// Counts the jobs by their state, and lists the oldest.
+    pub(crate) fn card(&self, context: &card::Context<'_>) -> Card {
+        let (mut waiting, mut held, mut cells) = (0, 0, Vec::new());
+        for (_, job) in self.jobs.iter() {
+            let (count, state, tone) = match job.state {
+                State::Ready => (&mut waiting, "ready".to_owned(), Tone::Plain),
+                State::Delayed(_) => (&mut waiting, "delayed".to_owned(), Tone::Muted),
+                State::Held { worker, .. } => {
+                    (&mut held, format!("held by {}", context.name(worker)), Tone::Active)
+                }
+                State::Taken => (&mut held, "acknowledged".to_owned(), Tone::Muted),
+            };
+            *count += 1;
+            if cells.len() < LISTED_MAX {
+                let note = match job.deliveries {
+                    0 => format!("({state})"),
+                    delivery => format!("({state}, delivery {delivery})"),
+                };
+                let name = format!("{}:", job.event.name);
+                let texts = [name.as_str(), note.as_str()];
+                cells.push(keyed_cell(*REQUEST, &job.event.context.fields, texts).tone(tone));
+            }
+        }
+        let card = counted(Card::new(), waiting, "waiting", Tone::Warning);
+        counted(card, held, "in flight", Tone::Active).strip("jobs", cells)
+    }
+
+    pub(crate) fn new(index: usize) -> Self {
+        let (parked, connections) = (VecDeque::new(), Table::new());
+        Self { index, jobs: Jobs::default(), parked, connections, is_probing: false }
+    }
+
+    fn model<'a>(&self, ctx: &Ctx<'a>) -> &'a Named<QueueSettings> {
+        &model(ctx).queues[self.index]
+    }
+
+    pub(crate) fn apply(&mut self, record: QueueRecord) {
+        self.jobs.apply(record);
+    }
+
+    fn log(&mut self, record: QueueRecord, ctx: &mut Ctx<'_>) {
+        self.jobs.apply(ctx.force_grouped(Step::Force, record).into_inner());
+    }
+
+    /// Restores the timers. A restart closes all connections.
+    pub(crate) fn on_boot(&mut self, ctx: &mut Ctx<'_>) {
+        let has_connections = self.model(ctx).settings.connection_timeout.is_some();
+        for (number, job) in self.jobs.iter() {
+            let wait = match job.state {
+                State::Held { .. } if has_connections => Duration::ZERO,
+                State::Held { until, .. } | State::Delayed(until) => {
+                    until.saturating_since(ctx.now())
+                }
+                State::Ready | State::Taken => continue,
+            };
+            ctx.set_timer(wait, Timer::JobDue(number));
+        }
+    }
+
+    pub(crate) fn on_request(&mut self, to: ReplyTo, request: Request, ctx: &mut Ctx<'_>) {
+        match request {
+            Request::Produce(batch) => {
+                let jobs = batch.events.iter().filter(|it| it.kind != EventKind::SnapshotStart);
+                jobs.for_each(|event| self.add(event, &batch, ctx));
+                to.send(Response::Ok, ctx);
+            }
+            Request::Fetch(fetch) => self.on_fetch(to, fetch, ctx),
+            Request::Settle(settle) => {
+                self.settle(settle, ctx);
+                to.send(Response::Ok, ctx);
+            }
+            _ => unreachable!("requests are routed by the model"),
+        }
+        self.dispatch(ctx);
+    }
+
+    pub(crate) fn on_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
+        match timer {
+            Timer::JobDue(number) => match self.jobs.get(number).map(|job| job.state) {
+                Some(State::Delayed(_)) => self.log(QueueRecord::Moved(number, State::Ready), ctx),
+                Some(State::Held { .. }) => {
+                    self.report("expired", number, ctx);
+                    self.requeue(number, Backoff::Now, ctx);
+                }
+                _ => {}
+            },
+            Timer::AnswerPoll(_, node) => {
+                if let Some(index) = self.parked.iter().position(|(to, _)| to.node == node) {
+                    let (to, _) = self.parked.remove(index).expect("the fetch is parked");
+                    self.answer(to, List::new(), ctx);
+                }
+            }
+            Timer::ProbeClients => self.probe_workers(ctx),
+            _ => unreachable!("a queue sets no other timer"),
+        }
+        self.dispatch(ctx);
+    }
+
+    fn add(&mut self, event: &Shared<Event>, batch: &Produce, ctx: &mut Ctx<'_>) {
+        let (Named { name, settings }, now) = (self.model(ctx), ctx.now());
+        let fields = &event.context.fields;
+        let key = settings.deduplication.map(|window| {
+            let key = match settings.deduplicate_by.and_then(|field| fields.get(field)) {
+                Some(value) => id_of(&value),
+                None => {
+                    let mut body = fields.clone();
+                    body.remove(*REQUEST);
+                    id_of(&(event.name, body))
+                }
+            };
+            (key, now + window)
+        });
+        if let Some(first) = key.and_then(|(key, _)| self.jobs.sent_with(key, now)) {
+            return ctx.emit_facts(None, |facts| {
+                facts.emit_fields(qualified(*name, "deduplicated"), fields);
+                if batch.is_direct {
+                    event.report_committed(None, facts);
+                }
+                // A job of another name does other work, so this one is lost.
+                if first.name == event.name {
+                    facts.emit_custom(&Merged { id: event.id, into: first.id });
+                }
+            });
+        }
+        let group = match settings.order {
+            JobOrder::Any | JobOrder::Arrival => None,
+            JobOrder::Strict => Some(Scalar::Int(0)),
+            JobOrder::PerGroup(field) => fields.get(field),
+        };
+        let (delay, number) = (batch.delay.unwrap_or(settings.delay), self.jobs.next_number());
+        let state = if delay.is_zero() { State::Ready } else { State::Delayed(now + delay) };
+        let sent = Produce { events: List::from(vec![event.clone()]), ..*batch };
+        self.log(QueueRecord::Added(Box::new(Addition { sent, state, group, key })), ctx);
+        if !delay.is_zero() {
+            let deferred = Deferred { id: event.id, delay: delay.as_nanos() };
+            ctx.emit_facts(None, |facts| facts.emit_custom(&deferred));
+            ctx.set_timer(delay, Timer::JobDue(number));
+        }
+    }
+
+    fn on_fetch(&mut self, to: ReplyTo, fetch: Fetch, ctx: &mut Ctx<'_>) {
+        match self.connections.get(&to.node) {
+            Some(known) if to.id < known.fetch => {}
+            Some(known) if to.id == known.fetch => {
+                known.response.iter().for_each(|response| to.send(response.clone(), ctx));
+            }
+            _ => {
+                let connection =
+                    Connection { fetch: to.id, response: None, unreachable_since: None };
+                self.connections.insert(to.node, connection);
+                self.parked.retain(|(parked, _)| parked.node != to.node);
+                self.parked.push_back((to, fetch));
+                if !self.jobs.has_ready() {
+                    ctx.set_timer(LONG_POLL, Timer::AnswerPoll(0, to.node));
+                }
+            }
+        }
+    }
+
+    fn answer(&mut self, to: ReplyTo, jobs: List<DeliveredJob>, ctx: &mut Ctx<'_>) {
+        let connection = self.connections.get_mut(&to.node).expect("the worker has fetched");
+        to.send(connection.response.insert(Response::Jobs(jobs)).clone(), ctx);
+    }
+
+    /// Hands the ready jobs to the waiting workers.
+    fn dispatch(&mut self, ctx: &mut Ctx<'_>) {
+        while self.jobs.has_ready()
+            && let Some((to, Fetch { count, boot })) = self.parked.pop_front()
+        {
+            // The connection of a dead worker is closed, so it takes no job.
+            let count = if ctx.probe(to.node) == Some(boot) { count.min(BATCH_MAX) } else { 0 };
+            let jobs = (0..count).map_while(|_| self.deliver(to.node, boot, ctx)).collect();
+            ctx.cancel_timer(Timer::AnswerPoll(0, to.node));
+            self.answer(to, jobs, ctx);
+        }
+    }
+
+    fn deliver(&mut self, worker: NodeId, boot: u16, ctx: &mut Ctx<'_>) -> Option<DeliveredJob> {
+        let (settings, choices) = (&self.model(ctx).settings, self.jobs.ready().take(16).count());
+        let is_random = settings.order == JobOrder::Any && choices > 1;
+        let index = if is_random { ctx.choose("job", Topic::NONE, choices as u64) } else { 0 };
+        let number = self.jobs.ready().nth(index as usize)?;
+        let state = if settings.acknowledges_on_delivery() {
+            State::Taken
+        } else {
+            State::Held { worker, boot, until: ctx.now() + settings.visibility_timeout }
+        };
+        self.log(QueueRecord::Delivered(number, state), ctx);
+        if state != State::Taken {
+            ctx.set_timer(settings.visibility_timeout, Timer::JobDue(number));
+            if settings.connection_timeout.is_some()
+                && !std::mem::replace(&mut self.is_probing, true)
+            {
+                ctx.set_timer(PROBE_INTERVAL, Timer::ProbeClients);
+            }
+        }
+        let job = self.jobs.get(number).expect("a delivered job stays");
+        let receipt = Receipt { job: number, delivery: job.deliveries };
+        Some(DeliveredJob { receipt, event: job.event.clone() })
+    }
+
+    fn settle(&mut self, Settle(receipt, progress): Settle, ctx: &mut Ctx<'_>) {
+        let (Named { name, settings }, number) = (self.model(ctx), receipt.job);
+        let Some(job) = self.jobs.get(number).filter(|job| job.deliveries == receipt.delivery)
+        else {
+            return;
+        };
+        let topic = topic_of(&job.event.context.fields);
+        match (progress, job.state) {
+            (Progress::Started, State::Held { .. }) => {
+                self.log(QueueRecord::Moved(number, State::Taken), ctx);
+                ctx.cancel_timer(Timer::JobDue(number));
+            }
+            (Progress::Extended, State::Held { worker, boot, .. }) => {
+                let until = ctx.now() + settings.visibility_timeout;
+                self.log(QueueRecord::Moved(number, State::Held { worker, boot, until }), ctx);
+                ctx.set_timer(settings.visibility_timeout, Timer::JobDue(number));
+            }
+            (Progress::Done, State::Held { .. } | State::Taken | State::Ready) => {
+                let label = qualified(*name, "duplicated").as_str();
+                if job.attempts == 1 && ctx.chance(label, topic, settings.duplicates) {
+                    self.report("duplicated", number, ctx);
+                    self.log(QueueRecord::Moved(number, State::Ready), ctx);
+                } else {
+                    self.log(QueueRecord::Removed(number), ctx);
+                }
+                ctx.cancel_timer(Timer::JobDue(number));
+            }
+            (Progress::Failed, State::Held { .. } | State::Taken) => match settings.retry {
+                Some(retry) => self.requeue(number, retry.after(job.attempts.max(1)), ctx),
+                None if job.state == State::Taken => self.requeue(number, Backoff::GiveUp, ctx),
+                None => {}
+            },
+            (Progress::Returned, State::Held { .. } | State::Taken) => {
+                self.log(QueueRecord::Returned(number), ctx);
+                ctx.cancel_timer(Timer::JobDue(number));
+            }
+            _ => {}
+        }
+    }
+
+    /// Ends a delivery that did not succeed.
+    fn requeue(&mut self, number: u32, backoff: Backoff, ctx: &mut Ctx<'_>) {
+        let job = self.jobs.get(number).expect("the job was delivered");
+        let (id, deliveries) = (job.event.id, job.attempts);
+        let limit = self.model(ctx).settings.dead_letters.map_or(u16::MAX, |policy| policy.after);
+        ctx.cancel_timer(Timer::JobDue(number));
+        match if deliveries < limit { backoff } else { Backoff::GiveUp } {
+            Backoff::GiveUp => {
+                self.report("dead_lettered", number, ctx);
+                ctx.emit_facts(None, |facts| facts.emit_custom(&GivenUp { id }));
+                self.log(QueueRecord::Removed(number), ctx);
+            }
+            Backoff::Now => self.log(QueueRecord::Moved(number, State::Ready), ctx),
+            Backoff::Later(delay) => {
+                // A restart of the queue ends the backoff.
+                let now = ctx.now();
+                self.log(QueueRecord::Moved(number, State::Delayed(now)), ctx);
+                ctx.set_timer(delay, Timer::JobDue(number));
+            }
+        }
+    }
+
+    /// Requeues the jobs of workers that have restarted or timed out.
+    fn probe_workers(&mut self, ctx: &mut Ctx<'_>) {
+        let (timeout, now) = (self.model(ctx).settings.connection_timeout, ctx.now());
+        for (node, boot) in self.jobs.holders().collect::<Vec<_>>() {
+            let Some(connection) = self.connections.get_mut(&node) else { continue };
+            let (probed, since) = (ctx.probe(node), &mut connection.unreachable_since);
+            *since = since.or(Some(now)).filter(|_| probed.is_none());
+            let has_timed_out =
+                since.is_some_and(|since| Some(now.saturating_since(since)) >= timeout);
+            if has_timed_out || probed.is_some_and(|current| current != boot) {
+                for number in self.jobs.held_by(node, boot) {
+                    self.report("expired", number, ctx);
+                    self.requeue(number, Backoff::Now, ctx);
+                }
+            }
+        }
+        self.is_probing = self.jobs.holders().next().is_some();
+        if self.is_probing {
+            ctx.set_timer(PROBE_INTERVAL, Timer::ProbeClients);
+        }
+    }
+
+    fn report(&self, verb: &str, number: u32, ctx: &mut Ctx<'_>) {
+        let name = qualified(self.model(ctx).name, verb);
+        let job = self.jobs.get(number).expect("the job exists");
+        ctx.emit_facts(None, |facts| facts.emit_fields(name, &job.event.context.fields));
+    }
+
+    /// Reports the jobs that a longer run would deliver again.
+    pub(crate) fn final_facts(&self, facts: &mut Facts) {
+        for (_, job) in self.jobs.iter().filter(|(_, job)| self.jobs.awaits_timer(job)) {
+            facts.emit_custom(&AwaitsRetry { id: job.event.id });
+        }
+    }
+}

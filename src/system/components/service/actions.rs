@@ -1,0 +1,492 @@
+//! Runs a handler: one action at a time, suspended while it waits for a response.
+//!
+//! ```text
+//!   started ──▶ action ──▶ action ──▶ … ──▶ end ──▶ succeeded
+//!                 ├─ known `once_per` key ────────▶ the stored result
+//!                 └─ refusal │ timeout ──▶ on_failure ──▶ refused │ failed, unless it replies
+//! ```
+//!
+//! The outcome goes to the caller or the consumer once, at `Reply` or at the end.
+
+use super::{Origin, Service, Waiter, emit, leases::schedule_renewal, notes};
+use crate::{
+    base::symbol::LOG_POSITION,
+    engine::observe::work::Work,
+    system::{
+        components::{Ctx, database::run_local, model},
+        model::{
+            Callee, Handler, Instruction, InstructionKind, StatementRole,
+            control::{Caught, Control, Frames, Moment},
+            messages::{
+                Invocation, Request, Response, Timer,
+                database::{Committed, Intents, Transaction, TransactionKind},
+                stores::{CacheCommand, CacheRequest, LeaseCommand, LeaseRequest},
+            },
+            remote::HandlerState,
+            route::{Pick, Route},
+            values::{Context, REQUEST, ROWS, Reason, SQLSTATE, Shared, qualified, topic_of},
+        },
+        prelude::*,
+    },
+    vocabulary::system::Consumed,
+};
+use serde::Serialize;
+
+/// The list of actions that a handler is in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(super) enum Phase {
+    Actions,
+    OnFailure(Reason),
+    DeadLetter,
+}
+
+/// One execution of a handler.
+#[derive(Clone, Serialize)]
+pub(super) struct Task {
+    /// An index into the service's handlers.
+    pub(super) handler: usize,
+    pub(super) context: Context,
+    /// `None` once it has the outcome.
+    pub(super) origin: Option<Origin>,
+    pub(super) phase: Phase,
+    /// The index of the current action.
+    pub(super) next: usize,
+    /// The result of the last transaction, if it wrote something.
+    pub(super) committed: Option<Shared<Committed>>,
+    /// The events that were published before a write that has yet to commit.
+    pub(super) announced: Intents,
+    /// The time of the last cache miss.
+    missed_at: Option<Time>,
+    /// The leases to renew: the lease service, its route, and the fields of the grant.
+    pub(super) leases: List<(usize, Route, Fields)>,
+    /// Whether any action may have changed something.
+    pub(super) has_effects: bool,
+    #[serde(skip_serializing_if = "Frames::is_empty")]
+    pub(super) frames: Frames,
+    /// The session of its current statement or open transaction.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) session: Option<u64>,
+    /// The failure that continues once the transaction has rolled back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unwinding: Option<Reason>,
+    /// The sagas that it has started. A retry gets the same commit again from its `once_per` key.
+    #[serde(skip_serializing)]
+    pub(super) sagas: List<u64>,
+}
+
+impl std::fmt::Debug for Task {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "handler {} at action {} {:?}", self.handler, self.next, self.context)
+    }
+}
+
+impl Task {
+    pub(super) fn new(handler: usize, context: Context, origin: Origin) -> Self {
+        Self {
+            handler,
+            context,
+            origin: Some(origin),
+            phase: Phase::Actions,
+            next: 0,
+            committed: None,
+            announced: None,
+            missed_at: None,
+            leases: List::new(),
+            has_effects: false,
+            frames: Frames::default(),
+            session: None,
+            unwinding: None,
+            sagas: List::new(),
+        }
+    }
+
+    /// Leaves a transaction that has ended with this response. One that finds its own `once_per`
+    /// key ends before its commit.
+    fn end_statement(&mut self, role: &StatementRole, response: &Response) {
+        let has_failed = matches!(response, Response::Refused(_) | Response::Failed(_));
+        match role {
+            StatementRole::Autocommit => self.session = None,
+            _ if self.session.is_none() && !has_failed => {
+                self.frames.leave_transaction(&mut self.next);
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the list of actions that the handler is in.
+    pub(super) fn list<'a>(&self, handler: &'a Handler) -> &'a [Instruction] {
+        match self.phase {
+            Phase::Actions => &handler.actions,
+            Phase::OnFailure(_) => &handler.on_failure,
+            Phase::DeadLetter => &handler.dead_letter,
+        }
+    }
+}
+
+/// The state of a handler after an action has begun or ended.
+enum Flow {
+    Next,
+    /// The next action has been selected.
+    Jumped,
+    Suspended,
+    Failed(Reason),
+    /// The handler ends here with this outcome.
+    Stop(Result<(), Reason>),
+}
+
+impl Callee {
+    pub(crate) fn invocation(&self, context: &Context) -> Invocation {
+        let key = self.key.and_then(|field| context.fields.get(field));
+        Invocation {
+            operation: self.operation,
+            context: context.clone(),
+            idempotency_key: key,
+            pair: key,
+        }
+    }
+}
+
+impl Service {
+    pub(super) fn start(&mut self, mut task: Task, ctx: &mut Ctx<'_>) {
+        if task.phase == Phase::Actions {
+            forget_reason(&mut task.context, ctx);
+            emit(
+                qualified(self.model(ctx).handlers[task.handler].name, "started"),
+                &task.context.fields,
+                ctx,
+            );
+        }
+        if let Some(Origin::Job(fetcher, receipt, _)) = task.origin {
+            self.start_job(fetcher, receipt, ctx);
+        }
+        let id = self.client.next_id();
+        let handler = &self.model(ctx).handlers[task.handler];
+        ctx.note(|| notes::started(id, &task, handler));
+        self.note_acknowledgement(id, &task, ctx);
+        notes::plan(id, task.list(handler), ctx);
+        self.run(id, task, None, ctx);
+    }
+
+    pub(super) fn resume(&mut self, id: u64, response: Response, ctx: &mut Ctx<'_>) {
+        if let Some(task) = self.tasks.remove(&id) {
+            let answer = || notes::answer(&response, &task.context.fields);
+            ctx.note(|| Work::Answered { task: id, slot: 0, answer: answer() });
+            self.run(id, task, Some(response), ctx);
+        }
+    }
+
+    /// Runs actions until the handler must wait or has ended.
+    fn run(&mut self, id: u64, mut task: Task, mut response: Option<Response>, ctx: &mut Ctx<'_>) {
+        let handler = &self.model(ctx).handlers[task.handler];
+        let outcome = loop {
+            let flow = match (task.list(handler).get(task.next), response.take()) {
+                (None, _) => Flow::Stop(if let Phase::OnFailure(reason) = task.phase {
+                    Err(reason)
+                } else {
+                    Ok(())
+                }),
+                (Some(instruction), None) => self.begin(id, &mut task, instruction, ctx),
+                (Some(instruction), Some(response)) => match task.unwinding.take() {
+                    Some(reason) => Flow::Failed(reason),
+                    None => self.complete(id, &mut task, instruction, response, ctx),
+                },
+            };
+            let flow = if let Flow::Failed(reason) = flow {
+                self.unwind(&mut task, reason, ctx)
+            } else {
+                flow
+            };
+            match (flow, task.phase) {
+                (Flow::Jumped, _) => {}
+                (Flow::Next, _) => task.next += 1,
+                (Flow::Suspended, _) => {
+                    let rest = task.list(handler).get(task.next + 1..);
+                    notes::plan(id, rest.unwrap_or_default(), ctx);
+                    self.tasks.insert(id, task);
+                    return;
+                }
+                (Flow::Failed(reason), Phase::Actions) => {
+                    task.context.set_reason(reason);
+                    (task.phase, task.next) = (Phase::OnFailure(reason), 0);
+                }
+                (Flow::Failed(later), Phase::OnFailure(first)) => {
+                    break Err(if later.is_transient() { later } else { first });
+                }
+                (Flow::Failed(reason), Phase::DeadLetter) => break Err(reason),
+                (Flow::Stop(outcome), _) => break outcome,
+            }
+        };
+        ctx.step_at(handler.end_step);
+        ctx.note(|| Work::Ended { task: id, failure: outcome.err().map(Reason::as_str) });
+        self.conclude(&mut task, outcome, ctx);
+    }
+
+    /// Rolls back the transaction that a failure leaves, and continues in the `Try` around it.
+    fn unwind(&mut self, task: &mut Task, reason: Reason, ctx: &mut Ctx<'_>) -> Flow {
+        let (handler, failed) = (&self.model(ctx).handlers[task.handler], task.next);
+        if task.frames.would_leave_transaction() && self.roll_back(task, ctx) {
+            task.unwinding = Some(reason);
+            return Flow::Suspended;
+        }
+        let list = task.list(handler);
+        match task.frames.catch(reason, &mut task.next, &mut task.context) {
+            Caught::Retrying => {}
+            Caught::Handling => {
+                let (body, rest) = list.split_at(task.next);
+                let InstructionKind::Control(Control::EndTry(length)) = body[task.next - 1].kind
+                else {
+                    unreachable!("`on_failure` follows the end of its body")
+                };
+                task.interrupt_dual_writes(&body[failed..], &rest[..length], reason, ctx);
+            }
+            Caught::No => {
+                let on_failure =
+                    if task.phase == Phase::Actions { &handler.on_failure[..] } else { &[] };
+                task.interrupt_dual_writes(&list[failed..], on_failure, reason, ctx);
+                task.announced = None;
+                return Flow::Failed(reason);
+            }
+        }
+        Flow::Jumped
+    }
+
+    /// Passes the outcome to the handler's origin, unless it already has one.
+    pub(super) fn conclude(
+        &mut self,
+        task: &mut Task,
+        outcome: Result<(), Reason>,
+        ctx: &mut Ctx<'_>,
+    ) {
+        let Some(origin) = task.origin.take() else { return };
+        let (verb, response) = match outcome {
+            Ok(()) if task.phase == Phase::DeadLetter => ("dead_lettered", Response::Ok),
+            Ok(()) => ("succeeded", Response::Done(task.context.clone())),
+            Err(reason) if !reason.is_transient() => ("refused", Response::Refused(reason)),
+            Err(reason) if task.has_effects => ("failed", Response::Failed(reason)),
+            Err(reason) => ("failed", Response::Rejected(reason)),
+        };
+        let fields = task.context.fields.clone();
+        let fields = if let Err(reason) = outcome { reason.added_to(fields) } else { fields };
+        emit(qualified(self.model(ctx).handlers[task.handler].name, verb), &fields, ctx);
+        let (service, has_failed) = (self.model(ctx), outcome.is_err_and(Reason::is_transient));
+        // Without a dead-letter topic, an event that is given up is lost.
+        let is_dropped = task.phase == Phase::DeadLetter
+            && service.handlers[task.handler].dead_letter.is_empty();
+        let consumed = match origin {
+            Origin::Event(.., id) | Origin::Webhook(_, id) => {
+                Some(Consumed { consumer: service.name, id })
+            }
+            Origin::Job(fetcher, _, id) => {
+                Some(Consumed { consumer: self.queue_of(fetcher, ctx).name, id })
+            }
+            Origin::Request(_) | Origin::Timer => None,
+        };
+        if let Some(consumed) = consumed.filter(|_| !has_failed && !is_dropped) {
+            ctx.emit_facts(None, |facts| facts.emit_custom(&consumed));
+        }
+        match origin {
+            Origin::Request(to) | Origin::Webhook(to, _) => to.send(response, ctx),
+            Origin::Event(consumer, delivery, id) => {
+                self.end_delivery((consumer, delivery, id), has_failed, ctx);
+            }
+            Origin::Job(fetcher, receipt, _) => self.end_job(fetcher, receipt, has_failed, ctx),
+            Origin::Timer => {}
+        }
+    }
+
+    fn begin(
+        &mut self,
+        id: u64,
+        task: &mut Task,
+        instruction: &Instruction,
+        ctx: &mut Ctx<'_>,
+    ) -> Flow {
+        if instruction.kind.is_written() {
+            ctx.step_at(instruction.step);
+        }
+        let topic = topic_of(&task.context.fields);
+        match instruction.kind {
+            InstructionKind::Local(ref op) => {
+                return run_local(op, &mut task.context.fields)
+                    .map_or_else(Flow::Failed, |()| Flow::Next);
+            }
+            InstructionKind::Control(ref control) => {
+                let moment = Moment::new(self.client.next_id(), ctx);
+                let Task { frames, next, context, .. } = task;
+                return frames
+                    .perform(control, next, &mut context.fields, moment)
+                    .map_or_else(Flow::Failed, |()| Flow::Next);
+            }
+            InstructionKind::Statement(ref statement) => {
+                task.committed = None;
+                if let Err(reason) = self.send_statement(id, task, statement, ctx) {
+                    return Flow::Failed(reason);
+                }
+            }
+            InstructionKind::Emit(name) => {
+                emit(name, &task.context.fields, ctx);
+                return Flow::Next;
+            }
+            InstructionKind::Reply => {
+                self.conclude(task, Ok(()), ctx);
+                return Flow::Next;
+            }
+            InstructionKind::Program(index) => self.start_program(id, task, index, ctx),
+            InstructionKind::Compute(ref time) => {
+                let delay = ctx.delay("compute", topic, time);
+                let action = || notes::compute(&task.context.fields);
+                ctx.note(|| Work::Began { task: id, slot: 0, call: 0, action: action() });
+                ctx.set_timer(delay, Timer::Compute(id));
+            }
+            _ => {
+                let (route, request) = self.request(task, instruction, ctx);
+                let (model, call) = (model(ctx), self.client.peek_id());
+                ctx.note(|| {
+                    let fields = &task.context.fields;
+                    let action =
+                        notes::request(&instruction.kind, (route, &request), fields, model);
+                    Work::Began { task: id, slot: 0, call, action }
+                });
+                if let Err(reason) = self.client.call(Waiter::Task(id), route, request, topic, ctx)
+                {
+                    ctx.note(|| Work::Answered {
+                        task: id,
+                        slot: 0,
+                        answer: notes::failure(reason),
+                    });
+                    return Flow::Failed(reason);
+                }
+            }
+        }
+        Flow::Suspended
+    }
+
+    /// Builds the request of an action that another component performs.
+    fn request(
+        &mut self,
+        task: &mut Task,
+        instruction: &Instruction,
+        ctx: &mut Ctx<'_>,
+    ) -> (Route, Request) {
+        let fields = task.context.fields.clone();
+        let cache = |command, fields| Request::Cache(CacheRequest { command, fields });
+        let lease = |command, fields| Request::Lease(LeaseRequest { command, fields });
+        match instruction.kind {
+            InstructionKind::Transaction { ref ops, route } => {
+                let kind = match route {
+                    Route { pick: Pick::Standby, .. } => TransactionKind::StandbyRead,
+                    Route { is_repeatable: true, .. } => TransactionKind::Repeatable,
+                    _ => TransactionKind::Unrepeatable,
+                };
+                (
+                    route,
+                    Request::Transaction(Transaction {
+                        ops: ops.clone(),
+                        context: task.context.clone(),
+                        kind,
+                        announced: task.announced.clone(),
+                    }),
+                )
+            }
+            InstructionKind::Publish { route, .. } => {
+                (route, Request::Produce(task.publish(instruction, self.client.next_id(), ctx)))
+            }
+            InstructionKind::Call(callee) => {
+                (callee.route, Request::Call(callee.invocation(&task.context)))
+            }
+            InstructionKind::CacheGet { route, .. } => (route, cache(CacheCommand::Get, fields)),
+            InstructionKind::Remote(_, route, ref action) => {
+                let Task { missed_at, ref mut leases, .. } = *task;
+                (route, action.request(HandlerState { fields, missed_at, leases }))
+            }
+            InstructionKind::Acquire(_, route) => (route, lease(LeaseCommand::Acquire, fields)),
+            InstructionKind::Query(_, route) => (route, Request::Query(fields)),
+            _ => unreachable!("the service performs the other actions itself"),
+        }
+    }
+
+    fn complete(
+        &mut self,
+        id: u64,
+        task: &mut Task,
+        Instruction { kind, .. }: &Instruction,
+        response: Response,
+        ctx: &mut Ctx<'_>,
+    ) -> Flow {
+        use InstructionKind as Kind;
+        task.has_effects |= match kind {
+            Kind::Transaction { .. } => {
+                matches!(response, Response::Committed(_) | Response::Failed(_))
+            }
+            Kind::Statement(_) => {
+                matches!(response, Response::Committed(_) | Response::Failed(Reason::Timeout))
+            }
+            _ => matches!(kind, Kind::Call(_) | Kind::Publish { .. }),
+        };
+        if let Kind::Statement(statement) = kind {
+            task.end_statement(&statement.role, &response);
+        }
+        match (kind, response) {
+            (Kind::CacheGet { on_miss, .. }, Response::Done(hit)) => {
+                task.context.fields = hit.fields;
+                task.next += on_miss;
+            }
+            (Kind::CacheGet { .. }, Response::Miss(at)) => task.missed_at = Some(at),
+            (Kind::CacheGet { .. }, Response::Failed(_)) => {}
+            (Kind::Remote(.., action), Response::Failed(_)) if action.is_best_effort() => {}
+            (_, Response::Refused(reason) | Response::Failed(reason)) => {
+                return Flow::Failed(reason);
+            }
+            (_, Response::Duplicate(stored)) => {
+                emit(
+                    qualified(self.model(ctx).handlers[task.handler].name, "duplicate"),
+                    &task.context.fields,
+                    ctx,
+                );
+                return Flow::Stop(stored.map(|result| task.context.absorb(&result)));
+            }
+            (_, Response::Committed(committed)) => {
+                task.context = committed.context.clone();
+                self.start_sagas(task, &committed, ctx);
+                (task.committed, task.announced) = (Some(committed), None);
+            }
+            (Kind::Transaction { .. } | Kind::Statement(_), Response::Done(context)) => {
+                (task.context, task.committed) = (context, None);
+            }
+            (Kind::Call(_), Response::Done(mut result)) => {
+                forget_outcomes(&mut result, ctx);
+                task.context.absorb(&result);
+            }
+            (Kind::Query(..), Response::Done(mut result)) => {
+                result.fields.remove(*REQUEST);
+                result.fields.remove(*LOG_POSITION);
+                task.context.fields.overlay(&result.fields);
+            }
+            (&Kind::Acquire(service, route), Response::Done(grant)) => {
+                task.context.fields = grant.fields.clone();
+                if model(ctx).leases[service].settings.renew {
+                    task.leases.push((service, route, grant.fields));
+                    schedule_renewal(id, task, ctx);
+                }
+            }
+            _ => {}
+        }
+        Flow::Next
+    }
+}
+
+/// Keeps the `reason` of one handler's failure out of other handlers, unless they need it.
+pub(super) fn forget_reason(context: &mut Context, ctx: &Ctx<'_>) {
+    if !model(ctx).reads_reason {
+        context.clear_reason();
+    }
+}
+
+/// Removes the fields of a call's result that describe the callee's own actions.
+pub(super) fn forget_outcomes(result: &mut Context, ctx: &Ctx<'_>) {
+    forget_reason(result, ctx);
+    if !model(ctx).schema_tables.is_empty() {
+        result.fields.remove(*ROWS);
+        result.fields.remove(*SQLSTATE);
+    }
+}

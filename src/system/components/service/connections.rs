@@ -1,0 +1,370 @@
+//! A service's sessions with databases: finding the primary, retransmission, and resets.
+//!
+//! ```text
+//!   Statement ──no reply──▶ again, and Connect to every replica ──a newer term──▶ reset
+//!   reset ──▶ nothing can have run: reconnect      during a commit: timeout      else: unavailable
+//! ```
+//!
+//! A statement has no timeout unless the service writes `storage_timeout`, because it may wait for
+//! a lock. As with TCP, only an unreachable primary ends it, after `keepalive`.
+
+use super::{Service, actions::Task, notes};
+use crate::{
+    engine::observe::work::Work,
+    system::{
+        components::{Ctx, model},
+        model::{
+            StatementModel,
+            messages::{
+                Message, Response, Timer,
+                database::Intents,
+                session::{Ending, Reply, Statement, Status},
+            },
+            values::{Context, Reason, SQLSTATE, Shared},
+        },
+        prelude::*,
+    },
+};
+use serde::Serialize;
+use std::{collections::BTreeMap, fmt};
+
+/// The first retransmission timeout of Linux. It doubles up to four times this.
+const RETRANSMIT_AFTER: Duration = Duration::from_millis(200);
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+struct Primary {
+    node: NodeId,
+    term: u32,
+}
+
+/// A statement without a reply.
+#[derive(Clone, Serialize)]
+struct InFlight {
+    since: Time,
+    retransmissions: u32,
+    /// Whether the primary has reported a wait since the last transmission.
+    is_acknowledged: bool,
+    /// Whether a new session may run it after a reset.
+    is_repeatable: bool,
+    /// Whether any primary may have received it.
+    was_sent: bool,
+    unreachable_since: Option<Time>,
+}
+
+#[derive(Clone, Serialize)]
+struct Session {
+    database: usize,
+    /// `None` until it is connected. Its first statement has then not been sent.
+    primary: Option<Primary>,
+    /// The latest statement.
+    statement: Statement,
+    in_flight: Option<InFlight>,
+    /// Whether its handler has left it, and only its rollback remains.
+    is_abandoned: bool,
+}
+
+impl Session {
+    /// Returns the failure of the statement that a handler waits for, if the session ends now.
+    fn failure(&self) -> Option<Reason> {
+        let in_flight = self.in_flight.as_ref().filter(|_| !self.is_abandoned)?;
+        let is_unknown = in_flight.was_sent && self.statement.ending == Ending::Commit;
+        Some(if is_unknown { Reason::Timeout } else { Reason::Unavailable })
+    }
+}
+
+/// The open sessions of an instance.
+#[derive(Clone, Default, Serialize)]
+pub(super) struct Connections {
+    /// The highest known term of each database, and its primary unless that has stepped down.
+    primaries: Table<usize, (u32, Option<NodeId>)>,
+    sessions: BTreeMap<u64, Session>,
+}
+
+impl fmt::Debug for Connections {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} open sessions", self.sessions.len())
+    }
+}
+
+impl Connections {
+    pub(super) fn is_unused(&self) -> bool {
+        self.primaries.is_empty()
+    }
+
+    /// Returns the primary, unless a connection to it would be refused.
+    fn primary(&mut self, database: usize, ctx: &mut Ctx<'_>) -> Option<Primary> {
+        let first = model(ctx).databases[database].group.members.iter().next();
+        let (term, node) = *self.primaries.or_insert_with(database, || (1, first));
+        node.filter(|&node| ctx.probe(node).is_some()).map(|node| Primary { node, term })
+    }
+
+    /// Sends a session's statement, or looks for the primary.
+    fn transmit(&mut self, id: u64, ctx: &mut Ctx<'_>) {
+        let oldest = *self.sessions.keys().next().expect("the session is open");
+        let session = self.sessions.get_mut(&id).expect("the session is open");
+        let Some(Primary { node, term }) = session.primary else {
+            return connect(session.database, ctx);
+        };
+        session.in_flight.iter_mut().for_each(|in_flight| in_flight.was_sent = true);
+        (session.statement.term, session.statement.oldest_session) = (term, oldest);
+        ctx.send(node, Message::Statement(Shared::new(session.statement.clone())));
+    }
+
+    /// Sends a session's new statement, and starts its retransmission.
+    fn send(&mut self, id: u64, is_repeatable: bool, timeout: Option<Duration>, ctx: &mut Ctx<'_>) {
+        self.sessions.get_mut(&id).expect("the session is open").in_flight = Some(InFlight {
+            since: ctx.now(),
+            retransmissions: 0,
+            is_acknowledged: false,
+            is_repeatable,
+            was_sent: false,
+            unreachable_since: None,
+        });
+        self.transmit(id, ctx);
+        let delay = timeout.map_or(RETRANSMIT_AFTER, |timeout| timeout.min(RETRANSMIT_AFTER));
+        ctx.set_timer(delay, Timer::ResendStatement(id));
+    }
+
+    fn roll_back(&mut self, id: u64, timeout: Option<Duration>, ctx: &mut Ctx<'_>) {
+        let statement = &mut self.sessions.get_mut(&id).expect("the session is open").statement;
+        (statement.ops, statement.ending) = (Shared::constant(Vec::new()), Ending::Rollback);
+        statement.number += 1;
+        self.send(id, false, timeout, ctx);
+    }
+}
+
+fn connect(database: usize, ctx: &mut Ctx<'_>) {
+    ctx.broadcast(model(ctx).databases[database].group.members, &Message::Connect);
+}
+
+impl Service {
+    /// Sends a handler's statement. Fails at once if its transaction's session was reset.
+    pub(super) fn send_statement(
+        &mut self,
+        task_id: u64,
+        task: &mut Task,
+        sent: &StatementModel,
+        ctx: &mut Ctx<'_>,
+    ) -> Result<(), Reason> {
+        let Task { session, context, announced, .. } = task;
+        self.send_in_session(task_id, session, context.clone(), announced.clone(), sent, ctx)
+    }
+
+    /// Sends a statement in `session`, which it opens if that is `None`.
+    pub(super) fn send_in_session(
+        &mut self,
+        task_id: u64,
+        session: &mut Option<u64>,
+        context: Context,
+        announced: Intents,
+        sent: &StatementModel,
+        ctx: &mut Ctx<'_>,
+    ) -> Result<(), Reason> {
+        let is_first = session.is_none();
+        let id = *session.get_or_insert_with(|| self.client.next_id());
+        let mut statement = Statement {
+            session: id,
+            number: 0,
+            term: 0,
+            incarnation: ctx.boot_nonce(),
+            oldest_session: 0,
+            task: task_id,
+            ops: sent.ops.clone(),
+            ending: sent.ending(),
+            context,
+            announced,
+        };
+        let (connections, database) = (&mut self.connections, sent.database);
+        let system = model(ctx);
+        ctx.note(|| notes::statement(&statement, database, system));
+        if is_first {
+            let primary = connections.primary(database, ctx);
+            let session =
+                Session { database, primary, statement, in_flight: None, is_abandoned: false };
+            connections.sessions.insert(id, session);
+        } else {
+            let session = connections.sessions.get_mut(&id).filter(|it| !it.is_abandoned);
+            let session = session.ok_or(Reason::Unavailable)?;
+            statement.number = session.statement.number + 1;
+            session.statement = statement;
+        }
+        let is_repeatable = is_first && (sent.is_repeatable || sent.ending() == Ending::None);
+        let timeout = self.model(ctx).statement_timeout;
+        self.connections.send(id, is_repeatable, timeout, ctx);
+        Ok(())
+    }
+
+    /// Ends a handler's session. Returns whether the handler must wait for the rollback.
+    pub(super) fn roll_back(&mut self, task: &mut Task, ctx: &mut Ctx<'_>) -> bool {
+        task.session.take().is_some_and(|id| self.roll_back_session(id, ctx))
+    }
+
+    /// Sends a session's rollback, unless it was reset. Returns whether it did.
+    pub(super) fn roll_back_session(&mut self, id: u64, ctx: &mut Ctx<'_>) -> bool {
+        if self.connections.sessions.get(&id).is_none_or(|it| it.is_abandoned) {
+            return false;
+        }
+        let timeout = self.model(ctx).statement_timeout;
+        self.connections.roll_back(id, timeout, ctx);
+        true
+    }
+
+    pub(crate) fn on_session_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
+        match message {
+            Message::Rows(_, reply) | Message::SqlError(_, reply) => {
+                self.on_reply(from, &reply, ctx);
+            }
+            Message::Waiting { session, holder } => {
+                if let Some(holder) = holder {
+                    ctx.note(|| Work::Blocked { call: session, holder });
+                }
+                let session = self.connections.sessions.get_mut(&session);
+                if let Some(Session { statement, in_flight: Some(in_flight), .. }) = session {
+                    in_flight.is_acknowledged = true;
+                    in_flight.is_repeatable &= statement.ending == Ending::Commit;
+                }
+            }
+            Message::Connected(database, term) => {
+                self.on_connected(database.into(), Primary { node: from, term }, ctx);
+            }
+            Message::Reset { session, old_term } => self.on_reset(from, session, old_term, ctx),
+            _ => unreachable!("a database sends no other message of a session"),
+        }
+        self.start_tasks(ctx);
+    }
+
+    fn on_reply(&mut self, from: NodeId, reply: &Reply, ctx: &mut Ctx<'_>) {
+        let sessions = &mut self.connections.sessions;
+        let is_awaited = |it: &&mut Session| {
+            it.primary.is_some_and(|primary| (primary.node, primary.term) == (from, reply.term))
+                && it.in_flight.is_some()
+                && it.statement.number == reply.number
+        };
+        let Some(session) = sessions.get_mut(&reply.session).filter(is_awaited) else { return };
+        ctx.cancel_timer(Timer::ResendStatement(reply.session));
+        ctx.note(|| notes::reply(reply, &session.statement));
+        session.in_flight = None;
+        let (id, is_abandoned) = (session.statement.task, session.is_abandoned);
+        if reply.status != Status::Open {
+            sessions.remove(&reply.session);
+        }
+        if self.answer_program(reply.session, Ok(reply), ctx) {
+            return;
+        }
+        let Some(task) = self.tasks.get_mut(&id).filter(|_| !is_abandoned) else { return };
+        if let Some(code) = reply.sqlstate {
+            task.context.fields.set(*SQLSTATE, Scalar::Text(code.into()));
+        }
+        task.frames.rows = reply.returned.as_ref().and_then(|returned| returned.rows.clone());
+        if reply.status != Status::Open {
+            task.session = None;
+        }
+        if reply.status == Status::Committed && matches!(reply.response, Response::Done(_)) {
+            task.abandon_announced(ctx);
+        }
+        self.resume(id, reply.response.clone(), ctx);
+    }
+
+    fn on_connected(&mut self, database: usize, primary: Primary, ctx: &mut Ctx<'_>) {
+        let known = self.connections.primaries.entry_or_default(database);
+        if primary.term < known.0 {
+            return;
+        }
+        *known = (primary.term, Some(primary.node));
+        let sessions = self.connections.sessions.iter();
+        let others =
+            sessions.filter(|(_, it)| it.database == database && it.primary != Some(primary));
+        for id in others.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.reconnect(id, Some(primary), ctx);
+        }
+    }
+
+    fn on_reset(&mut self, from: NodeId, id: u64, old_term: Option<u32>, ctx: &mut Ctx<'_>) {
+        let Some(&Session { database, primary: Some(primary), .. }) =
+            self.connections.sessions.get(&id)
+        else {
+            return;
+        };
+        match old_term {
+            _ if primary.node != from => {}
+            None => self.lose(id, ctx),
+            Some(term) if term == primary.term => {
+                let known = self.connections.primaries.entry_or_default(database);
+                known.1 = known.1.filter(|_| known.0 != term);
+                let primary = self.connections.primary(database, ctx);
+                self.reconnect(id, primary, ctx);
+            }
+            Some(_) => {}
+        }
+    }
+
+    /// Moves a session to another primary if that cannot repeat an effect. Otherwise it is lost.
+    fn reconnect(&mut self, id: u64, primary: Option<Primary>, ctx: &mut Ctx<'_>) {
+        let Some(session) = self.connections.sessions.get_mut(&id) else { return };
+        if session.primary.is_none()
+            || session.in_flight.as_ref().is_some_and(|it| it.is_repeatable)
+        {
+            session.primary = primary;
+            self.connections.transmit(id, ctx);
+        } else {
+            self.lose(id, ctx);
+        }
+    }
+
+    /// Drops a session, and fails the statement that its handler waits for.
+    fn lose(&mut self, id: u64, ctx: &mut Ctx<'_>) {
+        let session = self.connections.sessions.remove(&id).expect("the session is open");
+        ctx.cancel_timer(Timer::ResendStatement(id));
+        if let Some(reason) = session.failure() {
+            self.fail_statement(id, session.statement.task, reason, ctx);
+        }
+    }
+
+    fn fail_statement(&mut self, session: u64, task: u64, reason: Reason, ctx: &mut Ctx<'_>) {
+        ctx.note(|| Work::Answered { task, slot: 0, answer: notes::failure(reason) });
+        if !self.answer_program(session, Err(reason), ctx) {
+            self.resume(task, Response::Failed(reason), ctx);
+        }
+    }
+
+    pub(super) fn resend_statement(&mut self, id: u64, ctx: &mut Ctx<'_>) {
+        let (timeout, now) = (self.model(ctx).statement_timeout, ctx.now());
+        let Some(session) = self.connections.sessions.get_mut(&id) else { return };
+        let Some(in_flight) = &mut session.in_flight else { return };
+        if !std::mem::take(&mut in_flight.is_acknowledged) && session.primary.is_some() {
+            connect(session.database, ctx);
+        }
+        let is_reachable = session.primary.is_some_and(|it| ctx.probe(it.node).is_some());
+        in_flight.unreachable_since =
+            in_flight.unreachable_since.or(Some(now)).filter(|_| !is_reachable);
+        let keepalive = model(ctx).databases[session.database].settings.keepalive;
+        if in_flight.unreachable_since.is_some_and(|since| now.saturating_since(since) >= keepalive)
+        {
+            let reason = session.failure();
+            return self.give_up(id, reason, ctx);
+        }
+        in_flight.retransmissions += 1;
+        let mut delay = RETRANSMIT_AFTER * (1 << in_flight.retransmissions.min(2));
+        if let Some(timeout) = timeout.filter(|_| !session.is_abandoned) {
+            let elapsed = now.saturating_since(in_flight.since);
+            if elapsed >= timeout {
+                return self.give_up(id, Some(Reason::Timeout), ctx);
+            }
+            delay = delay.min(timeout - elapsed);
+        }
+        self.connections.transmit(id, ctx);
+        ctx.set_timer(delay, Timer::ResendStatement(id));
+    }
+
+    /// Fails a statement, and closes its connection. Without a reason, only that is left to give up.
+    fn give_up(&mut self, id: u64, reason: Option<Reason>, ctx: &mut Ctx<'_>) {
+        let session = self.connections.sessions.get_mut(&id).expect("the session is open");
+        let Some(reason) = reason.filter(|_| session.primary.is_some()) else {
+            return self.lose(id, ctx);
+        };
+        let task = session.statement.task;
+        session.is_abandoned = true;
+        self.connections.roll_back(id, None, ctx);
+        self.fail_statement(id, task, reason, ctx);
+    }
+}

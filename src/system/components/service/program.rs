@@ -1,0 +1,353 @@
+//! Runs the action `Program`: a handler's code in the user's program.
+//!
+//! ```text
+//!   Program ── start ──▶ the program ── read │ commit │ call │ … ──▶ a request (`requests.rs`)
+//!                             ▲──────────────── result ◀───────────────────┘
+//!   next action ◀── end ──────┘
+//! ```
+//!
+//! The handler keeps its worker from `start` to `end`, and may have several requests in flight. The
+//! commits that it depends on are tracked here, so the program never sees them. Each boot of a
+//! service instance is one instance in the program. SQL is in `sql.rs`, and code that runs without a
+//! worker in `background.rs`.
+
+mod background;
+mod requests;
+mod sql;
+mod values;
+
+use super::{Service, Waiter, actions::Task, emit, leases::schedule_renewal};
+use crate::{
+    blocks::program::{
+        Call, Instance,
+        json::{Object, quote, unknown},
+    },
+    system::{
+        components::{Ctx, model},
+        model::{
+            messages::{Response, Timer},
+            values::{Context, REQUEST, Reason, VERSION, topic_of},
+        },
+        prelude::*,
+        settings::Version,
+    },
+};
+use background::Background;
+use requests::{Decoder, RequestKind};
+use serde::Serialize;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    fmt,
+};
+use values::{fields_json, find, reason_named};
+
+/// The effects that belong to a running handler.
+const TASK_EFFECTS: &str = "read commit publish enqueue call cache lease query sql sql_commit \
+                            sql_rollback emit step reply end";
+/// The longest delay of a timer: 100 years, which keeps deadlines within 64 bits of nanoseconds.
+const DELAY_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+
+/// A service instance's side of the program.
+#[derive(Clone, Default, Serialize)]
+pub(super) struct ProgramHost {
+    /// `None` before the boot, and while it handles an input.
+    instance: Option<Instance>,
+    /// The inputs that wait until the current one has been handled.
+    inputs: VecDeque<Input>,
+    /// The index into the model's programs, for each task that is in its `Program` action.
+    running: BTreeMap<u64, usize>,
+    /// The requests in flight, by the program's id.
+    open: BTreeMap<u64, OpenRequest>,
+    /// The `Boot` handlers and the tasks that have ended. `instance` stands in for them in a digest.
+    #[serde(skip_serializing)]
+    background: BTreeMap<u64, Background>,
+    #[serde(skip_serializing_if = "sql::Sessions::is_empty")]
+    sessions: sql::Sessions,
+}
+
+/// Shows the variables that the program reports.
+impl fmt::Debug for ProgramHost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("Program");
+        self.instance.iter().for_each(|instance| instance.inspect(&mut fields));
+        fields.finish_non_exhaustive()
+    }
+}
+
+/// The owned form of a [`Call`].
+#[derive(Clone, Serialize)]
+struct Input {
+    on: &'static str,
+    members: String,
+    description: String,
+}
+
+#[derive(Clone, Copy, Serialize)]
+struct OpenRequest {
+    task: u64,
+    handler: Symbol,
+    kind: RequestKind,
+}
+
+impl Service {
+    fn host(&mut self) -> &mut ProgramHost {
+        self.program.get_or_insert_default()
+    }
+
+    fn queue_input(&mut self, on: &'static str, members: String, description: String) {
+        self.host().inputs.push_back(Input { on, members, description });
+    }
+
+    /// Queues the start of a handler's code. The first one boots the program's instance.
+    pub(super) fn start_program(&mut self, id: u64, task: &Task, index: usize, ctx: &mut Ctx<'_>) {
+        self.queue_start(id, &task.context, index, "", ctx);
+        self.host().running.insert(id, index);
+    }
+
+    /// `more` has further members of the input, each preceded by a comma.
+    fn queue_start(
+        &mut self,
+        id: u64,
+        context: &Context,
+        index: usize,
+        more: &str,
+        ctx: &mut Ctx<'_>,
+    ) {
+        let model = model(ctx);
+        if self.program.is_none() {
+            let (name, service) =
+                (&model.nodes[usize::from(ctx.me().0)].0.name, self.model(ctx).name);
+            let keys = model.tables.iter().map(|(&name, table)| (name, Scalar::Text(table.key)));
+            let is_new = self.process.version == Version::New;
+            let version = if is_new { r#","version":"New""# } else { "" };
+            // The program's wall clock must agree with SQL's `now()`.
+            let offset = crate::sql::RUN_START - i128::from(ctx.clock_origin().as_nanos());
+            let offset =
+                (!model.schema_tables.is_empty()).then(|| format!(r#","clock_offset":{offset}"#));
+            let offset = offset.unwrap_or_default();
+            let members = format!(
+                r#","name":"{name}","role":"{service}","incarnation":{},"seed":{},"keys":{}{version}{offset}"#,
+                ctx.incarnation(),
+                ctx.rng("seed", Topic::NONE).next_u64() >> 32,
+                fields_json(&keys.collect()),
+            );
+            self.queue_input("boot", members, "its boot".to_owned());
+        }
+        let (handler, fields) = (model.programs[index].handler, fields_json(&context.fields));
+        let members = format!(r#","task":{id},"handler":"{handler}","fields":{fields}{more}"#);
+        self.queue_input("start", members, format!("`{handler}` {context:?}"));
+    }
+
+    pub(super) fn on_sleep_elapsed(&mut self, id: u64) {
+        self.queue_input("timer", format!(r#","type":"sleep","id":{id}"#), "a timer".to_owned());
+    }
+
+    /// Passes one queued input to the program and performs its effects. Returns false if none waits.
+    pub(super) fn advance_program(&mut self, ctx: &mut Ctx<'_>) -> bool {
+        let Some(Input { on, members, description }) =
+            self.program.as_mut().and_then(|host| host.inputs.pop_front())
+        else {
+            return false;
+        };
+        let link = model(ctx).program.as_ref().expect("the program is greeted at load time");
+        let mut instance = self.host().instance.take().unwrap_or_else(|| Instance::new(link));
+        instance.call(
+            ctx,
+            &Call { on, members: &members, description: format_args!("{description}") },
+            &mut |ctx, name, effect| self.perform_effect(name, effect, ctx),
+        );
+        self.host().instance = Some(instance);
+        true
+    }
+
+    fn perform_effect(
+        &mut self,
+        name: &str,
+        effect: &mut Object<'_>,
+        ctx: &mut Ctx<'_>,
+    ) -> Result<(), String> {
+        if let "set_timer" | "cancel_timer" = name {
+            effect.raw("type");
+            let timer = Timer::Sleep(effect.required("id")?);
+            if name == "set_timer" {
+                ctx.set_timer(
+                    Duration::from_nanos(effect.required("after")?).min(DELAY_MAX),
+                    timer,
+                );
+            } else {
+                ctx.cancel_timer(timer);
+            }
+            return Ok(());
+        }
+        if TASK_EFFECTS.split(' ').all(|known| known != name) {
+            let others = ["set_timer", "cancel_timer", "print", "fail"];
+            return Err(unknown("effect", name, TASK_EFFECTS.split(' ').chain(others)));
+        }
+        let id: u64 = effect.required("task")?;
+        let running = self.host().running.get(&id).copied();
+        let index = running.map_or_else(|| self.host().admit_background(id, name, ctx), Ok)?;
+        let program = &model(ctx).programs[index];
+        let context = self.task(id).context.clone();
+        let decoder = Decoder { model: model(ctx), program, context };
+        match name {
+            "emit" => {
+                let emits = program.emits.iter().map(|&name| (name, name));
+                let event = find(effect, "name", "event", emits, "the `emits` of `Program`")?;
+                emit(event, &decoder.handler_fields(effect)?, ctx);
+            }
+            "step" => {
+                let steps = program.steps.0.iter().copied();
+                ctx.step_at(find(effect, "name", "step", steps, "the `steps` of `Program`")?);
+            }
+            "reply" => {
+                let mut task = self.tasks.remove(&id).expect("a running task holds a worker");
+                task.context.fields = decoder.handler_fields(effect)?;
+                self.conclude(&mut task, Ok(()), ctx);
+                self.tasks.insert(id, task);
+            }
+            "end" => {
+                self.task(id).context.fields = decoder.handler_fields(effect)?;
+                let reason = effect.optional::<String>("reason")?;
+                let failure = reason.as_deref().map(reason_named).transpose()?;
+                if running.is_some() {
+                    self.end_program(id, index, failure, ctx);
+                } else {
+                    self.end_boot_handler(id, failure, ctx);
+                }
+            }
+            "sql" | "sql_commit" | "sql_rollback" => {
+                self.send_sql(id, name, &decoder, effect, ctx)?;
+            }
+            _ => self.send_request(id, name, &decoder, effect, ctx)?,
+        }
+        Ok(())
+    }
+
+    fn task(&mut self, id: u64) -> &mut Task {
+        let host = self.program.as_mut().expect("the program has started a task");
+        if host.running.contains_key(&id) {
+            self.tasks.get_mut(&id).expect("a running task holds a worker")
+        } else {
+            &mut host.background.get_mut(&id).expect("an ended task is kept").task
+        }
+    }
+
+    fn end_program(&mut self, id: u64, index: usize, failure: Option<Reason>, ctx: &mut Ctx<'_>) {
+        let is_writing = self.host().open.values().any(|it| it.task == id && it.kind.may_write());
+        let task = self.task(id);
+        task.has_effects |= is_writing;
+        let ended = Background::ended(index, task);
+        self.host().running.remove(&id);
+        self.host().background.insert(id, ended);
+        self.resume(id, failure.map_or(Response::Ok, Response::Refused), ctx);
+    }
+
+    fn send_request(
+        &mut self,
+        task: u64,
+        name: &str,
+        decoder: &Decoder<'_>,
+        effect: &mut Object<'_>,
+        ctx: &mut Ctx<'_>,
+    ) -> Result<(), String> {
+        let id: u64 = effect.required("id")?;
+        let (kind, route, request) = decoder.request(name, effect, self.client.next_id(), ctx)?;
+        self.open_request(id, OpenRequest { task, handler: decoder.program.handler, kind })?;
+        if let RequestKind::Acquire(service, _) = kind {
+            self.host().check_renewal(task, &decoder.model.leases[service]);
+        }
+        if let RequestKind::Release(service, key) = kind {
+            let field = decoder.model.leases[service].settings.key;
+            let leases = &mut self.task(task).leases;
+            leases.retain(|(held, _, grant)| (*held, grant.get(field)) != (service, Some(key)));
+        }
+        let topic = topic_of(&decoder.context.fields);
+        if let Err(reason) = self.client.call(Waiter::Program(id), route, request, topic, ctx) {
+            self.on_program_response(id, &Response::Failed(reason), ctx);
+        }
+        Ok(())
+    }
+
+    fn open_request(&mut self, id: u64, request: OpenRequest) -> Result<(), String> {
+        match self.host().open.insert(id, request) {
+            None => Ok(()),
+            Some(_) => Err(format!("a request with the `id` {id} is in flight")),
+        }
+    }
+
+    /// Queues the result of a request, even if its handler has ended.
+    pub(super) fn on_program_response(&mut self, id: u64, response: &Response, ctx: &mut Ctx<'_>) {
+        self.queue_result(id, response, "", ctx);
+    }
+
+    /// `more` has further members of the input, each preceded by a comma.
+    fn queue_result(&mut self, id: u64, response: &Response, more: &str, ctx: &mut Ctx<'_>) {
+        let Some(open) = self.host().open.remove(&id) else { return };
+        self.record_response(open, response, ctx);
+        let failure = |outcome: &str, reason: Reason| {
+            // A program knows only the built-in reasons.
+            let reason = match reason {
+                Reason::Refusal(_) => Reason::Refused,
+                Reason::Exception(_) => Reason::Unavailable,
+                other => other,
+            };
+            format!(r#""outcome":"{outcome}","reason":{}"#, quote(reason.as_str()))
+        };
+        let done =
+            |fields: &Fields| format!(r#""outcome":"done","fields":{}"#, fields_json(fields));
+        let result = match *response {
+            Response::Refused(reason) if reason.is_transient() => failure("conflict", reason),
+            Response::Refused(reason) => failure("refused", reason),
+            Response::Failed(reason) => failure("unknown", reason),
+            Response::Miss(at) => format!(r#""outcome":"done","missed_at":{}"#, at.as_nanos()),
+            Response::Committed(ref commit) => {
+                let version = commit.row_change.and(commit.context.fields.get(*VERSION));
+                done(&version.map(|version| (*VERSION, version)).into_iter().collect())
+            }
+            Response::Done(ref result) => done(&visible_fields(open.kind, result)),
+            _ => done(&Fields::default()),
+        };
+        let description =
+            format!("the result of {} in `{}`", open.kind.description(), open.handler);
+        self.queue_input("result", format!(r#","id":{id},{result}{more}"#), description);
+    }
+
+    /// Updates a task's basis, leases and effects.
+    fn record_response(&mut self, open: OpenRequest, response: &Response, ctx: &mut Ctx<'_>) {
+        self.host().note_result(open.task, ctx);
+        let has_ended = self.host().has_ended(open.task);
+        let task = self.task(open.task);
+        task.has_effects |= match open.kind {
+            RequestKind::Commit | RequestKind::Autocommit => {
+                matches!(response, Response::Committed(_) | Response::Failed(_))
+            }
+            kind => kind.may_write(),
+        };
+        let result = match response {
+            Response::Done(result) => result,
+            Response::Committed(commit) => &commit.context,
+            _ => return,
+        };
+        task.context.depend_on_all(&result.basis);
+        if let RequestKind::Acquire(service, route) = open.kind
+            && model(ctx).leases[service].settings.renew
+            && !has_ended
+        {
+            task.leases.push((service, route, result.fields.clone()));
+            schedule_renewal(open.task, task, ctx);
+        }
+    }
+}
+
+/// Returns the fields of a successful response that the program gets.
+fn visible_fields(kind: RequestKind, result: &Context) -> Fields {
+    let mut visible = Context::default();
+    match kind {
+        RequestKind::Read => return result.fields.clone(),
+        RequestKind::Commit | RequestKind::Statement | RequestKind::Autocommit => {}
+        RequestKind::Call => visible.absorb(result),
+        _ => visible.fields = result.fields.clone(),
+    }
+    visible.fields.remove(*REQUEST);
+    visible.fields
+}

@@ -1,0 +1,293 @@
+//! Runs a program's SQL in sessions with the service's database.
+//!
+//! ```text
+//!   sql ───────────────────────────────────────────────▶ a session that commits at once
+//!   sql(transaction) … sql_commit │ sql_rollback ───────▶ one session for the transaction
+//!   result: count, columns, rows │ sqlstate, message ◀── its reply, or its reset
+//! ```
+//!
+//! The parameters travel as the fields `1`, `2` and so on, and never enter the text. SQL that the
+//! database cannot simulate fails the seed here, so the program cannot catch that.
+
+use super::{
+    OpenRequest,
+    requests::{Decoder, RequestKind},
+    values::{parameter, value_json},
+};
+use crate::{
+    blocks::program::{
+        fail_seed,
+        json::{self, Object, quote, unknown},
+    },
+    sql::{Problem, Row, Statement},
+    system::{
+        components::{Ctx, service::Service},
+        model::{
+            StatementModel, StatementRole,
+            messages::{
+                Response,
+                session::{Reply, Returned},
+            },
+            op::Op,
+            values::{REQUEST, Reason, Shared},
+        },
+        prelude::*,
+    },
+};
+use serde::Serialize;
+use std::{collections::BTreeMap, sync::PoisonError};
+
+/// The maximum number of cached statements of a handler. Code that pastes values into its SQL
+/// exceeds it, and the cache then starts again.
+const PREPARED_MAX: usize = 1_024;
+const ISOLATION_LEVELS: [&str; 3] = ["read committed", "repeatable read", "serializable"];
+/// The SQLSTATE of a value that the engine cannot represent.
+const NOT_SUPPORTED: &str = "0A000";
+
+/// The sessions of one instance of a program.
+#[derive(Clone, Default, Serialize)]
+pub(super) struct Sessions {
+    /// By the program's number for the transaction.
+    transactions: BTreeMap<u64, OpenTransaction>,
+    /// The request that each session is working on.
+    awaited: BTreeMap<u64, Awaited>,
+}
+
+#[derive(Clone, Copy, Serialize)]
+struct OpenTransaction {
+    task: u64,
+    session: u64,
+}
+
+#[derive(Clone, Serialize)]
+struct Awaited {
+    /// The id that the program gave its request.
+    id: u64,
+    handler: Symbol,
+    step: Step,
+}
+
+/// What a request asks of its session.
+#[derive(Clone, Serialize)]
+enum Step {
+    Autocommit(Shared<Statement>),
+    InTransaction(Shared<Statement>),
+    Commit,
+    Rollback,
+}
+
+impl Sessions {
+    pub(super) fn is_empty(&self) -> bool {
+        self.transactions.is_empty() && self.awaited.is_empty()
+    }
+
+    /// Returns whether the task has an open transaction.
+    pub(super) fn is_used_by(&self, task: u64) -> bool {
+        self.transactions.values().any(|transaction| transaction.task == task)
+    }
+}
+
+impl Decoder<'_> {
+    fn reject(&self, text: &str, message: &str, help: &str) -> ! {
+        let handler = self.program.handler;
+        fail_seed(&format!(
+            "its SQL cannot run: {message}\nin `{handler}`: {}\n{help}",
+            text.trim()
+        ))
+    }
+
+    fn sql_database(&self, text: &str) -> usize {
+        match self.program.database {
+            Some((index, _)) if self.model.schemas[index].is_some() => index,
+            _ => self.reject(
+                text,
+                "the service has no database with a `schema`",
+                "set the service's `database`, and give that `schema: \"CREATE TABLE …\"`",
+            ),
+        }
+    }
+
+    fn prepare(&self, text: &str) -> Shared<Statement> {
+        let cache = || self.program.prepared.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(statement) = cache().get(text) {
+            return statement.clone();
+        }
+        let schema = self.model.schemas[self.sql_database(text)].as_ref();
+        let statement = match Statement::parse_positional(text, schema.expect("it has a schema")) {
+            Ok(statement) => Shared::parsed(text, statement),
+            Err(Problem { message, help, .. }) => self.reject(text, &message, &help),
+        };
+        let mut cache = cache();
+        if cache.len() == PREPARED_MAX {
+            cache.clear();
+        }
+        cache.insert(text.to_owned(), statement.clone());
+        statement
+    }
+
+    /// Takes `text` and `parameters`. Returns the statement, and adds its parameters to `fields`.
+    fn statement(
+        &self,
+        effect: &mut Object<'_>,
+        is_in_transaction: bool,
+        fields: &mut Fields,
+    ) -> Result<Shared<Statement>, String> {
+        let text: String = effect.required("text")?;
+        let statement = self.prepare(&text);
+        if statement.sets_isolation() && !is_in_transaction {
+            let message = "SET TRANSACTION has no effect outside a transaction";
+            self.reject(&text, message, "give the level to the transaction");
+        }
+        let values = json::items(effect.raw("parameters").unwrap_or("[]"))?;
+        for (name, _) in statement.parameters() {
+            let index = name.as_str().parse::<usize>().ok().and_then(|it| it.checked_sub(1));
+            let Some(value) = index.and_then(|index| values.get(index)) else {
+                let message = format!("the parameter `${name}` has no value");
+                self.reject(&text, &message, "pass one value for each parameter");
+            };
+            if let Some(value) = parameter(&format!("${name}"), value)? {
+                fields.set(*name, value);
+            }
+        }
+        if values.len() > statement.parameters().len() {
+            let message = "it has more values than parameters";
+            self.reject(&text, message, "number the parameters from `$1`, without gaps");
+        }
+        Ok(statement)
+    }
+
+    /// Takes `isolation`, and returns the operation that sets it.
+    fn isolation(&self, effect: &mut Object<'_>) -> Result<Option<Op>, String> {
+        let Some(level) = effect.optional::<String>("isolation")? else { return Ok(None) };
+        if !ISOLATION_LEVELS.contains(&level.as_str()) {
+            return Err(unknown("isolation level", &level, ISOLATION_LEVELS.into_iter()));
+        }
+        let text = format!("SET TRANSACTION ISOLATION LEVEL {}", level.to_uppercase());
+        Ok(Some(Op::Sql(self.prepare(&text))))
+    }
+}
+
+impl Service {
+    /// Performs the effect `sql`, `sql_commit` or `sql_rollback`.
+    pub(super) fn send_sql(
+        &mut self,
+        task: u64,
+        name: &str,
+        decoder: &Decoder<'_>,
+        effect: &mut Object<'_>,
+        ctx: &mut Ctx<'_>,
+    ) -> Result<(), String> {
+        let (id, handler) = (effect.required("id")?, decoder.program.handler);
+        let number: Option<u64> = match name {
+            "sql" => effect.optional("transaction")?,
+            _ => Some(effect.required("transaction")?),
+        };
+        let sessions = &mut self.host().sessions;
+        let mut session =
+            number.and_then(|it| sessions.transactions.remove(&it)).map(|it| it.session);
+        if name == "sql_rollback" {
+            self.open_request(id, OpenRequest { task, handler, kind: RequestKind::Statement })?;
+            self.roll_back_for_program(session, Awaited { id, handler, step: Step::Rollback }, ctx);
+            return Ok(());
+        }
+        if session.is_some_and(|session| sessions.awaited.contains_key(&session)) {
+            return Err("the transaction has a request in flight".to_owned());
+        }
+        let mut ops: Vec<Op> = decoder.isolation(effect)?.into_iter().collect();
+        let request = decoder.context.fields.iter().filter(|(name, _)| *name == *REQUEST);
+        let mut fields: Fields = request.collect();
+        let (step, kind, role, is_repeatable) = if name == "sql_commit" {
+            ops.extend(decoder.operations(effect.raw("ops").unwrap_or("[]"))?);
+            (Step::Commit, RequestKind::Commit, StatementRole::Commit(Vec::new()), false)
+        } else {
+            let statement = decoder.statement(effect, number.is_some(), &mut fields)?;
+            let is_read = statement.is_plain_read();
+            ops.push(Op::Query(statement.clone()));
+            if number.is_some() {
+                let step = Step::InTransaction(statement);
+                (step, RequestKind::Statement, StatementRole::InTransaction, is_read)
+            } else {
+                let step = Step::Autocommit(statement);
+                (step, RequestKind::Autocommit, StatementRole::Autocommit, is_read)
+            }
+        };
+        self.open_request(id, OpenRequest { task, handler, kind })?;
+        let (database, ops) = (decoder.sql_database("COMMIT"), Shared::new(ops));
+        let model = StatementModel { database, ops, role, is_repeatable };
+        let context = decoder.context.with_fields(fields);
+        let sent = self.send_in_session(task, &mut session, context, None, &model, ctx);
+        let (session, sessions) = (session.expect("it was opened"), &mut self.host().sessions);
+        if let (Some(number), Step::InTransaction(_)) = (number, &step) {
+            sessions.transactions.insert(number, OpenTransaction { task, session });
+        }
+        sessions.awaited.insert(session, Awaited { id, handler, step });
+        if let Err(reason) = sent {
+            self.answer_program(session, Err(reason), ctx);
+        }
+        Ok(())
+    }
+
+    /// Rolls a transaction back, and fails the statement that it has in flight.
+    fn roll_back_for_program(&mut self, session: Option<u64>, awaited: Awaited, ctx: &mut Ctx<'_>) {
+        if let Some(session) = session {
+            self.answer_program(session, Err(Reason::Unavailable), ctx);
+            if self.roll_back_session(session, ctx) {
+                self.host().sessions.awaited.insert(session, awaited);
+                return;
+            }
+        }
+        self.queue_result(awaited.id, &Response::Ok, "", ctx);
+    }
+
+    /// Passes a session's reply or failure to the program. Returns false unless it waits for one.
+    pub(in super::super) fn answer_program(
+        &mut self,
+        session: u64,
+        outcome: Result<&Reply, Reason>,
+        ctx: &mut Ctx<'_>,
+    ) -> bool {
+        let awaited = self.program.as_mut().and_then(|host| host.sessions.awaited.remove(&session));
+        let Some(Awaited { id, handler, step }) = awaited else { return false };
+        let (response, members) = match (outcome, &step) {
+            // A reset rolls back too.
+            (_, Step::Rollback) => (Response::Ok, String::new()),
+            (Err(Reason::Timeout), Step::Autocommit(_) | Step::Commit) => (
+                Response::Failed(Reason::Timeout),
+                error_members("08007", "the connection was lost, and the commit may have happened"),
+            ),
+            (Err(Reason::Timeout), _) => (
+                Response::Refused(Reason::Timeout),
+                error_members("57014", "the statement exceeded `storage_timeout`"),
+            ),
+            (Err(reason), _) => (
+                Response::Refused(reason),
+                error_members("08006", "the connection was lost, and nothing was committed"),
+            ),
+            (Ok(Reply { error: Some(error), .. }), _) if error.code == NOT_SUPPORTED => {
+                fail_seed(&format!("its SQL cannot run: {}\nin `{handler}`", error.message))
+            }
+            (Ok(Reply { error: Some(error), response, .. }), _) => {
+                (response.clone(), error_members(error.code, &error.message))
+            }
+            (
+                Ok(Reply { returned: Some(returned), response, .. }),
+                Step::Autocommit(statement) | Step::InTransaction(statement),
+            ) => (response.clone(), row_members(statement, returned)),
+            (Ok(reply), _) => (reply.response.clone(), String::new()),
+        };
+        self.queue_result(id, &response, &members, ctx);
+        true
+    }
+}
+
+fn error_members(sqlstate: &str, message: &str) -> String {
+    format!(r#","sqlstate":"{sqlstate}","message":{}"#, quote(message))
+}
+
+fn row_members(statement: &Statement, Returned { count, rows, .. }: &Returned) -> String {
+    let array = |items: Vec<String>| format!("[{}]", items.join(","));
+    let row = |row: &Row| array(row.iter().map(value_json).collect());
+    let columns = array(statement.columns().iter().map(|name| quote(name.as_str())).collect());
+    let rows = array(rows.as_deref().unwrap_or_default().iter().map(row).collect());
+    format!(r#","count":{count},"columns":{columns},"rows":{rows}"#)
+}

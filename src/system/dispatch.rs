@@ -1,0 +1,326 @@
+//! The `Protocol` of a system: it hands each event to the component that the node runs.
+//!
+//! Requests are routed by the model, so an event for the wrong component is a bug.
+
+mod guarantees;
+
+use crate::{
+    base::settings::Described as _,
+    blocks::replicated_log::{self, Monitor},
+    engine::{
+        api::{
+            card::{Card, CardContext},
+            declarations::LoadContext,
+            protocol::{CircuitState, FaultTolerance, Protocol},
+        },
+        events::custom::{CustomType as _, CustomTypeInfo},
+    },
+    system::{
+        Config, Step, compile,
+        components::{
+            Ctx, broker, cache, card::Context, database, external, gateway, lease, model, queue,
+            relay, service, view,
+        },
+        model::{
+            Component, Model,
+            messages::{
+                Message, Record, ReplyTo, Request, Response, Timer, broker::Entry as BrokerEntry,
+                database_log,
+            },
+            values::Shared,
+        },
+        prelude::*,
+        settings::Settings,
+    },
+    vocabulary::{self, calls::Call},
+};
+use serde::Serialize;
+use std::{fmt, sync::Arc};
+
+/// The state of one node.
+#[derive(Clone, Serialize)]
+pub(crate) enum System {
+    Gateway,
+    Monitor(Monitor),
+    Database(Box<database::Database>),
+    Broker(Box<broker::Broker>),
+    Relay(Box<relay::Relay>),
+    Service(Box<service::Service>),
+    External(Box<external::External>),
+    Cache(cache::Cache),
+    Lease(lease::LeaseService),
+    View(Box<view::View>),
+    Queue(Box<queue::Queue>),
+}
+
+/// Shows the component's own fields.
+impl fmt::Debug for System {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Gateway => f.write_str("Gateway"),
+            Self::Monitor(state) => state.fmt(f),
+            Self::Database(state) => state.fmt(f),
+            Self::Broker(state) => state.fmt(f),
+            Self::Relay(state) => state.fmt(f),
+            Self::Service(state) => state.fmt(f),
+            Self::External(state) => state.fmt(f),
+            Self::Cache(state) => state.fmt(f),
+            Self::Lease(state) => state.fmt(f),
+            Self::View(state) => state.fmt(f),
+            Self::Queue(state) => state.fmt(f),
+        }
+    }
+}
+
+impl Protocol for System {
+    const NAME: &'static str = "System";
+    const SUMMARY: &'static str = "your own services, databases, brokers, views and external APIs";
+    const EXAMPLE_WORKLOAD: &'static str =
+        r#"Calls([(to: "shop.checkout", rate: "20/s", until: "2s", fields: {"order": Unique})])"#;
+    const EXAMPLE_CHECKS: &'static str = "EndToEnd";
+    const UNDERSTANDS: &'static [RequestKind] = &[RequestKind::Word(Call::INFO)];
+    const WORDS: &'static [&'static CustomTypeInfo] = vocabulary::system::FACTS;
+    const PROMISES: Guarantees<Config> = guarantees::GUARANTEES;
+    const TIMERS_SCANNED_MAX: usize = 16;
+    const HAS_FINAL_FACTS: bool = true;
+
+    type Config = Config;
+    type Message = Message;
+    type Record = Record;
+    type Timer = Timer;
+    type Step = Step;
+
+    fn settings() -> Option<SettingsSchema> {
+        Some(Settings::form())
+    }
+
+    fn bind(config: &Config, context: &mut LoadContext<'_>) -> Option<Config> {
+        let mut settings = config.settings.clone();
+        let model = Arc::new(compile::compile(&mut settings, context)?);
+        Some(Config { settings, model })
+    }
+
+    fn declarations(config: &Config) -> Declarations {
+        config.model.declarations.clone()
+    }
+
+    fn topology(config: &Config) -> Vec<NodeSpec> {
+        config.model.nodes.iter().map(|(spec, _)| spec.clone()).collect()
+    }
+
+    fn tolerance(_: &Config) -> FaultTolerance {
+        FaultTolerance { unavailable_max: u16::MAX, amnesia_max: 0 }
+    }
+
+    fn new(config: &Config, me: NodeId) -> Self {
+        let model = &config.model;
+        match model.nodes[usize::from(me.0)].1 {
+            Component::Gateway => Self::Gateway,
+            Component::Monitor => Self::Monitor(Monitor::new(&model.monitored)),
+            Component::Database(index) => Self::Database(Box::new(database::Database::new(index))),
+            Component::Broker(index) => Self::Broker(Box::new(broker::Broker::new(index))),
+            Component::Relay(index) => Self::Relay(Box::new(relay::Relay::new(index))),
+            Component::Service(index) => {
+                Self::Service(Box::new(service::Service::new(index, model)))
+            }
+            Component::External(index) => {
+                Self::External(Box::new(external::External::new(index, model)))
+            }
+            Component::Queue(index) => Self::Queue(Box::new(queue::Queue::new(index))),
+            Component::Cache(index) => Self::Cache(cache::Cache::new(index)),
+            Component::Lease(index) => Self::Lease(lease::LeaseService::new(index)),
+            Component::View(index) => Self::View(Box::new(view::View::new(index, model))),
+        }
+    }
+
+    fn on_boot(&mut self, ctx: &mut Ctx<'_>) {
+        match self {
+            Self::Monitor(monitor) => monitor.on_boot(&model(ctx).monitored, Step::Force, ctx),
+            Self::Database(database) => database.on_boot(ctx),
+            Self::Broker(broker) => broker.on_boot(ctx),
+            Self::Relay(relay) => relay.on_boot(ctx),
+            Self::Service(service) => service.on_boot(ctx),
+            Self::View(view) => view.on_boot(ctx),
+            Self::Queue(queue) => queue.on_boot(ctx),
+            Self::External(api) => api.on_boot(ctx),
+            Self::Gateway | Self::Cache(_) | Self::Lease(_) => {}
+        }
+    }
+
+    fn on_request(&mut self, op: OpId, _: Operation, ctx: &mut Ctx<'_>) {
+        gateway::forward(op, ctx);
+    }
+
+    fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
+        match (self, message) {
+            (Self::Monitor(monitor), Message::Monitor(message)) => {
+                monitor.on_message(from, message, &model(ctx).monitored, Step::Force, ctx);
+            }
+            (Self::Database(database), Message::Monitor(message)) => {
+                database.on_monitor_message(from, message, ctx);
+            }
+            (Self::Database(database), Message::Database(message)) => {
+                database.on_log_message(from, message, ctx);
+            }
+            (Self::Broker(broker), Message::Monitor(message)) => {
+                broker.on_monitor_message(from, message, ctx);
+            }
+            (Self::Broker(broker), Message::Broker(message)) => {
+                broker.on_log_message(from, message, ctx);
+            }
+            (Self::Database(database), Message::Connect) => database.on_connect(from, ctx),
+            (Self::Database(database), Message::Statement(statement)) => {
+                database.on_statement(from, statement, ctx);
+            }
+            (Self::Service(service), message) if message.is_of_session() => {
+                service.on_session_message(from, message, ctx);
+            }
+            (state, Message::Response(id, _, response)) => {
+                state.on_response(from, id, response, ctx);
+            }
+            (state, message) => {
+                let (to, request) =
+                    message.into_request(from).expect("other messages are requests");
+                state.serve(to, request, ctx);
+            }
+        }
+    }
+
+    fn on_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
+        match (self, timer) {
+            (Self::Monitor(monitor), Timer::Monitor(timer)) => {
+                monitor.on_timer(timer, &model(ctx).monitored, Step::Force, ctx);
+            }
+            (Self::Database(database), timer) => database.on_timer(timer, ctx),
+            (Self::Broker(broker), timer) => broker.on_timer(timer, ctx),
+            (Self::Relay(relay), timer) => relay.on_timer(timer, ctx),
+            (Self::Service(service), timer) => service.on_timer(timer, ctx),
+            (Self::View(view), timer) => view.on_timer(timer, ctx),
+            (Self::External(api), timer) => api.on_timer(timer, ctx),
+            (Self::Queue(queue), timer) => queue.on_timer(timer, ctx),
+            _ => unreachable!("a component gets only its own timers"),
+        }
+    }
+
+    fn apply(&mut self, record: Logged<Record>) {
+        match (self, record.into_inner()) {
+            (Self::Monitor(monitor), Record::Monitor(record)) => monitor.apply(record),
+            (Self::Database(database), Record::Database(record)) => database.apply(record),
+            (Self::Broker(broker), Record::Broker(record)) => broker.apply(record),
+            (Self::Relay(relay), record) => relay.apply(&record),
+            (Self::Service(service), Record::Booted(count)) => service.apply_boot(count),
+            (Self::External(api), record) => api.apply(&record),
+            (Self::Queue(queue), Record::Queue(record)) => queue.apply(record),
+            (Self::Lease(leases), Record::Lease(record)) => leases.apply(*record),
+            (Self::View(view), record) => view.apply(&record),
+            _ => unreachable!("a component logs only its own records"),
+        }
+    }
+
+    fn reuse_caches(&mut self, crashed: Self) {
+        match (self, crashed) {
+            (Self::Database(database), Self::Database(crashed)) => database.reuse_state(*crashed),
+            (Self::Broker(broker), Self::Broker(crashed)) => broker.reuse_state(*crashed),
+            _ => {}
+        }
+    }
+
+    fn facts(record: &Record, facts: &mut Facts) {
+        match record {
+            Record::External(record) => record.facts(facts),
+            Record::View(record) => record.facts(facts),
+            Record::Queue(record) => record.facts(facts),
+            _ => {}
+        }
+    }
+
+    fn final_facts(&self, config: &Config, facts: &mut Facts) {
+        match self {
+            Self::Gateway => gateway::report_subscriptions(&config.model, facts),
+            Self::Database(database) => database.final_facts(&config.model, facts),
+            Self::View(view) => view.final_facts(facts),
+            Self::Queue(queue) => queue.final_facts(facts),
+            Self::External(api) => api.final_facts(facts),
+            _ => {}
+        }
+    }
+
+    fn stored_data(&self, config: &Config) -> serde_json::Value {
+        match self {
+            Self::Database(database) => database.stored_data(&config.model),
+            Self::View(view) => view.stored_data(),
+            _ => serde_json::Value::Null,
+        }
+    }
+
+    fn topic(message: &Message) -> Topic {
+        message.topic()
+    }
+
+    fn card(&self, context: &CardContext<'_, Self>) -> Option<Card> {
+        Some(card_of(self, context))
+    }
+
+    fn waiting(&self) -> Option<String> {
+        match self {
+            Self::Relay(relay) => relay.waiting(),
+            Self::Service(service) => service.waiting(),
+            _ => None,
+        }
+    }
+
+    fn breakers(&self) -> Vec<(NodeId, CircuitState)> {
+        if let Self::Service(service) = self { service.breakers() } else { Vec::new() }
+    }
+}
+
+impl System {
+    fn serve(&mut self, to: ReplyTo, request: Request, ctx: &mut Ctx<'_>) {
+        match (self, request) {
+            (Self::Database(database), request) => database.on_request(to, request, ctx),
+            (Self::Broker(broker), request) => broker.on_request(to, request, ctx),
+            (Self::Queue(queue), request) => queue.on_request(to, request, ctx),
+            (Self::Service(service), Request::Call(call)) => service.on_call(to, call, ctx),
+            (Self::External(api), Request::Call(call)) => api.on_call(to, call, ctx),
+            (Self::Cache(cache), Request::Cache(request)) => cache.on_request(to, request, ctx),
+            (Self::Lease(leases), Request::Lease(request)) => leases.on_request(to, request, ctx),
+            (Self::View(view), Request::Query(fields)) => view.on_query(to, &fields, ctx),
+            _ => unreachable!("requests are routed by the model"),
+        }
+    }
+
+    fn on_response(&mut self, from: NodeId, id: CallId, response: Response, ctx: &mut Ctx<'_>) {
+        match self {
+            Self::Gateway => gateway::respond(id, &response, ctx),
+            Self::Relay(relay) => relay.on_response(from, id, response, ctx),
+            Self::Service(service) => service.on_response(from, id, response, ctx),
+            Self::View(view) => view.on_response(from, id, response, ctx),
+            Self::External(api) => api.on_response(from, id, response, ctx),
+            _ => unreachable!("only callers get responses"),
+        }
+    }
+}
+
+impl replicated_log::Host<Shared<database_log::Entry>> for System {
+    const FORCE: Step = Step::Force;
+}
+
+impl replicated_log::Host<Shared<BrokerEntry>> for System {
+    const FORCE: Step = Step::Force;
+}
+
+fn card_of(node: &System, context: &Context<'_>) -> Card {
+    let model: &Model = &context.config().model;
+    match node {
+        System::Gateway | System::Monitor(_) => Card::new(),
+        System::Database(database) => database.card(model, context),
+        System::Broker(broker) => broker.card(model),
+        System::Relay(relay) => relay.card(),
+        System::Service(service) => service.card(model),
+        System::External(api) => api.card(context),
+        System::Cache(cache) => cache.card(model),
+        System::Lease(leases) => leases.card(model, context),
+        System::View(view) => view.card(),
+        System::Queue(queue) => queue.card(context),
+    }
+}

@@ -1,0 +1,220 @@
+//! The control flow of a flat list of actions, in a service or inside a database's transaction.
+//!
+//! ```text
+//!   If(skip) then… Skip(skip) else…        Try(length) body… EndTry(skip) on_failure…
+//!   query Loop(skip) body… Repeat          Begin(length) statements… commit
+//! ```
+//!
+//! Distances count actions, so a list can be part of a longer one. A failure unwinds the frames up
+//! to the innermost `Try`, as an exception does.
+
+use super::values::{Context, Reason, SQLSTATE, Shared, id_of};
+use crate::{
+    sql::{Expression, Row, Statement, Value},
+    system::prelude::*,
+};
+use serde::Serialize;
+use std::sync::Arc;
+
+/// An action that computes fields or selects the next action.
+#[derive(Clone, Serialize)]
+pub(crate) enum Control {
+    /// Assigns the fields in order. NULL removes a field.
+    Let(Vec<(Symbol, Shared<Expression>)>),
+    /// Skips this many actions unless the condition is true.
+    If(Shared<Expression>, usize),
+    Skip(usize),
+    /// The body has `length` actions, and is followed by `EndTry`.
+    Try {
+        attempts: u16,
+        length: usize,
+    },
+    /// Skips `on_failure`, which has this many actions.
+    EndTry(usize),
+    /// Follows its query. Without rows it skips this many actions, of which `Repeat` is the last.
+    Loop(Shared<Statement>, usize),
+    Repeat,
+    /// The transaction has this many actions, of which its commit is the last.
+    Begin(usize),
+    Abort(Reason),
+}
+
+impl Control {
+    /// Returns whether the scenario writes it, so that it is a step for faults.
+    pub(crate) fn is_written(&self) -> bool {
+        !matches!(self, Self::Skip(_) | Self::EndTry(_) | Self::Loop(..) | Self::Repeat)
+    }
+}
+
+/// The inputs of an expression besides the fields.
+#[derive(Clone, Copy)]
+pub(crate) struct Moment {
+    /// Nanoseconds since the start of the run, on the node's clock.
+    pub(crate) now: i64,
+    /// Different for each evaluation.
+    pub(crate) entropy: u64,
+}
+
+impl Moment {
+    /// Returns the same instant with other entropy.
+    pub(crate) fn advanced(self) -> Self {
+        Self { entropy: id_of(&self.entropy), ..self }
+    }
+}
+
+/// An open construct. Positions are indexes into the list of actions.
+#[derive(Clone, Serialize)]
+enum Frame {
+    Try { first: usize, on_failure: usize, attempts_left: u16 },
+    Loop { start: usize, query: Shared<Statement>, rows: Arc<[Row]>, current: usize },
+    Transaction { commit: usize },
+}
+
+/// The result of unwinding.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Caught {
+    Retrying,
+    /// The `on_failure` of a `Try` is next.
+    Handling,
+    No,
+}
+
+/// The open constructs of one execution, innermost last.
+#[derive(Clone, Default, Serialize)]
+pub(crate) struct Frames {
+    stack: Vec<Frame>,
+    /// The result of the query that precedes a `Loop`.
+    pub(crate) rows: Option<Arc<[Row]>>,
+}
+
+impl Frames {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.stack.is_empty() && self.rows.is_none()
+    }
+
+    /// Runs the action at `next`. On success the caller continues after `next`.
+    pub(crate) fn perform(
+        &mut self,
+        control: &Control,
+        next: &mut usize,
+        fields: &mut Fields,
+        mut moment: Moment,
+    ) -> Result<(), Reason> {
+        match *control {
+            Control::Let(ref values) => {
+                for (name, expression) in values {
+                    moment = moment.advanced();
+                    assign(fields, *name, &evaluate(expression, fields, moment)?);
+                }
+            }
+            Control::If(ref condition, skip) => match evaluate(condition, fields, moment)? {
+                Value::Bool(true) => {}
+                Value::Bool(false) | Value::Null => *next += skip,
+                _ => return Err(Reason::BadField),
+            },
+            Control::Skip(skip) => *next += skip,
+            Control::Try { attempts, length } => self.stack.push(Frame::Try {
+                first: *next + 1,
+                on_failure: *next + length + 2,
+                attempts_left: attempts - 1,
+            }),
+            Control::EndTry(skip) => {
+                assert!(matches!(self.stack.pop(), Some(Frame::Try { .. })), "constructs nest");
+                *next += skip;
+            }
+            Control::Loop(ref query, skip) => {
+                // A repeated query that has committed with the `once_per` key returns no rows.
+                let rows = self.rows.take().unwrap_or_default();
+                if rows.is_empty() {
+                    *next += skip;
+                } else {
+                    load_row(fields, query.columns(), rows.first());
+                    let (start, query) = (*next, query.clone());
+                    self.stack.push(Frame::Loop { start, query, rows, current: 0 });
+                }
+            }
+            Control::Repeat => {
+                let Some(Frame::Loop { start, query, rows, current }) = self.stack.last_mut()
+                else {
+                    unreachable!("constructs nest")
+                };
+                *current += 1;
+                if *current < rows.len() {
+                    load_row(fields, query.columns(), rows.get(*current));
+                    *next = *start;
+                } else {
+                    self.stack.pop();
+                }
+            }
+            Control::Begin(length) => {
+                self.stack.push(Frame::Transaction { commit: *next + length });
+            }
+            Control::Abort(reason) => return Err(reason),
+        }
+        Ok(())
+    }
+
+    /// Closes the open transaction and the constructs in it, and moves `next` to its commit.
+    pub(crate) fn leave_transaction(&mut self, next: &mut usize) {
+        while let Some(frame) = self.stack.pop() {
+            if let Frame::Transaction { commit } = frame {
+                *next = commit;
+                return;
+            }
+        }
+        unreachable!("a transaction is open")
+    }
+
+    /// Returns whether a failure of the current action would end an open transaction.
+    pub(crate) fn would_leave_transaction(&self) -> bool {
+        let innermost = self.stack.iter().rfind(|frame| !matches!(frame, Frame::Loop { .. }));
+        matches!(innermost, Some(Frame::Transaction { .. }))
+    }
+
+    /// Unwinds to the innermost `Try`, and sets `next` to the action that runs next.
+    pub(crate) fn catch(
+        &mut self,
+        reason: Reason,
+        next: &mut usize,
+        context: &mut Context,
+    ) -> Caught {
+        while let Some(frame) = self.stack.pop() {
+            let Frame::Try { first, on_failure, attempts_left } = frame else { continue };
+            if reason.is_transient() && attempts_left > 0 {
+                self.stack.push(Frame::Try { first, on_failure, attempts_left: attempts_left - 1 });
+                context.fields.remove(*SQLSTATE);
+                *next = first;
+                return Caught::Retrying;
+            }
+            context.set_reason(reason);
+            *next = on_failure;
+            return Caught::Handling;
+        }
+        Caught::No
+    }
+}
+
+fn evaluate(expression: &Expression, fields: &Fields, moment: Moment) -> Result<Value, Reason> {
+    let value = |(name, _): &(Symbol, _)| fields.get(*name).map_or(Value::Null, Value::from_scalar);
+    let values: Vec<Value> = expression.parameters().iter().map(value).collect();
+    expression.evaluate(&values, moment.now, moment.entropy).map_err(|_| Reason::BadField)
+}
+
+fn assign(fields: &mut Fields, name: Symbol, value: &Value) {
+    match value.to_scalar() {
+        Some(value) => fields.set(name, value),
+        None => fields.remove(name),
+    }
+}
+
+/// Copies the named columns of a result into fields. Without a row they are NULL.
+pub(crate) fn load_row(fields: &mut Fields, columns: &[Symbol], row: Option<&Row>) {
+    for (index, &name) in columns.iter().enumerate().filter(|(_, name)| is_field(**name)) {
+        assign(fields, name, row.map_or(&Value::Null, |row| &row[index]));
+    }
+}
+
+/// Returns whether a result's column has a name.
+pub(crate) fn is_field(column: Symbol) -> bool {
+    column.as_str() != "?column?"
+}

@@ -1,0 +1,145 @@
+//! The operations that a handler's database actions compile to.
+//!
+//! ```text
+//!   Transaction([Insert(…), Outbox(…)]) with once_per ──▶ [Once, Insert, Outbox]
+//! ```
+
+use super::{control::Control, values::Shared};
+use crate::{
+    sql::Statement,
+    system::{
+        prelude::*,
+        settings::{Assignments, Condition, Operand},
+    },
+};
+use serde::Serialize;
+use std::fmt;
+
+/// An operation of a transaction. Tables, streams and topics are given by name.
+#[derive(Clone, Serialize)]
+pub(crate) enum Op {
+    Read(Symbol),
+    Insert(Symbol, Assignments),
+    Update(Symbol, Assignments),
+    Upsert(Symbol, Assignments),
+    Delete(Symbol),
+    Add {
+        table: Option<Symbol>,
+        field: Symbol,
+        by: Operand,
+        min: Option<i64>,
+        max: Option<i64>,
+    },
+    Require {
+        table: Option<Symbol>,
+        field: Symbol,
+        is: Condition,
+    },
+    Set(Assignments),
+    /// Bumps a stream's version. An `Outbox` follows it.
+    Append {
+        stream: Symbol,
+        set: Assignments,
+        expected_version: bool,
+    },
+    Outbox {
+        feed: u16,
+        topic: Symbol,
+        name: Symbol,
+    },
+    /// Records that the `Publish` at this step is to follow.
+    Owe {
+        topic: Symbol,
+        name: Symbol,
+        step: u16,
+        /// Whether it sends exactly this transaction's event. Otherwise the recorded event only
+        /// stands for the one that it will send.
+        #[serde(skip_serializing)]
+        is_exact: bool,
+    },
+    Fence {
+        lease: Symbol,
+        key: Symbol,
+    },
+    /// Only as the first operation.
+    Once {
+        handler: Symbol,
+        field: Symbol,
+        undoes: Option<Symbol>,
+    },
+    StartSaga(usize),
+    /// Replaces the fields for the next operation of a program.
+    Fields(Fields),
+    Row(Symbol, RowOp),
+    Lock(Symbol),
+    Sql(Shared<Statement>),
+    /// A statement whose rows a loop takes.
+    Query(Shared<Statement>),
+    Control(Control),
+}
+
+impl fmt::Debug for Op {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (verb, name) = match *self {
+            Self::Read(table) => ("read", table),
+            Self::Insert(table, _) => ("insert", table),
+            Self::Update(table, _) => ("update", table),
+            Self::Upsert(table, _) => ("upsert", table),
+            Self::Delete(table) => ("delete", table),
+            Self::Add { field, .. } => ("add to", field),
+            Self::Require { field, .. } => ("require", field),
+            Self::Append { stream, .. } => ("append", stream),
+            Self::Outbox { name, .. } => ("outbox", name),
+            Self::Owe { name, .. } => ("then publish", name),
+            Self::Fence { lease, .. } => ("fence", lease),
+            Self::Once { field, .. } => ("once per", field),
+            Self::Row(table, ref op) => (op.verb(), table),
+            Self::Lock(table) => ("lock", table),
+            Self::Sql(_) | Self::Query(_) => return f.write_str("SQL"),
+            Self::Control(_) => return f.write_str("control"),
+            Self::Fields(_) | Self::Set(_) => return f.write_str("set"),
+            Self::StartSaga(_) => return f.write_str("start saga"),
+        };
+        write!(f, "{verb} {name}")
+    }
+}
+
+impl Op {
+    pub(crate) fn sets_isolation(&self) -> bool {
+        matches!(self, Self::Sql(statement) if statement.sets_isolation())
+    }
+
+    /// Returns whether the operation stores a row, an outbox event or a saga.
+    pub(crate) fn is_write(&self) -> bool {
+        use Op::*;
+        matches!(self, Insert(..) | Update(..) | Upsert(..) | Delete(_) | Append { .. })
+            || matches!(self, Add { table: Some(_), .. } | Outbox { .. } | StartSaga(_))
+            || matches!(self, Sql(statement) | Query(statement) if !statement.writes().is_empty())
+    }
+}
+
+/// An operation on the row whose key the transaction's fields hold.
+#[derive(Clone, Serialize)]
+pub(crate) enum RowOp {
+    /// Replaces the fields with the row, or with none if it is missing.
+    Get,
+    /// Conflicts unless the row has this version, or is missing for `None`.
+    Expect(Option<i64>),
+    Insert(Fields),
+    Update(Fields),
+    Upsert(Fields),
+    Delete,
+}
+
+impl RowOp {
+    pub(crate) fn verb(&self) -> &'static str {
+        match self {
+            Self::Get => "read",
+            Self::Expect(_) => "expect",
+            Self::Insert(_) => "insert",
+            Self::Update(_) => "update",
+            Self::Upsert(_) => "upsert",
+            Self::Delete => "delete",
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! The types that many files of `system` use. It is private to this layer.
+//!
+//! ```text
+//!   use crate::system::prelude::*;
+//! ```
+
+pub(super) use crate::{
+    base::{
+        fields::{Fields, Scalar},
+        ids::{NodeId, NodeSet, OpId, Topic},
+        list::List,
+        settings::{Bounds, SettingsSchema},
+        symbol::Symbol,
+        table::Table,
+        time::{Duration, Time},
+    },
+    blocks::rpc::CallId,
+    engine::{
+        api::{
+            declarations::Declarations,
+            guarantees::Guarantees,
+            protocol::{Logged, NodeSpec},
+        },
+        events::{
+            facts::Facts,
+            operations::{Answer, Operation},
+            request_kinds::RequestKind,
+        },
+    },
+};

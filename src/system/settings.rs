@@ -1,0 +1,63 @@
+//! The settings of `System`: a user's architecture, as a scenario writes it.
+//!
+//! ```text
+//!   System(databases: {…}, brokers: {…}, queues: {…}, connectors: {…}, services: {…},
+//!          externals: {…}, caches: {…}, leases: {…}, views: {…})
+//! ```
+//!
+//! Each map goes from the user's name for a component to its settings. Names are resolved in
+//! `compile`. Defaults favour durability; a preset applies the defaults of a real product.
+
+mod actions;
+mod components;
+mod consumer;
+pub(crate) mod place;
+pub(crate) mod presets;
+mod queue;
+mod service;
+mod storage;
+
+pub(super) use actions::{Action, Assignments, Condition, Operand, SagaStep};
+pub(super) use components::{
+    CacheSettings, ExternalOperation, ExternalPreset, ExternalSettings, KeyScope, LeaseSettings,
+};
+pub(super) use consumer::{
+    ConsumerPreset, ConsumerSettings, OffsetCommit, OffsetReset, OnError, OnRevocation,
+};
+pub(super) use queue::{Acknowledge, JobOrder, QueueDeadLetters, QueuePreset, QueueSettings};
+pub(super) use service::{
+    CallPolicy, Deploy, HandlerSettings, Relay, ServiceSettings, Trigger, Version,
+};
+pub(super) use storage::{
+    Acks, BrokerPreset, BrokerSettings, ConnectorPreset, ConnectorSettings, DatabasePreset,
+    DatabaseSettings, Failover, Isolation, OnGap, Replication, Slots, TopicSettings,
+};
+
+use crate::{base::fields::NameMap, blocks::view_store::ViewSettings};
+use serde::Deserialize;
+
+crate::settings! {
+    /// The components of a system, each under a name of the user's choice.
+    #[derive(Clone, Debug, Default, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub(super) struct Settings {
+        /// Transactional databases, with optional standbys.
+        pub(super) databases: NameMap<DatabaseSettings>,
+        /// Message brokers with partitioned topics.
+        pub(super) brokers: NameMap<BrokerSettings>,
+        /// Work queues, from which any free worker takes any job.
+        pub(super) queues: NameMap<QueueSettings>,
+        /// Change data capture: each connector publishes a database's changes to topics.
+        pub(super) connectors: NameMap<ConnectorSettings>,
+        /// Stateless services that run the handlers.
+        pub(super) services: NameMap<ServiceSettings>,
+        /// Other parties' APIs, whose effects cannot be rolled back.
+        pub(super) externals: NameMap<ExternalSettings>,
+        /// Look-aside caches.
+        pub(super) caches: NameMap<CacheSettings>,
+        /// Lease services.
+        pub(super) leases: NameMap<LeaseSettings>,
+        /// Read models that are projected from topics.
+        pub(super) views: NameMap<ViewSettings>,
+    }
+}

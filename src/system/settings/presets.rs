@@ -1,0 +1,206 @@
+//! The defaults of real products, for the settings that a scenario does not write.
+//!
+//! ```text
+//!   (preset: PostgreSql, standbys: 2, failover: After("5s"))
+//!        └─▶ replication: Asynchronous, slots: Local        failover stays as written
+//! ```
+//!
+//! Each value is followed by the product's setting that it stands for. The book's page on
+//! components lists the sources and what is not modelled.
+
+use super::{
+    Acknowledge, Acks, BrokerPreset, ConnectorPreset, ConsumerPreset, ConsumerSettings,
+    DatabasePreset, ExternalPreset, ExternalSettings, Failover, Isolation, JobOrder, KeyScope,
+    OffsetCommit, OffsetReset, OnError, OnGap, OnRevocation, QueueDeadLetters, QueuePreset,
+    QueueSettings, Replication, Settings, Slots, place::Place,
+};
+use crate::{
+    base::{quantity::Probability, time::Duration},
+    blocks::rpc::{Jitter, Retry},
+};
+
+const SEVEN_DAYS: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// Sets each field that the scenario does not write at `$place`.
+macro_rules! unless_written {
+    ($settings:expr, $place:expr, $($field:ident = $value:expr),+ $(,)?) => {$(
+        if !$place.has(stringify!($field)) {
+            $settings.$field = $value;
+        }
+    )+};
+}
+
+/// Applies the presets that the components select.
+pub(crate) fn apply(settings: &mut Settings, root: Place<'_>) {
+    for (name, database) in &mut settings.databases.0 {
+        // default_transaction_isolation
+        let is_concurrent = database.preset.is_some() || database.schema.is_some();
+        let level = if is_concurrent { Isolation::ReadCommitted } else { Isolation::Serial };
+        database.isolation.get_or_insert(level);
+        if database.preset == Some(DatabasePreset::PostgreSql) {
+            unless_written!(
+                database,
+                root.field("databases").entry(*name),
+                replication = Replication::Asynchronous, // synchronous_standby_names = ''
+                failover = Failover::Never,              // The server has no failure detector.
+                slots = Slots::Local,                    // sync_replication_slots = off
+            );
+        }
+        if database.is_postgresql() {
+            unless_written!(
+                database,
+                root.field("databases").entry(*name),
+                decoding_waits = false, // synchronized_standby_slots = ''
+                recovery_waits = false, // Recovery makes every flushed commit visible.
+                standby_waits = false,  // hot_standby = on
+            );
+        }
+    }
+    for (name, broker) in &mut settings.brokers.0 {
+        if broker.preset == Some(BrokerPreset::Kafka) {
+            unless_written!(
+                broker,
+                root.field("brokers").entry(*name),
+                acks = Acks::All,                                   // acks
+                min_in_sync = Some(1),                              // min.insync.replicas
+                lag_max = Duration::from_secs(9), // A silent broker is fenced before replica.lag.time.max.ms.
+                unclean_election = false,         // unclean.leader.election.enable
+                failover = Failover::After(Duration::from_secs(9)), // broker.session.timeout.ms
+                sync_after = Some(Duration::from_secs(30)), // No flush.ms; Linux's dirty_expire_centisecs.
+                idempotent_producers = true,                // enable.idempotence
+                offset_retention = Some(SEVEN_DAYS),        // offsets.retention.minutes
+                retention = Some(SEVEN_DAYS),               // retention.ms
+            );
+        }
+    }
+    for (name, connector) in &mut settings.connectors.0 {
+        if connector.preset == Some(ConnectorPreset::Debezium) {
+            unless_written!(
+                connector,
+                root.field("connectors").entry(*name),
+                offset_flush = Duration::from_secs(60), // offset.flush.interval.ms
+                on_gap = OnGap::Skip,                   // snapshot.mode = initial
+            );
+        }
+    }
+    for (name, service) in &mut settings.services.0 {
+        consumer(&mut service.consumer, root.field("services").entry(*name).field("consumer"));
+    }
+    for (name, settings) in &mut settings.queues.0 {
+        queue(settings, root.field("queues").entry(*name));
+    }
+    for (name, settings) in &mut settings.externals.0 {
+        external(settings, root.field("externals").entry(*name));
+    }
+}
+
+fn consumer(consumer: &mut ConsumerSettings, place: Place<'_>) {
+    let Some(preset) = consumer.preset else { return };
+    unless_written!(
+        consumer,
+        place,
+        commit_interval = Duration::from_secs(5), // auto.commit.interval.ms
+        session_timeout = Duration::from_secs(45), // session.timeout.ms
+        reset = OffsetReset::Latest,              // auto.offset.reset
+        max_poll_interval = Some(Duration::from_secs(300)), // max.poll.interval.ms
+        on_revocation = OnRevocation::Abandon,    // Only a rebalance listener waits for work.
+    );
+    // The client never delivers an event again; either setting means that the application does.
+    if !place.has("redelivery") && !place.has("dead_letters") {
+        unless_written!(consumer, place, on_error = OnError::Skip);
+    }
+    if preset == ConsumerPreset::Librdkafka {
+        unless_written!(consumer, place, commit = OffsetCommit::Background); // enable.auto.offset.store
+    }
+}
+
+fn queue(queue: &mut QueueSettings, place: Place<'_>) {
+    let minutes = |count: u64| Duration::from_secs(60 * count);
+    match queue.preset {
+        None => {}
+        Some(QueuePreset::Sqs) => {
+            unless_written!(
+                queue,
+                place,
+                order = JobOrder::Any,
+                duplicates = Probability::from_ratio(1, 100), // Assumed; no rate is published.
+                retry = None, // A failed handler does not delete the message.
+            );
+        }
+        Some(QueuePreset::SqsFifo) => {
+            unless_written!(
+                queue,
+                place,
+                order = JobOrder::Strict,         // One MessageGroupId.
+                deduplication = Some(minutes(5)), // ContentBasedDeduplication
+                retry = None,
+            );
+        }
+        Some(QueuePreset::RabbitMq) => {
+            unless_written!(
+                queue,
+                place,
+                visibility_timeout = minutes(30), // consumer_timeout
+                connection_timeout = Some(minutes(1)), // heartbeat
+                prefetch = u16::MAX,              // No basic.qos.
+                retry = Some(Retry::Immediate),   // basic.reject with requeue
+                dead_letters = Some(QueueDeadLetters { after: 21 }), // delivery-limit = 20
+            );
+        }
+        Some(QueuePreset::Celery) => {
+            unless_written!(
+                queue,
+                place,
+                acknowledge = Acknowledge::Before, // task_acks_late = False
+                visibility_timeout = minutes(60),  // visibility_timeout of the Redis transport
+                prefetch = 4,                      // worker_prefetch_multiplier
+                retry = Some(Retry::Never),        // No autoretry_for.
+            );
+        }
+        Some(QueuePreset::Sidekiq) => {
+            let (base, cap) = (Duration::from_secs(15), minutes(2400));
+            unless_written!(
+                queue,
+                place,
+                acknowledge = Acknowledge::Before, // BRPOP
+                requeue_on_shutdown = true,        // bulk_requeue
+                retry = Some(Retry::Exponential { base, cap, jitter: Jitter::None }), // For n⁴ + 15 s.
+                dead_letters = Some(QueueDeadLetters { after: 26 }),                  // 25 retries
+            );
+        }
+    }
+}
+
+fn external(api: &mut ExternalSettings, place: Place<'_>) {
+    let hours = |count: u64| Duration::from_secs(3600 * count);
+    let is_stripe = api.preset == Some(ExternalPreset::Stripe);
+    if is_stripe {
+        unless_written!(
+            api,
+            place,
+            idempotency_keys = Some(hours(24)),
+            key_scope = KeyScope::Account,
+            undo_blocks_late_call = false,
+        );
+    }
+    // Stripe publishes only the total of three days, so its intervals are assumed.
+    let (attempts_max, base, cap) = match is_stripe {
+        true => (16, Duration::from_secs(60), hours(12)),
+        false => (10, Duration::from_secs(1), hours(1)),
+    };
+    let retry = Retry::Exponential { base, cap, jitter: Jitter::Equal };
+    let timeout = Duration::from_secs(10);
+    for (name, operation) in &mut api.operations.0 {
+        let Some(webhook) = &mut operation.webhook else { continue };
+        let (calls, place) =
+            (webhook.calls.get_or_insert_default(), place.field("operations").entry(*name));
+        let place = place.field("webhook").field("calls");
+        unless_written!(
+            calls,
+            place,
+            timeout = timeout,
+            attempts_max = attempts_max,
+            retry = retry
+        );
+    }
+}

@@ -1,0 +1,114 @@
+//! The settings of work queues.
+//!
+//! ```text
+//!   queues: {"jobs": (preset: Sqs, visibility_timeout: "30s", dead_letters: (after: 5))}
+//! ```
+//!
+//! The defaults deliver each job at least once. The presets' values are in `presets.rs`.
+
+use super::service::ONE_MILLISECOND_OR_MORE;
+use crate::{
+    base::quantity::Probability,
+    blocks::rpc::{Jitter, Retry},
+    system::prelude::*,
+};
+use serde::Deserialize;
+
+crate::settings! {
+    /// A work queue on one durable node. Any free worker takes any job.
+    #[derive(Clone, Debug, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub(crate) struct QueueSettings {
+        /// A product whose defaults replace ours for the settings that are not written.
+        pub(crate) preset: Option<QueuePreset> = None,
+        /// The moment at which a worker acknowledges a job.
+        pub(crate) acknowledge: Acknowledge = Acknowledge::After,
+        /// An unacknowledged job is delivered again after this long, while its handler runs on.
+        pub(crate) visibility_timeout: Duration = Duration::from_secs(30) => ONE_MILLISECOND_OR_MORE,
+        /// Whether a worker extends that timeout, three times per period, while it holds the job.
+        pub(crate) extend: bool = false,
+        /// Unacknowledged jobs return when their worker restarts, or has been unreachable for this
+        /// long. By default they wait for the visibility timeout.
+        pub(crate) connection_timeout: Option<Duration> = None,
+        /// Whether a worker returns its running jobs when a deploy's `drain_timeout` ends them.
+        pub(crate) requeue_on_shutdown: bool = false,
+        /// The number of jobs that an instance reserves beyond those that it has workers for.
+        pub(crate) prefetch: u16 = 0,
+        /// The order of deliveries.
+        pub(crate) order: JobOrder = JobOrder::Arrival,
+        /// Drops a job that was already sent within this time.
+        pub(crate) deduplication: Option<Duration> = None => Bounds::LONGER_THAN_NOTHING,
+        /// The field by which `deduplication` compares jobs. By default, all fields.
+        pub(crate) deduplicate_by: Option<Symbol> = None,
+        /// The probability that a job is delivered again although it was acknowledged.
+        pub(crate) duplicates: Probability = Probability::NEVER,
+        /// The time before a job's first delivery, unless its `Enqueue` has `after`.
+        pub(crate) delay: Duration = Duration::ZERO,
+        /// The backoff after a failed handler. `Never` drops the job. With `None` it returns when its
+        /// visibility timeout passes.
+        pub(crate) retry: Option<Retry> = Some(Retry::Exponential {
+            base: Duration::from_millis(100),
+            cap: Duration::from_secs(10),
+            jitter: Jitter::Equal,
+        }),
+        /// Gives up on a job that keeps returning. By default it is delivered for ever.
+        pub(crate) dead_letters: Option<QueueDeadLetters> = None,
+    }
+
+    /// A queue product.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    pub(crate) enum QueuePreset {
+        /// An Amazon SQS standard queue: unordered, with duplicates and a 30 s visibility timeout.
+        Sqs,
+        /// An Amazon SQS FIFO queue: ordered, and drops a repeated send for 5 min.
+        SqsFifo,
+        /// A RabbitMQ 4 quorum queue: unlimited prefetch, and jobs return when a connection closes.
+        RabbitMq,
+        /// Celery 5 on Redis: acknowledges before the task, and does not retry it.
+        Celery,
+        /// Sidekiq, open source: the fetch removes the job, and a failed one has 25 retries.
+        Sidekiq,
+    }
+
+    /// The moment at which a job is acknowledged.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    pub(crate) enum Acknowledge {
+        /// When its handler starts. A killed worker loses it.
+        Before,
+        /// When its handler has succeeded or refused. A killed worker's job runs again.
+        After,
+    }
+
+    /// The order in which a queue delivers jobs.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    pub(crate) enum JobOrder {
+        /// A random one of the 16 oldest.
+        Any,
+        /// The oldest first. Jobs still overlap, and a retry falls behind.
+        Arrival,
+        /// One at a time: a job waits until all earlier ones are acknowledged or given up.
+        Strict,
+        /// Like `Strict`, among the jobs with the same value of this field.
+        PerGroup(Symbol),
+    }
+
+    /// The treatment of a job that keeps returning.
+    #[derive(Clone, Copy, Debug, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub(crate) struct QueueDeadLetters {
+        /// The number of deliveries after which the job is given up.
+        pub(crate) after: u16 => Bounds::from(1),
+    }
+}
+
+impl QueueSettings {
+    /// Returns whether a job whose handler does not finish is certain to be delivered again.
+    pub(crate) fn redelivers(&self) -> bool {
+        self.acknowledge == Acknowledge::After && self.retry != Some(Retry::Never)
+    }
+
+    /// Returns whether the delivery itself acknowledges a job, because its handler starts at once.
+    pub(crate) fn acknowledges_on_delivery(&self) -> bool {
+        self.acknowledge == Acknowledge::Before && self.prefetch == 0
+    }
+}
