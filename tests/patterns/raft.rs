@@ -22,23 +22,32 @@ use std::{fs, ops::ControlFlow, process::Command};
 
 const RAFT: Pattern = Pattern { folder: "raft", protocol: "Raft" };
 
-/// Each swarm, with its number of fault rules.
-const SWARMS: [(&str, usize); 5] = [
-    ("swarm", 8),
-    ("swarm_five_nodes", 8),
-    ("swarm_leases", 4),
-    ("swarm_short", 4),
-    ("swarm_membership", 2),
-];
+/// Checks swarms, each given with its number of fault rules. The long amount takes minutes for each,
+/// so several tests share them.
+fn assert_swarms_hold(swarms: &[(&str, usize)]) {
+    let seeds = amount(10, 300, 100_000);
+    for &(name, rules) in swarms {
+        let held = hold(&RAFT.scenario(name, &[]), seeds);
+        held.assert_exercised(7, seeds / 4).assert_effective(rules, seeds / 10);
+    }
+}
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn raft_properties_hold_and_are_exercised_under_random_faults() {
-    let seeds = amount(10, 300, 100_000);
-    for (name, rules) in SWARMS {
-        let held = hold(&RAFT.scenario(name, &[]), seeds);
-        held.assert_exercised(7, seeds / 4).assert_effective(rules, seeds / 10);
-    }
+    assert_swarms_hold(&[("swarm", 8), ("swarm_short", 4), ("swarm_membership", 2)]);
+}
+
+#[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+fn raft_properties_hold_and_are_exercised_with_five_nodes() {
+    assert_swarms_hold(&[("swarm_five_nodes", 8)]);
+}
+
+#[test]
+#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+fn raft_properties_hold_and_are_exercised_with_leases() {
+    assert_swarms_hold(&[("swarm_leases", 4)]);
 }
 
 fn steps() -> Vec<StepInfo> {
