@@ -82,6 +82,7 @@ pub(super) struct FinishedRun<'a> {
     pub(super) setup: &'a RunSetup,
     pub(super) seed: Seed,
     pub(super) end: &'a RunSummary,
+    pub(super) events: u64,
     /// One for each check of the plan.
     pub(super) checkers: &'a [Box<dyn Checker>],
     /// The results of the [`strict_checkers`].

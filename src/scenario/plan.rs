@@ -407,6 +407,7 @@ impl Runner<'_> {
             setup: &self.setup,
             seed: self.seed,
             end: &end,
+            events: self.simulation.counters().events,
             checkers,
             strict_results: &strict_results,
             streams: &self.streams,

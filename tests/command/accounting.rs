@@ -233,6 +233,28 @@ fn a_run_is_inconclusive_if_idle_clients_would_have_caused_a_violation() {
 }
 
 #[test]
+fn a_run_is_inconclusive_if_only_late_requests_of_idle_clients_cause_a_violation() {
+    // The first row appears after 1,800 requests at the clients' rate.
+    let text = r#"Scenario(
+        title: "Idle clients",
+        protocol: System(
+            databases: {"db": (schema: "CREATE TABLE jobs (id serial PRIMARY KEY, lost boolean DEFAULT false);")},
+            services: {"app": (database: "db", handlers: [
+                (on: Request("purge"), do: [Sql("UPDATE jobs SET lost = true")]),
+                (on: Timer(name: "enqueue", every: "30min"), do: [Sql("INSERT INTO jobs DEFAULT VALUES")]),
+            ])},
+        ),
+        workload: Calls([(to: "app.purge", rate: "1/s", until: "1us")]),
+        checks: [Rules({"kept": Always(no_rows: "SELECT id FROM jobs WHERE lost")})],
+        run: (for: "1h"),
+    )"#;
+    let late = Scenario::new("silent_until_late", text);
+    late.assert_reports(3, "run s.ron", &["it is violated if the clients that sent nothing"]);
+    let harmless = late.with("lost = true", "lost = false");
+    harmless.assert_reports(0, "run s.ron", &["happen to send no request"]);
+}
+
+#[test]
 fn a_leads_to_rule_unmet_only_because_clients_stopped_is_inconclusive() {
     let reader = Scenario::new("reader", READER);
     let texts = ["`until` is 9s, but clients stop at 3s", "is met only if clients continue"];

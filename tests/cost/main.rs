@@ -4,6 +4,7 @@
 //!   allocations   none per event      memory   none per seed      speed   microseconds per run
 //!   growth        ten times the work, twelve times the memory
 //!   long_runs     `run` within a memory limit
+//!   second_runs   the handlers that run to judge silent clients
 //! ```
 //!
 //! This is a separate binary because it installs a counting allocator.
@@ -20,6 +21,7 @@ mod long_runs;
 mod memory;
 #[path = "../common/pattern.rs"]
 mod pattern;
+mod second_runs;
 mod speed;
 
 #[global_allocator]

@@ -41,9 +41,16 @@ impl Core {
         }
     }
 
-    fn schedule_client(&mut self, client: ClientId, at: Time) {
-        let stop = self.setup.workload.client_until(client);
-        let stop = stop.filter(|_| !self.setup.script.ignoring_until.contains(&client));
+    fn schedule_client(&mut self, client: ClientId, mut at: Time) {
+        let mut stop = self.setup.workload.client_until(client);
+        if self.setup.script.ignoring_until.contains(&client) {
+            stop = None;
+            if let Some(throttle) = self.setup.script.throttle
+                && throttle.burst <= self.clients.invocations(client)
+            {
+                at = at.max(self.now() + throttle.interval);
+            }
+        }
         if at < self.setup.until && stop.is_none_or(|stop| at < Time::ZERO + stop) {
             self.schedule_event(at, EventClass::Invoke, Event::Invoke(client));
         }

@@ -83,6 +83,10 @@ impl ClientState {
         &mut self.sessions[usize::from(client.0)]
     }
 
+    pub(super) fn invocations(&self, client: ClientId) -> u64 {
+        self.session(client).invocations
+    }
+
     /// Counts an invocation. Returns its index within the client, from 0.
     #[inline]
     pub(super) fn count_invocation(&mut self, client: ClientId) -> u64 {

@@ -39,6 +39,15 @@ pub struct Script {
     /// The clients that continue after their own `until` or, if they are followers, in the quiet
     /// tail, for the same purpose.
     pub(crate) ignoring_until: Vec<ClientId>,
+    /// Bounds the requests of the clients in `ignoring_until`.
+    pub(crate) throttle: Option<Throttle>,
+}
+
+/// Lets a client send `burst` requests at its own pace, and then one per `interval` at most.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Throttle {
+    pub(crate) burst: u64,
+    pub(crate) interval: Duration,
 }
 
 /// Options that change how a replay script is interpreted while a failing run is minimized. A

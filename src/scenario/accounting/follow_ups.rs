@@ -70,5 +70,5 @@ pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
         followers.flat_map(|it| it.clients.clone().map(ClientId)).collect();
     let (_, fix) = cause_and_fix(setup, earliest);
     let reason = format!("it is violated if all follow-up calls are sent: {fix}");
-    doubt_passes_in(run, longer, &reason, results);
+    doubt_passes_in(run, longer, u64::MAX, &reason, results);
 }

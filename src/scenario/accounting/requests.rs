@@ -13,6 +13,9 @@
 //! revealed a loss. The second run can: draws are keyed by name, so it equals the first until a
 //! client stops. It is needed only if a deadline was missed after that, or if a stream stopped before
 //! its first request or before its `operations_max`.
+//!
+//! A stream that happens to send nothing has asked for few requests, so its second run is throttled,
+//! and costs a bounded multiple of the first.
 
 use super::{FinishedRun, is_follower, is_passing, is_violated, withhold_pass};
 use crate::{
@@ -20,6 +23,7 @@ use crate::{
     checkers::rules::{LENGTHEN, is_reachability},
     engine::{
         clients::{RequestStream, StoppedClient},
+        faults::script::Throttle,
         sim::{cancel::RunCancelled, runner::Simulation},
     },
     scenario::{
@@ -34,6 +38,15 @@ use std::{
 
 /// The second run is at most this many times as long as the first.
 pub(super) const EXTENSION_MAX: u64 = 4;
+/// In the second run, a silent stream sends at least this many requests at its own rate, and then as
+/// many over the rest of the run. A stream that expects 16 is silent in one of 9 million seeds.
+const SILENT_REQUESTS_MIN: u64 = 16;
+/// After a longer first run, that number is one for this many of its events.
+const EVENTS_PER_SILENT_REQUEST: u64 = 64;
+/// That second run is cut off at this many times the events of the first, plus the allowance, in
+/// case a request starts work without end.
+const EVENTS_GROWTH_MAX: u64 = 4 * EXTENSION_MAX;
+const EVENTS_ALLOWANCE: u64 = 200_000;
 pub(super) const CONTINUE: &str = "add `in_quiet_tail: Continue` to these clients' settings";
 const SILENT: &str = "these clients happen to send no request";
 const RAISE_RATE: &str = "raise their rate, or let them run for longer";
@@ -205,7 +218,7 @@ pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
     if let Some(stopped) = run.stopped.iter().find(|it| it.at < run.setup.end) {
         excuse_missed_deadlines(run, stopped.at, results);
     }
-    if results.iter().any(is_violated) {
+    if results.iter().any(is_violated) || !results.iter().any(is_passing) {
         return;
     }
     for check in &run.plan.checks {
@@ -232,13 +245,22 @@ pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
 /// Withdraws the pass of each property that is violated if the silent streams send requests.
 fn doubt_silence(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
     let silent = run.streams.iter().filter(|it| is_silent(run.setup, it, run.history, run.stopped));
-    let clients: Vec<ClientId> = silent.flat_map(|it| it.clients.clone().map(ClientId)).collect();
-    if !clients.is_empty() && run.plan.expect.violations().is_empty() {
-        let end = Time::ZERO + run.setup.end.saturating_since(Time::ZERO) * EXTENSION_MAX;
-        let reason =
-            format!("it is violated if the clients that sent nothing do send: {RAISE_RATE}");
-        doubt_passes(run, end, clients, &reason, results);
+    let Some(clients_min) = silent.clone().map(|stream| stream.clients.len() as u64).min() else {
+        return;
+    };
+    if !run.plan.expect.violations().is_empty() {
+        return;
     }
+    let clients = silent.flat_map(|stream| stream.clients.clone().map(ClientId)).collect();
+    let length = run.setup.end.saturating_since(Time::ZERO) * EXTENSION_MAX;
+    let mut setup = with_clients(run, Time::MAX, Time::ZERO + length, clients);
+    let requests = SILENT_REQUESTS_MIN.max(run.events / EVENTS_PER_SILENT_REQUEST);
+    let burst = requests.div_ceil(clients_min);
+    setup.script.throttle =
+        Some(Throttle { burst, interval: Duration::from_nanos(length.as_nanos() / burst) });
+    let events_max = run.events * EVENTS_GROWTH_MAX + EVENTS_ALLOWANCE;
+    let reason = format!("it is violated if the clients that sent nothing do send: {RAISE_RATE}");
+    doubt_passes_in(run, setup, events_max, &reason, results);
 }
 
 /// Withdraws the pass of each property that is violated if all clients reach their counts.
@@ -274,7 +296,7 @@ fn excuse_missed_deadlines(run: &FinishedRun<'_>, stopped_at: Time, results: &mu
             continue;
         }
         let setup = with_clients(run, last.due_at, run.setup.end, Vec::new());
-        let Some((again, _)) = rerun(run, setup) else { continue };
+        let Some((again, _)) = rerun(run, setup, u64::MAX) else { continue };
         let again = again.unmet_obligations(result.property).unwrap_or_default();
         let is_excused = match unmet.objective.zip(again.objective) {
             // Further obligations that only dilute the misses excuse nothing.
@@ -302,18 +324,24 @@ fn doubt_passes(
     reason: &str,
     results: &mut [CheckResult],
 ) {
-    doubt_passes_in(run, with_clients(run, Time::MAX, end, ignoring_until), reason, results);
+    let setup = with_clients(run, Time::MAX, end, ignoring_until);
+    doubt_passes_in(run, setup, u64::MAX, reason, results);
 }
 
-/// Withdraws the pass of each property that the seed violates under another setup.
+/// Withdraws the pass of each property that the seed violates under another setup, within
+/// `events_max` events.
 pub(super) fn doubt_passes_in(
     run: &FinishedRun<'_>,
     setup: RunSetup,
+    events_max: u64,
     reason: &str,
     results: &mut [CheckResult],
 ) {
+    if !results.iter().any(is_passing) {
+        return;
+    }
     let end = setup.end;
-    let Some((again, continued)) = rerun(run, setup) else { return };
+    let Some((again, continued)) = rerun(run, setup, events_max) else { return };
     for (result, continued) in results.iter_mut().zip(&continued) {
         let is_liveness = run.checkers.iter().any(|it| it.eventual().contains(&result.property));
         let missed = again.unmet_obligations(result.property).and_then(|unmet| unmet.missed);
@@ -341,8 +369,13 @@ fn with_clients(
 }
 
 /// Runs the seed again. Returns `None` if that run panics, which the scenario's own run does not.
-fn rerun<'p>(run: &FinishedRun<'p>, setup: RunSetup) -> Option<(Runner<'p>, Vec<CheckResult>)> {
+fn rerun<'p>(
+    run: &FinishedRun<'p>,
+    setup: RunSetup,
+    events_max: u64,
+) -> Option<(Runner<'p>, Vec<CheckResult>)> {
     let mut runner = run.plan.runner_of(Arc::new(setup));
+    runner.set_event_limit(events_max);
     match catch_unwind(AssertUnwindSafe(|| runner.judge(run.seed))) {
         Ok((_, results)) => Some((runner, results)),
         Err(payload) if payload.is::<RunCancelled>() => resume_unwind(payload),
