@@ -26,10 +26,7 @@ use super::{
 use crate::{
     base::{
         settings::{Bounds, Described as _},
-        text::{
-            decode::decode_parsed,
-            source::{PathError, SyntaxKind},
-        },
+        text::{decode::decode_parsed, source::PathError},
     },
     engine::{
         api::{
@@ -179,17 +176,6 @@ pub(super) fn apply_flag(edited: &mut EditedText, flag: &str) -> Result<(), Path
         (None, false) => edited.set(SECTION, "()", flag),
         (None, true) => edited.set(SECTION, AIMED_SECTION, flag),
     }
-}
-
-/// Returns a scenario's syntax tree without the section, which the public `Scenario` cannot hold.
-pub(super) fn without_section(text: &str, root: &SyntaxNode) -> Option<SyntaxNode> {
-    root.field(text, SECTION)?;
-    let mut root = root.clone();
-    if let SyntaxKind::Fields(fields) = &mut root.kind {
-        let first = fields.iter().position(|field| field.name(text) == SECTION)?;
-        fields.remove(first);
-    }
-    Some(root)
 }
 
 /// Parses and validates the section at `node` of the scenario at `root`.

@@ -14,12 +14,13 @@
 use super::{
     accounting::{self, CheckGaps},
     chaos, missing_program,
-    model::{Budget, Clients, Clocks, Disk, Order, Scenario},
+    model::{Budget, Clients, Clocks, Disk, Order, Scenario, public_sections},
     plan::{ConfiguredCheck, Plan, count_fault_free_messages},
     presets,
     resolve::{Resolver, compile, fixed},
     rules_file,
     supported_requests::unsupported_request_errors,
+    version::ModelVersion,
     write::Draft,
 };
 use crate::{
@@ -115,6 +116,8 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
         LoadError { text: text.clone(), mistakes: errors }
     };
     let tree = SyntaxTree::parse(text).map_err(|error| fail(vec![error]))?;
+    // The other errors of a newer file would only mislead.
+    ModelVersion::parse(text, &tree.root).map_err(fail)?;
     let mut loader = Loader { registry, text, root: &tree.root, draft: None, errors: Vec::new() };
     let scenario = loader.collect_errors(decode_scenario(text, &tree.root));
     let chaos = chaos::section(text, &tree.root);
@@ -145,7 +148,7 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
 /// Deserializes all sections that the public schema has.
 pub(super) fn decode_scenario(text: &str, root: &SyntaxNode) -> Result<Scenario, Vec<Diagnostic>> {
     let whole_text = crate::base::text::source::Span { start: 0, end: text.len() };
-    decode_parsed(text, chaos::without_section(text, root).as_ref().unwrap_or(root), whole_text)
+    decode_parsed(text, &public_sections(text, root), whole_text)
 }
 
 /// Loads generated text, taking the requests and the script from `draft`.
@@ -158,7 +161,8 @@ pub(super) fn load_with_draft(
     let root = &SyntaxTree::parse(text).ok()?.root;
     let mut loader = Loader { registry, text, root, draft: Some(draft), errors: Vec::new() };
     let empty_span = crate::base::text::source::Span { start: 0, end: 0 };
-    let scenario = loader.collect_errors(decode_parsed(text, root, empty_span));
+    let scenario =
+        loader.collect_errors(decode_parsed(text, &public_sections(text, root), empty_span));
     let mut plan = loader.plan(name, scenario).filter(|_| loader.errors.is_empty())?;
     accounting::after_loading(registry, &mut plan, root);
     Some(plan)

@@ -32,6 +32,7 @@ pub(crate) mod chaos;
 mod resolve;
 pub(crate) mod rules_file;
 pub(crate) mod supported_requests;
+pub(crate) mod version;
 
 pub mod write;
 

@@ -14,12 +14,13 @@
 
 pub use super::faults::FaultSpec;
 
-use super::script::ScriptText;
+use super::{chaos, script::ScriptText, version};
 use crate::{
     base::{
         quantity::PartsPerMillion,
         sampler::Distribution,
         settings::{ArgumentSchema, Bounds, Described, Quantity, SettingsSchema},
+        text::source::SyntaxKind,
         time::serialize_as_text,
     },
     blocks::rpc::Retry,
@@ -33,6 +34,7 @@ use crate::{
     scenario::prelude::*,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::IgnoredAny};
+use std::borrow::Cow;
 
 #[doc(hidden)]
 #[deprecated]
@@ -111,6 +113,21 @@ impl Scenario {
     }
 }
 
+/// Returns a scenario's syntax tree without the fields that the public `Scenario` cannot hold.
+pub(super) fn public_sections<'n>(text: &str, root: &'n SyntaxNode) -> Cow<'n, SyntaxNode> {
+    let mut root = Cow::Borrowed(root);
+    for name in [chaos::SECTION, version::FIELD] {
+        // A repeated field stays, and is rejected.
+        if root.field(text, name).is_some()
+            && let SyntaxKind::Fields(fields) = &mut root.to_mut().kind
+            && let Some(first) = fields.iter().position(|field| field.name(text) == name)
+        {
+            fields.remove(first);
+        }
+    }
+    root
+}
+
 fn patience() -> Duration {
     Duration::from_secs(2)
 }
@@ -126,7 +143,7 @@ pub const SECTIONS: &[ArgumentSchema] = &[
     ArgumentSchema::of::<Sweep>("sweep"),
     ArgumentSchema::of::<Budget>("budget"),
     ArgumentSchema::of::<Swarm>("swarm"),
-    ArgumentSchema::of::<super::chaos::ChaosSettings>("chaos"),
+    ArgumentSchema::of::<chaos::ChaosSettings>("chaos"),
     ArgumentSchema::of::<LatencyModel>("weather"),
     ArgumentSchema::of::<TieBreak>("ties"),
     ArgumentSchema::of::<Expect>("expect"),

@@ -16,6 +16,7 @@ use super::{
     model::{Expect, Fault, Order},
     presets::defaults_to_fifo,
     script::{ScriptSection, ScriptText},
+    version::{self, ModelVersion},
 };
 use crate::{
     base::text::sanitize::sanitize,
@@ -66,7 +67,8 @@ pub struct Draft {
     /// The client requests, in time order.
     pub operations: Vec<ScriptedRequest>,
     /// The custom requests in scenario syntax, keyed by operation number. Operations are counted
-    /// from 1; key 0 holds the `links` and `labels` of the network, if it has any.
+    /// from 1; key 0 holds the `links` and `labels` of the network, if it has any, and the last
+    /// key the scenario's `version`, unless that is the current one.
     pub words: Table<u32, String>,
     /// The fault rules.
     pub faults: Vec<Fault>,
@@ -87,8 +89,18 @@ pub struct Draft {
 /// The key under which [`Draft::words`] stores the network overrides. A separate field would break
 /// programs that construct a `Draft`.
 const NETWORK_OVERRIDES: u32 = 0;
+/// The key of an earlier version than the current one, for the same reason.
+const VERSION: u32 = u32::MAX;
 
 impl Draft {
+    /// Sets the version that the text states.
+    pub(crate) fn set_version(&mut self, version: ModelVersion) {
+        self.words.remove(&VERSION);
+        if version != ModelVersion::CURRENT {
+            self.words.insert(VERSION, version.to_string());
+        }
+    }
+
     /// Sets the latencies of individual links and message types, given as items in scenario syntax.
     pub(crate) fn set_network_overrides(&mut self, links: &[String], labels: &[String]) {
         let mut text = String::new();
@@ -106,7 +118,9 @@ impl Draft {
     /// Numbers the operations from 1, in order. Each keeps its custom request.
     pub(crate) fn renumber_operations(&mut self) {
         let mut old = std::mem::take(&mut self.words);
-        self.words.extend(old.remove(&NETWORK_OVERRIDES).map(|text| (NETWORK_OVERRIDES, text)));
+        for key in [NETWORK_OVERRIDES, VERSION] {
+            self.words.extend(old.remove(&key).map(|text| (key, text)));
+        }
         for (request, number) in self.operations.iter_mut().zip(1..) {
             let custom = request.op.replace(number).and_then(|op| old.remove(&op));
             self.words.extend(custom.map(|text| (number, text)));
@@ -140,6 +154,8 @@ impl Draft {
             let faults = self.faults.iter().map(line).collect::<Vec<_>>();
             push_field(&mut text, "faults", &list(&faults, 1));
         }
+        let current = ModelVersion::CURRENT.to_string();
+        push_field(&mut text, version::FIELD, self.words.get(&VERSION).unwrap_or(&current));
         push_field(&mut text, "script", script);
         if !self.ablate.is_empty() {
             push_field(&mut text, "ablate", &line(&self.ablate));

@@ -132,6 +132,7 @@ impl<'a> Exporter<'a> {
         let run = plan.runner().run(Seed(1), Recording::Full);
         let mut draft = freeze(plan, &run);
         draft.words = model.written();
+        draft.set_version(plan.version());
         draft.script = ScriptText { otherwise: ScriptFallback::Calm, ..ScriptText::default() };
         (draft.latency, draft.client_latency) = (NEVER, NEVER);
         (draft.force, draft.patience) = (NEVER, NEVER);

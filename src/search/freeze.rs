@@ -54,7 +54,7 @@ pub fn freeze(plan: &Plan, run: &Run) -> Draft {
         chaos.draw_rules(&mut rules, &Draws::new(run.seed));
     }
     let freezer = ScriptedScenarioBuilder { rules, run, defaults, catalog: &run.catalog };
-    Draft {
+    let mut draft = Draft {
         story: Vec::new(),
         title: plan.title.clone(),
         protocol: field_source(plan, "protocol").unwrap_or_else(|| plan.protocol.clone()),
@@ -78,7 +78,9 @@ pub fn freeze(plan: &Plan, run: &Run) -> Draft {
         expect: expectation_of(run),
         run_for: setup.end.saturating_since(Time::ZERO),
         quiet_tail: setup.heal_at.map(|at| setup.end.saturating_since(at)),
-    }
+    };
+    draft.set_version(plan.version());
+    draft
 }
 
 /// Returns the expectation that matches a run's violations.

@@ -1,7 +1,7 @@
 //! The file format of a recorded run, used to verify that a replay is identical.
 //!
 //! ```text
-//!   { schema, epoch, scenario, text, digest, seed, trace_hash, verdicts,
+//!   { schema, version, epoch, scenario, text, digest, seed, trace_hash, verdicts,
 //!     strings: [text…], event: [Δ…], at: [Δns…], word: [32-bit hash…], told: [string index…],
 //!     stride, prefixes: [hash…] }
 //! ```
@@ -9,6 +9,9 @@
 //! The file contains the scenario's full text, so it is self-contained. Events are stored in
 //! columns, so a replay in another build can report *which* event differs and its recorded
 //! description. Hashes of the run or of ranges alone could not identify the event.
+//!
+//! Format 2 adds the version of the models; a file of format 1 has the version of its release. Further
+//! inputs of a run can join format 2 as fields that are omitted while they are empty.
 //!
 //! Limits: the first 100,000 events are stored, without step markers. Beyond them, prefix hashes
 //! locate a divergence to within one stride. Event hashes have 32 bits, so one in four billion
@@ -19,6 +22,7 @@ use crate::{
     base::digest::StableHasher,
     checkers::CheckResult,
     engine::observe::trace::{ENGINE_EPOCH, Trace},
+    scenario::version::{self, ModelVersion},
     search::prelude::*,
 };
 use serde::{Deserialize, Serialize};
@@ -28,7 +32,13 @@ use serde::{Deserialize, Serialize};
 pub use super::compat::recording::*;
 
 /// The schema identifier of the file format.
-pub const SCHEMA: &str = "splitbrain.run/1";
+pub const SCHEMA: &str = "splitbrain.run/2";
+
+/// The start of the schema identifier of every format. The format's number follows.
+const SCHEMA_PREFIX: &str = "splitbrain.run/";
+
+/// The number in [`SCHEMA`].
+const FORMAT: u64 = 2;
 
 /// The maximum number of events stored individually.
 pub const STORED_EVENTS_MAX: usize = 100_000;
@@ -38,6 +48,9 @@ pub const STORED_EVENTS_MAX: usize = 100_000;
 #[serde(deny_unknown_fields)]
 pub struct RecordedRun {
     schema: String,
+    /// Present from format 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    version: Option<ModelVersion>,
     /// The simulator's behaviour version, which changes with anything that affects trace hashes.
     pub epoch: u32,
     /// The path of the scenario file, as it was given.
@@ -69,6 +82,28 @@ pub struct RecordedRun {
     prefixes: Vec<String>,
 }
 
+/// The fields that say whether this build can read the others.
+#[derive(Deserialize)]
+struct Header {
+    schema: String,
+    /// Left undecoded, because a newer format may write it differently.
+    #[serde(default)]
+    version: serde_json::Value,
+}
+
+/// The reason that a text cannot be read as a recording.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReadError {
+    /// It is another kind of file.
+    #[error("{0}")]
+    Foreign(String),
+    #[error("{0}")]
+    Damaged(String),
+    /// Its format or version is unknown to this build.
+    #[error("{0}")]
+    Unsupported(String),
+}
+
 /// The inputs that produced a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Provenance<'a> {
@@ -95,6 +130,7 @@ impl RecordedRun {
         let to_hex = |hash: &u64| format!("{hash:016x}");
         RecordedRun {
             schema: SCHEMA.to_owned(),
+            version: Some(ModelVersion::of(from.text).unwrap_or(ModelVersion::CURRENT)),
             epoch: ENGINE_EPOCH,
             scenario: from.scenario.to_owned(),
             name: run.name.clone(),
@@ -121,13 +157,45 @@ impl RecordedRun {
     /// # Errors
     /// Fails on invalid JSON, an unknown schema or inconsistent contents.
     pub fn read(text: &str) -> Result<RecordedRun, String> {
-        let recorded: RecordedRun =
-            serde_json::from_str(text).map_err(|error| error.to_string())?;
-        if recorded.schema != SCHEMA {
-            return Err(format!("its schema is `{}`, not `{SCHEMA}`", recorded.schema));
+        Self::decode(text).map_err(|error| error.to_string())
+    }
+
+    /// Like [`Self::read`], with the kind of the error.
+    pub(crate) fn decode(text: &str) -> Result<RecordedRun, ReadError> {
+        let invalid = |message: String| match text.contains(SCHEMA_PREFIX) {
+            true => ReadError::Damaged(message),
+            false => ReadError::Foreign(message),
+        };
+        let Header { schema, version } =
+            serde_json::from_str(text).map_err(|error| invalid(error.to_string()))?;
+        let format = schema.strip_prefix(SCHEMA_PREFIX).and_then(|number| number.parse().ok());
+        match (format, ModelVersion::deserialize(version).ok()) {
+            (Some(1), None) => {}
+            (Some(1), Some(_)) => return Err(invalid("format 1 has no `version`".to_owned())),
+            (Some(FORMAT), None) => return Err(invalid("it has no `version`".to_owned())),
+            (Some(FORMAT), Some(version)) => version
+                .check_supported()
+                .map_err(|(message, fix)| ReadError::Unsupported(format!("{message}: {fix}")))?,
+            (Some(format), _) if FORMAT < format => {
+                return Err(ReadError::Unsupported(format!(
+                    "the recording has format {format}, but this splitbrain reads formats up to \
+                     {FORMAT}: open it with a newer splitbrain"
+                )));
+            }
+            _ => return Err(invalid(format!("its schema is `{schema}`, not `{SCHEMA}`"))),
         }
-        recorded.validate()?;
+        let recorded: RecordedRun =
+            serde_json::from_str(text).map_err(|error| invalid(error.to_string()))?;
+        recorded.validate().map_err(invalid)?;
         Ok(recorded)
+    }
+
+    /// Returns the override with which the text gives the recorded run, if it would otherwise run
+    /// with another version of the models.
+    pub(crate) fn version_override(&self) -> Option<(String, String)> {
+        let recorded = self.version.unwrap_or(ModelVersion::UNSTATED);
+        let differs = ModelVersion::of(&self.text).is_some_and(|implied| implied != recorded);
+        differs.then(|| (version::FIELD.to_owned(), recorded.to_string()))
     }
 
     /// Serializes the recording as JSON.

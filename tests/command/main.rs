@@ -38,6 +38,7 @@ mod programs;
 mod python;
 mod raft_downtime;
 mod recipes;
+mod released_runs;
 mod replay;
 mod rules;
 mod scripted_raft;

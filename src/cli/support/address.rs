@@ -32,7 +32,7 @@ use crate::{
     engine::observe::trace::ENGINE_EPOCH,
     search::{
         nondeterminism,
-        recording::{RecordedRun, SCHEMA},
+        recording::{ReadError, RecordedRun},
         summary::{program_flags, shell_quote_path},
     },
 };
@@ -255,12 +255,13 @@ impl Environment<'_> {
         recorded: RecordedRun,
         sets: &[(String, String)],
     ) -> Result<ResolvedRun, Code> {
-        let mut file = self.load_recorded(path, &recorded, sets)?;
+        let added: Vec<_> = recorded.version_override().into_iter().chain(sets.to_vec()).collect();
+        let mut file = self.load_recorded(path, &recorded, &added)?;
         if let Some(until) = recorded.until() {
             limit_duration(&mut file.plan, until);
         }
         let (seed, _) = recorded.address();
-        let edits = recorded.sets.iter().chain(sets).cloned().collect();
+        let edits = recorded.sets.iter().cloned().chain(added).collect();
         let recorded = sets.is_empty().then(|| (path.to_owned(), recorded));
         Ok(ResolvedRun { file, seed, sets: edits, hash: None, recorded })
     }
@@ -299,13 +300,12 @@ fn read_recording(path: &Path) -> Option<Result<RecordedRun, String>> {
         Ok(text) => text,
         Err(error) => return Some(Err(error)),
     };
-    let read = RecordedRun::read(&text);
-    Some(read.map_err(|error| {
-        if text.contains(SCHEMA) {
-            format!("the recording is damaged: {error}")
-        } else {
+    Some(RecordedRun::decode(&text).map_err(|error| match error {
+        ReadError::Foreign(_) => {
             "neither a scenario (*.ron) nor a run that `run --record` wrote".to_owned()
         }
+        ReadError::Damaged(reason) => format!("the recording is damaged: {reason}"),
+        ReadError::Unsupported(reason) => reason,
     }))
 }
 

@@ -1,0 +1,147 @@
+//! Recordings and shrunk scenarios keep reproducing what they saved, and state a version.
+//!
+//! The release 3e164f3c wrote the files in `tests/released/runs`, so none of them is ever regenerated.
+//! `shrunk.json` holds the hash and the verdicts that it gave each shrunk scenario.
+
+#![expect(clippy::unwrap_used, reason = "a test fails if it cannot continue")]
+
+use serde_json::{Value, json};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+/// The number of recordings, and of shrunk scenarios.
+const CASES: usize = 10;
+
+fn released(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/runs").join(name)
+}
+
+fn read_json(path: &Path) -> Value {
+    serde_json::from_str(&fs::read_to_string(path).unwrap()).unwrap()
+}
+
+fn released_files(extension: &str) -> Vec<PathBuf> {
+    let paths = fs::read_dir(released("")).unwrap().map(|entry| entry.unwrap().path());
+    let paths: Vec<_> = paths.filter(|path| path.extension().unwrap() == extension).collect();
+    assert_eq!(paths.len(), CASES, "{paths:?}");
+    paths
+}
+
+/// An empty folder in which one test runs its commands.
+struct Folder(PathBuf);
+
+impl Folder {
+    fn new(name: &str) -> Self {
+        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("released_runs").join(name);
+        _ = fs::remove_dir_all(&path);
+        fs::create_dir_all(&path).unwrap();
+        Self(path)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.0.join(name), text).unwrap();
+    }
+
+    /// Runs a command that must exit with `code`. Returns its stdout and its stderr.
+    fn call(&self, code: i32, arguments: &[&str]) -> (String, String) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        let output = command.current_dir(&self.0).args(arguments).output().unwrap();
+        let [stdout, stderr] =
+            [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {stdout}{stderr}");
+        (stdout, stderr)
+    }
+
+    /// Shrinks a run, and returns the version that the result states.
+    fn version_after_shrinking(&self, run: &str) -> String {
+        let (text, _) = self.call(0, &["shrink", run, "--budget", "20", "-o", "-"]);
+        let line = text.lines().find_map(|line| line.strip_prefix("    version: "));
+        line.unwrap_or_else(|| panic!("no version in\n{text}")).trim_end_matches(',').to_owned()
+    }
+}
+
+#[test]
+fn every_released_recording_replays_with_its_hash_and_verdicts() {
+    let folder = Folder::new("recordings");
+    for path in released_files("run") {
+        assert_eq!(read_json(&path)["schema"], "splitbrain.run/1");
+        let (stdout, _) = folder.call(0, &["replay", path.to_str().unwrap(), "-f", "jsonl"]);
+        let result: Value = serde_json::from_str(&stdout).unwrap();
+        assert_eq!(result["same"], true, "{result}");
+    }
+}
+
+#[test]
+fn every_released_shrunk_scenario_keeps_its_hash_and_verdicts() {
+    let (folder, saved) = (Folder::new("shrunk"), read_json(&released("shrunk.json")));
+    for path in released_files("ron") {
+        folder.call(0, &["run", path.to_str().unwrap(), "--record", "now.run"]);
+        let now = read_json(&folder.0.join("now.run"));
+        let result = json!({ "trace_hash": now["trace_hash"], "verdicts": now["verdicts"] });
+        let name = path.file_stem().unwrap().to_str().unwrap();
+        assert_eq!(result, saved[name], "{name}");
+        assert_eq!(now["version"], 1, "{name}");
+    }
+}
+
+#[test]
+fn a_scenario_that_is_shrunk_from_a_released_file_keeps_version_1() {
+    let folder = Folder::new("derived");
+    for run in ["retried_call.run", "retried_call.ron@1"] {
+        assert_eq!(folder.version_after_shrinking(released(run).to_str().unwrap()), "1", "{run}");
+    }
+}
+
+#[test]
+fn new_recordings_and_shrunk_scenarios_state_version_2() {
+    let folder = Folder::new("new");
+    folder.write("s.ron", read_json(&released("retried_call.run"))["text"].as_str().unwrap());
+    // A script that only edits a design does not make it an old file.
+    folder.call(0, &["run", "s.ron", "--set", "script=(messages: [])", "--record", "s.run"]);
+    let recording = read_json(&folder.0.join("s.run"));
+    assert_eq!(recording["schema"], "splitbrain.run/2");
+    assert_eq!(recording["version"], 2);
+    assert_eq!(folder.version_after_shrinking("s.run"), "2");
+
+    folder.call(0, &["shrink", "s.ron@1", "--budget", "20", "-o", "shrunk.ron"]);
+    assert_eq!(folder.version_after_shrinking("shrunk.ron@1"), "2");
+}
+
+#[test]
+fn a_scenario_of_a_newer_version_gets_one_error_at_that_version() {
+    let folder = Folder::new("newer_scenario");
+    let text = fs::read_to_string(released("retried_call.ron")).unwrap();
+    for (fields, message) in [
+        ("version: 3, novelty: 1,", "reads versions up to 2"),
+        ("version: 0,", "versions start at 1"),
+        ("version: \"2\",", "error[SB"),
+        ("version: 2, version: 2,", "error[SB"),
+    ] {
+        folder.write("s.ron", &text.replacen("Scenario(", &format!("Scenario({fields}"), 1));
+        let (_, stderr) = folder.call(2, &["check", "s.ron"]);
+        assert!(stderr.contains(message) && stderr.contains("s.ron:"), "{stderr}");
+        assert_eq!(stderr.matches("error[").count(), 1, "{stderr}");
+    }
+}
+
+#[test]
+fn a_recording_of_a_newer_format_or_version_asks_for_a_newer_splitbrain() {
+    let folder = Folder::new("newer_recording");
+    for (format, version, message) in [
+        (3, json!(2), "has format 3, but this splitbrain reads formats up to 2: open it with"),
+        (3, json!("2.1"), "has format 3"),
+        (2, json!(3), "reads versions up to 2: open the file with a newer splitbrain"),
+        (2, Value::Null, "damaged: it has no `version`"),
+    ] {
+        let mut recording = read_json(&released("retried_call.run"));
+        recording["schema"] = format!("splitbrain.run/{format}").into();
+        recording["version"] = version;
+        recording["novelty"] = 1.into();
+        folder.write("s.run", &recording.to_string());
+        let (_, stderr) = folder.call(2, &["replay", "s.run"]);
+        assert!(stderr.contains(message), "{stderr}");
+    }
+}
