@@ -142,6 +142,11 @@ impl Expression {
         self.value.reads_clock()
     }
 
+    /// Returns whether its value can differ for equal parameters.
+    pub(crate) fn is_volatile(&self) -> bool {
+        self.reads_clock() || self.value.is_volatile(&[])
+    }
+
     /// `values` has one value for each of `parameters`.
     pub(crate) fn evaluate(
         &self,

@@ -240,6 +240,7 @@ impl Protocol for System {
             Self::Database(database) => database.final_facts(&config.model, facts),
             Self::View(view) => view.final_facts(facts),
             Self::Queue(queue) => queue.final_facts(facts),
+            Self::Service(service) => service.final_facts(facts),
             Self::External(api) => api.final_facts(facts),
             _ => {}
         }

@@ -9,6 +9,7 @@
 //! running handler is only an index into its list.
 
 pub(crate) mod control;
+pub(crate) mod forecast;
 pub(crate) mod messages;
 pub(crate) mod op;
 pub(crate) mod remote;
@@ -90,8 +91,6 @@ pub(crate) struct Model {
     pub(crate) program: Option<Program>,
     /// Whether anything outside an `on_failure` may read the field `reason`.
     pub(crate) reads_reason: bool,
-    /// The events, by topic and name, that a branch or loop publishes after a write outside it.
-    pub(crate) unpaired: Vec<(Symbol, Symbol)>,
 }
 
 /// The empty system, which has only its gateway.
@@ -124,7 +123,6 @@ impl Default for Model {
             programs: Vec::new(),
             program: None,
             reads_reason: false,
-            unpaired: Vec::new(),
         }
     }
 }
@@ -406,14 +404,13 @@ impl StatementModel {
     }
 }
 
-/// The place of a `Publish` relative to the write that it belongs to.
-#[derive(Clone, Copy)]
+/// The place of a `Publish` relative to the write that it belongs to, if both are in one list.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DualWrite {
     /// It follows the transaction at this step, which records that the event is owed.
     After(u16),
-    /// It precedes the handler's first write. If that write happens once per value of a field,
-    /// these are the table or handler that ensures it, and the field.
-    Before(Option<(Symbol, Symbol)>),
+    /// It precedes the list's first write, or the commit of the transaction that it is in.
+    Before,
 }
 
 /// The names and routes that a handler's code in the user's program may use.

@@ -3,9 +3,10 @@
 //! ```text
 //!   during the run   RowCommitted · EventCommitted · Consumed · Exposed · SagaBegan · SagaFinished
 //!     query rules    RowChanged · TermBegan
-//!     dual writes    EventIntent · WriteAnnounced · WriteFollowed · IntentAbandoned
+//!     dual writes    EventIntent · WriteAnnounced · WriteAcknowledged · WriteFollowed
+//!                    IntentUndecided · IntentConfirmed · IntentAbandoned
 //!     queues         Deferred · Merged · GivenUp
-//!   at its end       AwaitsRetry · Unpaired · SurvivingEntries · Subscribed · ViewDefined · ViewRow
+//!   at its end       AwaitsRetry · SurvivingEntries · Subscribed · ViewDefined · ViewRow
 //! ```
 //!
 //! A commit is named by its position in a database's log, so the logs at the end of the run decide
@@ -62,13 +63,32 @@ crate::words! {
     /// publish events with the same intent, and one of them can stand in for another.
     pub(crate) struct EventIntent { id: u64, intent: u64 }
 
-    /// An event with this intent was published before the write that it belongs to.
+    /// An event was published although the write with this intent had not committed.
     pub(crate) struct WriteAnnounced { intent: u64, name: Symbol, fields: Fields }
 
-    /// A commit made the write that the events with this intent announce.
+    /// A handler reported success with this named event, although the write with this intent had
+    /// not committed. `occasion` completes a sentence that says so. `optional` is 1 if the handler
+    /// may be meant to succeed without the write.
+    pub(crate) struct WriteAcknowledged {
+        intent: u64,
+        handler: Symbol,
+        event: Symbol,
+        fields: Fields,
+        occasion: Symbol,
+        optional: u16,
+    }
+
+    /// A commit made the write with this intent.
     pub(crate) struct WriteFollowed { intent: u64, commit: CommitId }
 
-    /// A handler gave up the second half of a dual write, because it refused or compensated.
+    /// From now on it is open whether a handler reaches the second half of a dual write.
+    pub(crate) struct IntentUndecided { intent: u64 }
+
+    /// From now on a handler reaches the second half of a dual write, unless something fails.
+    pub(crate) struct IntentConfirmed { intent: u64 }
+
+    /// A handler gave up the second half of a dual write: it refused, compensated or took another
+    /// branch.
     pub(crate) struct IntentAbandoned { intent: u64 }
 
     /// A service or view has finished with an event: it handled it, refused it, recognized it as a
@@ -106,7 +126,7 @@ crate::words! {
     /// At the end of the run, a job or webhook waits for a timeout or a retry.
     pub(crate) struct AwaitsRetry { id: u64 }
 
-    /// A branch or loop publishes this event after a write outside it, so no commit owes it.
+    /// Only in the exports of 3e164f3c, which did not follow a branch or loop that sends this event.
     /// `deploys` counts the system's deploys, which can interrupt a handler as a fault does.
     pub(crate) struct Unpaired { topic: Symbol, name: Symbol, deploys: u16 }
 
@@ -137,6 +157,9 @@ pub(crate) const FACTS: &[&CustomTypeInfo] = &[
     GivenUp::INFO,
     AwaitsRetry::INFO,
     Unpaired::INFO,
+    WriteAcknowledged::INFO,
+    IntentUndecided::INFO,
+    IntentConfirmed::INFO,
 ];
 
 /// Reports a committed change of a row of a SQL table, for query rules.

@@ -5,6 +5,7 @@
 
 mod audited;
 mod components;
+mod dual_writes;
 mod errors;
 mod generated;
 mod generator;

@@ -10,7 +10,8 @@
 //! `vocabulary::system` and judges them once.
 //!
 //! A handler that runs again for the same input publishes another event with the same intent. Such
-//! a repetition repairs a dual write that was interrupted.
+//! a repetition repairs a dual write that was interrupted. One that was interrupted before its
+//! handler had decided on the second half makes the verdict unknown.
 //!
 //! Limits: a consumer that has finished with an event counts even if its own commit is lost later;
 //! `writes_kept` reports that loss. No property can be explored exhaustively.
@@ -259,7 +260,7 @@ impl Checker for EndToEnd {
         let results = self.selected.iter().map(|&property| {
             let (outcome, one, many) = match property {
                 WRITES_KEPT => (
-                    commits::writes_kept(observed, survivors),
+                    commits::writes_kept(observed, survivors, is_complete.then_some(timing)),
                     "acknowledged write",
                     "acknowledged writes",
                 ),

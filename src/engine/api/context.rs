@@ -490,6 +490,11 @@ impl<'a, P: Protocol> Ctx<'a, P> {
         self.core.observer.trace_mut().stop_at(limit);
     }
 
+    /// Returns whether the node has crashed within this handler.
+    pub(super) fn has_crashed_in_handler(&self) -> bool {
+        self.mode == EffectMode::Crashed
+    }
+
     /// Takes a note for the story of a failure, if the run is recorded in full.
     #[inline]
     pub(crate) fn note(&mut self, describe: impl FnOnce() -> Work) {

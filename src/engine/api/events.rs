@@ -33,6 +33,18 @@ impl<P: Protocol> Ctx<'_, P> {
         self.core().observer.return_fact_buffer(facts);
     }
 
+    /// Emits facts about the handler's own state at once. This is no effect, so it adds no crash
+    /// point and leaves the run as it is.
+    pub(crate) fn annotate(&mut self, describe: impl FnOnce(&mut Facts)) {
+        if self.has_crashed_in_handler() {
+            return;
+        }
+        let (me, mut facts) = (self.me(), self.core().observer.take_fact_buffer());
+        describe(&mut facts);
+        self.core().emit_facts(me, None, facts.as_slice());
+        self.core().observer.return_fact_buffer(facts);
+    }
+
     /// Skips the start of a sequence of `count` keyed emissions, up to the last one that any node has
     /// made, and returns its length. Emissions take effect in order, so all of these would be
     /// dropped. They remain effects as far as an injected crash can count them.

@@ -167,6 +167,7 @@ fn fact_verb(activity: &Activity<'_>, event: &Event) -> &'static str {
         _ if said.decode::<SagaBegan>().is_some() => "committed the start of",
         _ if said.decode::<Exposed>().is_some() => "made visible",
         Some(ComponentKind::Database) => "committed a write for",
+        Some(ComponentKind::Service) => "still had to send",
         Some(ComponentKind::Queue) => "accepted the job",
         _ => "accepted the event",
     }

@@ -8,32 +8,19 @@
 //! Whether a redelivery or a retry repairs an interrupted pair depends on the data, so the run
 //! decides that (`service/dual_writes.rs`).
 //!
-//! Limits: a pair lies within one list of actions, and the writes of a `Program` are not seen.
+//! These pairs lie within one list of actions, and shape the run's messages. The pairs that span a
+//! branch or a loop depend on the data too, and `model/forecast.rs` finds them.
+//!
+//! Limits: the writes of a `Program` are not seen.
 
-use crate::{
-    base::symbol::Symbol,
-    system::model::{
-        DualWrite, Instruction, InstructionKind, Model, StatementModel, op::Op, values::Shared,
-    },
+use crate::system::model::{
+    DualWrite, Instruction, InstructionKind, StatementModel, op::Op, values::Shared,
 };
 
-/// Returns the table or handler that lets a transaction commit once per value of a field, and that
-/// field.
-pub(super) fn unique_field(ops: &[Op], model: &Model) -> Option<(Symbol, Symbol)> {
-    match *ops {
-        [Op::Insert(table, _), ..] | [Op::Once { .. }, Op::Insert(table, _), ..] => {
-            Some((table, model.table(table).key))
-        }
-        [Op::Once { handler, field, .. }, ..] => Some((handler, field)),
-        _ => None,
-    }
-}
-
 /// Pairs the actions at these indexes of a list. The others are nested in them.
-pub(super) fn pair(list: &mut [Instruction], indexes: &[usize], model: &Model) {
-    let mut transactions = indexes.iter().map(|&index| list[index].kind.committed_ops());
-    let first_write = transactions.find(|ops| ops.iter().any(Op::is_write));
-    let before = first_write.map(|ops| DualWrite::Before(unique_field(ops, model)));
+pub(super) fn pair(list: &mut [Instruction], indexes: &[usize]) {
+    let has_write = indexes.iter().any(|&index| list[index].kind.is_write());
+    let before = has_write.then_some(DualWrite::Before);
     // The last transaction that stores anything, and whether another has run since.
     let (mut last_write, mut is_last_transaction) = (None, false);
     for &index in indexes {

@@ -41,7 +41,7 @@ struct Block {
     /// Whether nothing since the last write can refuse or change the fields.
     is_commit_open: bool,
     has_written: bool,
-    /// Whether a write precedes the list, so that no `Publish` in it can be paired with that write.
+    /// Whether a write outside the list precedes it.
     follows_write: bool,
     /// Whether a redelivery is certain to get past the actions so far.
     is_repeated: bool,
@@ -112,7 +112,7 @@ impl Code for Site<'_> {
             ..Block::default()
         };
         compiler.add_actions(actions, &mut inner, scope, place);
-        dual_writes::pair(&mut inner.list, &inner.indexes, &compiler.model);
+        dual_writes::pair(&mut inner.list, &inner.indexes);
         outer.follows_write |= inner.has_written || inner.follows_write;
         outer.is_repeated &= inner.is_repeated;
         outer.is_commit_open &= actions.is_empty();
@@ -132,7 +132,7 @@ impl<'a> Compiler<'a> {
         let is_repeated = scope.is_redelivered && is_certain;
         let mut block = Block { is_certain, is_repeated, ..Block::default() };
         self.add_actions(actions, &mut block, scope, place);
-        dual_writes::pair(&mut block.list, &block.indexes, &self.model);
+        dual_writes::pair(&mut block.list, &block.indexes);
         block.list
     }
 
@@ -199,16 +199,13 @@ impl<'a> Compiler<'a> {
             InstructionKind::Transaction { .. } | InstructionKind::Statement(_) => {
                 block.note_transaction(may_write, succeeds_again(action));
             }
-            InstructionKind::Publish { topic, name, follows_commit, .. } => {
+            InstructionKind::Publish { follows_commit, .. } => {
                 *follows_commit = block.is_commit_open;
                 if (block.has_written || block.follows_write)
                     && !block.is_commit_open
                     && !block.is_repeated
                 {
                     self.warn_of_dual_write(place);
-                }
-                if block.follows_write && !block.has_written && !block.is_repeated {
-                    self.model.unpaired.push((*topic, *name));
                 }
             }
             _ => block.is_commit_open &= keeps_commit_open(action),
@@ -247,10 +244,7 @@ impl<'a> Compiler<'a> {
             std::mem::swap(key, first);
         }
         let summary = scope.transaction.take().expect("the transaction is open").ops;
-        let announces = summary
-            .iter()
-            .any(Op::is_write)
-            .then(|| DualWrite::Before(dual_writes::unique_field(&summary, &self.model)));
+        let announces = summary.iter().any(Op::is_write).then_some(DualWrite::Before);
         for instruction in &mut site.block.list[begin..] {
             if let InstructionKind::Publish { dual_write, .. } = &mut instruction.kind {
                 *dual_write = announces;

@@ -258,8 +258,8 @@ pub(super) fn report_produced(batch: &Produce, facts: &mut Facts) {
     for event in batch.events.iter().filter(|event| event.kind != EventKind::SnapshotStart) {
         let name = qualified(event.topic, event.name);
         event.context.expose(name, facts);
-        if batch.precedes_write {
-            let (intent, fields) = (event.context.intent, event.context.fields.clone());
+        if let Some(intent) = batch.announces {
+            let fields = event.context.fields.clone();
             facts.emit_custom(&WriteAnnounced { intent, name, fields });
         }
     }

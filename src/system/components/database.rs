@@ -25,9 +25,10 @@ use crate::{
     system::{
         model::{
             Model, Replicated,
+            forecast::Paired,
             messages::{
                 ReplyTo, Request, Response, Timer,
-                database::{Intents, SagaClaim, Transaction, TransactionKind},
+                database::{SagaClaim, Transaction, TransactionKind},
                 database_log::{Change, Entry, SagaRow},
             },
             values::{Commit, Shared, to_json},
@@ -40,7 +41,10 @@ use crate::{
 use serde::Serialize;
 use serde_json::json;
 use state::Data;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// One replica of a database.
 #[derive(Clone, Debug, Serialize)]
@@ -156,7 +160,7 @@ impl Database {
         let Replicated { name, group, settings } = self.model(ctx);
         if let Some(election) = election {
             let mut keep = self.data.last().index;
-            let mut first = Entry { at: ctx.now(), changes: Vec::new(), announced: None };
+            let mut first = Entry { at: ctx.now(), changes: Vec::new(), paired: None };
             if let Some(restore) = settings.restore.filter(|_| self.is_restore_due(ctx)) {
                 let log = self.data.replica.log().after(0);
                 keep = log
@@ -182,6 +186,9 @@ impl Database {
         self.data.release(*name, report, ctx);
         while self.advance_sessions(ctx) {
             self.data.release(*name, report, ctx);
+        }
+        if let Some(sessions) = &self.sessions {
+            sessions.assert_invariants();
         }
     }
 
@@ -234,18 +241,18 @@ impl Database {
     }
 
     fn append(&mut self, changes: Vec<Change>, ctx: &mut Ctx<'_>) {
-        self.append_announced(changes, None, ctx);
+        self.append_paired(changes, None, ctx);
     }
 
-    fn append_announced(
+    fn append_paired(
         &mut self,
         mut changes: Vec<Change>,
-        announced: Intents,
+        paired: Option<Arc<Paired>>,
         ctx: &mut Ctx<'_>,
     ) {
         if !changes.is_empty() {
             changes.shrink_to_fit();
-            let entry = Shared::new(Entry { at: ctx.now(), changes, announced });
+            let entry = Shared::new(Entry { at: ctx.now(), changes, paired });
             self.data.replica.append(entry, &self.model(ctx).group, ctx);
         }
     }
@@ -260,12 +267,12 @@ impl Database {
         if self.sessions.is_some() && !is_saga_progress {
             return self.run_in_session(to, transaction, ctx);
         }
-        let (next, announced) = (self.next_commit(ctx), transaction.announced.take());
+        let (next, pairing) = (self.next_commit(ctx), transaction.pairing.take());
         let (changes, response) =
             transaction::execute(self.data.state(ctx), transaction, to, next, ctx);
         let feeds: List<u16> = changes.iter().filter_map(Change::feed).collect();
-        let announced = announced.filter(|_| matches!(response, Response::Committed(_)));
-        self.append_announced(changes, announced, ctx);
+        let paired = pairing.and_then(|pairing| pairing.commit(&response, None, model(ctx)));
+        self.append_paired(changes, paired, ctx);
         self.data.hold(to, response);
         feeds.iter().for_each(|&feed| self.wake_feed(feed, ctx));
     }

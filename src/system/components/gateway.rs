@@ -18,10 +18,7 @@ use crate::{
         prelude::*,
         settings::Trigger,
     },
-    vocabulary::{
-        calls::Call,
-        system::{Subscribed, Unpaired},
-    },
+    vocabulary::{calls::Call, system::Subscribed},
 };
 
 pub(crate) fn forward(op: OpId, ctx: &mut Ctx<'_>) {
@@ -64,11 +61,6 @@ pub(crate) fn report_subscriptions(model: &Model, facts: &mut Facts) {
             facts.emit_custom(&Subscribed { consumer, topic, name: None });
         }
     }
-    let deploys = model.services.iter().filter(|it| it.settings.deploy.is_some()).count() as u16;
-    model
-        .unpaired
-        .iter()
-        .for_each(|&(topic, name)| facts.emit_custom(&Unpaired { topic, name, deploys }));
     for view in model.subscriptions.iter().filter(|subscription| subscription.group.is_none()) {
         facts.emit_custom(&Subscribed { consumer: view.consumer, topic: view.topic, name: None });
     }

@@ -81,6 +81,8 @@ impl Relay {
     }
 
     fn poll(&mut self, ctx: &mut Ctx<'_>) {
+        assert!(!self.is_publishing, "a relay reads no further until the broker has its batch");
+        assert!(!self.is_stopped, "a connector that has stopped does not pass its gap");
         if let Some((database, _)) = self.model(ctx).routes {
             let request = Request::ReadChanges(ChangeRequest {
                 feed: self.feed as u16,
@@ -119,12 +121,13 @@ impl Relay {
     }
 
     fn proceed(&mut self, awaited: Awaited, response: Response, ctx: &mut Ctx<'_>) {
-        self.is_publishing = false;
+        let was_publishing = std::mem::take(&mut self.is_publishing);
+        let is_acknowledgement = matches!(awaited, Awaited::Produced(_));
+        assert_eq!(was_publishing, is_acknowledgement, "a relay has one request in flight");
         match (awaited, response, self.model(ctx).routes) {
             (_, Response::Changes(events, upto), Some((_, broker))) if !events.is_empty() => {
                 self.is_publishing = true;
-                let batch =
-                    Produce { events, is_direct: false, precedes_write: false, delay: None };
+                let batch = Produce { events, is_direct: false, announces: None, delay: None };
                 let request = Request::Produce(batch);
                 _ = self.client.call(Awaited::Produced(upto), broker, request, Topic::NONE, ctx);
             }

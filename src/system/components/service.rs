@@ -294,6 +294,10 @@ impl Service {
         (!open.is_empty()).then(|| open.join(", "))
     }
 
+    pub(crate) fn final_facts(&self, facts: &mut Facts) {
+        self.tasks.values().for_each(|task| task.obligations.final_facts(facts));
+    }
+
     pub(crate) fn breakers(&self) -> Vec<(NodeId, CircuitState)> {
         self.client.breakers()
     }

@@ -92,6 +92,14 @@ impl Frames {
         self.stack.is_empty() && self.rows.is_none()
     }
 
+    /// Lists the start, the rows and the current row of each open loop, outermost first.
+    pub(crate) fn loops(&self) -> impl Iterator<Item = (usize, &Arc<[Row]>, usize)> {
+        self.stack.iter().filter_map(|frame| match frame {
+            Frame::Loop { start, rows, current, .. } => Some((*start, rows, *current)),
+            _ => None,
+        })
+    }
+
     /// Runs the action at `next`. On success the caller continues after `next`.
     pub(crate) fn perform(
         &mut self,
@@ -194,13 +202,17 @@ impl Frames {
     }
 }
 
-fn evaluate(expression: &Expression, fields: &Fields, moment: Moment) -> Result<Value, Reason> {
+pub(super) fn evaluate(
+    expression: &Expression,
+    fields: &Fields,
+    moment: Moment,
+) -> Result<Value, Reason> {
     let value = |(name, _): &(Symbol, _)| fields.get(*name).map_or(Value::Null, Value::from_scalar);
     let values: Vec<Value> = expression.parameters().iter().map(value).collect();
     expression.evaluate(&values, moment.now, moment.entropy).map_err(|_| Reason::BadField)
 }
 
-fn assign(fields: &mut Fields, name: Symbol, value: &Value) {
+pub(super) fn assign(fields: &mut Fields, name: Symbol, value: &Value) {
     match value.to_scalar() {
         Some(value) => fields.set(name, value),
         None => fields.remove(name),

@@ -224,8 +224,13 @@ fn system_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
         },
         EventCommitted { topic, name, fields, .. } => with(format!("committed the event {topic}.{name}"), fields),
         EventIntent { .. } => "paired the event with its handler's input",
-        WriteAnnounced { name, fields, .. } => with(format!("published {name} before its write"), fields),
-        WriteFollowed { .. } => "committed the write that an event had announced",
+        WriteAnnounced { name, fields, .. } => with(format!("published {name} without a committed write"), fields),
+        WriteFollowed { .. } => "committed the write that an event or a reply stands for",
+        WriteAcknowledged { handler, fields, occasion, .. } => {
+            with(format!("reported the success of {handler} {occasion}"), fields)
+        },
+        IntentUndecided { .. } => "had yet to decide on the second half of a dual write",
+        IntentConfirmed { .. } => "decided on the second half of a dual write",
         Deferred { .. } => "delayed the delivery",
         GivenUp { .. } => "gave up on the delivery",
         Merged { .. } => "dropped the job as a duplicate",

@@ -18,15 +18,19 @@ use crate::{
     amount::amount,
     pattern::{falls, plan},
 };
-use design::Design;
+use design::{Design, Stage};
 use outcome::Outcome;
 use splitbrain::{base::ids::Seed, checkers::Verdict};
 use std::collections::BTreeMap;
 
+/// The reasons that a loss may be unknown: a queue still has the job, the handler still runs, it had
+/// not decided to send, or it had other work than the write.
+const DOUBTS: [&str; 4] = ["a retry", "still running", "branch or loop", "meant to succeed"];
+
 #[test]
 fn the_end_to_end_check_agrees_with_an_independent_audit_of_the_final_state() {
     let systems: u64 = amount(40, 300, 2_000);
-    let (mut lossy, mut disagreements) = (0, Vec::new());
+    let (mut lossy, mut unknown, mut disagreements) = (0, 0, Vec::new());
     // For each property, the number of systems in which it holds, and in which it is violated.
     let mut verdicts = BTreeMap::<&str, [u64; 2]>::new();
     for number in 1..=systems {
@@ -39,8 +43,14 @@ fn the_end_to_end_check_agrees_with_an_independent_audit_of_the_final_state() {
             let result = results.iter().find(|result| result.property == property);
             let verdict = result.map(|result| &result.verdict);
             let agrees = match verdict {
-                // The job is undelivered, but its queue still has it.
-                Some(Verdict::Unknown(reason)) => reason.contains("a retry") && loss.is_some(),
+                Some(Verdict::Unknown(reason)) if loss.is_some() => {
+                    unknown += 1;
+                    DOUBTS.iter().any(|doubt| reason.contains(doubt))
+                }
+                Some(Verdict::Unknown(reason)) => {
+                    reason.contains("branch or loop")
+                        && design.stages.iter().any(Stage::can_be_undecided)
+                }
                 _ => falls(property, &results) == loss.is_some(),
             };
             if !agrees {
@@ -53,9 +63,12 @@ fn the_end_to_end_check_agrees_with_an_independent_audit_of_the_final_state() {
             counts[1] += u64::from(loss.is_some());
         }
     }
-    println!("{lossy} of {systems} systems lose data; [holds, violated]: {verdicts:?}");
+    println!(
+        "{lossy} of {systems} systems lose data, {unknown} losses are unknown; [holds, violated]: {verdicts:?}"
+    );
     assert!(disagreements.is_empty(), "{}", disagreements.join("\n\n"));
     assert!((systems / 10..=systems * 9 / 10).contains(&lossy), "{lossy} of {systems} lose data");
+    assert!(unknown <= systems / 5, "{unknown} losses are unknown");
     let has_both = |counts: &[u64; 2]| counts.iter().all(|count| *count >= systems / 400);
     assert!(verdicts.values().all(has_both), "{verdicts:?}");
 }

@@ -191,3 +191,9 @@ fn an_external_call_is_an_orphan_if_it_used_a_copy_of_a_row_that_was_lost() {
             (on: Timer(name: "bill", every: "500ms", until: "1s", fields: {"id": 1}), do: [Read("copies"), Call(to: "api.pay")])])}"#;
     assert_eq!(violated(system, &crash("first1", r#""forever""#), &[]), [WRITES_KEPT, NO_ORPHANS]);
 }
+
+#[test]
+fn an_event_is_no_orphan_if_a_run_that_skipped_its_branch_has_inserted_the_row() {
+    let actions = format!(r#"If(when: "$id > 1", then: [Set({{"id": 1}}), {PUBLISH}]), {INSERT}"#);
+    assert_eq!(violated(&on_request(&actions), "", &[]), NONE);
+}

@@ -224,8 +224,7 @@ fn an_outbox_repairs_the_dual_write_of_a_row_and_a_job() {
     let send = r#"Transaction([Insert("rows", {}), Outbox("jobs", "Run")]), Emit("stored")"#;
     Jobs { send, faults, ..ONE }.assert(true, "started 1, succeeded 1");
     let send = r#"Insert("rows", {}), Emit("stored"), If(when: "$n > 0", then: [Enqueue(queue: "jobs", job: "Run")])"#;
-    let in_branch = Jobs { send, faults, count: 2, ..ONE }.run().0;
-    assert!(matches!(in_branch, Verdict::Unknown(reason) if reason.contains("in a branch")));
+    Jobs { send, faults, ..ONE }.assert(false, "");
     Jobs { send, ..ONE }.assert(true, "started 1, succeeded 1");
 }
 

@@ -3,7 +3,8 @@
 //! ```text
 //!   a lost commit ──▶ its acknowledgement                      violates `writes_kept`
 //!                 └─▶ a published event or an external effect  violates `no_orphans`
-//!   no commit ──────▶ the event that announced it              violates `no_orphans`
+//!   no commit ──────▶ the success that its handler reported    violates `writes_kept`
+//!                 └─▶ the event that announced it              violates `no_orphans`
 //! ```
 
 use super::{
@@ -14,11 +15,75 @@ use super::{
 use crate::{
     base::fields::Fields,
     checkers::support::wording::witness,
-    vocabulary::system::{CommitId, Exposed, RowCommitted, WriteAnnounced},
+    vocabulary::system::{CommitId, Exposed, RowCommitted, WriteAcknowledged, WriteAnnounced},
 };
 use std::collections::BTreeSet;
 
-pub(super) fn writes_kept(observed: &Observed, survivors: &Survivors<'_>) -> Outcome {
+/// The reports that stand for a write which no surviving commit has.
+struct Unwritten<'o, T> {
+    /// Those whose write has had time to commit.
+    overdue: Vec<&'o Reported<T>>,
+    recent: u64,
+}
+
+impl<'o, T> Unwritten<'o, T> {
+    /// `timing` is `None` if the run was cut off, so that no write is due.
+    fn among(
+        reports: &'o [Reported<T>],
+        intent: impl Fn(&T) -> u64,
+        (observed, survivors): (&Observed, &Survivors<'_>),
+        timing: Option<&Timing>,
+    ) -> Self {
+        let mut open: BTreeSet<u64> = BTreeSet::new();
+        open.extend(reports.iter().map(|(_, report)| intent(report)));
+        for write in &observed.announced_writes {
+            if open.contains(&write.intent) && survivors.contains(&write.commit) {
+                open.remove(&write.intent);
+            }
+        }
+        open.retain(|intent| !observed.abandoned_intents.contains(intent));
+        let open = reports.iter().filter(|(_, report)| open.contains(&intent(report)));
+        let (overdue, recent): (Vec<_>, Vec<_>) =
+            open.partition(|(signal, _)| timing.is_some_and(|timing| timing.is_due(signal.at)));
+        Self { overdue, recent: recent.len() as u64 }
+    }
+}
+
+pub(super) fn writes_kept(
+    observed: &Observed,
+    survivors: &Survivors<'_>,
+    timing: Option<&Timing>,
+) -> Outcome {
+    let mut outcome = commits_kept(observed, survivors);
+    let successes = &observed.early_successes;
+    let Unwritten { overdue, recent } =
+        Unwritten::among(successes, |success| success.intent, (observed, survivors), timing);
+    outcome.checked += overdue.len() as u64;
+    outcome.in_progress = recent;
+    for (signal, WriteAcknowledged { intent, handler, fields, occasion, optional, .. }) in overdue {
+        let message = format!(
+            "{handler} reported success ({fields}) at {} {occasion}, but no surviving commit has \
+             that write",
+            signal.at
+        );
+        let reason = if observed.is_undecided(*intent) {
+            "the handler was still running at the end, or had not decided on the write"
+        } else if *optional == 1 {
+            "the handler may be meant to succeed without it"
+        } else {
+            let witness = witness(message, &[*signal]);
+            let violation = Violation::new("success without its write", witness, &[fields]);
+            outcome.violation.get_or_insert(violation.unfinished());
+            break;
+        };
+        outcome.doubt.get_or_insert_with(|| {
+            format!("{message}; {reason}, so state the obligation as a rule")
+        });
+    }
+    outcome
+}
+
+fn commits_kept(observed: &Observed, survivors: &Survivors<'_>) -> Outcome {
     let rows = observed
         .writes
         .iter()
@@ -63,33 +128,40 @@ fn lost_write<'o>(
     own.or_else(|| observed.writes.iter().rfind(|(_, write)| is_earlier(write)))
 }
 
-/// `timing` is `None` if the run was cut off, so that no announced write is due.
 pub(super) fn no_orphans(
     observed: &Observed,
     survivors: &Survivors<'_>,
     timing: Option<&Timing>,
 ) -> Outcome {
-    let writes = observed.announced_writes.iter().filter(|it| survivors.contains(&it.commit));
-    let mut settled = observed.abandoned_intents.clone();
-    settled.extend(writes.map(|write| write.intent));
-    let open = observed.announcements.iter().filter(|(_, it)| !settled.contains(&it.intent));
-    let (overdue, recent): (Vec<_>, Vec<_>) =
-        open.partition(|(signal, _)| timing.is_some_and(|timing| timing.is_due(signal.at)));
-    let unwritten = overdue.first().map(|(signal, WriteAnnounced { name, fields, .. })| {
-        let message = format!(
-            "{name} ({fields}) was published at {} before its handler's write, but no surviving \
+    let announcements = &observed.announcements;
+    let Unwritten { overdue, recent } =
+        Unwritten::among(announcements, |event| event.intent, (observed, survivors), timing);
+    let (undecided, certain): (Vec<_>, Vec<_>) =
+        overdue.into_iter().partition(|(_, event)| observed.is_undecided(event.intent));
+    let describe = |(signal, WriteAnnounced { name, fields, .. }): &Reported<WriteAnnounced>| {
+        format!(
+            "{name} ({fields}) was published at {} for a write of its handler, but no surviving \
              commit has that write",
             signal.at
-        );
-        Violation::new("event without its write", witness(message, &[*signal]), &[fields])
-            .unfinished()
+        )
+    };
+    let unwritten = certain.first().map(|&reported @ (signal, event)| {
+        let witness = witness(describe(reported), &[*signal]);
+        Violation::new("event without its write", witness, &[&event.fields]).unfinished()
+    });
+    let doubt = undecided.first().map(|&reported| {
+        format!(
+            "{}; the handler was still running at the end, or had not decided on the write in a \
+             branch or loop, so use `Outbox`, or state the obligation as a rule",
+            describe(reported)
+        )
     });
     let caused = observed.exposed.iter().filter(|(_, exposed)| !exposed.basis.is_empty());
     Outcome {
         violation: effect_of_lost_commit(observed, survivors).or(unwritten),
-        checked: (caused.count() + observed.announcements.len() - recent.len()) as u64,
-        in_progress: recent.len() as u64,
-        doubt: None,
+        checked: (caused.count() + announcements.len()) as u64 - recent,
+        in_progress: recent,
+        doubt,
     }
 }
 

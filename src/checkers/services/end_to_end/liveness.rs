@@ -62,6 +62,7 @@ pub(super) fn deliveries(
             *first = at.min(*first);
         }
     }
+    result.doubt = undecided_event(observed, survivors, timing, &by_intent);
     let mut retried: BTreeSet<&u64> = BTreeSet::new();
     retried.extend(observed.awaiting_retry.iter().map(|id| observed.intents.get(id).unwrap_or(id)));
     for (signal, event @ EventCommitted { id, topic, name, fields, .. }) in &survivors.events {
@@ -101,14 +102,47 @@ pub(super) fn deliveries(
                     |at| format!("consumed it only at {at}"),
                 );
                 let consumer = if consumer == *topic { "its workers" } else { consumer.as_str() };
-                format!(
-                    "{name} ({fields}) was committed for {topic} at {}, but {consumer} {outcome}",
-                    signal.at
-                )
+                format!("{}, but {consumer} {outcome}", obligation(observed, signal.at, event))
             });
         }
     }
     result
+}
+
+/// Says since when an event is owed. One in a branch or loop can be decided after its commit.
+fn obligation(observed: &Observed, at: Time, event: &EventCommitted) -> String {
+    let EventCommitted { id, topic, name, fields, commit, .. } = event;
+    let decision = observed.intents.get(id).and_then(|intent| observed.decisions.get(intent));
+    if commit.is_some() && decision.is_some() {
+        format!(
+            "by {at}, a handler had committed a write and had to send {name} ({fields}) to {topic}"
+        )
+    } else {
+        format!("{name} ({fields}) was committed for {topic} at {at}")
+    }
+}
+
+/// Describes an event that a subscriber lacks, and that its handler may or may not have owed.
+fn undecided_event(
+    observed: &Observed,
+    survivors: &Survivors<'_>,
+    timing: &Timing,
+    consumed: &BTreeMap<(Symbol, u64), Time>,
+) -> Option<String> {
+    let is_missed = |event: &EventCommitted| {
+        observed.subscriptions.get(&event.topic).into_iter().flatten().any(|subscription| {
+            subscription.name.is_none_or(|name| name == event.name)
+                && !consumed.contains_key(&(subscription.consumer, observed.intents[&event.id]))
+        })
+    };
+    let mut undecided = survivors.undecided.iter();
+    let (signal, EventCommitted { topic, name, fields, .. }) =
+        undecided.find(|(signal, event)| timing.is_due(signal.at) && is_missed(event))?;
+    Some(format!(
+        "a handler committed a write ({fields}) by {} and did not get to {topic}.{name}, which it \
+         may have had to send in a branch or loop; use `Outbox`, or state the obligation as a rule",
+        signal.at
+    ))
 }
 
 /// Says where an event that was never consumed got lost, if the facts tell.

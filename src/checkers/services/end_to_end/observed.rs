@@ -11,8 +11,9 @@ use crate::{
     engine::events::custom::DecodedValue,
     vocabulary::system::{
         AwaitsRetry, CommitId, Consumed, Deferred, EventCommitted, EventIntent, Exposed, GivenUp,
-        IntentAbandoned, Merged, RowCommitted, SagaBegan, SagaFinished, Subscribed,
-        SurvivingEntries, Unpaired, ViewDefined, ViewRow, WriteAnnounced, WriteFollowed,
+        IntentAbandoned, IntentConfirmed, IntentUndecided, Merged, RowCommitted, SagaBegan,
+        SagaFinished, Subscribed, SurvivingEntries, Unpaired, ViewDefined, ViewRow,
+        WriteAcknowledged, WriteAnnounced, WriteFollowed,
     },
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,9 @@ pub(super) struct Observed {
     /// The intent of each event that a handler publishes directly, by event id.
     pub(super) intents: BTreeMap<u64, u64>,
     pub(super) abandoned_intents: BTreeSet<u64>,
+    /// Whether a handler had decided on an intent, when it last reported on that.
+    pub(super) decisions: BTreeMap<u64, bool>,
+    pub(super) early_successes: Vec<Reported<WriteAcknowledged>>,
     pub(super) announcements: Vec<Reported<WriteAnnounced>>,
     pub(super) announced_writes: Vec<WriteFollowed>,
     /// The first time at which a consumer finished with an event, by consumer and event id.
@@ -57,6 +61,10 @@ fn share<'o>(fields: &mut Fields, earlier: impl DoubleEndedIterator<Item = &'o F
 }
 
 impl Observed {
+    pub(super) fn is_undecided(&self, intent: u64) -> bool {
+        self.decisions.get(&intent) == Some(&false)
+    }
+
     pub(super) fn record(&mut self, decoded: &DecodedValue) {
         let (signal, value) = (decoded.signal, &decoded.said);
         if let Some(write) = value.decode::<RowCommitted>() {
@@ -78,6 +86,12 @@ impl Observed {
             self.intents.insert(id, intent);
         } else if let Some(IntentAbandoned { intent }) = value.decode() {
             self.abandoned_intents.insert(intent);
+        } else if let Some(IntentUndecided { intent }) = value.decode() {
+            self.decisions.insert(intent, false);
+        } else if let Some(IntentConfirmed { intent }) = value.decode() {
+            self.decisions.insert(intent, true);
+        } else if let Some(success) = value.decode::<WriteAcknowledged>() {
+            self.early_successes.push((signal, success));
         } else if let Some(announcement) = value.decode::<WriteAnnounced>() {
             self.announcements.push((signal, announcement));
         } else if let Some(write) = value.decode::<WriteFollowed>() {
@@ -108,14 +122,16 @@ pub(super) struct Survivors<'o> {
     logs: SurvivingLogs,
     /// One report of each event that is owed to subscribers, in the order of the run.
     pub(super) events: Vec<&'o Reported<EventCommitted>>,
+    /// The unpublished events that their handlers may or may not have been about to send.
+    pub(super) undecided: Vec<&'o Reported<EventCommitted>>,
 }
 
 /// Removes the events that were never published, if their handler has abandoned them or has
-/// published a later one with the same intent.
+/// published a later one with the same intent. Returns the undecided ones separately.
 fn without_replaced<'o>(
     mut events: Vec<&'o Reported<EventCommitted>>,
     observed: &Observed,
-) -> Vec<&'o Reported<EventCommitted>> {
+) -> (Vec<&'o Reported<EventCommitted>>, Vec<&'o Reported<EventCommitted>>) {
     let acknowledged = observed.events.iter().filter(|(_, event)| event.commit.is_none());
     let published: BTreeSet<u64> = acknowledged.map(|(_, event)| event.id).collect();
     let mut settled = observed.abandoned_intents.clone();
@@ -128,8 +144,10 @@ fn without_replaced<'o>(
         Some(intent) => !settled.contains(intent),
         None => true,
     });
-    events.reverse();
-    events
+    events.into_iter().rev().partition(|(_, EventCommitted { id, .. })| {
+        let is_undecided = |&intent| observed.is_undecided(intent);
+        published.contains(id) || !observed.intents.get(id).is_some_and(is_undecided)
+    })
 }
 
 impl<'o> Survivors<'o> {
@@ -145,8 +163,8 @@ impl<'o> Survivors<'o> {
             };
             survives && seen.insert(event.id)
         });
-        let events = without_replaced(events.collect(), observed);
-        Self { logs, events }
+        let (events, undecided) = without_replaced(events.collect(), observed);
+        Self { logs, events, undecided }
     }
 
     pub(super) fn contains(&self, commit: &CommitId) -> bool {

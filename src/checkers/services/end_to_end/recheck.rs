@@ -19,8 +19,8 @@ use crate::{
     engine::events::custom::{CustomType, DecodedValue},
     vocabulary::system::{
         CommitId, Consumed, EventCommitted, EventIntent, Exposed, GivenUp, IntentAbandoned,
-        RowCommitted, SagaBegan, SagaFinished, Subscribed, SurvivingEntries, ViewDefined, ViewRow,
-        WriteAnnounced, WriteFollowed,
+        IntentConfirmed, IntentUndecided, RowCommitted, SagaBegan, SagaFinished, Subscribed,
+        SurvivingEntries, ViewDefined, ViewRow, WriteAcknowledged, WriteAnnounced, WriteFollowed,
     },
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,12 +42,17 @@ pub(super) fn recheck(
             let sagas = run.cited().map(|(_, start): (_, SagaBegan)| start.commit);
             let events = run.cited().filter_map(|(_, event): (_, EventCommitted)| event.commit);
             let is_lost = rows.chain(sagas).chain(events).any(|commit| !run.has(&commit));
-            ensure(is_lost, "no cited write is lost")
+            let is_missing = run.cited().any(|(signal, success): (_, WriteAcknowledged)| {
+                success.optional == 0 && run.is_unwritten(success.intent, signal.at)
+            });
+            ensure(is_lost || is_missing, "no cited write is lost")
         }
         NO_ORPHANS => {
             let mut causes = run.cited().flat_map(|(_, exposed): (_, Exposed)| exposed.basis);
             let is_orphan = causes.any(|commit| !run.has(&commit))
-                || run.cited().any(|announcement| run.is_unwritten(&announcement));
+                || run.cited().any(|(signal, WriteAnnounced { intent, .. })| {
+                    run.is_unwritten(intent, signal.at)
+                });
             ensure(is_orphan, "no cited effect has a lost cause")
         }
         EVENTS_DELIVERED => {
@@ -111,11 +116,14 @@ impl Run<'_> {
         // By intent, the place in the run before which no unpublished event is owed.
         let mut replaced: BTreeMap<u64, usize> =
             self.all().map(|(_, IntentAbandoned { intent })| (intent, usize::MAX)).collect();
-        let mut candidates = Vec::new();
+        let (mut candidates, undecided) = (Vec::new(), self.undecided());
         for (id, reports) in reports {
             let is_published = reports.iter().any(|(_, (_, event))| event.commit.is_none());
             let Some((order, report)) = self.deciding(reports) else { continue };
             let intent = intents.get(&id).copied();
+            if !is_published && intent.is_some_and(|intent| undecided.contains(&intent)) {
+                continue;
+            }
             if let Some(intent) = intent.filter(|_| is_published) {
                 let before = replaced.entry(intent).or_default();
                 *before = order.max(*before);
@@ -128,15 +136,27 @@ impl Run<'_> {
         candidates.into_iter().map(|(.., report)| report).collect()
     }
 
-    fn is_unwritten(
-        &self,
-        (signal, WriteAnnounced { intent, .. }): &Reported<WriteAnnounced>,
-    ) -> bool {
-        self.timing.is_due(signal.at)
-            && self.all::<IntentAbandoned>().all(|(_, it)| it.intent != *intent)
+    /// Returns the intents whose last report says that they are undecided.
+    fn undecided(&self) -> BTreeSet<u64> {
+        let (mut undecided, mut seen) = (BTreeSet::new(), BTreeSet::new());
+        for fact in self.facts.iter().rev() {
+            if let Some(IntentConfirmed { intent }) = fact.said.decode() {
+                seen.insert(intent);
+            } else if let Some(IntentUndecided { intent }) = fact.said.decode() {
+                undecided.extend(seen.insert(intent).then_some(intent));
+            }
+        }
+        undecided
+    }
+
+    /// Returns whether a write that was promised at this time is overdue.
+    fn is_unwritten(&self, intent: u64, promised: Time) -> bool {
+        self.timing.is_due(promised)
+            && !self.undecided().contains(&intent)
+            && self.all::<IntentAbandoned>().all(|(_, abandoned)| abandoned.intent != intent)
             && self
                 .all::<WriteFollowed>()
-                .all(|(_, it)| it.intent != *intent || !self.has(&it.commit))
+                .all(|(_, write)| write.intent != intent || !self.has(&write.commit))
     }
 
     fn is_overdue(&self, started: Time, mut completions: impl Iterator<Item = Time>) -> bool {

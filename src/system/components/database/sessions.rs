@@ -20,9 +20,10 @@ use crate::{
     system::{
         components::{Ctx, model},
         model::{
+            forecast::Pairing,
             messages::{
                 Message, ReplyTo, Response, Timer,
-                database::{Intents, SagaUpdate, Transaction, TransactionKind},
+                database::{SagaUpdate, Transaction, TransactionKind},
                 database_log::Change,
                 session::{Ending, Reply, Statement, Status},
             },
@@ -60,7 +61,7 @@ struct Request {
     /// The sender of a `once_per` key.
     owner: (NodeId, CallId),
     topic: Topic,
-    announced: Intents,
+    pairing: Option<Shared<Pairing>>,
     saga: Option<Box<SagaUpdate>>,
 }
 
@@ -127,6 +128,25 @@ impl fmt::Debug for Sessions {
 impl Sessions {
     fn record(&mut self, input: &impl Serialize) {
         self.history = id_of(&(self.history, input));
+    }
+
+    /// Checks what holds whenever no request is in progress.
+    pub(super) fn assert_invariants(&self) {
+        assert_eq!(self.open.len(), self.by_txn.len(), "each open session has one transaction");
+        debug_assert!(
+            self.open.iter().all(|(id, session)| self.by_txn.get(&session.txn) == Some(id)),
+            "each open transaction leads back to its session"
+        );
+        let is_prepared = |session: &&Session| matches!(session.state, State::Committing(_));
+        debug_assert_eq!(
+            self.open.values().filter(is_prepared).count(),
+            self.committing.len(),
+            "each prepared transaction waits for one log entry"
+        );
+        debug_assert!(
+            self.is_probing || self.open.values().all(|session| session.request.commits),
+            "the client of every open transaction is probed, so that its locks cannot leak"
+        );
     }
 }
 
@@ -238,7 +258,7 @@ impl Database {
                     commits: statement.ending == Ending::Commit,
                     owner: (from, CallId(statement.task)),
                     topic,
-                    announced: statement.announced.clone(),
+                    pairing: statement.pairing.clone(),
                     saga: None,
                 };
                 self.start(id, None, request, statement.context.clone(), ctx);
@@ -258,7 +278,7 @@ impl Database {
         if self.sessions().open.contains_key(&id) {
             return;
         }
-        let Transaction { ops, context, kind, announced } = transaction;
+        let Transaction { ops, context, kind, pairing } = transaction;
         let saga = if let TransactionKind::Saga(update) = kind { Some(update) } else { None };
         let (owner, topic, term) = (to.request(), to.topic, self.data.last().term);
         let request = Request {
@@ -269,7 +289,7 @@ impl Database {
             commits: true,
             owner,
             topic,
-            announced,
+            pairing,
             saga,
         };
         self.start(id, Some(to), request, context, ctx);
@@ -291,6 +311,7 @@ impl Database {
                 matches!(session.state, State::Idle(_)),
                 "a session runs one statement at a time"
             );
+            assert!(session.request.number < request.number, "a session runs each statement once");
             if settings.idle_in_transaction_session_timeout.is_some() {
                 ctx.cancel_timer(Timer::IdleTimeout(session.txn.0));
             }
@@ -338,6 +359,7 @@ impl Database {
             ctx.cancel_timer(Timer::DeadlockCheck(txn.0));
             let id = sessions.by_txn[&txn];
             let session = sessions.open.remove(&id).expect("a waiting transaction is open");
+            assert!(matches!(session.state, State::Waiting(_)), "only a waiting session resumes");
             self.proceed(id, session, ctx);
         } else if let Some(((from, _), statement)) = sessions.backlog.pop_first() {
             self.accept(from, &statement, ctx);
@@ -451,7 +473,9 @@ impl Sessions {
 
     /// Sends the last reply of a session whose transaction has ended.
     fn end(&mut self, id: SessionId, session: &Session, reply: Shared<Reply>, ctx: &mut Ctx<'_>) {
-        self.by_txn.remove(&session.txn);
+        let owner = self.by_txn.remove(&session.txn);
+        assert_eq!(owner, Some(id), "a transaction ends once, in its own session");
+        assert_ne!(reply.status, Status::Open, "a session's last reply has its outcome");
         if let Some(to) = session.reply_to {
             return to.send(reply.response.clone(), ctx);
         }

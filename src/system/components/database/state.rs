@@ -19,7 +19,7 @@ use crate::{
         },
         prelude::*,
     },
-    vocabulary::system::{RowCommitted, SagaBegan, SagaFinished, WriteFollowed, report_row_change},
+    vocabulary::system::{RowCommitted, SagaBegan, SagaFinished, report_row_change},
 };
 use serde::Serialize;
 use std::{collections::BTreeMap, fmt, sync::Arc};
@@ -27,8 +27,8 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 impl Entry {
     /// Emits the events and facts of a committed entry.
     pub(super) fn report(&self, commit: Commit, model: &Model, facts: &mut Facts) {
-        for &intent in self.announced.iter().flat_map(|intents| intents.iter()) {
-            facts.emit_custom(&WriteFollowed { intent, commit: commit.into() });
+        if let Some(paired) = &self.paired {
+            paired.report(commit, self.at, facts);
         }
         for change in &self.changes {
             if let Some((name, fields)) = change.named_event(model) {
@@ -121,7 +121,11 @@ impl StateMachine for Data {
                     assert!(is_next || starts_again, "a version counts the writes of its row");
                 }
                 Change::Feed(feed, item) => {
-                    self.feeds.entry_or_default(*feed).items.push((index, item.clone()));
+                    let FeedState { items, published, .. } = self.feeds.entry_or_default(*feed);
+                    let is_in_order = items.last().is_none_or(|(before, _)| *before <= index);
+                    assert!(is_in_order, "a feed has its events in the order of their commits");
+                    assert!(*published < index, "no event counts as published before its commit");
+                    items.push((index, item.clone()));
                 }
                 Change::Owed(_) | Change::SchemaRow { .. } | Change::Tables(_) => {}
                 Change::OnceKey(key, result) => {

@@ -8,7 +8,11 @@
 //!
 //! The outcome goes to the caller or the consumer once, at `Reply` or at the end.
 
-use super::{Origin, Service, Waiter, emit, leases::schedule_renewal, notes};
+mod unwinding;
+
+use super::{
+    Origin, Service, Waiter, dual_writes::Obligations, emit, leases::schedule_renewal, notes,
+};
 use crate::{
     base::symbol::LOG_POSITION,
     engine::observe::work::Work,
@@ -16,10 +20,10 @@ use crate::{
         components::{Ctx, database::run_local, model},
         model::{
             Callee, Handler, Instruction, InstructionKind, StatementRole,
-            control::{Caught, Control, Frames, Moment},
+            control::{Frames, Moment},
             messages::{
                 Invocation, Request, Response, Timer,
-                database::{Committed, Intents, Transaction, TransactionKind},
+                database::{Committed, Transaction, TransactionKind},
                 stores::{CacheCommand, CacheRequest, LeaseCommand, LeaseRequest},
             },
             remote::HandlerState,
@@ -53,8 +57,8 @@ pub(super) struct Task {
     pub(super) next: usize,
     /// The result of the last transaction, if it wrote something.
     pub(super) committed: Option<Shared<Committed>>,
-    /// The events that were published before a write that has yet to commit.
-    pub(super) announced: Intents,
+    #[serde(rename = "announced")]
+    pub(super) obligations: Obligations,
     /// The time of the last cache miss.
     missed_at: Option<Time>,
     /// The leases to renew: the lease service, its route, and the fields of the grant.
@@ -84,12 +88,12 @@ impl Task {
     pub(super) fn new(handler: usize, context: Context, origin: Origin) -> Self {
         Self {
             handler,
+            obligations: Obligations::new(context.intent),
             context,
             origin: Some(origin),
             phase: Phase::Actions,
             next: 0,
             committed: None,
-            announced: None,
             missed_at: None,
             leases: List::new(),
             has_effects: false,
@@ -179,6 +183,9 @@ impl Service {
     fn run(&mut self, id: u64, mut task: Task, mut response: Option<Response>, ctx: &mut Ctx<'_>) {
         let handler = &self.model(ctx).handlers[task.handler];
         let outcome = loop {
+            if response.is_none() {
+                task.review_dual_writes(handler, ctx);
+            }
             let flow = match (task.list(handler).get(task.next), response.take()) {
                 (None, _) => Flow::Stop(if let Phase::OnFailure(reason) = task.phase {
                     Err(reason)
@@ -216,38 +223,10 @@ impl Service {
                 (Flow::Stop(outcome), _) => break outcome,
             }
         };
+        assert!(task.session.is_none(), "a handler leaves no transaction open");
         ctx.step_at(handler.end_step);
         ctx.note(|| Work::Ended { task: id, failure: outcome.err().map(Reason::as_str) });
         self.conclude(&mut task, outcome, ctx);
-    }
-
-    /// Rolls back the transaction that a failure leaves, and continues in the `Try` around it.
-    fn unwind(&mut self, task: &mut Task, reason: Reason, ctx: &mut Ctx<'_>) -> Flow {
-        let (handler, failed) = (&self.model(ctx).handlers[task.handler], task.next);
-        if task.frames.would_leave_transaction() && self.roll_back(task, ctx) {
-            task.unwinding = Some(reason);
-            return Flow::Suspended;
-        }
-        let list = task.list(handler);
-        match task.frames.catch(reason, &mut task.next, &mut task.context) {
-            Caught::Retrying => {}
-            Caught::Handling => {
-                let (body, rest) = list.split_at(task.next);
-                let InstructionKind::Control(Control::EndTry(length)) = body[task.next - 1].kind
-                else {
-                    unreachable!("`on_failure` follows the end of its body")
-                };
-                task.interrupt_dual_writes(&body[failed..], &rest[..length], reason, ctx);
-            }
-            Caught::No => {
-                let on_failure =
-                    if task.phase == Phase::Actions { &handler.on_failure[..] } else { &[] };
-                task.interrupt_dual_writes(&list[failed..], on_failure, reason, ctx);
-                task.announced = None;
-                return Flow::Failed(reason);
-            }
-        }
-        Flow::Jumped
     }
 
     /// Passes the outcome to the handler's origin, unless it already has one.
@@ -267,7 +246,13 @@ impl Service {
         };
         let fields = task.context.fields.clone();
         let fields = if let Err(reason) = outcome { reason.added_to(fields) } else { fields };
-        emit(qualified(self.model(ctx).handlers[task.handler].name, verb), &fields, ctx);
+        let handler = self.model(ctx).handlers[task.handler].name;
+        ctx.emit_facts(None, |facts| {
+            facts.emit_fields(qualified(handler, verb), &fields);
+            if outcome.is_ok() {
+                task.report_success(handler, origin, facts);
+            }
+        });
         let (service, has_failed) = (self.model(ctx), outcome.is_err_and(Reason::is_transient));
         // Without a dead-letter topic, an event that is given up is lost.
         let is_dropped = task.phase == Phase::DeadLetter
@@ -328,6 +313,7 @@ impl Service {
                 return Flow::Next;
             }
             InstructionKind::Reply => {
+                task.promise_reply(&self.model(ctx).handlers[task.handler], ctx);
                 self.conclude(task, Ok(()), ctx);
                 return Flow::Next;
             }
@@ -384,12 +370,13 @@ impl Service {
                         ops: ops.clone(),
                         context: task.context.clone(),
                         kind,
-                        announced: task.announced.clone(),
+                        pairing: task.pairing(self.index, model(ctx)),
                     }),
                 )
             }
             InstructionKind::Publish { route, .. } => {
-                (route, Request::Produce(task.publish(instruction, self.client.next_id(), ctx)))
+                let handler = &self.model(ctx).handlers[task.handler];
+                (route, Request::Produce(task.publish(handler, self.client.next_id(), ctx)))
             }
             InstructionKind::Call(callee) => {
                 (callee.route, Request::Call(callee.invocation(&task.context)))
@@ -426,6 +413,7 @@ impl Service {
         if let Kind::Statement(statement) = kind {
             task.end_statement(&statement.role, &response);
         }
+        task.settle_dual_writes(task.list(&self.model(ctx).handlers[task.handler]), &response, ctx);
         match (kind, response) {
             (Kind::CacheGet { on_miss, .. }, Response::Done(hit)) => {
                 task.context.fields = hit.fields;
@@ -448,7 +436,7 @@ impl Service {
             (_, Response::Committed(committed)) => {
                 task.context = committed.context.clone();
                 self.start_sagas(task, &committed, ctx);
-                (task.committed, task.announced) = (Some(committed), None);
+                task.committed = Some(committed);
             }
             (Kind::Transaction { .. } | Kind::Statement(_), Response::Done(context)) => {
                 (task.context, task.committed) = (context, None);

@@ -15,9 +15,9 @@ use crate::{
         components::{Ctx, model},
         model::{
             StatementModel,
+            forecast::Pairing,
             messages::{
                 Message, Response, Timer,
-                database::Intents,
                 session::{Ending, Reply, Statement, Status},
             },
             values::{Context, Reason, SQLSTATE, Shared},
@@ -146,8 +146,8 @@ impl Service {
         sent: &StatementModel,
         ctx: &mut Ctx<'_>,
     ) -> Result<(), Reason> {
-        let Task { session, context, announced, .. } = task;
-        self.send_in_session(task_id, session, context.clone(), announced.clone(), sent, ctx)
+        let pairing = task.pairing(self.index, model(ctx));
+        self.send_in_session(task_id, &mut task.session, task.context.clone(), pairing, sent, ctx)
     }
 
     /// Sends a statement in `session`, which it opens if that is `None`.
@@ -156,7 +156,7 @@ impl Service {
         task_id: u64,
         session: &mut Option<u64>,
         context: Context,
-        announced: Intents,
+        pairing: Option<Shared<Pairing>>,
         sent: &StatementModel,
         ctx: &mut Ctx<'_>,
     ) -> Result<(), Reason> {
@@ -172,7 +172,7 @@ impl Service {
             ops: sent.ops.clone(),
             ending: sent.ending(),
             context,
-            announced,
+            pairing,
         };
         let (connections, database) = (&mut self.connections, sent.database);
         let system = model(ctx);
@@ -181,7 +181,8 @@ impl Service {
             let primary = connections.primary(database, ctx);
             let session =
                 Session { database, primary, statement, in_flight: None, is_abandoned: false };
-            connections.sessions.insert(id, session);
+            let earlier = connections.sessions.insert(id, session);
+            assert!(earlier.is_none(), "each transaction has a session of its own");
         } else {
             let session = connections.sessions.get_mut(&id).filter(|it| !it.is_abandoned);
             let session = session.ok_or(Reason::Unavailable)?;
@@ -259,9 +260,7 @@ impl Service {
         if reply.status != Status::Open {
             task.session = None;
         }
-        if reply.status == Status::Committed && matches!(reply.response, Response::Done(_)) {
-            task.abandon_announced(ctx);
-        }
+        task.obligations.is_rolled_back = reply.status == Status::RolledBack;
         self.resume(id, reply.response.clone(), ctx);
     }
 

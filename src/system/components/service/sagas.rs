@@ -192,7 +192,7 @@ impl Service {
             ops: ops.clone(),
             context: row.context.clone(),
             kind,
-            announced: None,
+            pairing: None,
         });
         _ = self.client.call(
             Waiter::SagaProgress(id, row.epoch),

@@ -19,9 +19,9 @@ pub(crate) struct Produce {
     pub(crate) events: List<Shared<Event>>,
     /// Whether a handler publishes them itself, so that no commit has reported them.
     pub(crate) is_direct: bool,
-    /// Whether the handler has yet to make the write that they announce. Only `EndToEnd` uses it.
+    /// The intent of the write that they announce, if it has not committed. Only `EndToEnd` uses it.
     #[serde(skip_serializing)]
-    pub(crate) precedes_write: bool,
+    pub(crate) announces: Option<u64>,
     /// The time before a queue delivers them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) delay: Option<Duration>,

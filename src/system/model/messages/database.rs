@@ -8,6 +8,7 @@ use crate::{
     blocks::replicated_log::Position,
     system::{
         model::{
+            forecast::Pairing,
             op::Op,
             values::{Commit, Context, Event, EventKind, Shared, VERSION, id_of},
         },
@@ -15,7 +16,7 @@ use crate::{
     },
 };
 use serde::{Deserialize, Serialize};
-use std::{fmt, sync::Arc};
+use std::fmt;
 
 /// An instance renews the sagas that it runs, and asks for abandoned ones.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,18 +37,15 @@ pub(crate) struct ChangeRequest {
     pub(crate) after: Position,
 }
 
-/// The intents of events. Only `EndToEnd` uses them, so they stay out of a run's hash.
-pub(crate) type Intents = Option<Arc<Vec<u64>>>;
-
 /// A request to run operations atomically.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Transaction {
     pub(crate) ops: Shared<Vec<Op>>,
     pub(crate) context: Context,
     pub(crate) kind: TransactionKind,
-    /// The events that the handler has published in anticipation of this write.
+    /// Only `EndToEnd` uses it, so it stays out of a run's hash.
     #[serde(skip_serializing)]
-    pub(crate) announced: Intents,
+    pub(crate) pairing: Option<Shared<Pairing>>,
 }
 
 impl fmt::Debug for Transaction {

@@ -2,13 +2,14 @@
 //!
 //! An entry holds all the changes of one transaction, so that they survive together.
 
-use super::{Response, database::Intents};
+use super::Response;
 use crate::{
     blocks::{replicated_log::Position, saga_plan::Progress},
     sql::{RowChange, WriteSet},
     system::{
         model::{
             Model,
+            forecast::Paired,
             values::{Basis, Context, Event, Shared, VERSION, qualified},
         },
         prelude::*,
@@ -145,9 +146,9 @@ impl Change {
 pub(crate) struct Entry {
     pub(crate) at: Time,
     pub(crate) changes: Vec<Change>,
-    /// The events that announced this transaction.
+    /// Only `EndToEnd` uses it.
     #[serde(skip_serializing)]
-    pub(crate) announced: Intents,
+    pub(crate) paired: Option<Arc<Paired>>,
 }
 
 /// Lists the written rows and counts the other changes.

@@ -8,12 +8,13 @@
 //! A session holds one transaction, and stands for a TCP connection: its statements are numbered,
 //! retransmitted and run once. It belongs to one term of the primary.
 
-use super::{Response, database::Intents};
+use super::Response;
 use crate::{
     base::{debug_text::verbatim, fields::Fields, text::plural::plural},
     blocks::rpc::id_text,
     sql::{self, Row},
     system::model::{
+        forecast::Pairing,
         op::Op,
         values::{Context, Shared},
     },
@@ -48,7 +49,7 @@ pub(crate) struct Statement {
     pub(crate) ending: Ending,
     pub(crate) context: Context,
     #[serde(skip_serializing)]
-    pub(crate) announced: Intents,
+    pub(crate) pairing: Option<Shared<Pairing>>,
 }
 
 /// Shows the statements with their values.

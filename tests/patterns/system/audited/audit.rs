@@ -8,7 +8,7 @@
 //! It compares field values, and knows nothing of commit positions, event ids or intents.
 
 use super::{
-    design::{Design, Output, Stage},
+    design::{Design, Nesting, Output, Stage, Success},
     outcome::{Event, Outcome},
 };
 use serde_json::Value;
@@ -23,7 +23,10 @@ pub(super) fn losses(design: &Design, outcome: &Outcome) -> [(&'static str, Opti
     let audit = Audit { design, outcome };
     let first = |check: &dyn Fn(&Stage) -> Option<String>| design.stages.iter().find_map(check);
     [
-        ("end_to_end.writes_kept", first(&|stage| audit.lost_write(stage))),
+        (
+            "end_to_end.writes_kept",
+            first(&|stage| audit.lost_write(stage).or_else(|| audit.empty_success(stage))),
+        ),
         (
             "end_to_end.events_delivered",
             first(&|stage| audit.lost_event(stage)).or_else(|| audit.lost_webhook()),
@@ -124,11 +127,28 @@ impl Audit<'_> {
         lost.map(|write| format!("not stored: {write:?}"))
     }
 
+    /// Finds a success for an input that has no stored write, and that was not refused.
+    fn empty_success(&self, stage: &Stage) -> Option<String> {
+        stage.write?;
+        let (input, kept) = (stage.input(), self.kept_writes(stage));
+        let is_refusal = |success: &Event| match success.fields["reason"].as_str() {
+            Some("already_exists") => stage.success != Success::AfterAbort,
+            reason => matches!(reason, Some("not_found" | "requirement" | "refused")),
+        };
+        let successes = self.events(&stage.service(), &[".succeeded"]);
+        let mut due = successes.into_iter().filter(|event| is_due(event) && !is_refusal(event));
+        let empty = due.find(|success| find(&kept, &input, &success.fields[&input]).is_none())?;
+        Some(format!("nothing is stored for {empty:?}"))
+    }
+
     /// Returns the writes and publications for which a stage must deliver an event to its
     /// subscribers.
     fn owed(&self, stage: &Stage) -> Vec<&Event> {
         let published = [self.published(stage), self.named("sent", stage)].concat();
         let mut writes = self.kept_writes(stage);
+        if stage.nesting == Nesting::If {
+            writes.retain(|write| number(write, &stage.input()) % 3 != 0);
+        }
         match stage.output {
             None => Vec::new(),
             Some(Output::Outbox | Output::Capture | Output::PublishAfter) => writes,
@@ -157,7 +177,8 @@ impl Audit<'_> {
         let owed = self.owed(stage);
         services.chain(view).find_map(|(subscriber, finished, field)| {
             let mut due = owed.iter().copied().filter(|event| is_due(event));
-            let lost = due.find(|it| find(&finished, &field, &it.fields[&identity]).is_none())?;
+            let is_missing = |value: &Value| find(&finished, &field, value).is_none();
+            let lost = due.find(|event| identities(stage, event).iter().any(is_missing))?;
             Some(format!("{subscriber} got no event for {lost:?}"))
         })
     }
@@ -184,7 +205,7 @@ impl Audit<'_> {
 
     fn event_without_write(&self, stage: &Stage) -> Option<String> {
         stage.write.filter(|_| stage.output == Some(Output::PublishFirst))?;
-        let (identity, kept) = (stage.event_identity(), self.kept_writes(stage));
+        let (identity, kept) = (stage.write_identity(), self.kept_writes(stage));
         let mut published = self.published(stage).into_iter().filter(|event| is_due(event));
         let orphan =
             published.find(|it| find(&kept, &identity, &it.fields[&identity]).is_none())?;
@@ -221,6 +242,20 @@ impl Audit<'_> {
             }
         }
         (table != view).then(|| format!("the table has {table:?}, and {name} has {view:?}"))
+    }
+}
+
+fn number(event: &Event, field: &str) -> i64 {
+    event.fields[field].as_i64().expect("the field is a number")
+}
+
+/// Returns the identity of a stage's event, or those of the events that its write owes.
+fn identities(stage: &Stage, event: &Event) -> Vec<Value> {
+    match &event.fields[stage.event_identity()] {
+        Value::Null if stage.nesting == Nesting::ForEach => {
+            [0, 1].map(|part| (number(event, &stage.input()) * 2 + part).into()).to_vec()
+        }
+        identity => vec![identity.clone()],
     }
 }
 

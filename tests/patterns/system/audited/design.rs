@@ -1,7 +1,7 @@
 //! A random system: a few stages that pass work on, and the faults that hit them.
 //!
 //! ```text
-//!   trigger ──▶ stage: [read] [guard] stamp write output [charge] [call] ──▶ a later stage, a view
+//!   trigger ──▶ stage: [read] [guard] [Reply] stamp write output [charge] [call] ──▶ a later stage, a view
 //! ```
 //!
 //! Each run of a stage draws a unique number, its *stamp*, from a lease service that never fails.
@@ -31,6 +31,8 @@ pub(super) struct Stage {
     pub(super) database: usize,
     pub(super) write: Option<Write>,
     pub(super) output: Option<Output>,
+    pub(super) nesting: Nesting,
+    pub(super) success: Success,
     /// Whether it runs once per input.
     pub(super) is_once: bool,
     /// Whether it calls an external API after its output.
@@ -69,6 +71,31 @@ pub(super) enum Write {
     /// A read and a condition, and then an update that makes the condition false.
     Guarded,
     Saga,
+    /// An upsert in SQL.
+    Sql,
+}
+
+/// The construct around a direct publication.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Nesting {
+    None,
+    /// It is skipped if the input is a multiple of three.
+    If,
+    Try,
+    /// It sends two parts, which it gets from a query.
+    ForEach,
+}
+
+/// The relation of a handler's success to its write.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Success {
+    AfterWrite,
+    /// A `Reply` precedes the write.
+    Early,
+    /// A `Try` ignores a failure of the write.
+    Regardless,
+    /// If the input is a multiple of seven, a `Try` in the transaction ignores a unique violation.
+    AfterAbort,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -88,8 +115,13 @@ impl Stage {
         format!("service{}_", self.index)
     }
 
-    pub(super) fn has_table(&self) -> bool {
-        self.write.is_some_and(|write| write != Write::Saga)
+    pub(super) fn has_keyed_table(&self) -> bool {
+        self.write.is_some_and(|write| !matches!(write, Write::Saga | Write::Sql))
+    }
+
+    /// Returns whether a run can stop while a condition or a loop's rows are still unknown.
+    pub(super) fn can_be_undecided(&self) -> bool {
+        self.nesting == Nesting::If && self.output == Some(Output::PublishAfterCall)
     }
 
     pub(super) fn key(&self) -> &'static str {
@@ -107,6 +139,14 @@ impl Stage {
 
     /// Returns the field that is equal in events that are duplicates of each other.
     pub(super) fn event_identity(&self) -> String {
+        match self.nesting {
+            Nesting::ForEach => format!("part{}", self.index),
+            _ => self.write_identity(),
+        }
+    }
+
+    /// Returns the field that is equal in an event and the write that it belongs to.
+    pub(super) fn write_identity(&self) -> String {
         match (self.output, self.write) {
             (Some(Output::Outbox | Output::Capture), _) => self.stamp(),
             (Some(Output::PublishFirst), Some(Write::Insert)) => "id".to_owned(),
@@ -171,6 +211,9 @@ impl Design {
         for _ in 0..random.between(0, 3) {
             let faults = random.faults(&design, &stores);
             design.faults.extend(faults);
+        }
+        for index in 0..design.stages.len() {
+            random.control_flow(&mut design, index);
         }
         design
     }
@@ -264,7 +307,7 @@ impl Random {
             if stage.output.is_some() {
                 choices.extend([Trigger::Event(stage.index); 3]);
             }
-            if stage.has_table() {
+            if stage.has_keyed_table() {
                 choices.push(Trigger::Reading(stage.index, self.pick(&["Read", "ReadStandby"])));
             }
             let is_calling = earlier.iter().any(|it| it.trigger == Trigger::Call(stage.index));
@@ -302,6 +345,8 @@ impl Random {
             database: self.0.random_range(0..databases),
             write,
             output,
+            nesting: Nesting::None,
+            success: Success::AfterWrite,
             is_once: write.is_some() && self.chance(0.4),
             charges: self.chance(0.4),
             ignores_failures: self.chance(0.15),
@@ -312,6 +357,48 @@ impl Random {
             queue: None,
             deploy: self.chance(0.2).then(|| self.pick(&["graceful: true", "graceful: false"])),
             has_webhook: self.chance(0.3),
+        }
+    }
+
+    /// Rewrites a stage with SQL and control flow, where the audit can still tell what it owes.
+    fn control_flow(&mut self, design: &mut Design, index: usize) {
+        use Output::*;
+        let triggers: Vec<Trigger> = design.stages.iter().map(|stage| stage.trigger).collect();
+        let is_read =
+            |trigger: &Trigger| matches!(trigger, Trigger::Reading(of, _) if *of == index);
+        let stage = &mut design.stages[index];
+        if matches!(stage.write, Some(Write::Insert | Write::Upsert))
+            && stage.output != Some(Capture)
+            && stage.view.is_none()
+            && !triggers.iter().any(is_read)
+            && self.chance(0.7)
+        {
+            stage.write = Some(Write::Sql);
+        }
+        let is_sql = stage.write == Some(Write::Sql);
+        let is_direct =
+            matches!(stage.output, Some(PublishAfter | PublishAfterCall | PublishFirst));
+        if is_direct && stage.view.is_none() {
+            let last = if is_sql { Nesting::ForEach } else { Nesting::None };
+            stage.nesting = self.pick(&[Nesting::If, Nesting::If, Nesting::Try, last, last, last]);
+        }
+        // A stamp whose write has failed must not reach an effect.
+        let is_last = !is_direct
+            && !stage.charges
+            && !matches!(stage.trigger, Trigger::Call(_))
+            && !triggers.contains(&Trigger::Call(index));
+        let mut choices = vec![Success::AfterWrite, Success::Early];
+        choices.extend(is_last.then_some(Success::Regardless));
+        choices.extend((is_last && is_sql).then_some(Success::AfterAbort));
+        if matches!(stage.write, Some(Write::Upsert | Write::Contended | Write::Sql)) {
+            stage.success = self.pick(&choices);
+        }
+        if (stage.nesting != Nesting::None || stage.success == Success::Early) && self.chance(0.5) {
+            let (service, nth) = (stage.service(), self.between(2, 12));
+            let event = if is_sql && self.chance(0.5) { "Rows" } else { "Response" };
+            design.faults.push(format!(
+                r#"when: Before(event: Deliver("{event}"), node: "{service}1", nth: {nth}), do: Crash(node: Node("{service}1"), down: "20ms")"#
+            ));
         }
     }
 

@@ -6,7 +6,7 @@
 //!
 //! Clients send a few requests in the first second, and faults end after two.
 
-use super::design::{Design, Output, Stage, Trigger, Write};
+use super::design::{Design, Nesting, Output, Stage, Success, Trigger, Write};
 
 /// Joins the texts of the stages that have one. `#` stands for the stage's number.
 fn each(design: &Design, part: impl Fn(&Stage) -> Option<String>) -> String {
@@ -19,7 +19,8 @@ pub(super) fn text(design: &Design) -> String {
     let databases: String = (design.databases.iter().enumerate())
         .map(|(index, settings)| {
             let tables = each(design, |stage| table(stage).filter(|_| stage.database == index));
-            format!("\n  \"db{index}_\": (tables: {{{tables}}}, {settings}),")
+            let schema = schema(design, index);
+            format!("\n  \"db{index}_\": (tables: {{{tables}}}, {schema} {settings}),")
         })
         .collect();
     let topics = each(design, |stage| {
@@ -65,7 +66,18 @@ pub(super) fn text(design: &Design) -> String {
 fn table(stage: &Stage) -> Option<String> {
     let initial =
         if stage.write == Some(Write::Guarded) { r#"initial: {"state": "new"}"# } else { "" };
-    stage.has_table().then(|| format!(r#""table#": (key: "{}", {initial}),"#, stage.key()))
+    stage.has_keyed_table().then(|| format!(r#""table#": (key: "{}", {initial}),"#, stage.key()))
+}
+
+fn schema(design: &Design, database: usize) -> String {
+    let tables = each(design, |stage| {
+        (stage.write == Some(Write::Sql) && stage.database == database).then(|| {
+            "CREATE TABLE table# (id bigint PRIMARY KEY, input# bigint, stamp# bigint); \
+             CREATE TABLE taken# (id int PRIMARY KEY); INSERT INTO taken# VALUES (1);"
+                .to_owned()
+        })
+    });
+    if tables.is_empty() { tables } else { format!(r#"schema: "{tables}","#) }
 }
 
 fn connector(stage: &Stage) -> Option<String> {
@@ -136,6 +148,16 @@ fn actions(design: &Design, stage: &Stage) -> Vec<String> {
         Some(_) => r#"Enqueue(queue: "topic#", job: "Done"), Emit("sent#")"#,
         None => r#"Publish("topic#", "Done"), Emit("sent#")"#,
     };
+    let publish = &match stage.nesting {
+        Nesting::None => publish.to_owned(),
+        Nesting::If => format!(r#"If(when: "$input# % 3 <> 0", then: [{publish}])"#),
+        Nesting::Try => {
+            format!(r#"Try(attempts: 2, do: [{publish}], on_failure: [Fail("unsent")])"#)
+        }
+        Nesting::ForEach => format!(
+            r#"ForEach(rows: "SELECT n FROM generate_series(0, 1) AS n", do: [Let({{"part#": "$input# * 2 + $n"}}), {publish}])"#
+        ),
+    };
     let charge = r#"Call(to: "api.charge#")"#;
     let mut add = |is_included: bool, action: &str| {
         actions.extend(is_included.then(|| action.to_owned()));
@@ -144,6 +166,7 @@ fn actions(design: &Design, stage: &Stage) -> Vec<String> {
     add(stage.write == Some(Write::Guarded), guard);
     add(stage.output == Some(Output::PublishFirst), publish);
     if let Some(write) = stage.write {
+        add(stage.success == Success::Early, "Reply");
         add(true, r#"Acquire("stamps"), Set({"stamp#": "$token"})"#);
         add(true, &transaction(design, stage, write));
     }
@@ -179,10 +202,13 @@ fn transaction(design: &Design, stage: &Stage, write: Write) -> String {
         Write::Upsert | Write::Contended => format!(r#"Upsert("table#", {{{columns}}})"#),
         Write::Guarded => format!(r#"Update("table#", {{{columns}"state": "done"}})"#),
         Write::Saga => r#"Saga(steps: [(call: "api.charge#"), (call: "api.charge#")])"#.to_owned(),
+        Write::Sql => r#"Sql("INSERT INTO table# VALUES ($id, $input#, $stamp#) ON CONFLICT (id) DO UPDATE SET input# = $input#, stamp# = $stamp#")"#.to_owned(),
     };
-    if stage.output == Some(Output::Outbox) {
-        format!(r#"Transaction([{write}, Outbox("topic#", "Done")])"#)
-    } else {
-        write
-    }
+    let outbox = (stage.output == Some(Output::Outbox)).then_some(r#", Outbox("topic#", "Done")"#);
+    let abort = (stage.success == Success::AfterAbort).then_some(
+        r#", If(when: "$input# % 7 = 0", then: [Try(do: [Sql("INSERT INTO taken# VALUES (1)")])])"#,
+    );
+    let rest: String = outbox.into_iter().chain(abort).collect();
+    let write = if rest.is_empty() { write } else { format!("Transaction([{write}{rest}])") };
+    if stage.success == Success::Regardless { format!("Try(do: [{write}])") } else { write }
 }

@@ -15,6 +15,7 @@ use crate::system::{
     components::{
         Ctx,
         database::{Database, transaction::Execution},
+        model,
     },
     model::{
         messages::{
@@ -86,6 +87,7 @@ impl Database {
         response: Response,
         ctx: &mut Ctx<'_>,
     ) {
+        assert!(!session.work.is_failed, "an aborted transaction never commits");
         let index = self.data.last().index + 1;
         let sessions = self.sessions();
         let writes = match sessions.engine.prepare(session.txn) {
@@ -97,8 +99,9 @@ impl Database {
                 return sessions.end(id, &session, reply, ctx);
             }
         };
-        let announced =
-            session.request.announced.take().filter(|_| matches!(response, Response::Committed(_)));
+        let rows = session.progress.returned.as_ref().and_then(|returned| returned.rows.clone());
+        let pairing = session.request.pairing.take().filter(|_| !changes.is_empty());
+        let paired = pairing.and_then(|pairing| pairing.commit(&response, rows, model(ctx)));
         let reply = session.reply(id, response, Status::Committed);
         if changes.is_empty() {
             assert!(writes.rows.is_empty(), "the journal has every written row");
@@ -106,11 +109,14 @@ impl Database {
             return sessions.end(id, &session, reply, ctx);
         }
         session.state = State::Committing(reply);
+        let is_in_order = sessions.committing.back().is_none_or(|(before, _)| *before < index);
+        assert!(is_in_order, "transactions become visible in the order of the log");
         sessions.committing.push_back((index, id));
         sessions.open.insert(id, session);
         let feeds: List<u16> = changes.iter().filter_map(Change::feed).collect();
         changes.push(Change::Tables(writes.into()));
-        self.append_announced(changes, announced, ctx);
+        self.append_paired(changes, paired, ctx);
+        assert_eq!(self.data.last().index, index, "a transaction commits as one log entry");
         ctx.set_timer(Duration::from_nanos(1), Timer::Flushed(index));
         feeds.iter().for_each(|&feed| self.wake_feed(feed, ctx));
     }

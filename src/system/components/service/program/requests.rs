@@ -188,7 +188,7 @@ impl Decoder<'_> {
 
     fn transaction(&self, ops: Vec<Op>, kind: TransactionKind) -> Request {
         let (ops, context) = (Shared::new(ops), self.context.clone());
-        Request::Transaction(Transaction { ops, context, kind, announced: None })
+        Request::Transaction(Transaction { ops, context, kind, pairing: None })
     }
 
     fn read(&self, effect: &mut Object<'_>) -> Decoded {
@@ -326,7 +326,7 @@ impl Decoder<'_> {
         context.intent = id;
         let event = Event { id, topic, name, context, at, kind: EventKind::Change };
         let events = List::from([Shared::new(event)]);
-        let produce = Produce { events, is_direct: true, precedes_write: false, delay };
+        let produce = Produce { events, is_direct: true, announces: None, delay };
         (RequestKind::Publish, route, Request::Produce(produce))
     }
 

@@ -1,0 +1,246 @@
+//! The verdicts of `EndToEnd` on sends and successes that control flow separates from their write.
+//!
+//! Each case is one handler and at most one crash. Witnesses are rechecked.
+
+use crate::pattern::plan;
+use splitbrain::{
+    base::ids::Seed,
+    checkers::{CheckResult, Verdict},
+    engine::observe::trace::Recording,
+};
+
+/// The abbreviations in the actions of a case.
+const ACTIONS: [(&str, &str); 9] = [
+    ("STORE", r#"Sql("INSERT INTO orders VALUES ($id)")"#),
+    ("UPSERT", r#"Sql("INSERT INTO orders VALUES ($id) ON CONFLICT (id) DO UPDATE SET id = $id")"#),
+    ("CLASH", r#"Sql("INSERT INTO items VALUES (1, false)")"#),
+    ("MARK", r#"Sql("UPDATE items SET sent = true WHERE n = $n")"#),
+    ("LOOK", r#"Sql("SELECT sent FROM items WHERE n = 1")"#),
+    ("SEND", r#"Enqueue(queue: "jobs", job: "Mail")"#),
+    ("ASK", r#"Call(to: "api.quote")"#),
+    ("CLAIMED", r#""UPDATE items SET sent = true WHERE NOT sent RETURNING n""#),
+    ("UNSENT", r#""SELECT n FROM items WHERE NOT sent""#),
+];
+
+const REQUEST: &str = r#"on: Request("run")"#;
+/// The database is down from before the request until its statements have given up.
+const OUTAGE: &str =
+    r#"(id: "outage", when: At("50ms"), do: Crash(node: Node("db1"), down: "1s"))"#;
+/// The instance crashes when the database has committed, before it gets the response.
+const AFTER_COMMIT: &str = r#"(id: "crash", when: Before(event: Deliver("Rows"), node: "shop1"), do: Crash(node: Node("shop1"), down: "20ms"))"#;
+
+fn before(step: &str, nth: u32) -> String {
+    format!(
+        r#"(id: "crash", when: Before(event: Step("shop.run.{step}"), nth: {nth}), do: Crash(node: Actor, down: "20ms"))"#
+    )
+}
+
+fn results(handler: &str, actions: &str, faults: &str, attempts: u32) -> Vec<CheckResult> {
+    let actions =
+        ACTIONS.iter().fold(actions.to_owned(), |text, (from, to)| text.replace(from, to));
+    let (other, called) = match handler.contains("Timer") {
+        true => (r#"(on: Request("idle"), do: [Reply]),"#, "idle"),
+        false => ("", "run"),
+    };
+    let text = format!(
+        r#"Scenario(title: "Dual writes", protocol: System(
+            databases: {{"db": (preset: PostgreSql, keepalive: "200ms", schema: "
+                CREATE TABLE orders (id int PRIMARY KEY);
+                CREATE TABLE items (n int PRIMARY KEY, sent boolean);
+                INSERT INTO items VALUES (1, false), (2, false), (3, false);")}},
+            queues: {{"jobs": ()}}, externals: {{"api": (operations: {{"quote": (), "deny": (refuses: "100%")}})}},
+            services: {{
+                "shop": (database: "db", handlers: [{other} ({handler}, do: [{actions}]), (on: Request("spare"), do: [Enqueue(queue: "jobs", job: "Mail")])]),
+                "mailer": (handlers: [(on: Job("jobs", "Mail"), do: [Emit("mailed")])]),
+            }}),
+            workload: Requests([(at: "100ms", ask: Call(to: "shop.{called}", fields: {{"id": 7}}))]),
+            clients: (timeout: "700ms", retry: Fixed("50ms"), attempts_max: {attempts}),
+            faults: [{faults}], budget: Unlimited, checks: [EndToEnd], run: (for: "8s", quiet_tail: "5s"))"#
+    );
+    plan("dual_writes", &text, &[]).runner().run(Seed(1), Recording::Full).judgements
+}
+
+/// Lists the violated properties, and with a question mark the unknown ones.
+fn summary(results: &[CheckResult]) -> String {
+    let describe = |result: &CheckResult| {
+        let name = result.property.trim_start_matches("end_to_end.");
+        match result.verdict {
+            Verdict::Violated(_) => Some(name.to_owned()),
+            Verdict::Unknown(_) => Some(format!("{name}?")),
+            _ => None,
+        }
+    };
+    results.iter().filter_map(describe).collect::<Vec<_>>().join(" ")
+}
+
+/// Runs each case, which has its actions, its faults and the expected summary.
+fn assert_cases(handler: &str, attempts: u32, cases: &[(&str, &str, &str)]) {
+    let wrong = cases.iter().filter_map(|(actions, faults, expected)| {
+        let results = results(handler, actions, faults, attempts);
+        (summary(&results) != *expected)
+            .then(|| format!("{actions}\n{faults}\nexpected `{expected}`: {results:?}"))
+    });
+    let wrong: Vec<String> = wrong.collect();
+    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+}
+
+#[test]
+fn a_success_after_the_commit_of_an_aborted_transaction_loses_its_writes() {
+    let aborted = "Transaction([STORE, Try(do: [CLASH])])";
+    assert_cases(
+        REQUEST,
+        1,
+        &[
+            (aborted, "", "writes_kept"),
+            (&format!("LOOK, {aborted}, Sql(\"DELETE FROM items\")"), "", "writes_kept"),
+            (&format!("{aborted}, SEND"), "", "writes_kept no_orphans"),
+            (&format!(r#"{aborted}, Refuse("taken")"#), "", ""),
+            ("Transaction([Try(do: [CLASH])])", "", ""),
+            ("Transaction([STORE, Try(do: [LOOK])])", "", ""),
+        ],
+    );
+    let results = results(REQUEST, aborted, "", 1);
+    let Verdict::Violated(witness) = &results[0].verdict else { panic!("{results:?}") };
+    let text = format!("{witness:?}");
+    assert!(text.contains("shop.run reported success") && text.contains("rolled back"), "{text}");
+}
+
+#[test]
+fn a_success_that_ignores_a_failed_write_is_a_loss_unless_the_handler_deals_with_it() {
+    assert_cases(
+        REQUEST,
+        1,
+        &[
+            ("Try(do: [STORE])", OUTAGE, "writes_kept"),
+            (
+                r#"Try(do: [Transaction([STORE])], on_failure: [Emit("logged")])"#,
+                OUTAGE,
+                "writes_kept",
+            ),
+            ("Try(do: [STORE]), SEND", OUTAGE, "writes_kept no_orphans"),
+            ("ASK, Try(do: [STORE])", OUTAGE, "writes_kept?"),
+            ("Try(do: [Transaction([STORE, CLASH])])", "", "writes_kept?"),
+            ("Try(attempts: 9, do: [STORE])", OUTAGE, ""),
+            (r#"Try(do: [STORE], on_failure: [Fail("later")])"#, OUTAGE, ""),
+            (r#"Try(do: [STORE], on_failure: [Set({"stored": false})])"#, OUTAGE, ""),
+            ("Try(do: [STORE], on_failure: [SEND])", OUTAGE, ""),
+            ("Try(do: [CLASH])", "", ""),
+            (r#"Try(do: [Transaction([STORE, Refuse("no")])])"#, "", ""),
+        ],
+    );
+    let forgiving = format!("{REQUEST}, on_failure: [Reply]");
+    assert_cases(&forgiving, 1, &[("STORE", OUTAGE, "writes_kept"), ("CLASH", "", "")]);
+}
+
+#[test]
+fn a_reply_promises_the_writes_that_follow_it() {
+    let (first, second) = (&before("Sql", 1), &before("Sql2", 1));
+    assert_cases(
+        REQUEST,
+        1,
+        &[
+            ("Reply, STORE", "", ""),
+            ("Reply, STORE", first, "writes_kept"),
+            ("Reply, STORE", AFTER_COMMIT, ""),
+            ("Reply, STORE", OUTAGE, "writes_kept"),
+            ("Reply, CLASH", "", "writes_kept"),
+            ("Reply, Try(do: [CLASH])", "", ""),
+            ("Transaction([STORE, Reply])", &before("Commit", 1), "writes_kept"),
+            (r#"Reply, STORE, Sql("DELETE FROM items")"#, second, "writes_kept"),
+            (r#"Reply, STORE, Sql("DELETE FROM items")"#, "", ""),
+            (r#"Reply, Sql("DELETE FROM orders")"#, "", ""),
+            (r#"Reply, If(when: "$id = 7", then: [STORE])"#, first, "writes_kept"),
+            (r#"Reply, If(when: "$id = 8", then: [STORE])"#, &before("If", 1), ""),
+            (r#"Reply, LOOK, If(when: "$sent", then: [STORE])"#, first, "writes_kept?"),
+            (r#"Reply, LOOK, If(when: "$sent", then: [STORE])"#, "", ""),
+            (r#"Reply, Compute(Fixed("1min")), STORE"#, "", "writes_kept?"),
+            ("LOOK, Reply, STORE", second, "writes_kept?"),
+            ("STORE, Reply, LOOK", second, ""),
+            (
+                r#"Reply, Try(do: [Sql("SELECT 1 / 0")], on_failure: [Let({"id": "0"})]), If(when: "$id = 7", then: [STORE])"#,
+                "",
+                "",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn a_send_in_a_branch_or_loop_announces_the_write_that_follows() {
+    let (first, second) = (&before("Sql", 1), &before("Sql2", 1));
+    let branch = r#"If(when: "$id > 0", then: [SEND]), STORE"#;
+    assert_cases(
+        REQUEST,
+        1,
+        &[
+            (branch, "", ""),
+            (branch, first, "no_orphans"),
+            ("ForEach(rows: UNSENT, do: [SEND]), STORE", "", ""),
+            ("ForEach(rows: UNSENT, do: [SEND]), STORE", first, "no_orphans"),
+            ("ForEach(rows: UNSENT, do: [SEND, MARK])", &before("Sql", 2), "no_orphans"),
+            (r#"Try(do: [Call(to: "api.deny")], on_failure: [SEND]), STORE"#, first, "no_orphans"),
+            (r#"SEND, If(when: "$id = 7", then: [STORE])"#, first, "no_orphans"),
+            (r#"SEND, If(when: "$id = 8", then: [STORE])"#, &before("If", 1), ""),
+            (r#"SEND, LOOK, If(when: "$sent", then: [STORE])"#, first, "no_orphans?"),
+            (r#"SEND, LOOK, If(when: "$sent", then: [STORE])"#, "", ""),
+            (r#"SEND, LOOK, If(when: "NOT $sent", then: [STORE])"#, second, "no_orphans"),
+            ("SEND, LOOK, STORE", second, "no_orphans"),
+            (r#"If(when: "$id > 0", then: [SEND]), Call(to: "api.deny"), STORE"#, "", ""),
+        ],
+    );
+    assert_cases(REQUEST, 3, &[(branch, first, "")]);
+}
+
+#[test]
+fn a_write_owes_the_sends_in_the_branches_and_loops_that_follow() {
+    let (lost, send) = ("events_delivered", &before("Enqueue", 1));
+    let second_send = &before("Enqueue", 2);
+    let branch = r#"UPSERT, If(when: "$rows = 1", then: [SEND])"#;
+    let after_read = r#"STORE, LOOK, If(when: "NOT $sent", then: [SEND])"#;
+    assert_cases(
+        REQUEST,
+        1,
+        &[
+            (branch, "", ""),
+            (branch, AFTER_COMMIT, lost),
+            (r#"STORE, If(when: "$rows = 0", then: [SEND])"#, AFTER_COMMIT, ""),
+            (r#"If(when: "$id = 7", then: [STORE]), SEND"#, AFTER_COMMIT, lost),
+            (r#"Transaction([STORE]), If(when: "$id = 7", then: [SEND])"#, send, lost),
+            ("ForEach(rows: CLAIMED, do: [SEND])", "", ""),
+            ("ForEach(rows: CLAIMED, do: [SEND])", AFTER_COMMIT, lost),
+            ("ForEach(rows: CLAIMED, do: [SEND])", second_send, lost),
+            ("ForEach(rows: UNSENT, do: [MARK, SEND])", second_send, lost),
+            ("ForEach(rows: UNSENT, do: [MARK]), SEND", "", ""),
+            ("ForEach(rows: UNSENT, do: [MARK]), SEND", send, lost),
+            ("STORE, ForEach(rows: UNSENT, do: [SEND])", "", ""),
+            ("STORE, ForEach(rows: UNSENT, do: [SEND])", second_send, lost),
+            (after_read, AFTER_COMMIT, "events_delivered?"),
+            (after_read, send, lost),
+            (r#"STORE, LOOK, If(when: "$sent", then: [SEND])"#, "", ""),
+            (r#"STORE, Try(do: [Call(to: "api.deny")], on_failure: [SEND])"#, send, lost),
+            (r#"STORE, If(when: "$id = 7", then: [Call(to: "api.deny"), SEND])"#, "", ""),
+        ],
+    );
+    let keyed = format!(r#"{REQUEST}, once_per: "id""#);
+    let key_only = r#"Transaction([]), If(when: "$id = 7", then: [SEND])"#;
+    assert_cases(&keyed, 3, &[(key_only, "", ""), (key_only, send, lost)]);
+    let guarded = r#"Sql("UPDATE items SET sent = true WHERE n = 1 AND NOT sent"),
+        If(when: "$rows = 0", then: [Refuse("done")]), SEND"#;
+    assert_cases(REQUEST, 3, &[(branch, AFTER_COMMIT, ""), (guarded, AFTER_COMMIT, lost)]);
+}
+
+#[test]
+fn a_timer_that_sends_before_it_marks_repairs_itself_at_its_next_tick() {
+    let timer = r#"on: Timer(name: "run", every: "500ms")"#;
+    let batch =
+        r#"ForEach(rows: UNSENT, do: [SEND]), Sql("UPDATE items SET sent = true WHERE NOT sent")"#;
+    assert_cases(
+        timer,
+        1,
+        &[
+            ("ForEach(rows: UNSENT, do: [SEND, MARK])", &before("Sql", 1), ""),
+            (batch, &before("Sql", 1), ""),
+            ("ForEach(rows: UNSENT, do: [MARK, SEND])", &before("Enqueue", 2), "events_delivered"),
+        ],
+    );
+}
