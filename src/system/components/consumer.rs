@@ -193,6 +193,7 @@ impl Consumer {
     pub(super) fn next_delivery(&mut self, partition: u16) -> Option<(Delivery, Shared<Event>)> {
         let state = &mut self.partitions[usize::from(partition)];
         let (offset, event) = state.buffer.front().filter(|_| !state.is_busy)?.clone();
+        debug_assert_eq!(state.ownership, Ownership::Owned, "only an owned partition has events");
         state.is_busy = true;
         Some((Delivery { partition, offset, failures: state.failures }, event))
     }
@@ -204,6 +205,7 @@ impl Consumer {
 
     pub(super) fn acknowledge(&mut self, Delivery { partition, offset, .. }: Delivery, id: u64) {
         let state = &mut self.partitions[usize::from(partition)];
+        assert!(state.is_busy, "a delivery is acknowledged once");
         let is_current =
             state.buffer.front().is_some_and(|(first, event)| (*first, event.id) == (offset, id));
         if is_current {
@@ -223,6 +225,7 @@ impl Consumer {
     /// Ends the pause after a failed delivery.
     pub(super) fn redeliver(&mut self, partition: u16) {
         let state = &mut self.partitions[usize::from(partition)];
+        assert!(state.is_busy, "a partition delivers nothing between a failure and its redelivery");
         (state.is_busy, state.failures) = (false, state.failures.saturating_add(1));
     }
 

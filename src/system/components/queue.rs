@@ -228,11 +228,17 @@ impl Queue {
 
     fn answer(&mut self, to: ReplyTo, jobs: List<DeliveredJob>, ctx: &mut Ctx<'_>) {
         let connection = self.connections.get_mut(&to.node).expect("the worker has fetched");
+        assert_eq!(connection.fetch, to.id, "only a worker's latest fetch is answered");
+        assert!(
+            connection.response.is_none(),
+            "a fetch has one response, however often it is sent"
+        );
         to.send(connection.response.insert(Response::Jobs(jobs)).clone(), ctx);
     }
 
     /// Hands the ready jobs to the waiting workers.
     fn dispatch(&mut self, ctx: &mut Ctx<'_>) {
+        assert!(self.parked.len() <= self.connections.len(), "a worker waits with one fetch");
         while self.jobs.has_ready()
             && let Some((to, Fetch { count, boot })) = self.parked.pop_front()
         {
@@ -249,6 +255,8 @@ impl Queue {
         let is_random = settings.order == JobOrder::Any && choices > 1;
         let index = if is_random { ctx.choose("job", Topic::NONE, choices as u64) } else { 0 };
         let number = self.jobs.ready().nth(index as usize)?;
+        let is_ready = self.jobs.get(number).is_some_and(|job| job.state == State::Ready);
+        assert!(is_ready, "a job is neither held nor delayed when it is delivered");
         let state = if settings.acknowledges_on_delivery() {
             State::Taken
         } else {
@@ -311,6 +319,8 @@ impl Queue {
     /// Ends a delivery that did not succeed.
     fn requeue(&mut self, number: u32, backoff: Backoff, ctx: &mut Ctx<'_>) {
         let job = self.jobs.get(number).expect("the job was delivered");
+        let is_delivered = matches!(job.state, State::Held { .. } | State::Taken);
+        assert!(is_delivered, "only a job that a worker has can fail");
         let (id, deliveries) = (job.event.id, job.attempts);
         let limit = self.model(ctx).settings.dead_letters.map_or(u16::MAX, |policy| policy.after);
         ctx.cancel_timer(Timer::JobDue(number));

@@ -72,7 +72,15 @@ impl Broker {
 
     /// Logs a group's state if it has changed. Returns whether it has.
     fn store_group(&mut self, index: u16, state: GroupState, ctx: &mut Ctx<'_>) -> bool {
+        debug_assert!(
+            state.0.iter().filter_map(|(owner, _)| *owner).all(|owner| {
+                self.members.get(&index).is_some_and(|members| members.contains(owner))
+            }),
+            "only a member with a live session owns a partition"
+        );
         let stored = self.stored_group(index, ctx);
+        let is_complete = stored.is_none_or(|stored| stored.0.len() == state.0.len());
+        assert!(is_complete, "a group has an owner and an offset for each partition");
         let has_changed = stored.map_or(!state.is_expired(), |stored| *stored != state);
         if has_changed {
             self.append(Entry::Group(index, state), ctx);
@@ -210,6 +218,13 @@ impl Broker {
         }
         has_news |= self.grant(index, node, &claims, &mut batches, ctx);
         if has_news || is_due {
+            debug_assert!(
+                subscription(index, ctx).group.is_none()
+                    || batches
+                        .iter()
+                        .all(|batch| self.owner(index, batch.partition, ctx) == Some(node)),
+                "only the owner of a partition gets its events"
+            );
             self.parked.remove(&(index, node));
             self.topics.hold(to, Response::Batches(batches, self.topics.last()));
         }
@@ -294,6 +309,7 @@ impl Broker {
             .filter(|offset| (start..=events.len()).contains(offset));
         let is_latest = subscription.resets_to_latest();
         let first = retained.unwrap_or(if is_latest { events.len() } else { start });
+        assert!((start..=events.len()).contains(&first), "a fetch starts within the retained log");
         let events = events[first..].iter().take(limit).map(|(_, event)| event.clone()).collect();
         Batch { partition, is_new: false, first: first as u32, events }
     }

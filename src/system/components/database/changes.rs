@@ -168,10 +168,13 @@ impl Database {
             return to.send(Response::NotLeader(self.data.replica.following()), ctx);
         }
         let (last, has_sessions) = (self.data.last().index, self.sessions.is_some());
+        let is_polled = matches!(model(ctx).feeds[usize::from(feed)].mode, FeedMode::Polling(_));
+        let published = self.data.state(ctx).feeds.get(&feed).map_or(0, |feed| feed.published);
+        let is_next = !is_polled || after.index == published;
+        assert!(is_next, "a poll of an outbox starts with its first unpublished event");
         let items = self.events_after(feed, after.index, ctx);
         let end = items.get(BATCH_MAX).map_or(last, |(index, _)| *index);
         let batch = items.iter().take_while(|(index, _)| *index <= end).map(|(_, item)| item);
-        let is_polled = matches!(model(ctx).feeds[usize::from(feed)].mode, FeedMode::Polling(_));
         let events = if is_polled && has_sessions {
             // A relay's query orders by id, which is not the order of the commits.
             let mut batch: Vec<&FeedItem> = batch.collect();

@@ -107,6 +107,7 @@ impl Jobs {
         match record {
             QueueRecord::Added(addition) => {
                 let Addition { sent, state, group, key } = *addition;
+                assert_eq!(sent.events.len(), 1, "a record adds one job");
                 let event = sent.events[0].clone();
                 self.keys.extend(key.map(|(key, until)| (key, (event.clone(), until))));
                 self.added += 1;
@@ -137,7 +138,9 @@ impl Jobs {
         self.ready.remove(&number);
         if let State::Held { worker, boot, .. } = job.state {
             let held = self.held.get_mut(&(worker, boot)).expect("a held job is indexed");
-            if held.remove(&number) && held.is_empty() {
+            let was_held = held.remove(&number);
+            assert!(was_held, "a held job is indexed under its worker");
+            if held.is_empty() {
                 self.held.remove(&(worker, boot));
             }
         }
@@ -168,7 +171,9 @@ impl Jobs {
         if is_first && job.state == State::Ready {
             self.ready.insert(number);
         }
-        self.all.insert(number, job);
+        let earlier = self.all.insert(number, job);
+        assert!(earlier.is_none(), "each job has a number of its own");
+        assert!(self.ready.len() <= self.all.len(), "a ready job is in the queue");
     }
 
     fn reattach(&mut self, number: u32, job: Job) {
@@ -181,5 +186,11 @@ impl Jobs {
     fn promote(&mut self, group: Option<Scalar>) {
         let first = group.and_then(|group| self.groups.get(&group)?.first());
         self.ready.extend(first.filter(|first| self.all[first].state == State::Ready));
+        debug_assert!(
+            group
+                .and_then(|group| self.groups.get(&group)?.iter().nth(1))
+                .is_none_or(|second| !self.ready.contains(second)),
+            "a job waits for the one before it in its group"
+        );
     }
 }
