@@ -28,18 +28,17 @@ use std::{fmt::Write as _, path::Path};
 
 const GOLDEN: &str = "tests/golden/hashes.txt";
 
-/// Only every nth scenario is run. The golden file is always written in full.
-fn stride() -> usize {
-    if std::env::var_os("SPLITBRAIN_BLESS").is_some() { 1 } else { amount(25, 1, 1) }
-}
-
 /// The scenarios to run, with their names: `two_phase_commit/swarm`.
 fn scenarios() -> Vec<(String, Plan)> {
+    every_nth_scenario(amount(25, 1, 1))
+}
+
+fn every_nth_scenario(stride: usize) -> Vec<(String, Plan)> {
     let mut names = Vec::new();
     gather(Path::new("scenarios"), &mut names);
     names.sort();
     assert!(names.len() > 100, "the scenarios are there");
-    names.into_iter().step_by(stride()).map(|name| (name.clone(), plan(&name))).collect()
+    names.into_iter().step_by(stride).map(|name| (name.clone(), plan(&name))).collect()
 }
 
 fn gather(folder: &Path, names: &mut Vec<String>) {
@@ -130,7 +129,7 @@ fn no_state_leaks_between_runs() {
 #[test]
 fn trace_hashes_match_the_golden_file() {
     let mut hashes = String::new();
-    for (name, plan) in scenarios() {
+    for (name, plan) in every_nth_scenario(1) {
         for seed in 1..=2 {
             let (hash, ..) = in_a_new_world(&plan, seed);
             writeln!(hashes, "{name} {seed} {hash:032x}").expect("a string takes it");
@@ -142,7 +141,7 @@ fn trace_hashes_match_the_golden_file() {
     let golden = std::fs::read_to_string(GOLDEN).unwrap_or_default();
     let moved: Vec<&str> = hashes.lines().filter(|line| !golden.contains(line)).collect();
     assert!(
-        if stride() == 1 { golden == hashes } else { moved.is_empty() },
+        golden == hashes,
         "these runs are not those of {GOLDEN}; if that is intended, bless them with \
          SPLITBRAIN_BLESS=1:\n{}",
         moved.join("\n")

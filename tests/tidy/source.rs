@@ -18,6 +18,7 @@ const TEST_FILES: [&str; 5] =
 const TEST_MODULES: [&str; 2] = ["src/sql/postgres_tests", "src/sql/tests/"];
 
 /// One Rust file.
+#[derive(Clone)]
 pub(crate) struct Source {
     /// From the root of the repository, with slashes: `src/engine/api/context.rs`.
     pub(crate) path: String,

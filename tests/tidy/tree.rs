@@ -8,7 +8,7 @@
 //! archive. A folder that does not exist has no files.
 
 use crate::source::Source;
-use std::{fs, path::Path};
+use std::{fs, path::Path, sync::LazyLock};
 
 /// Generated files, which are not checked.
 const MADE: [&str; 6] =
@@ -16,7 +16,9 @@ const MADE: [&str; 6] =
 
 /// All of src.
 pub(crate) fn src() -> Vec<Source> {
-    rust_below("src")
+    // Blanking the comments takes seconds in an unoptimized build.
+    static SOURCES: LazyLock<Vec<Source>> = LazyLock::new(|| rust_below("src"));
+    SOURCES.clone()
 }
 
 /// Some top-level modules of src.
