@@ -7,7 +7,15 @@
 #
 # Needs valgrind; run it from the repository's root. What is counted are instructions that are
 # executed: a cache that is missed costs nothing here, so times stay with `ratios`.
+# `--brief` measures one pair and few seeds, to show that the script works.
 set -euo pipefail
+
+names=("ping-pong" "quorum of five" "a quorum's 200 messages, set up anew"
+    "200 messages, set up anew" "1,000 nodes, 10,000 pending" "10,000 nodes, 100,000 pending")
+seeds=512
+if [ "${1:-}" = --brief ]; then
+    names=("ping-pong") seeds=8
+fi
 
 counted() { # instructions that a command executes
     valgrind --tool=callgrind --callgrind-out-file=/dev/null "$@" 2>&1 >/dev/null |
@@ -19,8 +27,7 @@ cargo bench --locked --bench ratios --no-run
 ratios=$(cargo bench --locked --bench ratios --no-run 2>&1 | sed -n 's/.*(\(.*ratios-[0-9a-f]*\)).*/\1/p')
 
 printf '%-42s%12s%12s%8s\n' "instructions per unit" floor splitbrain ratio
-for name in "ping-pong" "quorum of five" "a quorum's 200 messages, set up anew" \
-    "200 messages, set up anew" "1,000 nodes, 10,000 pending" "10,000 nodes, 100,000 pending"; do
+for name in "${names[@]}"; do
     for half in floor splitbrain; do
         units=$("$ratios" --once "$name" "$half" | cut -d' ' -f1)
         declare "$half=$(($(counted "$ratios" --once "$name" "$half") / units))"
@@ -32,9 +39,9 @@ done
 # What is before the first seed is taken away by the difference of two lengths.
 per_seed() { # threads
     local short long
-    short=$(counted target/release/splitbrain sweep "$swarm" -n 512 -j "$1")
-    long=$(counted target/release/splitbrain sweep "$swarm" -n 2048 -j "$1")
-    echo $(((long - short) / 1536))
+    short=$(counted target/release/splitbrain sweep "$swarm" -n "$seeds" -j "$1")
+    long=$(counted target/release/splitbrain sweep "$swarm" -n $((4 * seeds)) -j "$1")
+    echo $(((long - short) / (3 * seeds)))
 }
 swarm=scenarios/two_phase_commit/swarm.ron
 one=$(per_seed 1)

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Measures the CPU time of `report` for seed 1 of every shipped scenario, and lists the slowest.
 
-tests/benches/reports.py BINARY [ARGUMENT ...]
+tests/benches/reports.py [--brief] BINARY [ARGUMENT ...]
+
+`--brief` measures every twentieth scenario.
 """
 
 import resource
@@ -19,16 +21,18 @@ def cpu_seconds() -> float:
 
 
 def main() -> None:
-    if len(sys.argv) < 2:
+    is_brief = sys.argv[1:2] == ["--brief"]
+    arguments = sys.argv[2:] if is_brief else sys.argv[1:]
+    if not arguments:
         sys.exit(__doc__)
     root = Path(__file__).resolve().parents[2] / "scenarios"
     times: list[tuple[float, str]] = []
     with tempfile.TemporaryDirectory() as folder:
-        for path in sorted(root.glob("*/*.ron")):
+        for path in sorted(root.glob("*/*.ron"))[:: 20 if is_brief else 1]:
             if path.parent.name == "studies":
                 continue
             page = f"{folder}/report.html"
-            command = [sys.argv[1], "report", f"{path}@1", "-o", page, *sys.argv[2:]]
+            command = [arguments[0], "report", f"{path}@1", "-o", page, *arguments[1:]]
             before = cpu_seconds()
             result = subprocess.run(command, capture_output=True, text=True, check=False)
             if result.returncode != 0:
