@@ -339,3 +339,114 @@ fn a_newest_first_log_is_read_in_reverse_including_events_with_equal_timestamps(
     events[2].0 = 6;
     assert_eq!(paid(&events), "violated");
 }
+
+/// Writes the pairs of each line as logfmt, JSON, EDN and CSV. All lines have the same keys.
+fn in_each_syntax(rows: &[Vec<(&str, String)>]) -> [String; 4] {
+    let write = |pair: fn(&str, &str) -> String, separator: &str, [open, close]: [&str; 2]| {
+        let line = |row: &Vec<(&str, String)>| {
+            let pairs: Vec<_> = row.iter().map(|(key, value)| pair(key, value)).collect();
+            format!("{open}{}{close}\n", pairs.join(separator))
+        };
+        rows.iter().map(line).collect::<String>()
+    };
+    let header: Vec<_> = rows[0].iter().map(|(key, _)| *key).collect();
+    [
+        write(|key, value| format!("{key}={value:?}"), " ", ["", ""]),
+        write(|key, value| format!("{key:?}:{value:?}"), ",", ["{", "}"]),
+        write(|key, value| format!(":{key} {value:?}"), " ", ["{", "}"]),
+        header.join(",") + "\n" + &write(|_, value| value.to_owned(), ",", ["", ""]),
+    ]
+}
+
+#[test]
+fn a_repeated_key_never_hides_a_violation() {
+    let home = home("log_repeats");
+    let (once, paid) = (0, 2);
+    let twice = [(1, "charged", 7), (2, "charged", 7)];
+    let early = [(1, "shipped", 7), (2, "charged", 7)];
+    let (late, soon) = (date(9), date(8));
+    for (events, key, values, is_first, rule, verdict) in [
+        (twice, "msg", ["retry accepted", "retry accepted"], false, once, "violated"),
+        (twice, "msg", ["charged", "retry accepted"], true, once, "unknown"),
+        (early, "time", ["900ms", "200ms"], false, paid, "violated"),
+        (early, "time", ["900ms", "200ms"], true, paid, "violated"),
+        (early, "time", ["late", "soon"], true, paid, "violated"),
+        (early, "time", [&late, &soon], false, paid, "unknown"),
+        (early, "time", [&late, &soon], true, paid, "unknown"),
+        (twice, "order_id", ["7", "8"], false, once, "unknown"),
+        (twice, "order_id", ["7", "8"], true, once, "unknown"),
+        (twice, "order_id", ["8", "8"], false, once, "violated"),
+        ([twice[0], (2, "charged", 9)], "order_id", ["5", "6"], false, once, "holds"),
+    ] {
+        let row = |((at, name, order), value): (Event, &str)| {
+            let mut row =
+                vec![("time", date(at)), ("msg", name.to_owned()), ("order_id", order.to_string())];
+            row.insert(if is_first { 0 } else { row.len() }, (key, value.to_owned()));
+            row
+        };
+        let rows: Vec<_> = events.into_iter().zip(values).map(row).collect();
+        for log in in_each_syntax(&rows) {
+            let (results, _) = judge(&home, &log, &[]);
+            assert_eq!(results[rule]["verdict"], verdict, "{log}\n{results:?}");
+            assert_has(&results[rule]["warnings"].to_string(), &[&format!("`{key}` twice")]);
+        }
+    }
+}
+
+#[test]
+fn a_field_cannot_replace_what_zap_or_otlp_defines() {
+    let home = home("log_own_fields");
+    let twice = [(1, "charged", 7), (2, "charged", 7)];
+    let console = lines(&twice, zap).replace("\"timestamp\"", "\"msg\": \"shipped\", \"ts\"");
+    let batch = otlp(&twice).to_string();
+    let with_body = batch.replace("\"key\":\"note\"", "\"key\":\"body\"");
+    for log in [console, with_body] {
+        assert_eq!(judge(&home, &log, &[]).0[0]["verdict"], "violated", "{log}");
+    }
+    let pair = r#"{"key":"order_id","value":{"intValue":"8"}},"#;
+    let repeated = batch.replacen(
+        "\"attributes\":[{\"key\":\"order_id\"",
+        &format!("\"attributes\":[{pair}{{\"key\":\"order_id\""),
+        1,
+    );
+    assert_eq!(judge(&home, &repeated, &[]).0[0]["verdict"], "unknown", "{repeated}");
+}
+
+#[test]
+fn a_history_that_gives_a_field_two_values_is_rejected() {
+    let home = home("history_repeats");
+    let write = r#"{"process":0,"f":"write","value":1,"start":1,"end":2}"#;
+    for (read, options, code) in [
+        (r#""value":1,"value":2"#, "", 2),
+        (r#""value":1,"process":2"#, "", 2),
+        (r#""value":{"a":1,"a":2}"#, "", 2),
+        (r#""value":1,"row":{"id":1,"id":2}"#, " --field key=row.id", 2),
+        (r#""value":1,"value":1,"note":1,"note":2"#, "", 0),
+    ] {
+        let read = format!(r#"{{"process":1,"f":"read",{read},"start":3,"end":4}}"#);
+        fs::write(home.join("h.jsonl"), format!("{write}\n{read}\n")).unwrap();
+        let output = call(&home, code, &format!("judge h.jsonl{options}"));
+        assert_eq!(output.contains("occurs twice"), code == 2, "{output}");
+    }
+}
+
+#[test]
+fn logfmt_has_flags_and_quoted_keys_and_a_flag_may_be_the_rest_of_a_value() {
+    let home = home("log_flags");
+    let rules = r#"Rules({
+        "once": AtMostOnce(event: (name: "charged", where: {"retry": Is(true)}), per: "user id"),
+        "reason": Never(event: (name: "charged", where: {"note": Is("card declined")}), trust_names: true),
+    })"#;
+    fs::write(home.join("rules.ron"), rules).unwrap();
+    let line = |at: u64, rest: &str| format!("{rest} \"user id\"=7 ts={}\n", date(at));
+    let first = line(1, "retry event=charged note=plain");
+    for (second, verdicts) in [
+        (r"note=C:\dir retry event=charged", "violated holds"),
+        ("event=shipped after=charged retry", "holds holds"),
+        ("event=card charged retry", "unknown unknown"),
+        ("INFO charged retry", "unknown unknown"),
+        ("event=charged note=card declined", "unknown unknown"),
+    ] {
+        assert_eq!(judge(&home, &(first.clone() + &line(2, second)), &[]).1, verdicts, "{second}");
+    }
+}

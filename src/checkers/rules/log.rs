@@ -14,7 +14,9 @@
 
 mod doubts;
 mod file;
+mod found;
 mod layout;
+mod repeats;
 mod store;
 mod summary;
 mod survey;
@@ -29,7 +31,13 @@ pub(crate) use self::{
 };
 pub(crate) use crate::checkers::history::parse::records::TIME_FIELDS;
 
-use self::{file::FileReader, layout::Layout, store::Store, unread::UnreadLines};
+use self::{
+    file::FileReader,
+    layout::Layout,
+    repeats::{Reading, RepeatedKeys},
+    store::Store,
+    unread::UnreadLines,
+};
 use super::{
     commits::Commits, deadlines::Deadlines, model::RuleSet, monitor::Monitor, parse_file,
     results::Ending,
@@ -70,6 +78,7 @@ pub(crate) struct Log {
     store: Store,
     files: Vec<FileSummary>,
     unread: UnreadLines,
+    repeats: RepeatedKeys,
     names_seen: Set<String>,
     /// The names that an export declares.
     declared: Set<String>,
@@ -117,6 +126,7 @@ impl Log {
             options: options.clone(),
             times: TimeParser::default(),
             files: Vec::new(),
+            repeats: RepeatedKeys::default(),
             names_seen: Set::new(),
             declared: Set::new(),
             end: Time::ZERO,
@@ -160,14 +170,21 @@ impl Log {
 
     /// Evaluates the rules on all lines that were read.
     pub(crate) fn results(&mut self) -> Vec<CheckResult> {
+        let rivals = self.take_entries(Reading::Last);
         let mut results = self.evaluate(Interpretation::Best);
         self.doubt_times(&mut results);
+        self.doubt_repeats(&rivals, &mut results);
         for (rule, result) in self.rules.rules.iter().zip(&mut results) {
             self.doubt_values(rule, result);
             self.doubt_unread(rule, result);
             self.doubt_tables(rule, result);
         }
+        self.store.entries.extend(rivals);
         results
+    }
+
+    fn take_entries(&mut self, reading: Reading) -> Vec<store::Entry> {
+        self.store.entries.extract_if(.., |entry| entry.reading == reading).collect()
     }
 
     fn evaluate(&mut self, interpretation: Interpretation) -> Vec<CheckResult> {

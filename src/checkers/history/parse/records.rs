@@ -77,6 +77,29 @@ impl<'t> Record<'t> {
         self.fields.iter().find_map(|(name, value)| value.at_path(name, path))
     }
 
+    /// Sets the fields whose meaning the format defines. Others cannot take their names.
+    fn replace(&mut self, fields: impl IntoIterator<Item = (Cow<'t, str>, Raw<'t>)>) {
+        for (name, value) in fields {
+            if !value.is_null() && value.text != "\"\"" {
+                self.fields.retain(|(other, _)| !other.eq_ignore_ascii_case(&name));
+            }
+            self.fields.push((name, value));
+        }
+    }
+
+    /// Returns a later value at `path` that differs from the first.
+    fn rival_of(&self, path: &str, first: Raw<'t>) -> Option<Raw<'t>> {
+        let values = self.fields.iter().filter_map(|(name, value)| value.at_path(name, path));
+        let mut rival = values.skip(1).find(|value| first.contradicts(*value));
+        if path.contains('.') {
+            // A malformed object is reported where it is read.
+            _ = self.visit_scalars(&mut String::new(), &mut |own, value| {
+                rival = rival.or((own == path && first.contradicts(value)).then_some(value));
+            });
+        }
+        rival
+    }
+
     /// Visits every scalar outside arrays with its dotted path. `path` is a reusable buffer.
     ///
     /// # Errors

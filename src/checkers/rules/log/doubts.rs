@@ -5,6 +5,7 @@
 //!   an unread line contains an event of the rule ──▶ unknown
 //!   a query names a table of an exported run ──▶ unknown
 //!   another time field, or the other order of equal times, changes the verdict ──▶ unknown
+//!   the last values of repeated keys change the verdict ──▶ unknown
 //! ```
 
 use super::{
@@ -16,6 +17,8 @@ use super::{
         value::Value,
     },
     Interpretation, Log,
+    repeats::Reading,
+    store::Entry,
     survey::Direction,
 };
 use crate::checkers::{CheckResult, Verdict};
@@ -102,6 +105,27 @@ impl Log {
         }
     }
 
+    /// Evaluates the rules with the last values of repeated keys, and withdraws the verdicts that this
+    /// changes.
+    pub(super) fn doubt_repeats(&mut self, rivals: &[Entry], results: &mut [CheckResult]) {
+        if self.repeats.ambiguous.is_empty() || self.store.is_export {
+            return;
+        }
+        let firsts = self.take_entries(Reading::First);
+        self.store.entries.extend(rivals);
+        let others = self.evaluate(Interpretation::Best);
+        self.take_entries(Reading::Last);
+        self.store.entries.extend(firsts);
+        for ((rule, result), other) in self.rules.rules.iter().zip(results).zip(others) {
+            let mut events = rule.selectors.iter().map(|selector| selector.name_index);
+            let place = events.find_map(|event| self.repeats.ambiguous.get(&event));
+            if let Some(place) = place.filter(|_| is_violated(result) != is_violated(&other)) {
+                let fix = "the verdict depends on which is meant: rename one of the keys";
+                withdraw(result, format!("{place}, and {fix}"));
+            }
+        }
+    }
+
     /// Evaluates the rules under each other plausible interpretation, and withdraws the verdicts that
     /// this changes.
     pub(super) fn doubt_times(&mut self, results: &mut [CheckResult]) {
@@ -128,6 +152,23 @@ impl Log {
                 withdraw(result, reason.clone());
             }
         }
+    }
+}
+
+impl Selector {
+    /// Returns the texts of several words with which it compares fields.
+    pub(super) fn phrases(&self) -> impl Iterator<Item = &str> {
+        let literals = self.filters.iter().flat_map(|filter| match &filter.test {
+            Test::Among { values, .. } => &values[..],
+            _ => &[],
+        });
+        let texts = literals.filter_map(|literal| match &literal.value {
+            Value::Text(text) => Some(&**text),
+            _ => None,
+        });
+        let quoted =
+            self.condition.iter().flat_map(|when| when.text.split('\'').skip(1).step_by(2));
+        texts.chain(quoted).filter(|text| text.contains(' '))
     }
 }
 

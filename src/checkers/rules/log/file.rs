@@ -8,10 +8,13 @@
 //! The fields are chosen after the last line, so that the choice does not depend on where in the
 //! file an event appears, and standard input is still read only once.
 
+mod ambiguity;
+
 use super::{
     super::{event_types::General, model::Kind, value::Value},
     ERRORS_MAX, FileSummary, Log, RUN_ENDED,
-    layout::{END, GENERIC_NAME_FIELDS, Layout, NODE_SLOT, Purpose},
+    found::{Candidates, Found},
+    layout::{END, GENERIC_NAME_FIELDS, Layout, NODE_SLOT},
     survey::{AGREEMENT, FieldSet, Ranking, Survey, field_set},
     traceback::Traceback,
     unread::{Mention, Position},
@@ -26,19 +29,7 @@ use crate::{
         prelude::*,
     },
 };
-use smallvec::{SmallVec, smallvec};
 use std::{borrow::Cow, ops::ControlFlow};
-
-/// Values of a line, each with the index of its candidate field.
-type Candidates<T> = SmallVec<[(usize, T); 3]>;
-
-/// The values of a record that matter.
-struct Found<'r> {
-    times: Candidates<Raw<'r>>,
-    names: Candidates<Raw<'r>>,
-    /// For each slot, the rank of the field that filled it and its value.
-    slots: SmallVec<[Option<(usize, Raw<'r>)>; 10]>,
-}
 
 /// How a stored entry was found. It is an event only if its name field is chosen.
 #[derive(Clone, Copy, Debug)]
@@ -71,11 +62,6 @@ pub(super) struct FileReader<'l> {
     records: u64,
     skipped: u64,
     traceback: Traceback,
-}
-
-fn set<T>(values: &mut Candidates<T>, field: usize, value: T) {
-    values.retain(|(known, _)| *known != field);
-    values.insert(values.partition_point(|(known, _)| *known < field), (field, value));
 }
 
 impl<'l> FileReader<'l> {
@@ -138,38 +124,6 @@ impl<'l> FileReader<'l> {
         self.log.unread.add_skipped(Position(self.name, line), mention, reason);
     }
 
-    fn find<'r>(&mut self, record: &Record<'r>) -> Result<Found<'r>, String> {
-        let (layout, survey) = (&self.log.layout, &mut self.survey);
-        let slots = smallvec![None; layout.slot_count];
-        let mut found = Found { times: SmallVec::new(), names: SmallVec::new(), slots };
-        let scanned = record.visit_scalars(&mut self.path, &mut |path, value| {
-            for purpose in layout.purposes(path).filter(|_| !value.is_null()) {
-                let (values, field, spelling) = match purpose {
-                    Purpose::Slot { slot, rank } => {
-                        if found.slots[slot].is_none_or(|(known, _)| rank <= known) {
-                            found.slots[slot] = Some((rank, value));
-                        }
-                        continue;
-                    }
-                    _ if value.text == "\"\"" => continue,
-                    Purpose::Time(it) => (&mut found.times, it, &mut survey.times[it].spelling),
-                    Purpose::Name(it) => (&mut found.names, it, &mut survey.names[it].spelling),
-                };
-                set(values, field, value);
-                if spelling.is_empty() {
-                    spelling.push_str(path);
-                }
-            }
-        });
-        scanned.map_err(|it| {
-            format!("this cannot be read: {it}; correct it, or add --skip-invalid")
-        })?;
-        if found.names.len() > 1 {
-            self.prefer_explicit_name(&mut found.names);
-        }
-        Ok(found)
-    }
-
     /// If a field called `event` is one word, makes it the only name if a rule mentions it, and
     /// otherwise makes fields such as `type` ordinary.
     fn prefer_explicit_name(&self, names: &mut Candidates<Raw<'_>>) {
@@ -226,11 +180,14 @@ impl<'l> FileReader<'l> {
 
     fn add_record(&mut self, record: &Record<'_>, origin: Origin<'_>) -> Result<(), String> {
         self.records += 1;
-        let found = self.find(record)?;
+        let (found, rival) = self.find(record)?;
         let times = self.parse_times(record.line, &found, origin)?;
         self.formats.insert(origin.format);
         let names: Candidates<Cow<'_, str>> =
             found.names.iter().map(|(field, it)| (*field, it.unquoted())).collect();
+        if origin.format == Format::Logfmt && record.flags().next().is_some() {
+            self.doubt_flags(record, &names);
+        }
         let Some((first_field, first)) = names.first() else {
             let position = Position(self.name, record.line);
             self.log.unread.add_unnamed(position, &Mention::Record(record));
@@ -252,13 +209,21 @@ impl<'l> FileReader<'l> {
         for (field, name) in &names {
             let events = &self.log.rules.events;
             match events.iter().position(|known| known == name || *known == name.trim()) {
-                Some(event) => self.add_candidate(record, &found, &times, (*field, event))?,
+                Some(event) => {
+                    let candidate = self.add_candidate(record, &found, &times, (*field, event))?;
+                    self.survey.names[*field].matches += 1;
+                    self.keep_details(record, &found, candidate);
+                }
                 None => self.survey.names[*field].add_value(name),
             }
         }
+        let has_event = self.candidates.len() > before;
+        if let Some(rival) = rival {
+            self.add_rival(record, rival, &times, self.candidates.len() - before)?;
+        }
         let is_generic =
             || GENERIC_NAME_FIELDS.contains(&&*self.log.layout.name_fields[*first_field]);
-        let mention = match self.candidates.len() > before {
+        let mention = match has_event {
             false if first.starts_with('{') => Mention::Text(first),
             false if is_generic() && self.log.options.field("name").is_none() => {
                 Mention::Value(record)
@@ -287,7 +252,7 @@ impl<'l> FileReader<'l> {
         found: &Found<'_>,
         times: &[(usize, Time)],
         (field, event): (usize, usize),
-    ) -> Result<(), String> {
+    ) -> Result<Candidate, String> {
         let Log { layout, store, rules, .. } = &mut *self.log;
         let name = rules.events[event];
         let no_time = || format!("`{name}` has no time: name its field with --time-field");
@@ -307,11 +272,9 @@ impl<'l> FileReader<'l> {
             same_name: same.fold(0, |set, (other, _)| set | 1 << other),
             time_fields: field_set(times),
         };
-        self.survey.names[field].matches += 1;
         self.candidates.push(candidate);
         self.times.extend(times.iter().filter(|_| times.len() > 1));
-        self.keep_details(record, found, candidate);
-        Ok(())
+        Ok(candidate)
     }
 
     /// Keeps all fields of the last entry, if it may be the earliest violation of a `Never`.

@@ -6,9 +6,12 @@
 //!
 //! Lines may be out of order, so the entries are kept and sorted instead of evaluated as they come.
 
-use super::super::{
-    model::{EventIndex, Events, Field, RuleSet},
-    value::Value,
+use super::{
+    super::{
+        model::{EventIndex, Events, Field, RuleSet},
+        value::Value,
+    },
+    repeats::Reading,
 };
 use crate::{
     base::{ids::EventId, symbol::Symbol},
@@ -27,6 +30,7 @@ pub(super) struct Entry {
     pub(super) name: u32,
     pub(super) file: u32,
     pub(super) line: u64,
+    pub(super) reading: Reading,
     /// The range of [`Store::values`].
     values: (usize, usize),
 }
@@ -83,7 +87,16 @@ impl Store {
         }
         let (name, file) = (name as u32, self.files.len() as u32 - 1);
         let (sequence, values) = (self.pushed, (start, self.values.len()));
-        self.entries.push(Entry { at, rival_at: at, sequence, name, file, line, values });
+        self.entries.push(Entry {
+            at,
+            rival_at: at,
+            sequence,
+            name,
+            file,
+            line,
+            reading: Reading::Both,
+            values,
+        });
         self.pushed += 1;
     }
 

@@ -93,6 +93,7 @@ impl Log {
                 warnings.push(format!("events called `{name}` do not count as `{event}`"));
             }
         }
+        warnings.extend(self.repeats.warning.clone().filter(|_| !self.store.is_export));
         warnings.extend(self.times.warning());
         warnings
     }

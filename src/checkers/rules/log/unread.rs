@@ -133,6 +133,17 @@ impl UnreadLines {
         });
     }
 
+    /// Adds a line with a flag that may be the end of an event's name, or of a value that a rule tests.
+    pub(super) fn add_flag(&mut self, event: usize, at: Position<'_>, flag: &str) {
+        self.doubts[event].get_or_insert_with(|| Doubt {
+            reason: format!(
+                "{at} has `{flag}` without `=`, which may be part of a name or value: put values \
+                 with spaces in double quotes"
+            ),
+            has_other_name: false,
+        });
+    }
+
     pub(super) fn add_untimed(&mut self, at: Position<'_>, problem: &str) {
         self.untimed.get_or_insert_with(|| format!("{at}: {problem}"));
     }

@@ -59,6 +59,7 @@ pub(super) struct Decoder<'o> {
     /// The status of successful whole calls.
     statuses: Omission,
     has_unreadable_time: bool,
+    has_repeated_time: bool,
 }
 
 impl<'o> Decoder<'o> {
@@ -77,6 +78,7 @@ impl<'o> Decoder<'o> {
             arguments: Omission::default(),
             statuses: Omission::default(),
             has_unreadable_time: false,
+            has_repeated_time: false,
         }
     }
 
@@ -176,7 +178,8 @@ impl<'o> Decoder<'o> {
             return Ok(if initial.is_some() { Relevance::Used } else { Relevance::Unrelated });
         }
         let line = self.line_offset + record.line;
-        let spelling = self.check_spelling(record, &fields);
+        let spelling =
+            self.check_repeats(record).and_then(|()| self.check_spelling(record, &fields));
         let process =
             self.process(fields.process).map_err(|own| spelling.clone().err().unwrap_or(own))?;
         let added = spelling
@@ -186,6 +189,14 @@ impl<'o> Decoder<'o> {
             self.log.damaged.push((line, process));
         }
         added.map(|()| Relevance::Used)
+    }
+
+    fn check_repeats(&mut self, record: &Record<'_>) -> Result<(), String> {
+        if let Some(warning) = self.map.check_repeats()?.filter(|_| !self.has_repeated_time) {
+            self.has_repeated_time = true;
+            self.log.warnings.push(format!("on line {}, {warning}", record.line));
+        }
+        Ok(())
     }
 
     /// Looks for signs of a failure in the unknown fields of a record without an outcome.

@@ -157,10 +157,12 @@ fn read_with(
     let origin = first_time.filter(|first| *first >= DATES_MIN);
     let (mut errors, mut skipped) = (Vec::new(), Skipped::default());
     let (mut offset, mut is_used, mut unread_fact) = (0, false, None);
+    let mut repeated_time = None;
     for text in files {
         let mut read = |record: &Record<'_>| {
             let fields = Fields(map.select(record));
             let Some(content) = fields.content()? else { return unrelated(record) };
+            repeated_time = repeated_time.take().or(map.check_repeats()?);
             let stamp = fields.field("time").map(|time| clock.read(time)).transpose()?;
             let since = origin.map_or(Duration::ZERO, |it| it.saturating_since(Time::ZERO));
             let time = stamp.map(|stamp| clock.resolve(stamp).saturating_sub(since));
@@ -195,7 +197,7 @@ fn read_with(
     if !errors.is_empty() {
         return Err(errors);
     }
-    let mut warnings = Vec::from_iter(clock.warning());
+    let mut warnings = Vec::from_iter(clock.warning().into_iter().chain(repeated_time));
     if clock.check(true).is_err() {
         warnings.push("the unit of the times is a guess: add --time-unit s, ms, us or ns".into());
     }

@@ -10,7 +10,7 @@
 //! `start_ms`. A null value counts as absent. Names that fill no role are kept for a note, because
 //! ignoring one can change a verdict.
 
-use super::{Raw, ReadOptions, Record, time::split_unit};
+use super::{Raw, ReadOptions, Record, time::split_unit, value::repeated_key_message};
 use crate::checkers::history::text_interner::TextInterner;
 
 /// The usual names of the time field, by priority. An export uses the first two.
@@ -113,6 +113,8 @@ pub(crate) struct FieldMap<'o, const N: usize> {
     pub(crate) has_unknown: bool,
     /// For each role, whether the last record had its field with the value null.
     is_null: [bool; N],
+    /// For each role, the message if the last record gave its field two values.
+    repeats: Vec<(usize, String)>,
 }
 
 impl<'o, const N: usize> FieldMap<'o, N> {
@@ -128,6 +130,7 @@ impl<'o, const N: usize> FieldMap<'o, N> {
             previous: 0,
             has_unknown: false,
             is_null: [false; N],
+            repeats: Vec::new(),
         };
         map.lookup("");
         map
@@ -140,6 +143,7 @@ impl<'o, const N: usize> FieldMap<'o, N> {
     {
         let (mut fields, mut ids) = ([None::<Field<'r>>; N], [0; N]);
         (self.has_unknown, self.is_null) = (false, [false; N]);
+        self.repeats.clear();
         for (name, value) in &record.fields {
             let expected = self.known[self.previous as usize].next;
             let id = if self.names.text(expected) == name { expected } else { self.lookup(name) };
@@ -154,11 +158,17 @@ impl<'o, const N: usize> FieldMap<'o, N> {
             }
             let known = &mut self.known[id as usize];
             known.is_present = true;
-            if let Some((role, rank)) = known.role
-                && fields[usize::from(role)].is_none_or(|other| rank < other.rank)
-            {
-                fields[usize::from(role)] = Some(Field { name, value: *value, rank });
-                ids[usize::from(role)] = id;
+            let Some((role, rank)) = known.role else { continue };
+            let role = usize::from(role);
+            match fields[role] {
+                Some(first) if ids[role] == id && first.value.contradicts(*value) => {
+                    self.repeats.push((role, repeated_key_message(name, &first.value, value)));
+                }
+                Some(first) if first.rank <= rank => {}
+                _ => {
+                    self.repeats.retain(|(repeated, _)| *repeated != role);
+                    (fields[role], ids[role]) = (Some(Field { name, value: *value, rank }), id);
+                }
             }
         }
         for id in &ids {
@@ -170,8 +180,22 @@ impl<'o, const N: usize> FieldMap<'o, N> {
             self.is_null[*role] = value.is_some_and(Raw::is_null);
             let value = value.filter(|value| !value.is_null());
             fields[*role] = value.map(|value| Field { name: path, value, rank: 0 });
+            if let Some(first) = value
+                && let Some(rival) = record.rival_of(path, first)
+            {
+                self.repeats.push((*role, repeated_key_message(path, &first, &rival)));
+            }
         }
         fields
+    }
+
+    /// Rejects the last record if it gave the field of a role two values. A logger may add its own
+    /// `time` to that of the application, so that yields only a warning.
+    pub(crate) fn check_repeats(&self) -> Result<Option<String>, String> {
+        match self.repeats.iter().find(|(role, _)| self.roles[*role].name != "time") {
+            Some((_, message)) => Err(message.clone()),
+            None => Ok(self.repeats.first().map(|(_, text)| format!("{text}; the first was used"))),
+        }
     }
 
     fn lookup(&mut self, name: &str) -> u32 {

@@ -63,19 +63,22 @@ fn list<'t>(fields: &Fields<'t>, name: &str) -> Result<Vec<Raw<'t>>, String> {
 }
 
 fn flatten<'t>(record: &Fields<'t>) -> Result<Fields<'t>, String> {
-    let mut fields = Vec::new();
-    add_pairs(&mut fields, "", &list(record, "attributes")?, DEPTH_MAX)?;
+    let (mut flat, mut own) = (Record::default(), Vec::new());
+    add_pairs(&mut flat.fields, "", &list(record, "attributes")?, DEPTH_MAX)?;
     if let Some(body) = get(record, "body") {
-        add_value(&mut fields, "body".into(), "", body, DEPTH_MAX)?;
+        add_value(&mut own, "body".into(), "", body, DEPTH_MAX)?;
     }
+    // The entries of a map are fields like the attributes.
+    flat.fields.extend(own.extract_if(.., |(name, _)| name != "body"));
     let time = |name| get(record, name).filter(|it| !it.is_null() && it.unquoted() != "0");
     let time = time(TIME_FIELD).or_else(|| time("observedTimeUnixNano"));
-    fields.extend(time.map(|time| (TIME_FIELD.into(), time)));
+    own.extend(time.map(|time| (TIME_FIELD.into(), time)));
     let is_plain = |(name, value): &&(Cow<'t, str>, Raw<'t>)| {
         !value.is_compound() && !name.ends_with("UnixNano")
     };
-    fields.extend(record.iter().filter(is_plain).cloned());
-    Ok(fields)
+    own.extend(record.iter().filter(is_plain).cloned());
+    flat.replace(own);
+    Ok(flat.fields)
 }
 
 /// Adds pairs of the form `{"key":…,"value":…}`. `prefix` is empty or ends with a dot.

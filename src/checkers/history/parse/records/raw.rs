@@ -28,6 +28,11 @@ impl<'t> Raw<'t> {
         matches!(self.text.as_bytes(), b"" | b"null" | b"nil")
     }
 
+    /// Returns whether another value of the same key says something else.
+    pub(crate) fn contradicts(self, other: Self) -> bool {
+        !other.is_null() && self.unquoted() != other.unquoted()
+    }
+
     pub(crate) fn is_number(self) -> bool {
         self.syntax != Syntax::Plain
             && matches!(self.text.as_bytes().first(), Some(b'0'..=b'9' | b'-' | b'+' | b'.'))
@@ -46,14 +51,16 @@ impl<'t> Raw<'t> {
     /// Parses the value.
     ///
     /// # Errors
-    /// Returns a message if an array or object is malformed inside.
+    /// Returns a message if an array or object is malformed inside, or gives a key two values.
     pub(crate) fn parse(self) -> Result<RawValue<'t>, String> {
         match self.syntax {
             _ if self.is_null() => Ok(RawValue::Null),
             Syntax::Plain => Ok(RawValue::Text(self.text.into())),
-            syntax => ValueParser::new(self.text, syntax)
-                .value()
-                .map_err(|problem| format!("this cannot be read: {problem}")),
+            syntax => {
+                let value = ValueParser::new(self.text, syntax).value();
+                let value = value.map_err(|problem| format!("this cannot be read: {problem}"))?;
+                value.check_keys().map(|()| value)
+            }
         }
     }
 

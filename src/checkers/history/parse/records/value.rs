@@ -13,7 +13,8 @@
 //! Limits: 64 levels of nesting. Tags such as `#inst` are dropped and the tagged value is kept.
 
 use super::numbers::{Number, parse_number};
-use std::borrow::Cow;
+use crate::base::table::Table;
+use std::{borrow::Cow, fmt::Display};
 
 /// A JSON or EDN value.
 #[derive(Clone, Debug, PartialEq)]
@@ -43,6 +44,25 @@ impl RawValue<'_> {
         if let Self::List(parts) = self { Some(parts) } else { None }
     }
 
+    /// Fails if an object gives a key two values.
+    pub(super) fn check_keys(&self) -> Result<(), String> {
+        match self {
+            Self::List(parts) => parts.iter().try_for_each(Self::check_keys),
+            Self::Map(fields) => {
+                let mut seen = Table::new();
+                for (key, value) in fields {
+                    value.check_keys()?;
+                    let first = (fields.len() > 1).then(|| seen.insert(key.to_string(), value));
+                    if let Some(first) = first.flatten().filter(|first| *first != value) {
+                        return Err(repeated_key_message(&key.to_string(), first, value));
+                    }
+                }
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Sorts the fields of all objects, so that equal values have the same text.
     pub(crate) fn sort_fields(&mut self) {
         match self {
@@ -56,8 +76,14 @@ impl RawValue<'_> {
     }
 }
 
+pub(super) fn repeated_key_message(key: &str, first: &dyn Display, other: &dyn Display) -> String {
+    let [key, first, other] =
+        [key.trim_matches('"').to_owned(), first.to_string(), other.to_string()];
+    format!("`{key}` occurs twice, as {first:.60} and as {other:.60}: rename or remove one")
+}
+
 /// Formats the value as JSON.
-impl std::fmt::Display for RawValue<'_> {
+impl Display for RawValue<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Null => write!(f, "null"),

@@ -31,9 +31,8 @@ pub(super) fn parse(text: &str, line: usize) -> Option<Record<'_>> {
     let [logger, caller, message] = split_message(rest);
     let columns =
         [("ts", time), ("level", level), ("logger", logger), ("caller", caller), ("msg", message)];
-    // Of two fields with one name the later wins, so a further field cannot replace a column.
     let columns = columns.into_iter().filter(|(_, text)| !text.is_empty());
-    record.fields.extend(columns.map(|(name, text)| (name.into(), Raw::new(text, Syntax::Plain))));
+    record.replace(columns.map(|(name, text)| (name.into(), Raw::new(text, Syntax::Plain))));
     Some(record)
 }
 
