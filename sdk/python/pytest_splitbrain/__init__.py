@@ -14,15 +14,27 @@ import os
 import shlex
 import sys
 import warnings
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from . import messages
+from . import messages, outcomes
 from .command import Result, Simulator, find_executable
+from .outcomes import Inconclusive, Nondeterminism, SetupError, Violation
 
-__all__ = ["SplitbrainWarning", "Sweep"]
+__all__ = [
+    "Inconclusive",
+    "Nondeterminism",
+    "SetupError",
+    "SplitbrainWarning",
+    "Sweep",
+    "Violation",
+]
+
+#: A word of a command.
+Argument = str | os.PathLike[str] | int
 
 SEEDS_DEFAULT = 100
 
@@ -65,6 +77,18 @@ def pytest_configure(config: pytest.Config) -> None:
         raise pytest.UsageError("--splitbrain-debug needs the terminal to itself: add -n 0")
 
 
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_makereport(
+    item: pytest.Item, call: pytest.CallInfo[None]
+) -> Generator[None, Any, None]:
+    """Keeps `xfail` from taking a sweep that never ran for the known bug."""
+    report = (yield).get_result()
+    is_broken = call.excinfo is not None and call.excinfo.errisinstance(SetupError)
+    if is_broken and hasattr(report, "wasxfail") and not outcomes.expects_setup_error(item):
+        report.outcome = "failed"
+        del report.wasxfail
+
+
 @pytest.fixture
 def sweep(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Sweep:
     """Sweeps a scenario with a Python program, and fails the test unless the result is as
@@ -78,7 +102,7 @@ class Sweep:
     def __init__(self, request: pytest.FixtureRequest, scratch: Path) -> None:
         executable = find_executable()
         if executable is None:
-            pytest.fail("splitbrain is not on the PATH: install its wheel", pytrace=False)
+            raise SetupError("splitbrain is not on the PATH: install its wheel", pytrace=False)
         self._config = config = request.config
         file = os.path.relpath(request.path, config.invocation_params.dir)
         self._test = f"{file}::{request.node.nodeid.partition('::')[2]}"
@@ -93,10 +117,10 @@ class Sweep:
     def __call__(
         self,
         scenario: str | os.PathLike[str],
-        program: str | os.PathLike[str] | Sequence[str],
-        *options: str,
+        program: str | os.PathLike[str] | Sequence[Argument],
+        *options: Argument,
         seeds: int = SEEDS_DEFAULT,
-        sweep_options: Sequence[str] = (),
+        sweep_options: Sequence[Argument] = (),
     ) -> None:
         """Runs the scenario. Relative paths start at the folder of the test's file.
 
@@ -104,19 +128,19 @@ class Sweep:
         `splitbrain sweep` and `splitbrain run` accept, and `sweep_options` those of `sweep` alone.
         """
         __tracebackhide__ = True
-        words = [os.fspath(program)] if isinstance(program, (str, os.PathLike)) else program
-        flags = [*options, "--program", shlex.join([sys.executable, *words])]
+        words = _words([program] if isinstance(program, (str, os.PathLike)) else program)
+        flags = [*_words(options), "--program", shlex.join([sys.executable, *words])]
         option = self._config.option
         if option.splitbrain_seed is None:
             count = option.splitbrain_seeds or seeds
-            failure = self._sweep(os.fspath(scenario), ["-n", str(count), *sweep_options], flags)
+            failure = self._sweep(os.fspath(scenario), _words(["-n", count, *sweep_options]), flags)
         else:
             failure = self._run(os.fspath(scenario), str(option.splitbrain_seed), flags)
         if failure is not None:
-            pytest.fail(failure, pytrace=False)
+            raise failure
 
-    def _sweep(self, scenario: str, selection: list[str], flags: list[str]) -> str | None:
-        """Returns the failure message, if any."""
+    def _sweep(self, scenario: str, selection: list[str], flags: list[str]) -> BaseException | None:
+        """Returns the failure, if any."""
         arguments = ["sweep", scenario, *selection, *flags]
         result = self._simulator.execute(arguments, scratch=self._scratch)
         if result.has_passed:
@@ -125,16 +149,18 @@ class Sweep:
         sections = messages.sweep_summary(result)
         example = messages.example(result)
         if example is None:
-            return messages.join(*sections, messages.errors(result), self._repeat(arguments))
+            sections += [messages.errors(result), self._repeat(arguments)]
+            return outcomes.failure(result, messages.join(*sections))
         arguments = ["run", example.scenario, "--seed", example.seed, *flags, *example.variation]
         rerun = self._simulator.execute(arguments, scratch=self._scratch)
         # The test has no option that selects one value of `--vary`.
         repeat = self._repeat(arguments, None if example.variation else example.seed)
         errors = dict.fromkeys(map(messages.errors, [result, rerun]))
-        return messages.join(*sections, *messages.stories(rerun), *errors, repeat)
+        sections += [*messages.stories(rerun), *errors, repeat]
+        return outcomes.failure(result, messages.join(*sections))
 
-    def _run(self, scenario: str, seed: str, flags: list[str]) -> str | None:
-        """Returns the failure message, if any."""
+    def _run(self, scenario: str, seed: str, flags: list[str]) -> BaseException | None:
+        """Returns the failure, if any."""
         arguments = ["run", scenario, "--seed", seed, *flags]
         if self._config.option.splitbrain_debug:
             result = self._debug(arguments)
@@ -145,7 +171,8 @@ class Sweep:
             return None
         summary = messages.run_summary(result, scenario, seed)
         repeat = self._repeat(arguments, seed)
-        return messages.join(summary, *messages.stories(result), messages.errors(result), repeat)
+        sections = [summary, *messages.stories(result), messages.errors(result), repeat]
+        return outcomes.failure(result, messages.join(*sections))
 
     def _debug(self, arguments: list[str]) -> Result:
         capture = self._config.pluginmanager.getplugin("capturemanager")
@@ -160,6 +187,10 @@ class Sweep:
             lines.append(f"or      {command}")
             lines.append("        add --splitbrain-debug to stop at breakpoint()")
         return "\n".join(lines)
+
+
+def _words(arguments: Sequence[Argument]) -> list[str]:
+    return [os.fspath(word) if isinstance(word, os.PathLike) else str(word) for word in arguments]
 
 
 def _warn(result: Result) -> None:

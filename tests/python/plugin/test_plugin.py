@@ -166,6 +166,53 @@ def test_a_sweep_without_a_result_fails(
     assert expected in project.fails()
 
 
+@pytest.mark.parametrize(
+    ("mode", "arguments", "kind"),
+    [
+        ("it's rare", "seeds=20", "Violation"),
+        ("exception", "seeds=1", "Violation"),
+        ("silent", "seeds=2", "Inconclusive"),
+        ("entropy", "seeds=2", "Nondeterminism"),
+        ("correct", "'--sett'", "SetupError"),
+    ],
+)
+def test_each_cause_of_a_failure_has_its_own_subclass_of_failed(
+    project: Project, mode: str, arguments: str, kind: str
+) -> None:
+    project.write_test(mode, arguments)
+    project.edit("test_die.py", "def ", "import pytest, pytest_splitbrain\ndef ")
+    catch = "    with pytest.raises(pytest.fail.Exception) as caught:\n        sweep("
+    project.edit("test_die.py", "    sweep(", catch)
+    with (project.folder / "test_die.py").open("a") as file:
+        print(f"    assert caught.type is pytest_splitbrain.{kind}", file=file)
+    project.passes()
+
+
+@pytest.mark.parametrize("raises", ["None", "pytest.fail.Exception", "Violation"])
+@pytest.mark.parametrize("file", ["a die.ron", "a die.py"])
+def test_xfail_accepts_a_violation_but_not_a_missing_file(
+    project: Project, raises: str, file: str
+) -> None:
+    project.write_test("exception", "seeds=1")
+    imports = "import pytest\nfrom pytest_splitbrain import SetupError, Violation\n"
+    project.edit("test_die.py", "def ", f"{imports}@pytest.mark.xfail(raises={raises})\ndef ")
+    project.pytester.runpytest().assert_outcomes(xfailed=1)
+    (project.folder / file).unlink()
+    assert file in project.fails()
+    project.edit("test_die.py", f"raises={raises}", "raises=(KeyError, SetupError)")
+    project.pytester.runpytest().assert_outcomes(xfailed=1)
+
+
+def test_paths_and_numbers_are_accepted_as_arguments(project: Project) -> None:
+    (project.folder / "more.ron").write_text('Rules({"rolls": Sometimes(event: "rolled")})')
+    options = "'--rules', Path('more.ron'), sweep_options=['--junit', Path('out.xml'), '-j', 1]"
+    project.write_test(arguments=f"{options}, seeds=2")
+    project.edit("test_die.py", "'a die.py'", "[Path('a die.py')]")
+    project.edit("test_die.py", "def ", "from pathlib import Path\ndef ")
+    project.passes()
+    assert "rules.rolls" in (project.folder / "out.xml").read_text()
+
+
 def test_an_error_in_the_scenario_fails_with_its_position(project: Project) -> None:
     project.edit("a die.ron", "nodes: 1", "nods: 1")
     project.write_test()
