@@ -68,7 +68,10 @@ impl Editor {
     }
 
     fn send(&mut self, message: &Value) {
-        let body = message.to_string();
+        self.send_body(&message.to_string());
+    }
+
+    fn send_body(&mut self, body: &str) {
         let framed = format!("Content-Length: {}\r\n\r\n{body}", body.len());
         self.child.stdin.as_mut().unwrap().write_all(framed.as_bytes()).unwrap();
     }
@@ -188,6 +191,33 @@ fn the_server_follows_the_lsp_lifecycle() {
     let mut editor = Editor::new();
     editor.notify("exit", &Value::Null);
     assert_eq!(editor.child.wait().unwrap().code(), Some(1), "no shutdown was requested");
+}
+
+#[test]
+fn an_unreadable_message_gets_an_error_and_the_server_goes_on() {
+    let mut editor = Editor::new();
+    for (body, code) in [("{\"id\":", -32700), ("", -32700), ("\"\\", -32700), ("[1]", -32600)] {
+        editor.send_body(body);
+        let response = editor.receive();
+        assert_eq!((&response["id"], &response["error"]["code"]), (&Value::Null, &json!(code)));
+    }
+    let closed = json!({
+        "textDocument": { "uri": "untitled:closed" },
+        "position": { "line": 0, "character": 0 },
+    });
+    assert_eq!(editor.request("textDocument/hover", &closed).get("result"), Some(&Value::Null));
+}
+
+#[test]
+fn half_a_surrogate_pair_in_a_document_takes_one_column() {
+    let mut editor = Editor::new();
+    let text = library("workers", "/* HALVES */ wrokers");
+    let start = |diagnostics: &Value| diagnostics[0]["range"]["start"].clone();
+    let expected = start(&editor.diagnostics(&text.replace("HALVES", "12345\\ud83d")).into());
+    let document = json!({ "textDocument": { "uri": "untitled:half", "text": text } });
+    let open = json!({ "method": "textDocument/didOpen", "params": document }).to_string();
+    editor.send_body(&open.replace("HALVES", r"\ude00\ud83d\ud83d\ude00\ud83d\\ud83d"));
+    assert_eq!(start(&editor.receive()["params"]["diagnostics"]), expected);
 }
 
 #[test]

@@ -10,8 +10,9 @@
 
 mod document;
 mod messages;
+mod transport;
 
-use self::document::Document;
+use self::{document::Document, transport::Incoming};
 use crate::{
     cli::{
         prelude::*,
@@ -21,9 +22,9 @@ use crate::{
     engine::sim::cancel::CANCELLED_MESSAGE,
     scenario::registry::Registry,
 };
-use lsp_server::{Connection, ErrorCode, Message, Notification, Request, Response};
+use lsp_server::{ErrorCode, Message, Notification, Request};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::{cell::OnceCell, collections::BTreeMap, io, sync::mpsc::Receiver};
 
 /// The time for the fault-free runs with which the loader calibrates random faults and latencies.
 const LOAD_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(1);
@@ -37,16 +38,18 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn lsp(environment: &Environment<'_>) -> Code {
-    let (connection, threads) = Connection::stdio();
-    let server = Server {
+    let (incoming, reader) = transport::listen();
+    let mut server = Server {
         registry: environment.registry,
-        connection,
+        incoming,
+        write_error: OnceCell::new(),
         phase: Phase::Uninitialized,
         client: messages::Client::default(),
         documents: BTreeMap::new(),
     };
     let code = server.serve();
-    match threads.join() {
+    let read = reader.join().expect("the reader does not panic");
+    match server.write_error.take().map_or(read, Err) {
         Ok(()) => code,
         Err(error) => environment.usage_error(&format!(
             "failed to talk to the editor: {error}\n`splitbrain lsp` is started by an editor, and \
@@ -64,7 +67,8 @@ enum Phase {
 
 struct Server<'a> {
     registry: &'a Registry,
-    connection: Connection,
+    incoming: Receiver<Incoming>,
+    write_error: OnceCell<io::Error>,
     phase: Phase,
     client: messages::Client,
     /// The open files, by URI.
@@ -73,21 +77,19 @@ struct Server<'a> {
 
 impl Server<'_> {
     /// Handles messages until `exit` or the end of the input.
-    fn serve(mut self) -> Code {
+    fn serve(&mut self) -> Code {
         while let Some(message) = self.next_message() {
             match message {
-                Message::Request(request) => {
-                    let response = match self.answer(&request) {
-                        Ok(result) => Response::new_ok(request.id, result),
-                        Err((code, message)) => Response::new_err(request.id, code as i32, message),
-                    };
-                    self.send(response.into());
+                Ok(Message::Request(request)) => {
+                    let result = self.answer(&request);
+                    self.respond(&json!(request.id), result);
                 }
-                Message::Notification(Notification { method, .. }) if method == "exit" => break,
-                Message::Notification(notification) if self.phase == Phase::Running => {
+                Ok(Message::Notification(Notification { method, .. })) if method == "exit" => break,
+                Ok(Message::Notification(notification)) if self.phase == Phase::Running => {
                     self.update(&notification);
                 }
-                Message::Notification(_) | Message::Response(_) => {}
+                Ok(Message::Notification(_) | Message::Response(_)) => {}
+                Err(error) => self.respond(&Value::Null, Err(error)),
             }
         }
         // The protocol prescribes these two exit codes.
@@ -95,14 +97,14 @@ impl Server<'_> {
     }
 
     /// Waits for a message. Meanwhile it publishes diagnostics, so fast typing skips outdated texts.
-    fn next_message(&mut self) -> Option<Message> {
+    fn next_message(&mut self) -> Option<Incoming> {
         loop {
-            if let Ok(message) = self.connection.receiver.try_recv() {
+            if let Ok(message) = self.incoming.try_recv() {
                 return Some(message);
             }
             let changed = self.documents.iter_mut().find(|(_, document)| document.is_changed);
             let Some((uri, document)) = changed else {
-                return self.connection.receiver.recv().ok();
+                return self.incoming.recv().ok();
             };
             document.is_changed = false;
             let uri = uri.clone();
@@ -147,8 +149,10 @@ impl Server<'_> {
         answer: &dyn Fn(&Document, usize) -> Value,
     ) -> Result<Value, (ErrorCode, String)> {
         let invalid = |message: &str| (ErrorCode::InvalidParams, message.to_owned());
-        let document = params["textDocument"]["uri"].as_str().and_then(|it| self.documents.get(it));
-        let document = document.ok_or_else(|| invalid("the document is not open"))?;
+        let uri = params["textDocument"]["uri"].as_str();
+        let uri = uri.ok_or_else(|| invalid("`textDocument` needs a `uri`"))?;
+        // An editor may ask about a file that it has not opened, or has just closed.
+        let Some(document) = self.documents.get(uri) else { return Ok(Value::Null) };
         let offset = document.offset(&params["position"]);
         let offset =
             offset.ok_or_else(|| invalid("`position` needs a `line` and a `character`"))?;
@@ -203,12 +207,23 @@ impl Server<'_> {
     }
 
     fn notify(&self, method: &str, params: Value) {
-        self.send(Notification { method: method.to_owned(), params }.into());
+        self.send(json!({ "method": method, "params": params }));
     }
 
-    fn send(&self, message: Message) {
-        // The writer's error is reported when its thread is joined.
-        _ = self.connection.sender.send(message);
+    fn respond(&self, id: &Value, result: Result<Value, (ErrorCode, String)>) {
+        self.send(match result {
+            Ok(result) => json!({ "id": id, "result": result }),
+            Err((code, message)) => {
+                json!({ "id": id, "error": { "code": code as i32, "message": message } })
+            }
+        });
+    }
+
+    fn send(&self, mut message: Value) {
+        message["jsonrpc"] = "2.0".into();
+        if let Err(error) = transport::write(&message) {
+            _ = self.write_error.set(error);
+        }
     }
 }
 

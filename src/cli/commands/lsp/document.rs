@@ -73,7 +73,7 @@ pub(super) fn read_beside(uri: &str, name: &str) -> Result<String, String> {
 
 /// Decodes a `file:` URI.
 fn path_of(uri: &str) -> Option<PathBuf> {
-    let encoded = uri.strip_prefix("file://")?;
+    let encoded = uri.strip_prefix("file://").or_else(|| uri.strip_prefix("file:"))?;
     let mut parts = encoded.strip_prefix("localhost").unwrap_or(encoded).split('%');
     let mut bytes = parts.next()?.as_bytes().to_vec();
     for part in parts {
