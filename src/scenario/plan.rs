@@ -359,13 +359,18 @@ impl Runner<'_> {
         CheckedRun { end, hash: self.simulation.trace().hash(), judgements: results }
     }
 
-    /// Like [`Self::judged`], but rechecks the witnesses as [`Self::run`] does.
-    pub(crate) fn judged_and_rechecked(&mut self, seed: Seed) -> CheckedRun {
+    /// Like [`Self::judged_before`], but rechecks the witnesses as [`Self::run`] does.
+    pub(crate) fn judged_and_rechecked(
+        &mut self,
+        seed: Seed,
+        listener: &mut dyn SignalSink,
+    ) -> CheckedRun {
         self.reset(seed, Recording::HashOnly);
         self.checks.signals = Some(Vec::new());
         let end = self.simulation.run(&mut self.checks);
         let (end, _, results) = self.finish(end);
         let signals = self.checks.signals.take().unwrap_or_default();
+        listener.on_signals(&signals);
         self.recheck(&results, &signals);
         CheckedRun { end, hash: self.simulation.trace().hash(), judgements: results }
     }

@@ -20,7 +20,7 @@
 //! block each rerun the first seed that they see, so those reruns are counted while merging.
 
 use super::{
-    nondeterminism::{self, LIKELY_CAUSES},
+    nondeterminism::{self, LIKELY_CAUSES, ReportHasher},
     sweep_stats::NONDETERMINISM,
     verdict::is_checker_panic,
 };
@@ -31,6 +31,7 @@ use crate::{
         sim::{
             cancel::{CANCELLED_MESSAGE, has_stopped},
             runner::StopReason,
+            world::SignalSink,
         },
     },
     scenario::plan::{CheckedRun, Runner},
@@ -139,7 +140,12 @@ impl<'p> Worker<'p> {
     }
 
     fn run_seed(&mut self, seed: Seed, block: &mut SeedBatchResult) {
-        let result = run_catching_panics(self.catch, || self.primary.judged(seed));
+        let runs_program = self.plan.catalog.runs_program;
+        let mut reports = runs_program.then(ReportHasher::default);
+        let result = run_catching_panics(self.catch, || match &mut reports {
+            Some(reports) => self.primary.judged_before(seed, reports),
+            None => self.primary.judged(seed),
+        });
         if is_stopped(&result) {
             self.primary = self.plan.runner();
             return;
@@ -164,17 +170,15 @@ impl<'p> Worker<'p> {
         }
         let is_sampled = seed.0.is_multiple_of(RERUN_INTERVAL);
         if fails || is_new || self.uses_fresh_children || is_sampled {
-            let mut rerun =
-                || run_catching_panics(self.catch, || self.rerun.judged_and_rechecked(seed));
-            let rerun_result =
-                if self.uses_fresh_children { with_fresh_child(rerun) } else { rerun() };
+            let (rerun_result, rerun_reports) = self.run_again(seed);
+            let reports = [reports.map(ReportHasher::end), rerun_reports];
             if let (Ok(_), Err(panic)) = (&result, &rerun_result)
                 && is_checker_panic(panic)
             {
                 let fingerprint = Fingerprint::of_panic(panic, &self.plan.catalog);
                 stats.record_failure(fingerprint, seed, hash, &one_line(panic));
                 fails = true;
-            } else if let Some(difference) = describe_difference(&result, &rerun_result)
+            } else if let Some(difference) = describe_difference(&result, &rerun_result, reports)
                 && !is_stopped(&rerun_result)
             {
                 let fingerprint = Fingerprint { property: NONDETERMINISM.to_owned(), shape: 0 };
@@ -196,6 +200,19 @@ impl<'p> Worker<'p> {
             stats.failing += 1;
             block.failed.push(seed.0);
         }
+    }
+
+    /// Reruns a seed. Also returns the hash of what it reports, if the scenario runs a program.
+    fn run_again(&mut self, seed: Seed) -> (Result<CheckedRun, String>, Option<u128>) {
+        let mut reports = self.plan.catalog.runs_program.then(ReportHasher::default);
+        let listener: &mut dyn SignalSink = match &mut reports {
+            Some(reports) => reports,
+            None => &mut (),
+        };
+        let mut rerun =
+            || run_catching_panics(self.catch, || self.rerun.judged_and_rechecked(seed, listener));
+        let result = if self.uses_fresh_children { with_fresh_child(rerun) } else { rerun() };
+        (result, reports.map(ReportHasher::end))
     }
 
     /// Adds the first differing event and the likely causes, if the scenario runs a program.
@@ -252,8 +269,12 @@ fn one_line(panic: &str) -> String {
 fn describe_difference(
     one: &Result<CheckedRun, String>,
     other: &Result<CheckedRun, String>,
+    reports: [Option<u128>; 2],
 ) -> Option<String> {
     match (one, other) {
+        (Ok(one), Ok(other)) if one.hash == other.hash && reports[0] != reports[1] => {
+            Some("a rerun emitted different events".to_owned())
+        }
         _ if one == other => None,
         // A child's error output may include that of earlier runs.
         (Err(one), Err(other)) if one_line(one) == one_line(other) => None,

@@ -8,9 +8,18 @@
 //! A new process has other addresses and none of the state that earlier runs left behind, so it
 //! exposes dependencies that a rerun in the same process would miss.
 
+mod reports;
+
+pub(super) use self::reports::ReportHasher;
 use super::{block::PanicCatcher, shrink::CapturedRun};
 use crate::{
-    blocks::program::with_fresh_child, engine::sim::cancel::CANCELLED_MESSAGE, search::prelude::*,
+    blocks::program::with_fresh_child,
+    engine::{
+        events::{custom::DecodedValue, named::NamedEvent},
+        sim::cancel::CANCELLED_MESSAGE,
+    },
+    search::prelude::*,
+    vocabulary::sentences::describe_event,
 };
 
 /// The usual reasons that a program behaves differently in two runs of one seed.
@@ -39,12 +48,33 @@ pub(crate) fn find(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<Stri
             "two runs first differ at event #{}: {first} in one, {second} in the other",
             same + 1
         )
+    } else if let Some(difference) = differing_report(plan, &one.run, &other.run) {
+        difference
     } else if one.fingerprints() != other.fingerprints() {
         "two runs have the same events but different failures".to_owned()
     } else {
         return None;
     };
     Some(format!("the program is not deterministic: {difference}; {LIKELY_CAUSES}"))
+}
+
+fn differing_report(plan: &Plan, one: &Run, other: &Run) -> Option<String> {
+    let [ones, others] = [one, other].map(|run| reports::reported(&run.signals));
+    let is_same = |(one, other): &(&DecodedValue, &DecodedValue)| {
+        (one.signal.at, &one.said) == (other.signal.at, &other.said)
+    };
+    let same = ones.iter().zip(&others).take_while(is_same).count();
+    let [first, second] = [&ones, &others].map(|values| {
+        let Some(value) = values.get(same) else { return "nothing".to_owned() };
+        let text = NamedEvent::decode(&value.said).map_or("a value".to_owned(), |event| {
+            let fields = event.fields.iter().map(|(name, value)| (name, value));
+            describe_event(event.name.as_str(), fields)
+        });
+        let (node, at) = (plan.catalog.node(value.node), value.signal.at);
+        format!("`{text:.TEXT_MAX$}` ({node}, at {at})")
+    });
+    (same < ones.len().max(others.len()))
+        .then(|| format!("two runs emit different events: {first} in one, {second} in the other"))
 }
 
 fn describe(plan: &Plan, entry: Option<&TraceEntry>) -> String {
