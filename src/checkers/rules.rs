@@ -40,7 +40,7 @@ pub(crate) use self::{
     event_types::{EventType, EventTypes},
     model::{EventIndex, Events, Field, RuleSet},
     objective::Objective,
-    parse::{check_file, parse_file},
+    parse::{check_alone, check_file, parse_file},
     recorder::Recorder,
     syntax::SETTINGS,
     value::Value,

@@ -16,6 +16,7 @@ pub(super) mod panics;
 pub(super) mod paths;
 pub(super) mod program;
 pub(super) mod shell;
+mod stray;
 pub(super) mod summary;
 pub(super) mod threads;
 pub(super) mod unoptimized;

@@ -129,7 +129,7 @@ fn check_run(run: &CheckedRun, seed: u64) -> Result<(), ClaimResult> {
         }
     }
     if run.end.outcome == StopReason::LimitReached {
-        let message = format!("the run with seed {seed} reached the event limit");
+        let message = format!("the run with seed {seed} stopped at a limit of the simulator");
         return Err(unmet("panic", ClaimStatus::Broken, message, Some(seed)));
     }
     Ok(())

@@ -28,6 +28,7 @@ pub mod trial;
 
 mod answers;
 
+mod unread_rules;
 pub mod verify;
 
 pub(crate) mod assess;

@@ -228,7 +228,7 @@ impl Worker<'_> {
         (self.catch)(&mut || checked = Some(runner.judged_before(Seed(seed), watch)))?;
         let checked = checked.expect("the run finished without a panic");
         if checked.end.outcome == StopReason::LimitReached {
-            return Err("it reached the event limit".to_owned());
+            return Err(runner.limit_reason());
         }
         let effects: Vec<u64> = runner.rules().iter().map(|rule| rule.counts.effects).collect();
         let simulation = runner.simulation();

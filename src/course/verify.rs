@@ -18,6 +18,7 @@ use super::{
     load::Exercise,
     model::{AnswersPart, Part, ScenarioPart},
     trial::{self, PerturbedScenario, RunEnvironment, SetupError},
+    unread_rules::{UnreadRules, blame_edits},
 };
 use crate::{
     base::{
@@ -337,17 +338,22 @@ impl PartVerifier<'_> {
         let part_node = trial::find_part_node(&exercise, &self.exercise.text, "scenarios", nth);
         let part_node = (&*self.exercise.text, part_node.unwrap_or(&exercise.root));
         let name = part.file.trim_end_matches(".ron");
-        let variations = match trial::load_variations(self.env, name, self.text, part, part_node) {
+        let unread = UnreadRules::of(self.env.registry, self.text, &part.fence);
+        let variations = match trial::load_variations(self.env, name, &unread.text, part, part_node)
+        {
             Ok(variations) => variations,
             Err(SetupError::Exercise(errors)) => return Err(self.definition_error(errors)),
-            Err(SetupError::Scenario(error)) => {
+            Err(SetupError::Scenario(mut error)) => {
+                blame_edits(&mut error, &part.fence);
                 return Ok(PartReport::refused(
                     Part::Scenario(part),
                     RejectionReason::Mistakes(error),
                 ));
             }
         };
-        self.run_stages(part, &variations, seeds)
+        let mut report = self.run_stages(part, &variations, seeds)?;
+        unread.correct(&mut report);
+        Ok(report)
     }
 
     /// Runs the stages until one fails. `assess` explains the rule for salted seeds.
@@ -461,7 +467,9 @@ pub fn counterexample_trace(
     else {
         return Vec::new();
     };
-    let Ok(edited) = edit(text, sets) else { return Vec::new() };
+    let Ok(edited) = edit(&UnreadRules::of(env.registry, text, &[]).text, sets) else {
+        return Vec::new();
+    };
     let name = report.file.trim_end_matches(".ron");
     let Ok(plan) = load(env.registry, name, &edited) else { return Vec::new() };
     let mut lines = Vec::new();

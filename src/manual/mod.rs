@@ -15,6 +15,7 @@ pub(crate) mod preset;
 mod requests;
 pub(crate) mod search;
 mod setting_index;
+pub(crate) mod setting_paths;
 pub(crate) mod settings;
 mod studies;
 

@@ -89,6 +89,15 @@ pub(crate) fn next_steps(query: &str, is_available: &dyn Fn(&str) -> bool) -> St
     text
 }
 
+/// Returns the name of the shipped scenarios for a pattern's name: the group of a protocol, or else the
+/// scenario that shows the pattern.
+pub(crate) fn scenarios_of(query: &str) -> Option<&'static str> {
+    let pattern = patterns::find(without_generic_noun(query))?;
+    let name = pattern.scenario.split(' ').next()?;
+    let group = name.split('/').next()?;
+    Some(if pattern.section == format!("protocols/{group}.md") { group } else { name })
+}
+
 /// Returns the terms of the field that the search knows, as candidates for spelling suggestions.
 pub(super) fn terms() -> impl Iterator<Item = &'static str> {
     let patterns = patterns::all().flat_map(|(terms, _)| terms.split(", "));

@@ -82,7 +82,11 @@ pub(super) fn run(backend: &Backend<'_>, request: &RunRequest) -> Result<String,
     if request.charts {
         page.add_charts(&run, &plan);
     }
-    respond(&plan.warnings, Some(RunDetails { summary: summary(backend, &plan, &run), page }))
+    let as_written = |warning: &Diagnostic| {
+        warning.before_edits(&plan.text, text).unwrap_or_else(|| warning.clone())
+    };
+    let warnings: Vec<_> = plan.warnings.iter().map(as_written).collect();
+    respond(&warnings, Some(RunDetails { summary: summary(backend, &plan, &run), page }))
 }
 
 pub(super) fn diagnostic(text: &str, diagnostic: &Diagnostic) -> Value {

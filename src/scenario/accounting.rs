@@ -300,6 +300,13 @@ impl Account {
         self.gaps.push(Gap { seed, ..gap });
     }
 
+    /// Adds a seed of a sweep whose run stopped at a limit.
+    pub(crate) fn add_cut_off(&mut self, seed: Seed, reason: &str) {
+        let message = format!("the run stopped early: {reason}");
+        let gap = Gap::new(Severity::Inconclusive, GapKind::Seeds, None, message);
+        self.gaps.push(Gap { seed: Some(seed.0), ..gap });
+    }
+
     /// Adds a warning if too few of a sweep's seeds exercised a property that is to hold.
     pub(crate) fn add_coverage(&mut self, property: &str, exercised: u64, seeds: u64) {
         if u128::from(exercised) * 100 < u128::from(seeds) * u128::from(EXERCISED_PERCENT_MIN) {

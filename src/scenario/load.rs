@@ -11,10 +11,13 @@
 //!
 //! This file is long because every field of a scenario passes through it once.
 
+mod machines;
+
+use self::machines::{budget, clocks, geometry};
 use super::{
     accounting::{self, CheckGaps},
     chaos, missing_program,
-    model::{Budget, Clients, Clocks, Disk, Order, Scenario, public_sections},
+    model::{Clients, Order, Scenario, public_sections},
     plan::{ConfiguredCheck, Plan, count_fault_free_messages},
     presets,
     resolve::{Resolver, compile, fixed},
@@ -35,18 +38,20 @@ use crate::{
         },
     },
     blocks::rpc::{Backoff, Settings},
-    checkers::{CheckEntry, rules::stands_for},
+    checkers::{
+        CheckEntry,
+        rules::{self, stands_for},
+    },
     engine::{
         api::{
             context::Delay,
-            declarations::LoadContext,
-            protocol::{BadSetting, FaultTolerance},
+            declarations::{Attachment, LoadContext},
+            protocol::BadSetting,
         },
         clients::{Workload, retry_policy::ClientPolicy},
-        faults::{FaultBudget as EngineBudget, FaultRule, Swarm, script::Script},
+        faults::{FaultRule, Swarm, script::Script},
         network::{Endpoint, Link, latency::LatencyModel},
-        sim::{clock::ClockSkew, runner::ConfiguredProtocol, setup::ServiceModel},
-        storage::device::DiskModel,
+        sim::{runner::ConfiguredProtocol, setup::ServiceModel},
     },
     scenario::prelude::*,
     workload::requests,
@@ -182,9 +187,11 @@ impl Loader<'_> {
         let protocol = self.protocol();
         let mut workload = self.workload();
         let mut warnings = Vec::new();
-        let protocol = protocol.and_then(|parsed| self.bind(parsed, &mut workload, &mut warnings));
+        let mut salvaged = Attachment::default();
+        let protocol = protocol
+            .and_then(|parsed| self.bind(parsed, &mut workload, &mut warnings, &mut salvaged));
         let catalog = protocol.as_ref().map(|protocol| protocol.catalog());
-        let checks = self.checks(catalog.as_ref());
+        let checks = self.checks(catalog.as_ref(), &salvaged);
         let scenario = scenario?;
         self.check_expectation(&scenario, &checks);
         self.check_sweep(&scenario);
@@ -253,6 +260,7 @@ impl Loader<'_> {
         protocol: Box<dyn ConfiguredProtocol>,
         workload: &mut Option<Arc<dyn Workload>>,
         warnings: &mut Vec<Diagnostic>,
+        salvaged: &mut Attachment,
     ) -> Option<Box<dyn ConfiguredProtocol>> {
         if let Some(workload) = workload.as_mut().and_then(Arc::get_mut) {
             self.errors.extend(workload.learn(&protocol.catalog().words));
@@ -265,6 +273,7 @@ impl Loader<'_> {
             calls,
             launcher: self.registry.launcher.as_ref(),
             missing_program: None,
+            salvaged: Attachment::default(),
             errors: Vec::new(),
             warnings: Vec::new(),
         };
@@ -273,6 +282,7 @@ impl Loader<'_> {
         self.errors.append(&mut context.errors);
         self.errors.extend(context.missing_program.map(missing_program::error));
         warnings.append(&mut context.warnings);
+        *salvaged = context.salvaged;
         is_valid.then_some(bound)
     }
 
@@ -448,7 +458,11 @@ impl Loader<'_> {
     }
 
     /// Resolves the listed checks. Their names are validated even if the protocol is unknown.
-    fn checks(&mut self, catalog: Option<&Arc<Catalog>>) -> Vec<ConfiguredCheck> {
+    fn checks(
+        &mut self,
+        catalog: Option<&Arc<Catalog>>,
+        salvaged: &Attachment,
+    ) -> Vec<ConfiguredCheck> {
         let text = self.text;
         let registry = self.registry;
         let nodes = self.root.field(text, "checks").map_or(&[][..], |list| list.items());
@@ -462,6 +476,9 @@ impl Loader<'_> {
                 self.report_unknown(Code::UnknownCheck, &named, "check", known);
                 continue;
             };
+            if catalog.is_none() && entry.name == rules::ENTRY.name {
+                self.errors.extend(rules::check_alone(text, &named, salvaged.get()));
+            }
             let built = catalog.and_then(|it| self.collect_errors((entry.build)(text, &named, it)));
             let configured = built.and_then(|checker| checker.configured_properties());
             if uses.iter().any(|other| other.name == entry.name) {
@@ -762,25 +779,4 @@ fn label_latencies(
         }
     }
     samplers
-}
-
-fn geometry(disk: &Disk) -> DiskModel {
-    let Disk { seek, sector, failed_sync, .. } = *disk;
-    DiskModel { seek, sector, failed_sync }
-}
-
-fn clocks(clocks: &Clocks) -> ClockSkew {
-    let Clocks { offset_max, offset_deviation, drift_max, .. } = *clocks;
-    ClockSkew { offset_max, offset_deviation, drift_max }
-}
-
-fn budget(budget: Budget, tolerance: FaultTolerance) -> EngineBudget {
-    match budget {
-        Budget::Enforce => EngineBudget::Enforce(tolerance),
-        Budget::AtMost { unavailable, amnesia } => EngineBudget::Enforce(FaultTolerance {
-            unavailable_max: unavailable,
-            amnesia_max: amnesia,
-        }),
-        Budget::Unlimited => EngineBudget::Unlimited,
-    }
 }

@@ -24,6 +24,7 @@ pub mod presets;
 
 pub mod script;
 
+mod limits;
 pub mod load;
 
 pub(crate) mod accounting;

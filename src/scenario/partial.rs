@@ -9,7 +9,10 @@
 use super::presets;
 use crate::{
     base::text::decode::decode_named,
-    engine::{api::declarations::LoadContext, sim::runner::ConfiguredProtocol},
+    engine::{
+        api::declarations::{Attachment, LoadContext},
+        sim::runner::ConfiguredProtocol,
+    },
     scenario::prelude::*,
 };
 
@@ -49,6 +52,7 @@ pub(crate) fn bind(
         calls: &calls.unwrap_or_default(),
         launcher: None,
         missing_program: None,
+        salvaged: Attachment::default(),
         errors: Vec::new(),
         warnings: Vec::new(),
     })

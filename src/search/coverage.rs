@@ -12,7 +12,9 @@ use super::{
     block::PanicCatcher,
     confidence::{percent, upper_bound},
     floors::SeedThreshold,
+    reasons,
     sweep::{SweepResult, SweepStopReason},
+    verdict::{SweepVerdict, verdict},
 };
 use crate::{engine::faults::chaos::Chaos, scenario::accounting::Account, search::prelude::*};
 
@@ -71,13 +73,14 @@ pub(super) fn decided_seeds<'h>(
     })
 }
 
-/// For each property, the first block in which it is unknown.
+/// For each property, the first block in which it is unknown; and the first with a run that was cut off.
 #[derive(Default)]
-pub(crate) struct UnknownBlocks(Table<String, u64>);
+pub(crate) struct UnknownBlocks(Table<String, u64>, Option<u64>);
 
 impl UnknownBlocks {
     /// Records a block. Blocks must arrive in order.
     pub(crate) fn add(&mut self, block: u64, stats: &SweepStats) {
+        self.1 = self.1.or((stats.cut_off > 0).then_some(block));
         for (name, _) in stats.properties.iter().filter(|(_, counts)| counts.unknown > 0) {
             if self.0.get(name).is_none() {
                 self.0.insert(name.clone(), block);
@@ -122,6 +125,12 @@ pub(crate) fn of_sweep(
         })
     };
     add_statistics(&mut account, header, &result.tally, &example);
+    if may_rerun && matches!(verdict(header, result), SweepVerdict::Undecided(_)) {
+        reasons::add_unexercised(&mut account, plan, (header, &result.tally), catch);
+        if let Some(block) = unknown.1 {
+            reasons::add_cut_off(&mut account, plan, header.seeds.block(block), catch);
+        }
+    }
     account
 }
 

@@ -17,6 +17,7 @@ pub mod fingerprint;
 
 pub mod divergence;
 
+mod reasons;
 pub mod recording;
 
 pub mod freeze;

@@ -230,7 +230,8 @@ impl SummaryWriter<'_> {
     fn title(&mut self) {
         let SweepHeader { title, seeds, slice, .. } = self.header;
         let part = if slice.of > 1 { format!(", {slice} of them") } else { String::new() };
-        let title = format!("{}   seeds {seeds}{part}", sanitize(title));
+        let noun = if seeds.count() == 1 { "only seed" } else { "seeds" };
+        let title = format!("{}   {noun} {seeds}{part}", sanitize(title));
         _ = writeln!(self.out, "{title}");
         let variation =
             self.header.variation.iter().map(|(path, value)| format!(" · {path}={value}"));
@@ -271,7 +272,7 @@ impl SummaryWriter<'_> {
         }
         _ = match exercised {
             0 if unknown > 0 => write!(description, "decided in none"),
-            0 => write!(description, "no event could have violated it"),
+            0 => write!(description, "in any seed"),
             _ => write!(
                 description,
                 "exercised in {exercised} ({occasions} in total)",

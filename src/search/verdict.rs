@@ -111,7 +111,7 @@ pub fn verdict(header: &SweepHeader, result: &SweepResult) -> SweepVerdict {
     }
     if stats.cut_off > 0 {
         let seeds = of_all(stats.cut_off);
-        return SweepVerdict::Undecided(format!("runs reached the event limit {seeds}"));
+        return SweepVerdict::Undecided(format!("runs stopped at a limit {seeds}"));
     }
     if result.ending == SweepStopReason::Interrupted {
         return SweepVerdict::Undecided("it was stopped before all seeds were run".to_owned());

@@ -7,8 +7,9 @@
 //! All constraints hold for all seed rows, wherever the text defines them.
 
 mod definition;
+mod reader;
 
-use self::definition::Definition;
+use self::reader::{Reader, Skipped};
 use super::{
     Isolation, Problem, Row, Value,
     plan::Plan,
@@ -16,22 +17,25 @@ use super::{
     run::Context,
     statement::failure,
     store::ROW_IDS,
-    tokens::{SCHEMA_LENGTH_MAX, Tokens},
+    tokens::{SCHEMA_LENGTH_MAX, STATEMENT_LENGTH_MAX, Tokens},
 };
 use crate::{
-    base::{digest::hash_text, fields::Fields},
+    base::{digest::hash_text, fields::Fields, order::Order as _},
     sql::prelude::*,
 };
 use sqlparser::ast;
 use std::ops::Range;
 
 const SEED_ROWS_MAX: i64 = 100_000;
+/// The most errors that are reported for one schema.
+const ERRORS_MAX: usize = 50;
 
 /// The tables of one database with their seed rows.
 #[derive(Debug, Default)]
 pub(crate) struct Schema {
     tables: Vec<Table>,
     pub(super) seed: Store,
+    skipped: Skipped,
 }
 
 #[derive(Clone, Debug)]
@@ -107,38 +111,40 @@ impl Table {
 }
 
 impl Schema {
-    /// Runs CREATE TABLE, CREATE INDEX and INSERT statements. Also returns warnings.
+    /// Like [`Self::read`], but fails with the first error.
     pub(crate) fn parse(text: &str) -> Result<(Self, Vec<Problem>), Problem> {
-        let tokens = Tokens::new(text, SCHEMA_LENGTH_MAX)?;
-        let (mut tables, mut inserts, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
-        let mut last_sequence = ROW_IDS;
-        for (tree, start) in tokens.statements()? {
-            let mut resolver = Resolver::new(&tokens, Catalog::Tables(&tables), start.clone());
-            let (warnings, last_sequence) = (&mut warnings, &mut last_sequence);
-            match tree {
-                ast::Statement::CreateTable(create) => {
-                    let table = Definition::create(resolver, create, last_sequence, warnings)?;
-                    tables.push(table);
-                }
-                ast::Statement::CreateIndex(create) => {
-                    let (index, table) = Definition::create_index(resolver, &create)?;
-                    tables[index] = table;
-                }
-                ast::Statement::Insert(_) => {
-                    resolver.schema_part = Some("INSERT");
-                    let (command, _) = resolver.command(&tree)?;
-                    inserts.push((resolver.plan, command, start));
-                }
-                _ => {
-                    let help = "a schema has CREATE TABLE, CREATE INDEX and INSERT statements";
-                    return Err(resolver.refuse_statement(help));
-                }
+        let (schema, warnings, errors) = Self::read(text);
+        errors.into_iter().next().map_or(Ok((schema, warnings)), Err)
+    }
+
+    /// Runs CREATE TABLE, CREATE INDEX and INSERT statements. Also returns the warnings, and the errors
+    /// in the order of the text. A schema with errors serves only to check other statements.
+    pub(crate) fn read(text: &str) -> (Self, Vec<Problem>, Vec<Problem>) {
+        let mut reader = Reader::new();
+        match Tokens::unchecked(text, SCHEMA_LENGTH_MAX) {
+            Ok(tokens) => tokens.split().for_each(|statement| reader.read(statement)),
+            Err(problem) => {
+                let skipped = Skipped::everything();
+                return (Self { skipped, ..Self::default() }, Vec::new(), vec![problem]);
             }
         }
+        let Reader { tables, inserts, last_sequence, warnings, mut errors, skipped } = reader;
         let seed = Store::new(&tables, last_sequence + 1);
-        let mut schema = Self { tables, seed };
-        schema.insert_seed_rows(inserts, hash_text(text))?;
-        Ok((schema, warnings))
+        let mut schema = Self { tables, seed, skipped };
+        if schema.skipped.is_empty() {
+            errors.extend(schema.insert_seed_rows(inserts, hash_text(text)).err());
+        }
+        errors.order_by_key(|error| error.range.start);
+        errors.truncate(ERRORS_MAX);
+        (schema, warnings, errors)
+    }
+
+    /// Returns whether the error of a statement may only follow from an error of the schema.
+    pub(crate) fn explains(&self, text: &str, problem: &Problem) -> bool {
+        !self.skipped.is_empty()
+            && Tokens::new(text, STATEMENT_LENGTH_MAX).is_ok_and(|tokens| {
+                tokens.statement().is_ok() && self.skipped.explains(&tokens, problem)
+            })
     }
 
     /// All the statements share one limit on work.

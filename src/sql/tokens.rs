@@ -7,6 +7,9 @@
 //! Each token's location is replaced by its byte offset, so the tree and the parser's errors carry
 //! offsets.
 
+mod parts;
+mod pasted;
+
 use super::Problem;
 use crate::base::symbol::Symbol;
 use sqlparser::{
@@ -68,10 +71,16 @@ pub(super) fn range_of(span: Span) -> Range<usize> {
 }
 
 /// The tokens of a text, without white space and comments.
+#[derive(Clone)]
 pub(super) struct Tokens(Vec<TokenWithSpan>);
 
 impl Tokens {
     pub(super) fn new(text: &str, length_max: usize) -> Result<Self, Problem> {
+        Self::unchecked(text, length_max)?.checked()
+    }
+
+    /// Only [`Self::checked`] tokens may be parsed.
+    pub(super) fn unchecked(text: &str, length_max: usize) -> Result<Self, Problem> {
         if text.len() > length_max {
             let message = format!("the SQL has {} bytes; the limit is {length_max}", text.len());
             return Err(Problem::new(0..0, message, "split it, or make rows with generate_series"));
@@ -81,7 +90,12 @@ impl Tokens {
         let raw = raw.map_err(|error| {
             let start = cursor.advance(error.location).column as usize;
             let message = format!("SQL syntax error: {}", error.message);
-            Problem::new(start..text.len(), message, "check the quotes and comments")
+            let pasted = pasted::find_quote(text);
+            pasted.unwrap_or(Problem::new(
+                start..text.len(),
+                message,
+                "check the quotes and comments",
+            ))
         })?;
         let mut tokens: Vec<TokenWithSpan> = Vec::new();
         for TokenWithSpan { mut token, span } in raw {
@@ -95,10 +109,6 @@ impl Tokens {
                         continue;
                     }
                     Token::Period => word.keyword = Keyword::NoKeyword,
-                    Token::Number(..) if last.span.end == span.start => {
-                        let message = "SQL syntax error: a letter follows a number";
-                        return Err(Problem::new(range_of(span), message, "put a space between"));
-                    }
                     _ => {}
                 },
                 _ => {}
@@ -112,11 +122,36 @@ impl Tokens {
                 None => tokens.push(TokenWithSpan { token, span }),
             }
         }
-        let mut tokens = Self(tokens);
-        tokens.check_chains()?;
-        tokens.check_words()?;
-        tokens.check_joins()?;
-        Ok(tokens)
+        Ok(Self(tokens))
+    }
+
+    pub(super) fn checked(mut self) -> Result<Self, Problem> {
+        self.check_spelling()?;
+        self.check_chains()?;
+        self.check_words()?;
+        self.check_joins()?;
+        Ok(self)
+    }
+
+    fn check_spelling(&self) -> Result<(), Problem> {
+        for (index, TokenWithSpan { token, span }) in self.0.iter().enumerate() {
+            let pasted = match token {
+                Token::Word(word) if word.quote_style.is_none() => pasted::find(&word.value, *span),
+                Token::Placeholder(name) => pasted::find(name, *span),
+                Token::Char(letter) => pasted::find(&letter.to_string(), *span),
+                _ => None,
+            };
+            pasted.map_or(Ok(()), Err)?;
+            if let (Some(last), Token::Word(word)) = (self.0[..index].last(), token)
+                && matches!(last.token, Token::Number(..))
+                && word.quote_style.is_none()
+                && last.span.end == span.start
+            {
+                let message = "SQL syntax error: a letter follows a number";
+                return Err(Problem::new(range_of(*span), message, "put a space between"));
+            }
+        }
+        Ok(())
     }
 
     fn check_chains(&self) -> Result<(), Problem> {
@@ -253,7 +288,7 @@ impl Tokens {
     }
 
     /// Parses statements, each with the range of its first word.
-    pub(super) fn statements(&self) -> Result<Vec<(ast::Statement, Range<usize>)>, Problem> {
+    fn statements(&self) -> Result<Vec<(ast::Statement, Range<usize>)>, Problem> {
         let statements = self.0.split(|token| token.token == Token::SemiColon);
         let parse = |tokens: &[TokenWithSpan]| {
             Ok((parse(tokens, Parser::parse_statement)?, range_of(tokens[0].span)))

@@ -201,7 +201,7 @@ impl Worker<'_> {
         (self.request.catch)(&mut || checked = Some(runner.judged_before(seed, collector)))?;
         let checked = checked.expect("the run completed without a panic");
         if checked.end.outcome == StopReason::LimitReached {
-            return Err("it reached the event limit".to_owned());
+            return Err(runner.limit_reason());
         }
         let simulation = runner.simulation();
         let GridCell { plan, metrics, .. } = &self.request.cells[cell];

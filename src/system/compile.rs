@@ -83,6 +83,7 @@ pub(super) fn compile(settings: &mut Settings, context: &mut LoadContext<'_>) ->
         step_names: BTreeMap::new(),
         errors: Vec::new(),
         warnings: Vec::new(),
+        schema_errors: Vec::new(),
     };
     compiler.add_components();
     if compiler.errors.is_empty() {
@@ -90,7 +91,10 @@ pub(super) fn compile(settings: &mut Settings, context: &mut LoadContext<'_>) ->
         compiler.route_feeds();
         compiler.check_calls(context.calls);
     }
-    let Compiler { mut model, mut errors, warnings, .. } = compiler;
+    let Compiler { mut model, mut errors, warnings, schema_errors, .. } = compiler;
+    errors.retain(|error| !schema_errors.contains(error));
+    errors.extend(schema_errors);
+    context.salvaged = Attachment::new(Vec::from_iter(model.schemas.iter().flatten().cloned()));
     context.warnings.extend(warnings);
     if errors.is_empty() {
         let analysis = flow::analyze(&model, context.calls, root);
@@ -144,6 +148,8 @@ struct Compiler<'a> {
     step_names: BTreeMap<&'static str, usize>,
     errors: Vec<Diagnostic>,
     warnings: Vec<Diagnostic>,
+    /// The errors in schemas. They end no phase, so that the errors in statements are found too.
+    schema_errors: Vec<Diagnostic>,
 }
 
 /// Returns the error for a name that is none of the `known` ones.

@@ -30,6 +30,7 @@ mod libraries;
 mod log_formats;
 mod lsp;
 mod malformed;
+mod messages;
 mod outside;
 mod pipelines;
 mod playground;

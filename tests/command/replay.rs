@@ -316,7 +316,6 @@ fn invalid_recordings_and_run_addresses_are_rejected_with_a_reason() {
         (&field, "unknown field"),
         (&hash, "32 hex digits"),
         (&text, "error[SB01"),
-        ("partition", "write partition@1"),
         ("partitoin", "did you mean `partition`?"),
         ("partitoin@1", "did you mean `partition`?"),
         ("partition@one", "a seed is a number"),
@@ -324,7 +323,6 @@ fn invalid_recordings_and_run_addresses_are_rejected_with_a_reason() {
         ("@1", "has no scenario"),
         ("scenarios@1", "is a folder"),
         ("Cargo.toml", "neither a scenario"),
-        (PARTITION, "has no seed"),
         ("absent/nowhere@1", "there is no scenario"),
     ] {
         let told = wrong(&["replay", run]);
@@ -339,7 +337,6 @@ fn invalid_recordings_and_run_addresses_are_rejected_with_a_reason() {
     assert!(wrong(&["replay", "partition@1", "--to", "soon"]).contains("write an event"));
     assert!(wrong(&["replay", "partition@1", "-i", "-f", "json"]).contains("--format human"));
     assert!(wrong(&["diff", "partition@1"]).contains("RUN_B"));
-    assert!(wrong(&["diff", "partition@1", "partition"]).contains("has no seed"));
     assert!(wrong(&["run", PARTITION, HELPS, "--record", "x.run"]).contains("one scenario"));
     assert!(wrong(&["run", PARTITION, "--record", "x.ron"]).contains("not a scenario"));
 }

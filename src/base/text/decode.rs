@@ -218,6 +218,8 @@ fn report_unquoted_quantities(text: &str, node: &SyntaxNode, found: &mut Vec<Dia
 /// Returns `ron`'s syntax error, if any, located at the innermost value containing its position.
 fn ron_syntax_error(text: &str, root: &SyntaxNode, part: Span) -> Option<Diagnostic> {
     let options = ron::Options::default().with_default_extension(Extensions::IMPLICIT_SOME);
+    // The scanner has bounded the nesting, with an error of its own.
+    let options = options.without_recursion_limit();
     let source = if part.is_empty() { "()" } else { part.of(text) };
     let error = options.from_str::<IgnoredAny>(source).err()?;
     let at = part.start + offset(part.of(text), error.span.end);

@@ -117,6 +117,17 @@ impl Diagnostic {
         self
     }
 
+    /// Moves the diagnostic from an edited text to the text before the edits. Returns `None` unless
+    /// each of its spans is in a line that only gained text, and is not part of the gain.
+    pub(crate) fn before_edits(&self, edited: &str, written: &str) -> Option<Self> {
+        let mut moved = self.clone();
+        let others = moved.secondary.iter_mut().map(|label| &mut label.span);
+        for span in others.chain([&mut moved.span]).filter(|_| edited != written) {
+            *span = span_before_edits(*span, edited, written)?;
+        }
+        Some(moved)
+    }
+
     /// Adds a "did you mean" hint and lists the candidates. `known` is their plural noun, such as
     /// `fields` or `nodes`.
     pub fn suggest<'a>(
@@ -135,6 +146,22 @@ impl Diagnostic {
             None => self.help(list),
         }
     }
+}
+
+fn span_before_edits(span: Span, edited: &str, written: &str) -> Option<Span> {
+    let part = edited.get(span.start..span.end).filter(|part| !part.is_empty())?;
+    let [(line, start), (own_line, own_start)] = [edited, written].map(|text| {
+        let mut lines = text.split_inclusive('\n');
+        let start: usize =
+            lines.by_ref().take(position(edited, span.start).0 - 1).map(str::len).sum();
+        (lines.next().unwrap_or_default(), start)
+    });
+    let mut letters = line.chars();
+    own_line.chars().all(|own| letters.any(|letter| letter == own)).then_some(())?;
+    let earlier = edited[start..span.start].matches(part).count();
+    let (offset, _) = written[own_start..].match_indices(part).nth(earlier)?;
+    let start = own_start + offset;
+    (offset < own_line.len()).then_some(Span { start, end: start + part.len() })
 }
 
 /// Renders diagnostics for a terminal, separated by blank lines.

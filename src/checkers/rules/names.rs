@@ -1,7 +1,8 @@
 //! Parses the SQL in rules, and resolves its names to tables, events and fields.
 //!
 //! ```text
-//!   FROM orders ──▶ a table, or else an event        FROM psp.charge · FROM "orders" ──▶ an event
+//!   FROM orders ──▶ a table, or else an event        FROM psp.charge ──▶ an event
+//!   FROM "Order" ──▶ a declared event, or else a table
 //! ```
 //!
 //! Each event of a query becomes a selector of its rule, so it is recorded, counted and checked for
@@ -23,6 +24,7 @@ use crate::{
     engine::sim::runner::Catalog,
     sql::{self, Problem},
 };
+use std::sync::Arc;
 
 /// What the names in rules refer to.
 #[derive(Clone, Copy)]
@@ -30,8 +32,8 @@ pub(super) enum Scope<'a> {
     Protocol(&'a EventTypes),
     /// A log, which has any event and no table.
     Log,
-    /// A scenario that is not loaded yet, so queries are skipped.
-    Unknown,
+    /// A scenario that is not loaded, of which at most some tables are known.
+    Unknown(&'a [Arc<sql::Schema>]),
 }
 
 /// A message and its fix.
@@ -192,7 +194,8 @@ impl<'a> Scope<'a> {
     ) -> Result<Target<'t>, Refusal> {
         let named = |name: &str| tables.iter().find(|it| it.watched.name.as_str() == name);
         let table = named(name).or_else(|| named(&name.to_lowercase()));
-        if let Some(table) = table.filter(|_| !is_event) {
+        let is_table = !is_event || named(name).is_some() && self.event(name).is_none();
+        if let Some(table) = table.filter(|_| is_table) {
             return Ok(Target::Table(table));
         }
         let Some(types) = self.types().filter(|it| !it.is_open && it.find(name).is_none()) else {
@@ -201,7 +204,7 @@ impl<'a> Scope<'a> {
         let table_names = || tables.iter().map(|it| it.watched.name.as_str());
         let events = types.all.iter().map(|event| event.name.as_str());
         let help = match suggest(name, table_names().chain(events)) {
-            _ if table.is_some() => "a quoted name is an event: remove the quotes".to_owned(),
+            _ if table.is_some() => "a quoted name keeps its case: remove the quotes".to_owned(),
             Some(near) => format!("did you mean `{near}`?"),
             None if is_event || tables.is_empty() => LISTING.to_owned(),
             None => format!("tables: {}", table_names().collect::<Vec<_>>().join(", ")),
@@ -221,6 +224,26 @@ impl<'a> Scope<'a> {
             position_or_push(&mut columns, Symbol::new(name), Symbol::eq);
         }
         (columns, event.is_none_or(|event| event.has_other_fields))
+    }
+}
+
+/// Finds an error in a query that does not depend on the rest of its scenario.
+pub(super) fn check_query(schemas: &[Arc<sql::Schema>], text: &str) -> Result<(), Problem> {
+    let mut is_decided = true;
+    let parsed = sql::Query::parse(text, &mut |name, _| {
+        let mut tables = schemas.iter().flat_map(|schema| schema.tables()).enumerate();
+        let found = tables.find(|(_, table)| table.name.as_str() == name);
+        is_decided &= found.is_some();
+        let (id, table) = found.ok_or_else(Refusal::default)?;
+        Ok(sql::Relation { id, columns: table.column_names().to_vec(), is_open: false })
+    });
+    match parsed {
+        Err(problem)
+            if is_decided && !schemas.iter().any(|schema| schema.explains(text, &problem)) =>
+        {
+            Err(problem)
+        }
+        _ => Ok(()),
     }
 }
 

@@ -27,9 +27,12 @@ use crate::base::{
         source::{Span, SyntaxKind, SyntaxNode, SyntaxTree},
     },
 };
-use crate::sql::Problem;
+use crate::sql::{Problem, Schema};
 use serde::de::{DeserializeOwned, IgnoredAny};
-use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::{
+    ops::Bound::{Excluded, Included, Unbounded},
+    sync::Arc,
+};
 
 const EXAMPLE: &str = r#"Rules({"charged_once": AtMostOnce(event: "charged", per: "order")})"#;
 /// The maximum number of entries of `Exclusive`, which are bits of a mask.
@@ -41,7 +44,23 @@ pub(super) fn parse_check(
     named: &NamedValue<'_>,
     types: &EventTypes,
 ) -> (RuleSet, Vec<Diagnostic>) {
-    let scope = Scope::Protocol(types);
+    parse_arguments(Scope::Protocol(types), text, named)
+}
+
+/// Returns the errors of the check that can be found although its protocol is invalid.
+pub(crate) fn check_alone(
+    text: &str,
+    named: &NamedValue<'_>,
+    schemas: Option<&Vec<Arc<Schema>>>,
+) -> Vec<Diagnostic> {
+    parse_arguments(Scope::Unknown(schemas.map_or(&[], Vec::as_slice)), text, named).1
+}
+
+fn parse_arguments(
+    scope: Scope<'_>,
+    text: &str,
+    named: &NamedValue<'_>,
+) -> (RuleSet, Vec<Diagnostic>) {
     let mut parser = Parser { text, scope, set: RuleSet::default(), errors: Vec::new() };
     let arguments = SyntaxTree::parse_part(text, named.arguments).ok();
     parser.rules(arguments.as_ref().map_or(&[][..], |tree| tree.root.items()), named.name_span);
@@ -61,7 +80,7 @@ pub(crate) fn parse_file(text: &str) -> Result<RuleSet, Vec<Diagnostic>> {
 /// # Errors
 /// Returns all errors, in source order.
 pub(crate) fn check_file(text: &str) -> Result<(), Vec<Diagnostic>> {
-    parse_in(Scope::Unknown, text).map(drop)
+    parse_in(Scope::Unknown(&[]), text).map(drop)
 }
 
 fn parse_in(scope: Scope<'_>, text: &str) -> Result<RuleSet, Vec<Diagnostic>> {
@@ -292,7 +311,11 @@ impl Parser<'_> {
         node: &SyntaxNode,
     ) -> Option<Rule> {
         let literal = self.required(node, "no_rows")?;
-        let text = self.string(literal).filter(|_| !matches!(self.scope, Scope::Unknown))?;
+        let text = self.string(literal)?;
+        if let Scope::Unknown(schemas) = self.scope {
+            self.report_sql(super::names::check_query(schemas, &text), literal);
+            return None;
+        }
         let parsed = self.scope.query(&mut self.set, kind, &text, literal.span);
         let (query, selectors) = self.report_sql(parsed, literal)?;
         Some(Rule { property, kind, selectors, per: Vec::new(), field: None, query: Some(query) })

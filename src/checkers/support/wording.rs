@@ -13,7 +13,8 @@ use crate::checkers::prelude::*;
 use std::{fmt::Write as _, ops::Range};
 
 /// The note of a liveness property in a run whose faults did not end.
-pub(crate) const FAULTS_NEVER_ENDED: &str = "needs a fault-free period at the end of the run";
+pub(crate) const FAULTS_NEVER_ENDED: &str =
+    "needs a fault-free period at the end of the run (`run.quiet_tail`)";
 /// The reason for an unknown verdict in a run that reached a limit, such as that on events.
 pub(crate) const STOPPED_EARLY: &str = "the run reached a limit before its scheduled end";
 

@@ -76,7 +76,7 @@ pub(crate) fn check(environment: &Environment<'_>, arguments: &Arguments) -> Cod
             }
         };
         let Untested { warnings, unfired } = Untested::of(&file.plan, &runner, &results);
-        environment.print_warnings(&path, &file.plan, &warnings);
+        environment.print_warnings(file, &warnings);
         for message in unfired {
             failed += 1;
             environment.eprint(&format!("error[SB0501]: {path}: {message}\n"));

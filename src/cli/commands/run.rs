@@ -329,7 +329,7 @@ impl ScenarioRunner<'_> {
             code = code.or_secondary(self.environment.usage_error(&error));
         }
         let path = self.file.path.display().to_string();
-        self.environment.print_warnings(&path, plan, &untested.warnings);
+        self.environment.print_warnings(self.file, &untested.warnings);
         suite.add_results(&run, &met, &self.reproduce());
         for message in untested.unfired {
             self.environment.eprint(&format!("error[SB0501]: {path}: {message}\n"));

@@ -71,7 +71,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "TEXT", conflicts_with_all = ["start", "seeds", "failed"])]
     rotate: Option<String>,
 
-    /// Run exactly these seeds: `3,17,100..200`.
+    /// Run exactly these seeds: `3,17,100..200`. For a number of seeds, use `-n`.
     #[arg(long, value_name = "LIST", conflicts_with_all = ["n", "start"])]
     seeds: Option<Seeds>,
 

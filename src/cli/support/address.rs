@@ -4,6 +4,7 @@
 //!   scenarios/two_phase_commit/partition.ron@7      a file and a seed
 //!   partition@7     two_phase_commit/partition@7    a name, looked up under scenarios/, then
 //!                                                   among the built-in scenarios
+//!   partition                                       seed 1
 //!   partition@7-3ce8e2                              with a prefix of the trace hash
 //!   partition.run                                   a file written by `run --record`
 //! ```
@@ -48,7 +49,7 @@ const BYTES_MAX: u64 = 64 << 20;
 /// Arguments that identify one run, flattened into a subcommand's arguments.
 #[derive(Debug, clap::Args)]
 pub(crate) struct RunArguments {
-    /// The run: FILE@SEED, NAME@SEED, optionally followed by -HASH, or a recorded run's file.
+    /// The run: FILE@SEED, NAME@SEED, optionally followed by -HASH, or a recorded run's file. The seed defaults to 1.
     #[arg(value_name = "RUN")]
     pub(crate) run: String,
 
@@ -267,22 +268,15 @@ impl Environment<'_> {
     }
 
     fn resolve_address(&self, run: &str, sets: &[(String, String)]) -> Result<ResolvedRun, Code> {
-        let address: RunAddress =
-            run.parse().map_err(|error: String| self.usage_error(&address_error(run, error)))?;
+        let address = match run.contains('@') && !Path::new(run).is_file() {
+            true => run.parse().map_err(|error: String| self.usage_error(&error))?,
+            false => RunAddress { scenario: run.to_owned(), seed: Seed(1), hash: None },
+        };
         let path = find(&address.scenario).map_err(|error| self.usage_error(&error))?;
         let mut loaded = self.load_all(&[path], sets)?;
         let file = loaded.pop().expect("a file path loads one scenario");
         let RunAddress { seed, hash, .. } = address;
         Ok(ResolvedRun { file, seed, sets: sets.to_vec(), hash, recorded: None })
-    }
-}
-
-/// Chooses the error for an invalid `SCENARIO@SEED`: a missing scenario takes precedence over a
-/// missing seed.
-fn address_error(run: &str, error: String) -> String {
-    match find(run) {
-        Err(missing) if !run.contains('@') => missing,
-        _ => error,
     }
 }
 

@@ -16,12 +16,13 @@ use super::{
 };
 use crate::{
     base::text::{
-        diagnostic::{Colour, Diagnostic, Severity, Source, position, render},
+        diagnostic::{Code as MistakeCode, Colour, Diagnostic, Severity, Source, position, render},
         plural::plural,
-        source::{EditedText, Span, SyntaxTree},
+        source::{EditedText, PathError, Span, SyntaxTree},
     },
     checkers::rules::{RuleSet, check_file, parse_file},
     cli::{Format, prelude::*},
+    manual::setting_paths::full_paths,
     scenario::{
         load::{LoadError, edit, load},
         missing_program, rules_file,
@@ -37,10 +38,15 @@ const STUDY_ROOT: &str = "Study";
 const NON_SCENARIO_ROOTS: [&str; 6] =
     ["Rules", STUDY_ROOT, "Pipelines", "Answers", "Exercise", "Course"];
 
+/// The maximum number of paths that are suggested for an override.
+const PATHS_MAX: usize = 4;
+
 /// A validated scenario and the path that it was loaded from.
 pub(crate) struct LoadedScenario {
     pub(crate) path: PathBuf,
     pub(crate) plan: Plan,
+    /// The text of the file, without the edits of flags and of chaos.
+    written: String,
 }
 
 /// Resolves paths and names to scenario files. A directory expands to all scenarios under it,
@@ -177,7 +183,7 @@ impl Environment<'_> {
                 return Err(Code::Interrupted);
             }
             match one {
-                Ok(plan) => loaded.push(LoadedScenario { path: path.clone(), plan }),
+                Ok(file) => loaded.push(file),
                 Err(Code::NothingToRun) => {
                     skipped.iter_mut().for_each(|all| all.push(path.clone()));
                 }
@@ -241,11 +247,12 @@ impl Environment<'_> {
         sets: &[(String, String)],
         diagnostics: &mut Vec<serde_json::Value>,
         may_skip: bool,
-    ) -> Result<Plan, Code> {
+    ) -> Result<LoadedScenario, Code> {
         let name = path.display().to_string();
         let text = embedded::read(path).map_err(|error| self.usage_error(&error))?;
         let stem = path.file_stem().map_or_else(String::new, |s| s.to_string_lossy().into_owned());
-        self.load_text(&name, &stem, &text, sets, diagnostics, may_skip)
+        let plan = self.load_text(&name, &stem, &text, sets, diagnostics, may_skip)?;
+        Ok(LoadedScenario { path: path.to_owned(), plan, written: text })
     }
 
     /// Loads a scenario from text. `name` is the file name and `stem` the scenario name. Warnings
@@ -262,25 +269,66 @@ impl Environment<'_> {
     ) -> Result<Plan, Code> {
         let edited: EditedText = match edit(text, sets) {
             Ok(edited) => edited,
-            Err(error) => return Err(self.usage_error(&format!("{name}: {error}"))),
+            Err(error) => {
+                let is_cause = |set: &&(String, String)| {
+                    edit(text, std::slice::from_ref(set)).is_err_and(|own| own == error)
+                };
+                let cause = sets.iter().find(is_cause);
+                let cause = cause.filter(|_| matches!(error, PathError::NotFound { .. }));
+                let help = cause.and_then(|(path, _)| self.suggest_path(text, path));
+                let help = help.map_or_else(String::new, |help| format!("\nhelp: {help}"));
+                return Err(self.usage_error(&format!("{name}: {error}{help}")));
+            }
         };
-        let plan = load(self.registry, stem, &edited).map_err(|error| {
+        let plan = load(self.registry, stem, &edited).map_err(|mut error| {
             if may_skip && missing_program::is_only_error(&error) {
                 return Code::NothingToRun;
+            }
+            for mistake in &mut error.mistakes {
+                let flag = edited
+                    .flag_at(mistake.span)
+                    .filter(|_| mistake.code == MistakeCode::UnknownField);
+                let set = sets
+                    .iter()
+                    .find(|(path, value)| flag == Some(&format!("--set {path}={value}")));
+                // An unknown field inside the value is no fault of the path.
+                let set = set.filter(|(path, _)| {
+                    path.split('.').any(|part| part == mistake.span.of(&error.text))
+                });
+                if let Some(help) = set.and_then(|(path, _)| self.suggest_path(text, path)) {
+                    mistake.help.insert(0, help);
+                }
             }
             for (name, error) in attribute_to_files(name, error, &edited, sets) {
                 self.show_diagnostics(name, &error, diagnostics);
             }
             Code::Usage
         })?;
-        self.print_warnings(name, &plan, &plan.warnings);
+        self.print_diagnostics(name, [&plan.text, text], &plan.warnings);
         Ok(plan)
     }
 
-    /// Prints warnings about a scenario to stderr. `name` is its file name.
-    pub(crate) fn print_warnings(&self, name: &str, plan: &Plan, warnings: &[Diagnostic]) {
-        if !warnings.is_empty() {
-            let rendered = render(warnings, &Source { name, text: &plan.text }, stderr_colour());
+    /// Suggests the full paths of the setting that an override names.
+    fn suggest_path(&self, text: &str, wrong: &str) -> Option<String> {
+        let paths = full_paths(self.registry, text, wrong);
+        let paths: Vec<_> = paths.iter().take(PATHS_MAX).map(|path| format!("`{path}`")).collect();
+        (!paths.is_empty()).then(|| format!("did you mean the path {}?", paths.join(" or ")))
+    }
+
+    /// Prints warnings about a scenario to stderr.
+    pub(crate) fn print_warnings(&self, file: &LoadedScenario, warnings: &[Diagnostic]) {
+        let name = file.path.display().to_string();
+        self.print_diagnostics(&name, [&file.plan.text, &file.written], warnings);
+    }
+
+    /// Quotes the file as it is written, unless a diagnostic is about an edit.
+    fn print_diagnostics(&self, name: &str, [edited, written]: [&str; 2], all: &[Diagnostic]) {
+        for diagnostic in all {
+            let (diagnostic, text) = match diagnostic.before_edits(edited, written) {
+                Some(moved) => (moved, written),
+                None => (diagnostic.clone(), edited),
+            };
+            let rendered = render(&[diagnostic], &Source { name, text }, stderr_colour());
             self.eprint(&format!("{rendered}\n"));
         }
     }
@@ -300,7 +348,8 @@ impl Environment<'_> {
         if self.format == Format::Json && !diagnostics.is_empty() {
             self.print(&format!("{}\n", serde_json::Value::from(diagnostics)));
         }
-        loaded.map(|plan| LoadedScenario { path: PathBuf::from(&recorded.scenario), plan })
+        let (path, written) = (PathBuf::from(&recorded.scenario), recorded.text.clone());
+        loaded.map(|plan| LoadedScenario { path, plan, written })
     }
 
     /// Prints the errors of one file and returns the usage exit code.

@@ -16,7 +16,10 @@ use super::{
     walk,
 };
 use crate::base::order::Order as _;
-use crate::{base::text::diagnostic::suggest, manual::wrap};
+use crate::{
+    base::text::diagnostic::suggest,
+    manual::{search::scenarios_of, wrap},
+};
 use std::path::{Path, PathBuf};
 
 /// Resolves a path or name to a scenario file.
@@ -68,7 +71,9 @@ fn not_found_message(scenario: &str, mut known: Vec<PathBuf>) -> String {
     let depth = input.components().count();
     let mut names: Vec<String> = names(depth).chain(names(depth + 1)).collect();
     names.retain(|name| matches!(find_by_name(name, &known), Ok(Some(_))));
-    match suggest(&input.display().to_string(), names.iter().map(String::as_str)) {
+    match suggest(&input.display().to_string(), names.iter().map(String::as_str))
+        .or_else(|| scenarios_of(scenario))
+    {
         Some(near) => format!("there is no scenario `{scenario}`, did you mean `{near}`?"),
         None => format!("there is no scenario `{scenario}`; `splitbrain list scenarios` shows all"),
     }

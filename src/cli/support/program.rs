@@ -76,6 +76,19 @@ pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
     }
 }
 
+/// Returns the usual interpreter of a source file.
+pub(super) fn interpreter_of(file: &str) -> Option<&'static str> {
+    match Path::new(file).extension()?.to_str()? {
+        "py" => Some("python3"),
+        "js" | "mjs" | "cjs" | "ts" => Some("node"),
+        "rb" => Some("ruby"),
+        "sh" => Some("sh"),
+        "go" => Some("go run"),
+        "jar" => Some("java -jar"),
+        _ => None,
+    }
+}
+
 /// A command as the user wrote it, and its words.
 #[derive(Clone, Debug)]
 struct CommandLine {

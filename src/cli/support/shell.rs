@@ -93,7 +93,11 @@ pub(crate) fn parse_arguments(
 ) -> Result<crate::cli::Arguments, clap::Error> {
     let command = allow_negative_numbers(crate::cli::Arguments::command());
     let mut command = group_commands(command, &program_name(arguments.first()));
-    let mut matches = command.try_get_matches_from_mut(arguments)?;
+    let matches = command.try_get_matches_from_mut(&arguments);
+    if let Some(error) = super::stray::find(&command, &arguments, matches.as_ref()) {
+        return Err(error);
+    }
+    let mut matches = matches?;
     crate::cli::Arguments::from_arg_matches_mut(&mut matches)
         .map_err(|error| error.format(&mut command))
 }

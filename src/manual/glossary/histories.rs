@@ -57,7 +57,9 @@ pub(in crate::manual) const HISTORY_TERMS: &[Term] = &[
     term(
         &["G2-item", "write skew"],
         "A cycle with two rw dependencies in a row: each transaction missed a write of the next. \
-         snapshot-isolation allows it; repeatable-read and serializable forbid it.",
+         Snapshot isolation allows it, and so does PostgreSQL's REPEATABLE READ (RepeatableRead in a \
+         scenario), which is snapshot isolation. Serializable forbids it. So does judge's level \
+         repeatable-read, which is Adya's stricter definition.",
         "T1  append x 1 · r y []      T2  append y 2 · r x []",
     ),
     term(

@@ -99,11 +99,11 @@ impl<'a> Compiler<'a> {
                 self.branch(when, [then, r#else], code, scope, place)?;
             }
             Action::ForEach { rows, r#do } => {
-                let query = code.add_query(self, rows, scope, place.field("rows"))?;
+                let query = code.add_query(self, rows, scope, place.field("rows"));
                 let start = code.push(Control::Repeat);
                 code.add_list(self, r#do, Runs::Sometimes, scope, place.field("do"));
                 let end = code.push(Control::Repeat);
-                code.replace(start, Control::Loop(query, end - start));
+                code.replace(start, Control::Loop(query?, end - start));
             }
             &Action::Try { ref r#do, attempts, ref on_failure } => {
                 let outer = scope.attempts;

@@ -31,18 +31,14 @@ impl Compiler<'_> {
         place: Place<'_>,
     ) {
         let place = place.field("schema");
-        let schema = match Schema::parse(settings.schema.as_deref().unwrap_or_default()) {
-            _ if !settings.has_sessions() => return self.model.schemas.push(None),
-            Ok((schema, warnings)) => {
-                self.warnings
-                    .extend(warnings.iter().map(|it| it.to_warning(place.text(), place.extent())));
-                schema
-            }
-            Err(problem) => {
-                self.report(&problem, place);
-                Schema::default()
-            }
-        };
+        if !settings.has_sessions() {
+            return self.model.schemas.push(None);
+        }
+        let (schema, warnings, errors) =
+            Schema::read(settings.schema.as_deref().unwrap_or_default());
+        let (text, span) = (place.text(), place.extent());
+        self.warnings.extend(warnings.iter().map(|problem| problem.to_warning(text, span)));
+        self.schema_errors.extend(errors.iter().map(|problem| problem.to_error(text, span)));
         for table in schema.tables() {
             let (name, settings) = (table.name, self.settings);
             let is_keyed = settings
@@ -99,7 +95,14 @@ impl Compiler<'_> {
     ) -> Option<(usize, Shared<Statement>)> {
         match self.resolve(text, scope) {
             Ok((database, statement)) => return Some((database, Shared::parsed(text, statement))),
-            Err(Some(problem)) => self.report(&problem, place),
+            Err(Some(problem)) => {
+                let mut schemas = self.model.schemas.iter().flatten();
+                match schemas.any(|schema| schema.explains(text, &problem)) {
+                    // The action fails for a reason that is already reported.
+                    true => self.errors.extend(self.schema_errors.first().cloned()),
+                    false => self.report(&problem, place),
+                }
+            }
             Err(None) => self.error(
                 place.span(),
                 "SQL needs a database with a `schema`",
@@ -117,7 +120,14 @@ impl Compiler<'_> {
                 "`{table}` is a table of a `schema`, and `{}` needs one of `tables`",
                 place.name()
             );
-            self.error(place.literal(table), message, "write the statement with `Sql(\"…\")`");
+            let help = match place.name() {
+                "ReadStandby" => {
+                    "SQL cannot read a standby, and on the primary no read is stale: declare this \
+                     table under `tables`, and write it with keyed actions such as `Insert`"
+                }
+                _ => "write the statement with `Sql(\"…\")`",
+            };
+            self.error(place.literal(table), message, help);
         }
         is_schema_table
     }

@@ -344,7 +344,8 @@ impl<'t> Scanner<'t> {
             return Ok(open);
         }
         let message = format!("more than {DEPTH_MAX} brackets are open here");
-        Err(Diagnostic::error(Code::Syntax, Span { start: open, end: self.at }, message))
+        Err(Diagnostic::error(Code::Syntax, Span { start: open, end: self.at }, message)
+            .help("close the brackets before, or nest less: one `If` can join conditions with AND"))
     }
 
     /// Consumes the closing bracket when it is next.

@@ -18,14 +18,17 @@ use crate::{
             loading::{retain_scenarios, scenario_files},
         },
     },
+    manual::search::scenarios_of,
 };
 use std::path::{Path, PathBuf};
 
-/// Returns the directory of the local or built-in group called `name`.
+/// Returns the directory of the local or built-in group called `name`, or else the scenarios of a
+/// pattern such as `2pc`.
 pub(super) fn find(name: &Path) -> Option<PathBuf> {
     let under_root = Path::new(ROOT).join(name);
     let exists = |folder: &&PathBuf| folder.is_dir() || !embedded::files_under(folder).is_empty();
-    [name.to_owned(), under_root].iter().find(exists).cloned()
+    let of_pattern = || scenarios_of(name.to_str()?).map(PathBuf::from);
+    [name.to_owned(), under_root].iter().find(exists).cloned().or_else(of_pattern)
 }
 
 /// Prints ungrouped scenarios with their titles, and the number of scenarios in each group.

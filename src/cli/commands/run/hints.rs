@@ -15,7 +15,6 @@ use crate::{
         prelude::*,
         support::{
             address::short_address,
-            limits::memory_limit_reason,
             shell::{set_flags, shell_path},
         },
     },
@@ -126,6 +125,6 @@ pub(super) fn event_limit_message(plan: &Plan, runner: &Runner<'_>, run: &Run) -
             format!("simulated time barely advances, and {} is 0s: increase it", names.join(" or "))
         }
     };
-    let why = memory_limit_reason(runner).unwrap_or(why);
+    let why = runner.memory_limit_reason().unwrap_or(why);
     format!("{}@{}: stopped after {events} events at {at}: {why}\n", run.name, run.seed)
 }

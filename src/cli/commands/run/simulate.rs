@@ -12,10 +12,7 @@
 use super::{ScenarioRunner, hints::is_time_stalled};
 use crate::{
     checkers::Verdict,
-    cli::{
-        Format,
-        support::{limits::recording_limit, panics::catch_panic},
-    },
+    cli::{Format, support::panics::catch_panic},
     engine::{
         observe::{outline::NO_TEXT, trace::Recording},
         sim::{cancel::CANCELLED_MESSAGE, runner::StopReason},
@@ -100,7 +97,7 @@ impl ScenarioRunner<'_> {
 
     /// If the recording of `run` grew too large, reruns it without one to obtain the verdicts.
     fn rerun_if_truncated(&self, runner: &mut Runner<'_>, run: Run) -> Run {
-        let Some(limit) = recording_limit(runner) else { return run };
+        let Some(limit) = runner.recording_limit() else { return run };
         match catch_panic(|| runner.run(run.seed, Recording::HashOnly)) {
             Ok(unrecorded) if unrecorded.end.outcome != StopReason::LimitReached => {
                 let events = unrecorded.counters.events;

@@ -163,7 +163,7 @@ impl Search<'_> {
         let variation = vec![(range.path.clone(), range.scale.format(value))];
         let edits = [&arguments.sets[..], &variation].concat();
         let loaded = environment.load_all(std::slice::from_ref(&self.file), &edits)?.pop();
-        let LoadedScenario { path, mut plan } = loaded.expect("a file path loads one scenario");
+        let LoadedScenario { path, mut plan, .. } = loaded.expect("a file path loads one scenario");
         plan.expect = Expect::Holds;
         let head = SweepHeader {
             sets: arguments.sets.clone(),

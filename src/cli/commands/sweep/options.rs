@@ -77,6 +77,13 @@ impl SweepOptions {
             },
             settings,
         };
+        if let Some(Seeds::List(listed)) = &arguments.seeds
+            && let [seed @ 2..=u64::MAX] = listed[..]
+        {
+            environment.eprint(&format!(
+                "note: `--seeds {seed}` runs only seed {seed}; `-n {seed}` runs {seed} seeds\n"
+            ));
+        }
         if options.max_failures == Some(0) {
             return Err(usage("--max-failures must be at least 1".to_owned()));
         }

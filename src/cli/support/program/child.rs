@@ -14,7 +14,7 @@
 
 #![expect(clippy::disallowed_types, reason = "children are shared with the thread that stops them")]
 
-use super::{HostFailure, ProgramLauncher, is_debugging};
+use super::{HostFailure, ProgramLauncher, interpreter_of, is_debugging};
 use crate::{
     base::{text::sanitize::sanitize, time},
     cli::support::threads::Deadline,
@@ -22,6 +22,7 @@ use crate::{
         api::program::{Connection, ExchangeError},
         sim::cancel::unwind_if_cancelled,
     },
+    search::summary::shell_quote,
 };
 use signal_hook::consts::SIGKILL;
 use std::{
@@ -93,14 +94,7 @@ impl Children {
         let (words, folder) = (&launcher.command.words, launcher.folder.as_deref());
         let started =
             Process::start(words, folder, Arc::clone(&self.leftover), Arc::clone(&self.warnings));
-        let (process, socket) = started.map_err(|error| match error.kind() {
-            ErrorKind::NotFound => format!(
-                "`{}` was not found\nname an interpreter and a file, such as `--program 'python3 \
-                 node.py'`, or a path, such as `--program ./node`",
-                words[0]
-            ),
-            _ => format!("`{}` cannot be started: {error}", words[0]),
-        })?;
+        let (process, socket) = started.map_err(|error| start_error(launcher, &error))?;
         let (process, mut all) = (Arc::new(Mutex::new(process)), lock(&self.processes));
         all.retain(|process| process.strong_count() > 0);
         all.push(Arc::downgrade(&process));
@@ -120,6 +114,35 @@ impl Children {
     pub(super) fn warnings(&self) -> Vec<String> {
         lock(&self.warnings).clone()
     }
+}
+
+/// Says why a command did not start, and how to name the program instead.
+fn start_error(launcher: &ProgramLauncher, error: &io::Error) -> String {
+    let (word, text) = (&launcher.command.words[0], launcher.command.text.trim());
+    let path = launcher.folder.as_deref().unwrap_or(Path::new("")).join(word);
+    // A directory in PATH that cannot be read turns "not found" into "permission denied".
+    let is_missing = error.kind() == ErrorKind::NotFound
+        || error.kind() == ErrorKind::PermissionDenied && !word.contains('/');
+    let problem = match is_missing {
+        _ if path.is_dir() && word.contains('/') => "is a folder".to_owned(),
+        true if !path.is_file() => "was not found".to_owned(),
+        true if word.contains('/') => "cannot be started: its interpreter is missing".to_owned(),
+        true => "was not found in PATH, which does not include the current folder".to_owned(),
+        false if error.kind() == ErrorKind::PermissionDenied => {
+            "cannot be started: it is not executable".to_owned()
+        }
+        false => format!("cannot be started: {error}"),
+    };
+    let fix = match interpreter_of(word).filter(|_| path.is_file()) {
+        Some(interpreter) => {
+            let command = shell_quote(&format!("{interpreter} {text}"));
+            format!("name its interpreter: `--program {command}`")
+        }
+        None => "name an interpreter and a file, such as `--program 'python3 node.py'`, or an \
+                 executable's path, such as `--program ./node`"
+            .to_owned(),
+    };
+    format!("`{word}` {problem}\n{fix}")
 }
 
 #[derive(Debug)]

@@ -1,0 +1,135 @@
+//! Reads a schema's statements, and goes on after an error so that all errors are reported at once.
+//!
+//! ```text
+//!   an error in a column or constraint ──▶ the table without it      any other ──▶ the next statement
+//! ```
+//!
+//! The names in the skipped text are remembered, because an error about one of them may only be a
+//! consequence.
+
+use super::{Problem, Table, definition::Definition};
+use crate::{
+    base::table::Set,
+    sql::{plan::Plan, prelude::*, store::ROW_IDS, tokens::Tokens},
+};
+use sqlparser::ast;
+use std::ops::Range;
+
+/// The most columns and constraints that are removed from one table.
+const REMOVED_MAX: usize = 20;
+
+/// What the invalid parts of a schema may define.
+#[derive(Debug, Default)]
+pub(super) struct Skipped {
+    /// The words of those parts.
+    names: Set<String>,
+    /// The words of their statements, which include the tables that they change.
+    tables: Set<String>,
+    /// Whether the text could not be divided into statements.
+    is_everything: bool,
+}
+
+impl Skipped {
+    pub(super) fn everything() -> Self {
+        Self { is_everything: true, ..Self::default() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.tables.is_empty() && !self.is_everything
+    }
+
+    /// Returns whether the error of a statement without syntax errors may be a consequence.
+    pub(super) fn explains(&self, statement: &Tokens, problem: &Problem) -> bool {
+        let mut words = statement.words();
+        self.is_everything
+            || words.any(|(word, range)| {
+                problem.range.contains(&range.start) && self.names.contains(&word)
+            })
+            || statement.table_needed_in_full().is_some_and(|table| self.tables.contains(&table))
+    }
+
+    /// Adds the words of a skipped part. Another use of the offending word is an error of its own.
+    fn add(&mut self, part: &Tokens, problem: &Problem) {
+        let names = part.words().filter(|(_, range)| !problem.range.contains(&range.start));
+        self.names.extend(names.map(|(word, _)| word));
+    }
+}
+
+pub(super) struct Reader {
+    pub(super) tables: Vec<Table>,
+    pub(super) inserts: Vec<(Plan, Command, Range<usize>)>,
+    pub(super) last_sequence: usize,
+    pub(super) warnings: Vec<Problem>,
+    pub(super) errors: Vec<Problem>,
+    pub(super) skipped: Skipped,
+}
+
+impl Reader {
+    pub(super) fn new() -> Self {
+        Self {
+            tables: Vec::new(),
+            inserts: Vec::new(),
+            last_sequence: ROW_IDS,
+            warnings: Vec::new(),
+            errors: Vec::new(),
+            skipped: Skipped::default(),
+        }
+    }
+
+    pub(super) fn read(&mut self, mut statement: Tokens) {
+        for removed in 0.. {
+            let parsed =
+                statement.clone().checked().and_then(|tokens| Ok((tokens.statement()?, tokens)));
+            let (problem, is_consequence) = match parsed {
+                Err(problem) => (problem, false),
+                Ok(((tree, start), tokens)) => {
+                    let Err(problem) = self.add(&tokens, tree, start) else { return };
+                    let is_consequence = self.skipped.explains(&tokens, &problem);
+                    (problem, is_consequence)
+                }
+            };
+            let mut element = None;
+            if !statement.is_insert() {
+                self.skipped.tables.extend(statement.words().map(|(word, _)| word));
+                element = (removed < REMOVED_MAX)
+                    .then(|| statement.remove_element(problem.range.start))
+                    .flatten();
+                self.skipped.add(element.as_ref().unwrap_or(&statement), &problem);
+                self.skipped
+                    .names
+                    .extend(element.iter().filter_map(|part| Some(part.words().next()?.0)));
+            }
+            self.errors.extend((!is_consequence).then_some(problem));
+            if element.is_none() {
+                return;
+            }
+        }
+    }
+
+    fn add(&mut self, tokens: &Tokens, tree: ast::Statement, start: Range<usize>) -> Resolved<()> {
+        let mut resolver = Resolver::new(tokens, Catalog::Tables(&self.tables), start.clone());
+        match tree {
+            ast::Statement::CreateTable(create) => {
+                let mut warnings = Vec::new();
+                let table =
+                    Definition::create(resolver, create, &mut self.last_sequence, &mut warnings)?;
+                self.tables.push(table);
+                self.warnings.append(&mut warnings);
+            }
+            ast::Statement::CreateIndex(create) => {
+                let (index, table) = Definition::create_index(resolver, &create)?;
+                self.tables[index] = table;
+            }
+            ast::Statement::Insert(_) => {
+                resolver.schema_part = Some("INSERT");
+                let (command, _) = resolver.command(&tree)?;
+                self.inserts.push((resolver.plan, command, start));
+            }
+            _ => {
+                let help = "a schema has CREATE TABLE, CREATE INDEX and INSERT statements";
+                return Err(resolver.refuse_statement(help));
+            }
+        }
+        Ok(())
+    }
+}

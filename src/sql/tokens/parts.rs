@@ -1,0 +1,60 @@
+//! Divides tokens into the parts after which a schema is read on, despite an error.
+//!
+//! ```text
+//!   statement ; statement        CREATE TABLE t ( element , element )
+//! ```
+
+use super::{Tokens, range_of};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+use std::ops::Range;
+
+impl Tokens {
+    pub(in crate::sql) fn split(&self) -> impl Iterator<Item = Self> {
+        let statements = self.0.split(|token| token.token == Token::SemiColon);
+        statements.filter(|tokens| !tokens.is_empty()).map(|tokens| Self(tokens.to_vec()))
+    }
+
+    /// Removes the column or constraint of a CREATE TABLE at an offset, unless it is the only one.
+    pub(in crate::sql) fn remove_element(&mut self, offset: usize) -> Option<Self> {
+        (self.is_word(0, "CREATE") && self.is_word(1, "TABLE")).then_some(())?;
+        let (mut depth, mut separators) = (0_usize, Vec::new());
+        for (index, TokenWithSpan { token, .. }) in self.0.iter().enumerate() {
+            depth += usize::from(*token == Token::LParen);
+            if depth == 1 && matches!(token, Token::LParen | Token::Comma | Token::RParen) {
+                separators.push(index);
+                if *token == Token::RParen {
+                    break;
+                }
+            }
+            depth = depth.saturating_sub(usize::from(*token == Token::RParen));
+        }
+        let next = separators.partition_point(|index| range_of(self.0[*index].span).start < offset);
+        let (before, after) = (separators[next.checked_sub(1)?], *separators.get(next)?);
+        let with_comma = match (&self.0[before].token, &self.0[after].token) {
+            (Token::Comma, _) => before..after,
+            (_, Token::Comma) => before + 1..after + 1,
+            _ => return None,
+        };
+        Some(Self(self.0.drain(with_comma).collect()))
+    }
+
+    /// Returns each word in lower case, with its range.
+    pub(in crate::sql) fn words(&self) -> impl Iterator<Item = (String, Range<usize>)> {
+        self.0.iter().filter_map(|token| match &token.token {
+            Token::Word(word) => Some((word.value.to_lowercase(), range_of(token.span))),
+            _ => None,
+        })
+    }
+
+    pub(in crate::sql) fn is_insert(&self) -> bool {
+        self.is_word(0, "INSERT")
+    }
+
+    /// Returns the table of an INSERT that relies on the order of its columns or on its unique keys.
+    pub(in crate::sql) fn table_needed_in_full(&self) -> Option<String> {
+        let lists_columns = self.0.get(3).is_some_and(|token| token.token == Token::LParen);
+        let has_conflict = (0..self.0.len()).any(|index| self.is_word(index, "CONFLICT"));
+        (self.is_insert() && (!lists_columns || has_conflict)).then_some(())?;
+        self.words().nth(2).map(|(table, _)| table)
+    }
+}
