@@ -14,6 +14,7 @@ use crate::{
         text::source::{SyntaxKind, SyntaxNode, SyntaxTree},
     },
     checkers,
+    engine::sim::runner::ProtocolFactory,
     scenario::{model::SECTIONS, registry::Registry},
     workload,
 };
@@ -36,7 +37,7 @@ pub(crate) fn full_paths(registry: &Registry, text: &str, wrong: &str) -> Vec<St
         let schema = match name {
             "protocol" => {
                 let protocol = registry.nameable_protocols().find(|known| known.name() == kind);
-                protocol.and_then(|protocol| protocol.settings())
+                protocol.and_then(ProtocolFactory::settings)
             }
             "workload" => schema_in(workload::SETTINGS, kind),
             "checks" => {

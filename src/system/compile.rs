@@ -94,7 +94,7 @@ pub(super) fn compile(settings: &mut Settings, context: &mut LoadContext<'_>) ->
     let Compiler { mut model, mut errors, warnings, schema_errors, .. } = compiler;
     errors.retain(|error| !schema_errors.contains(error));
     errors.extend(schema_errors);
-    context.salvaged = Attachment::new(Vec::from_iter(model.schemas.iter().flatten().cloned()));
+    context.salvaged = Attachment::new(model.schemas.iter().flatten().cloned().collect::<Vec<_>>());
     context.warnings.extend(warnings);
     if errors.is_empty() {
         let analysis = flow::analyze(&model, context.calls, root);

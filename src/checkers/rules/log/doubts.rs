@@ -160,7 +160,7 @@ impl Selector {
     pub(super) fn phrases(&self) -> impl Iterator<Item = &str> {
         let literals = self.filters.iter().flat_map(|filter| match &filter.test {
             Test::Among { values, .. } => &values[..],
-            _ => &[],
+            Test::Range(..) => &[],
         });
         let texts = literals.filter_map(|literal| match &literal.value {
             Value::Text(text) => Some(&**text),

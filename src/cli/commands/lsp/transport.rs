@@ -19,6 +19,7 @@ use std::{
 pub(super) type Incoming = Result<Message, (ErrorCode, String)>;
 
 /// Starts a thread that reads until `exit` or the end of the input.
+#[expect(clippy::disallowed_methods, reason = "the server loads files while it waits for input")]
 pub(super) fn listen() -> (Receiver<Incoming>, JoinHandle<io::Result<()>>) {
     let (sender, receiver) = sync_channel(0);
     let reader = thread::spawn(move || {

@@ -197,7 +197,7 @@ fn read_with(
     if !errors.is_empty() {
         return Err(errors);
     }
-    let mut warnings = Vec::from_iter(clock.warning().into_iter().chain(repeated_time));
+    let mut warnings: Vec<_> = clock.warning().into_iter().chain(repeated_time).collect();
     if clock.check(true).is_err() {
         warnings.push("the unit of the times is a guess: add --time-unit s, ms, us or ns".into());
     }
