@@ -13,6 +13,7 @@
 mod prelude;
 
 mod arithmetic;
+mod clauses;
 mod engine;
 mod plan;
 #[cfg(test)]
@@ -23,6 +24,7 @@ mod run;
 mod schema;
 mod statement;
 mod store;
+mod texts;
 mod tokens;
 mod types;
 mod value;
@@ -30,4 +32,6 @@ mod value;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::{engine::*, problem::*, schema::*, statement::*, value::*};
+pub(crate) use self::{
+    clauses::*, engine::*, problem::*, schema::*, statement::*, texts::*, value::*,
+};

@@ -39,6 +39,10 @@ pub(crate) enum Scalar {
 const _: () = assert!(size_of::<Scalar>() == 16);
 
 impl Scalar {
+    pub(crate) fn as_text(self) -> Option<Symbol> {
+        if let Self::Text(text) = self { Some(text) } else { None }
+    }
+
     pub(crate) fn as_int(self) -> Option<i64> {
         match self {
             Self::Int(number) => Some(number),

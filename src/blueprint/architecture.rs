@@ -4,6 +4,7 @@
 //!   Component ──Link { kind, names }──▶ Component
 //! ```
 
+use super::events::EventKind;
 use crate::base::{symbol::Symbol, text::source::Span, time::Duration};
 
 /// A directed graph of components.
@@ -30,8 +31,7 @@ pub(crate) struct Caveat {
 /// What happens at a component, from the most to the least telling.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Occasion {
-    /// A named event with this last part, such as `elected`.
-    Event(&'static str),
+    Event(EventKind),
     /// The clock of one of its nodes jumped.
     ClockJump,
     /// A crash or a pause.

@@ -2,7 +2,10 @@
 //!
 //! Query rules resolve their names in them, and stories find the keys of rows.
 
-use crate::{base::symbol::Symbol, sql};
+use crate::{
+    base::{symbol::Symbol, text::source::Span},
+    sql,
+};
 use std::sync::Arc;
 
 /// The tables of one database.
@@ -10,6 +13,8 @@ use std::sync::Arc;
 pub(crate) struct DeclaredTables {
     pub(crate) database: Symbol,
     pub(crate) schema: Option<Arc<sql::Schema>>,
+    /// The position of the schema's string, if the scenario writes one.
+    pub(crate) schema_literal: Option<Span>,
     pub(crate) keyed: Vec<KeyedTable>,
 }
 

@@ -114,6 +114,12 @@ pub trait Checker: Send {
         None
     }
 
+    /// Returns warnings about its settings in the scenario's text.
+    #[doc(hidden)]
+    fn warnings(&self, _text: &str) -> Vec<Diagnostic> {
+        Vec::new()
+    }
+
     /// Returns the kind, deadline and subjects of a violation, for reports. Called after
     /// [`Self::finish`]. By default the subjects come from the cited events.
     #[doc(hidden)]

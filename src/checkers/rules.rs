@@ -18,6 +18,7 @@ mod commits;
 mod condition;
 mod deadlines;
 mod event_types;
+mod lints;
 pub(crate) mod log;
 
 mod model;
@@ -238,6 +239,11 @@ impl Checker for Rules {
         let (rule, state) = rules.find(|(rule, _)| rule.property == property)?;
         let deadlines = Deadlines::of(rule.kind, self.ended_at, faults_end(&self.faults))?;
         Some(deadlines.unmet(&state.obligations, &self.events))
+    }
+
+    fn warnings(&self, text: &str) -> Vec<Diagnostic> {
+        let system = self.events.types().catalog.blueprint();
+        system.map_or_else(Vec::new, |system| self.monitor.rules().warnings(system, text))
     }
 
     fn configured_properties(&self) -> Option<&'static [PropertyInfo]> {

@@ -24,6 +24,7 @@ use crate::{
             plural::plural,
         },
     },
+    blueprint::coverage::ModelCoverage,
     cli::prelude::*,
     diagnosis::regression,
     report::{
@@ -39,7 +40,7 @@ use crate::{
         seeds::{Seeds, Slice},
         shrink::CapturedRun,
         summary::run_command,
-        sweep::{SweepParams, sweep},
+        sweep::{SweepParams, sweep_with_model},
         sweep_stats::{FailureSummary, NONDETERMINISM},
         verdict::{SweepVerdict, verdict},
     },
@@ -156,7 +157,15 @@ impl<'a> Sweep<'a> {
         };
         let count = thread_count(None);
         let threads = ThreadPool { count, deadline: None, jobs_min: 0, interrupted: &INTERRUPTED };
-        let result = sweep(&params, &threads, &mut |_, _| {});
+        let (mut result, model) = sweep_with_model(&params, &threads, &mut |_, _| {});
+        params.conclude(&mut result, model.as_ref());
+        for finding in model
+            .iter()
+            .flat_map(ModelCoverage::findings)
+            .filter(|_| result.tally.failures.is_empty())
+        {
+            eprintln!("warning: {}: {}", self.name(), finding.reason());
+        }
         let verdict = verdict(&header, &result);
         let Some(reason) = verdict.why() else { return Ok(()) };
         let mut unexpected = header.unexpected(&result.tally);

@@ -26,7 +26,7 @@ pub(super) const RULES: &str = "Rules";
 /// The trail's entry for the key of a map.
 pub(super) const KEY: &str = "{}";
 /// The trail's entries for the values of a tuple.
-const POSITIONS: [&str; 4] = ["0", "1", "2", "3"];
+pub(super) const POSITIONS: [&str; 4] = ["0", "1", "2", "3"];
 const NOTHING: Schema = Schema::Tuple(&[]);
 
 /// The two fields that the loader reads before it decodes their struct.

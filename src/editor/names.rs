@@ -10,15 +10,16 @@
 
 use super::{
     Completion, CompletionKind, Doc,
-    context::{Context, RULES, contains},
+    context::{Context, POSITIONS, RULES, contains},
     outline::{Kind, Node},
     sql::{self, Table},
 };
 use crate::{
-    base::table::Set,
+    base::{order::Order as _, table::Set},
     checkers::rules::{EventType, EventTypes},
     engine::{api::protocol::StepInfo, sim::runner::Catalog},
     scenario::{partial, presets},
+    system::{ACTION_ARGUMENTS, Referent},
 };
 use std::sync::Arc;
 
@@ -182,22 +183,39 @@ fn operations<'a>(component: &Node<'a>) -> Vec<&'a str> {
     requests.chain(children("operations").iter().map(Node::key)).collect()
 }
 
+/// Returns what an argument of an action refers to. `argument` is its name or its position.
+pub(super) fn referent(action: &str, argument: &str) -> Option<Referent> {
+    ACTION_ARGUMENTS.iter().find(|known| known.action == action)?.referent(argument)
+}
+
+/// Returns the arguments of all actions in the file that refer to something.
+fn arguments<'a>(context: &Context<'a>) -> impl Iterator<Item = (Referent, &'a Node<'a>)> {
+    context.all.iter().copied().flat_map(|action| {
+        action.children.iter().enumerate().filter_map(move |(position, argument)| {
+            let name = argument.key.map_or(*POSITIONS.get(position).unwrap_or(&""), |key| key.text);
+            Some((referent(action.name(), name)?, argument))
+        })
+    })
+}
+
 /// Returns the events and jobs that the file sends or handles, except the one being typed.
 fn messages<'a>(context: &Context<'a>) -> Vec<&'a str> {
-    let names = context.all.iter().copied().filter_map(|node| match node.name() {
-        "Outbox" | "Publish" | "Event" | "Job" => node.children.get(1),
-        "Append" => node.field("event"),
-        "Enqueue" => node.field("job"),
-        _ => None,
-    });
-    names.filter(|node| !contains(node.span, context.offset)).filter_map(Node::string).collect()
+    let sent = arguments(context).filter(|(referent, _)| *referent == Referent::Message);
+    let triggers = context.all.iter().filter(|node| node.key() == "on");
+    let handled =
+        triggers.filter_map(|trigger| trigger.children.get(1).filter(|name| name.key.is_none()));
+    let mut names: Vec<&Node<'_>> = sent.map(|(_, name)| name).chain(handled).collect();
+    names.retain(|node| !contains(node.span, context.offset));
+    names.order_by_key(|node| node.span.start);
+    names.into_iter().filter_map(Node::string).collect()
 }
 
 /// Returns the fields that workloads send and handlers set, and all columns.
 fn fields<'a>(context: &Context<'a>) -> Vec<&'a str> {
-    let assignments = context.all.iter().copied().filter(|it| matches!(it.name(), "Set" | "Let"));
-    let assigned = assignments.flat_map(|action| &action.children).flat_map(|map| &map.children);
-    let nodes = entries(context, &["fields", "set"]).into_iter().chain(assigned);
+    let maps = arguments(context)
+        .filter(|(referent, _)| matches!(referent, Referent::Map(Referent::NewField, _)));
+    let nodes =
+        entries(context, &["fields"]).into_iter().chain(maps.flat_map(|(_, map)| &map.children));
     let keys = nodes.filter_map(|node| node.key).filter(|key| !contains(key.span, context.offset));
     let columns = sql::tables(context).into_iter().flat_map(|table| table.columns);
     keys.map(|key| key.text).chain(columns).collect()

@@ -4,8 +4,8 @@
 //!   … Read 0 ──▶ tables        … Step 0 ──▶ steps        … Rules … event ──▶ events
 //! ```
 //!
-//! A schema says only that a setting is a text. The tests compare this table with the names that the
-//! shipped scenarios use.
+//! A schema says only that a setting is a text. Actions declare what their arguments refer to, and
+//! the other settings are listed here. The tests compare both with the names in shipped scenarios.
 
 use super::{
     Completion,
@@ -13,9 +13,12 @@ use super::{
     names::{self, NameKind},
     sql,
 };
-use crate::base::{
-    settings::{SettingsSchema as Schema, values::unwrapped},
-    text::source::Span,
+use crate::{
+    base::{
+        settings::{SettingsSchema as Schema, values::unwrapped},
+        text::source::Span,
+    },
+    system::Referent,
 };
 
 /// The contents of a string.
@@ -32,13 +35,10 @@ fn reference(trail: &[&str]) -> Option<Reference> {
     let in_rules = trail.contains(&RULES);
     Some(match trail {
         [.., "when"] if in_rules => Reference::Filter,
-        [.., "no_rows" | "schema"] | [.., "Sql", "0"] | [.., "ForEach", "rows"] => {
-            Reference::Statement
-        }
-        [.., "If", "when"] | [.., "Let", "0"] => Reference::Expression,
+        [.., "no_rows" | "schema"] => Reference::Statement,
         _ if in_rules => Reference::Name(in_rule(trail)?),
         [SCENARIO, "protocol", "System", ..] | [SCENARIO, "workload", "Calls", ..] => {
-            Reference::Name(in_system(trail)?)
+            in_action(trail).or_else(|| in_system(trail).map(Reference::Name))?
         }
         _ => Reference::Name(in_scenario(trail)?),
     })
@@ -55,30 +55,46 @@ fn in_rule(trail: &[&str]) -> Option<NameKind> {
     })
 }
 
+/// Returns what the declaration of an action says about one of its arguments.
+fn in_action(trail: &[&str]) -> Option<Reference> {
+    let referent = match *trail {
+        [.., action, argument, KEY] => match names::referent(action, argument)? {
+            Referent::Map(key, _) => *key,
+            _ => return None,
+        },
+        [.., action, argument] => match names::referent(action, argument)? {
+            Referent::Map(_, value) => *value?,
+            other => other,
+        },
+        _ => return None,
+    };
+    Some(Reference::Name(match referent {
+        Referent::Statement => return Some(Reference::Statement),
+        Referent::Expression => return Some(Reference::Expression),
+        Referent::Map(..) => return None,
+        Referent::Table => NameKind::Table,
+        Referent::Column => NameKind::Column,
+        Referent::Field | Referent::NewField => NameKind::Field,
+        Referent::Component(maps) => NameKind::Component(maps),
+        Referent::Message => NameKind::Message,
+        Referent::Operation => NameKind::Operation,
+    }))
+}
+
+/// Covers the settings of components and triggers, and the workload.
 fn in_system(trail: &[&str]) -> Option<NameKind> {
     use NameKind::*;
     Some(match trail {
-        [.., "Read" | "Lock" | "ReadStandby" | "Insert" | "Update" | "Upsert" | "Delete", "0"]
-        | [.., "table"]
-        | [.., "connectors", "tables", KEY] => Table,
-        [.., "Insert" | "Update" | "Upsert", "1", KEY] => Column,
-        [.., "stream"] => Component(&["streams"]),
-        [.., "Outbox", "0"] => Component(&["topics", "queues"]),
-        [.., "Publish" | "Event", "0"]
+        [.., "connectors", "tables", KEY] => Table,
+        [.., "Event", "0"]
         | [.., "topic"]
         | [.., "views", "from"]
-        | [.., "publishes", KEY]
         | [.., "connectors", "tables"] => Component(&["topics"]),
-        [.., "Job", "0"] | [.., "Enqueue", "queue"] | [.., "enqueues", KEY] => {
-            Component(&["queues"])
-        }
-        [.., "Outbox" | "Publish" | "Event" | "Job", "1"] | [.., "job" | "event"] => Message,
+        [.., "Job", "0"] => Component(&["queues"]),
+        [.., "Event" | "Job", "1"] => Message,
         [.., "database"] => Component(&["databases"]),
         [.., "Connector", "0"] => Component(&["connectors"]),
-        [.., "cache"] | [.., "CacheFill" | "CacheInvalidate", "0"] => Component(&["caches"]),
-        [.., "Acquire" | "Release" | "Fence", "0"] => Component(&["leases"]),
-        [.., "Query", "0"] => Component(&["views"]),
-        [.., "to" | "call" | "undo" | "follows"] | [.., "Program", "calls"] => Operation,
+        [.., "to" | "call" | "undo" | "follows"] => Operation,
         [.., "undoes" | "reads"] => OwnOperation,
         [
             ..,
@@ -97,8 +113,7 @@ fn in_system(trail: &[&str]) -> Option<NameKind> {
         ]
         | [.., "join", "on"]
         | [.., "PerGroup", "0"]
-        | [.., "Set" | "Let", "0", KEY]
-        | [.., "set" | "fields", KEY] => Field,
+        | [.., "fields", KEY] => Field,
         _ => return None,
     })
 }

@@ -8,5 +8,6 @@ pub mod inspect;
 pub(super) mod observer;
 pub(crate) mod outline;
 pub(crate) mod readable;
+pub(crate) mod tally;
 pub mod trace;
 pub(crate) mod work;

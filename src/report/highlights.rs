@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     base::{ids::TxnId, order::Order as _},
+    blueprint::events::EventKind,
     checkers::CheckResult,
     engine::events::{custom::FactDecoder, named::NamedEvent},
     report::prelude::*,
@@ -97,15 +98,15 @@ fn system_events(run: &Run) -> (Vec<Highlight>, Vec<Highlight>) {
     let signals = if run.catalog.is_system() { &run.signals[..] } else { &[] };
     for value in FactDecoder::all(signals).filter(|value| !value.replayed) {
         let Some(event) = NamedEvent::decode(&value.said) else { continue };
-        let Some((component, verb)) = event.name.as_str().split_once('.') else { continue };
+        let (component, kind) = run.catalog.event_kind(event.name);
         let (at, node) = (value.signal.at, node_name(run, value.node));
-        let (list, symbol, text) = match verb {
+        let (list, symbol, text) = match kind {
             _ if run.catalog.nodes_of(component).is_none_or(|own| !own.contains(&value.node)) => {
                 continue;
             }
-            "elected" => (&mut elections, '★', "became the leader"),
-            "restored" => (&mut data_losses, '↺', "was restored from a backup"),
-            "gap" => (&mut data_losses, '!', "found a gap in its change stream"),
+            EventKind::Elected => (&mut elections, '★', "became the leader"),
+            EventKind::Restored => (&mut data_losses, '↺', "was restored from a backup"),
+            EventKind::Gap => (&mut data_losses, '!', "found a gap in its change stream"),
             _ => continue,
         };
         list.push(Highlight { at, until: None, symbol, text: format!("{node} {text}") });

@@ -11,8 +11,10 @@
 //! upper bound on the failure rate.
 
 use super::{page::document, svg::escape};
-use crate::base::assets::REPORT;
-use crate::base::text::plural::plural;
+use crate::{
+    base::{assets::REPORT, order::Order as _, text::plural::plural},
+    blueprint::coverage::ModelCoverage,
+};
 use std::fmt::Write as _;
 
 #[doc(hidden)]
@@ -104,6 +106,16 @@ const STYLE: &[&str] = &["page.css", "parts.css", "sweep.css"];
 
 /// Renders sweep results as an HTML document.
 pub fn sweep_page(title: &str, command: &str, cases: &[SweepCase]) -> String {
+    sweep_page_with_models(title, command, cases, &[])
+}
+
+/// Like [`sweep_page`], with the coverage of each case's model.
+pub(crate) fn sweep_page_with_models(
+    title: &str,
+    command: &str,
+    cases: &[SweepCase],
+    models: &[Option<ModelCoverage>],
+) -> String {
     let mut out = document::html_head(title, "", &REPORT.concat(STYLE));
     let seeds: u64 = cases.iter().map(|case| case.seeds).sum();
     let count = |status| cases.iter().filter(|case| case.standing == status).count();
@@ -121,8 +133,8 @@ pub fn sweep_page(title: &str, command: &str, cases: &[SweepCase]) -> String {
         cases.len()
     );
     write_verdict_table(&mut out, cases);
-    for case in cases {
-        write_case(&mut out, case);
+    for (index, case) in cases.iter().enumerate() {
+        write_case(&mut out, case, models.get(index).and_then(Option::as_ref));
     }
     _ = writeln!(
         out,
@@ -185,7 +197,7 @@ fn verdict_cell(cell: &PropertyCounts, seeds: u64) -> String {
     )
 }
 
-fn write_case(out: &mut String, case: &SweepCase) {
+fn write_case(out: &mut String, case: &SweepCase, model: Option<&ModelCoverage>) {
     _ = writeln!(
         out,
         "<section class=\"case\"><h2>{}</h2>\n<p class=\"address\"><code>{}</code> · {}</p>\n<p \
@@ -229,7 +241,45 @@ fn write_case(out: &mut String, case: &SweepCase) {
     for note in &case.notes {
         _ = writeln!(out, "<p class=\"note\">{}</p>", escape(note));
     }
+    if let Some(model) = model {
+        write_model(out, model);
+    }
     *out += "</section>\n";
+}
+
+/// Writes one table of handlers, statements and branches, in the scenario's order.
+fn write_model(out: &mut String, model: &ModelCoverage) {
+    let handlers = model
+        .handlers
+        .iter()
+        .map(|own| (&own.subject, "", own.describe(usize::MAX), own.succeeded));
+    let statements =
+        model.statements.iter().map(|own| (&own.subject, &*own.text, own.describe(), own.matched));
+    let branches = model.branches.iter().map(|own| (&own.subject, "", own.describe(), own.taken));
+    let mut rows: Vec<_> = handlers.chain(statements).chain(branches).collect();
+    rows.order_by_key(|(subject, ..)| subject.offset);
+    *out += "<h3>Coverage of the model</h3>\n<div class=\"scroll\"><table class=\"failures\"><thead><tr><th \
+             scope=\"col\">handler or action</th><th scope=\"col\">line</th><th \
+             scope=\"col\">in all seeds</th></tr></thead>\n<tbody>\n";
+    for (subject, text, counts, successes) in rows {
+        let class = if successes == 0 { " class=\"idle\"" } else { "" };
+        let code = if text.is_empty() {
+            String::new()
+        } else {
+            format!("<br><code>{}</code>", escape(text))
+        };
+        let (name, counts) = (escape(&subject.name), escape(&counts));
+        _ = writeln!(
+            out,
+            "<tr><th scope=\"row\">{name}{code}</th><td>{}</td><td{class}>{counts}</td></tr>",
+            subject.line
+        );
+    }
+    _ = writeln!(
+        out,
+        "</tbody></table></div>\n<p class=\"note\">{}</p>",
+        escape(&model.describe_overlap())
+    );
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ mod checks;
 mod deadlines;
 mod faults;
 mod follow_ups;
+mod model;
 mod overload;
 mod requests;
 mod settings;
@@ -25,21 +26,21 @@ mod settings;
 pub(super) use self::{
     deadlines::strict_checkers, overload::check_overload, settings::ineffective_settings,
 };
+use super::{
+    plan::{Plan, Runner},
+    presets::components::{Omission, omissions},
+};
 use crate::{
     base::{
         ids::ClientId,
         text::{diagnostic::position, plural::plural},
     },
+    blueprint::coverage::{ModelCoverage, findings::ModelFinding},
     engine::{
         clients::{RequestStream, StoppedClient},
-        sim::runner::{RunSummary, StopReason},
+        sim::runner::{RunSummary, Simulation, StopReason},
     },
     scenario::prelude::*,
-};
-
-use super::{
-    plan::{Plan, Runner},
-    presets::components::{Omission, omissions},
 };
 use serde::{Serialize, Serializer};
 
@@ -67,6 +68,7 @@ pub(super) fn after_loading(registry: &Registry, plan: &mut Plan, root: &SyntaxN
     requests::after_loading(plan, root);
     checks::after_loading(registry, plan);
     deadlines::after_loading(registry, plan);
+    model::after_loading(plan);
     let deploys = plan.catalog.architecture().into_iter().flat_map(|system| &system.deploys);
     for &(due, span) in deploys.filter(|(due, _)| Time::ZERO + *due >= plan.setup.end) {
         let message =
@@ -90,6 +92,7 @@ pub(super) struct FinishedRun<'a> {
     pub(super) streams: &'a [RequestStream],
     pub(super) history: &'a [HistoryEntry],
     pub(super) stopped: &'a [StoppedClient],
+    pub(super) simulation: &'a dyn Simulation,
 }
 
 /// Withdraws each verdict that a gap could change. A run without gaps allocates nothing here.
@@ -99,6 +102,7 @@ pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
         deadlines::after_run(run, results);
         requests::after_run(run, results);
         follow_ups::after_run(run, results);
+        model::after_run(run, results);
     }
 }
 
@@ -143,6 +147,7 @@ impl Untested {
         let mut warnings = faults::untested(plan, &rules, simulation.history(), results);
         warnings.extend(requests::cut_short(plan, simulation));
         warnings.extend(follow_ups::unsent(plan, simulation));
+        warnings.extend(model::of_run(plan, simulation, results));
         Self { warnings, unfired: faults::never_fired(plan, &rules) }
     }
 }
@@ -152,6 +157,9 @@ impl Untested {
 pub(crate) struct Account {
     pub(crate) gaps: Vec<Gap>,
     pub(crate) left_out: Vec<Omission>,
+    /// The coverage of a system's model in a sweep.
+    #[serde(skip_serializing)]
+    pub(crate) model: Option<ModelCoverage>,
 }
 
 /// A difference between what a scenario asks for and what happened.
@@ -188,6 +196,8 @@ pub(crate) enum GapKind {
     Fault,
     /// A property that many seeds of a sweep did not exercise, or work that they did not do.
     Seeds,
+    /// A part of a system's model that never worked in a sweep.
+    Model,
 }
 
 #[expect(clippy::ref_option, reason = "serde passes a reference")]
@@ -216,6 +226,9 @@ impl Gap {
             Some(property) if self.kind == GapKind::Property => {
                 format!("{property}: {}", self.message)
             }
+            _ if self.kind == GapKind::Model => {
+                format!("line {}: {}", self.line.unwrap_or(1), self.message)
+            }
             _ => self.message.clone(),
         };
         self.help.iter().fold(text, |text, help| format!("{text}; {help}"))
@@ -226,7 +239,7 @@ impl Account {
     /// Returns what is known before a run.
     pub(crate) fn of(plan: &Plan) -> Self {
         let gaps = plan.warnings.iter().map(|warning| Gap::of(plan, warning)).collect();
-        Self { gaps, left_out: omissions(&plan.text) }
+        Self { gaps, left_out: omissions(&plan.text), model: None }
     }
 
     /// Adds the properties that a run left unknown or did not exercise.
@@ -314,6 +327,17 @@ impl Account {
             let message = format!("{missed} of {all} did not exercise {property}");
             self.gaps.push(Gap::new(Severity::Warning, GapKind::Seeds, Some(property), message));
         }
+    }
+
+    pub(crate) fn add_finding(&mut self, severity: Severity, finding: &ModelFinding<'_>) {
+        let gap = Gap::new(severity, GapKind::Model, None, finding.message.clone());
+        self.gaps.push(Gap { line: Some(finding.subject.line), help: vec![finding.help()], ..gap });
+    }
+
+    /// Adds the warnings that loading leaves out of a scenario that expects a violation.
+    pub(crate) fn add_model_warnings(&mut self, plan: &Plan) {
+        let gap = |warning| Gap { kind: GapKind::Model, ..Gap::of(plan, warning) };
+        self.gaps.extend(model::warnings(plan).iter().map(gap));
     }
 
     /// Adds a fault that had no effect in any seed of a sweep.

@@ -209,7 +209,7 @@ pub(super) fn install(
     is_built_in: bool,
 ) {
     let is_aimed = settings.mode == ChaosMode::Aimed;
-    let hints = plan.catalog.fault_hints.as_ref().filter(|_| is_aimed);
+    let hints = plan.catalog.fault_hints().filter(|_| is_aimed);
     let mut kinds = Vec::new();
     for (kind, ..) in KINDS {
         let by_default = || match (kind, hints) {

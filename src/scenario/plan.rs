@@ -418,6 +418,7 @@ impl Runner<'_> {
             streams: &self.streams,
             history: self.simulation.history(),
             stopped: self.simulation.stopped_clients(),
+            simulation: self.simulation.as_ref(),
         };
         accounting::after_run(&run, &mut results);
         (end, waiting, results)

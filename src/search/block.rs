@@ -28,6 +28,7 @@ use crate::{
     blocks::program::with_fresh_child,
     engine::{
         api::program::FAILURE_PREFIX,
+        observe::tally::Tally,
         sim::{
             cancel::{CANCELLED_MESSAGE, has_stopped},
             runner::StopReason,
@@ -57,6 +58,8 @@ pub struct Worker<'p> {
     /// Whether every seed is rerun, in a new process of the user's program.
     pub(super) uses_fresh_children: bool,
     seen: SeenFailures,
+    /// The protocol's own counts over the latest seeds of [`Self::run_part`].
+    pub(super) tally: Tally,
 }
 
 /// The fingerprints seen so far in one batch of seeds.
@@ -110,6 +113,7 @@ impl<'p> Worker<'p> {
             rerun: plan.runner(),
             uses_fresh_children: false,
             seen: SeenFailures::default(),
+            tally: Tally::default(),
         }
     }
 
@@ -129,6 +133,7 @@ impl<'p> Worker<'p> {
         seeds: impl Iterator<Item = Seed>,
     ) -> SeedBatchResult {
         self.seen.enter(batch);
+        self.tally.clear();
         let mut block = SeedBatchResult { tally: SweepStats::of(self.plan), failed: Vec::new() };
         for seed in seeds {
             self.run_seed(seed, &mut block);
@@ -157,6 +162,7 @@ impl<'p> Worker<'p> {
                 stats.hashes = stats.hashes.wrapping_add(checked.hash);
                 stats.cut_off += u64::from(checked.end.outcome == StopReason::LimitReached);
                 self.record_stats(checked, stats);
+                self.tally.add(&self.primary.simulation().counters().tally);
                 self.violations(checked)
             }
             Err(panic) => vec![(Fingerprint::of_panic(panic, &self.plan.catalog), one_line(panic))],

@@ -4,7 +4,7 @@
 //!   header   the scenario, its digest, epoch, version, seeds, slice, expectation
 //!   block    counts of one block          failure │ finding   of that block, one line per fingerprint
 //!   …
-//!   end      stop reason, number of blocks, totals
+//!   end      stop reason, number of blocks, totals, the coverage of a system's model
 //! ```
 //!
 //! The first header of several sweeps names the others in `followed_by`, so that `merge` can report
@@ -15,7 +15,7 @@
 //! seeds would take 200 MB, and any seed can be rerun.
 
 use super::{sweep::SweepStopReason, sweep_stats::FailureSummary};
-use crate::search::prelude::*;
+use crate::{blueprint::coverage::ModelCoverage, search::prelude::*};
 use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
@@ -73,6 +73,16 @@ struct LineWithSchema<'a> {
     line: &'a SweepLine,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     followed_by: &'a [String],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    model: Option<&'a ModelCoverage>,
+}
+
+/// The fields that a line has beyond those of the released [`SweepLine`].
+pub(super) struct Extras {
+    /// In a header, the names of the sweeps that follow it.
+    pub(super) followed_by: Vec<String>,
+    /// In an end line, the coverage of a system's model.
+    pub(super) model: Option<ModelCoverage>,
 }
 
 impl SweepLine {
@@ -83,7 +93,16 @@ impl SweepLine {
 
     /// Serializes a header together with the names of the sweeps that follow it.
     pub(crate) fn write_followed_by(&self, followed_by: &[String]) -> String {
-        let tagged = LineWithSchema { schema: SCHEMA, line: self, followed_by };
+        self.write_with(followed_by, None)
+    }
+
+    /// Serializes an end line together with the coverage of the model.
+    pub(crate) fn write_with_model(&self, model: Option<&ModelCoverage>) -> String {
+        self.write_with(&[], model)
+    }
+
+    fn write_with(&self, followed_by: &[String], model: Option<&ModelCoverage>) -> String {
+        let tagged = LineWithSchema { schema: SCHEMA, line: self, followed_by, model };
         let mut text = serde_json::to_string(&tagged).expect("serialization cannot fail");
         text.push('\n');
         text
@@ -94,11 +113,10 @@ impl SweepLine {
     /// # Errors
     /// Fails on invalid JSON or an unknown schema.
     pub fn read(text: &str) -> Result<Self, String> {
-        Self::read_followed_by(text).map(|(line, _)| line)
+        Self::read_with_extras(text).map(|(line, _)| line)
     }
 
-    /// Parses a line, and the names of the following sweeps if it has them.
-    pub(super) fn read_followed_by(text: &str) -> Result<(Self, Vec<String>), String> {
+    pub(super) fn read_with_extras(text: &str) -> Result<(Self, Extras), String> {
         let mut value: serde_json::Value =
             serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
         let object = value.as_object_mut().ok_or("not a JSON object")?;
@@ -113,7 +131,10 @@ impl SweepLine {
         let invalid = |error| format!("not sweep output: {error}");
         let followed_by =
             object.remove("followed_by").map_or(Ok(Vec::new()), serde_json::from_value);
-        Ok((serde_json::from_value(value).map_err(invalid)?, followed_by.map_err(invalid)?))
+        let model = object.remove("model").map_or(Ok(None), serde_json::from_value);
+        let extras =
+            Extras { followed_by: followed_by.map_err(invalid)?, model: model.map_err(invalid)? };
+        Ok((serde_json::from_value(value).map_err(invalid)?, extras))
     }
 }
 

@@ -18,11 +18,12 @@
 //! and its total, is not detected.
 
 use super::{
-    lines::{FailureGroup, SweepLine},
+    lines::{Extras, FailureGroup, SweepLine},
+    model::withhold_passes,
     seeds::{Seeds, Slice},
     sweep::{SweepResult, SweepStopReason},
 };
-use crate::{base::text::plural::plural, search::prelude::*};
+use crate::{base::text::plural::plural, blueprint::coverage::ModelCoverage, search::prelude::*};
 use std::collections::{BTreeMap, VecDeque};
 
 #[doc(hidden)]
@@ -44,7 +45,8 @@ pub struct MergedSweep {
 
 /// The result of merging files.
 pub(crate) struct MergedFiles {
-    pub(crate) sweeps: Vec<MergedSweep>,
+    /// Each with the coverage of its model, if every shard has that.
+    pub(crate) sweeps: Vec<(MergedSweep, Option<ModelCoverage>)>,
     /// The names of the planned sweeps that no shard started.
     pub(crate) unreached: Vec<String>,
 }
@@ -75,11 +77,18 @@ struct ShardResults {
     /// The error to report if the last seed batch is incomplete although the sweep was not stopped
     /// during it.
     partial_block_error: Option<String>,
+    model: Option<ModelCoverage>,
 }
 
 impl ShardResults {
     fn new(header: SweepHeader) -> Self {
-        Self { header, blocks: Vec::new(), stop_reason: None, partial_block_error: None }
+        Self {
+            header,
+            blocks: Vec::new(),
+            stop_reason: None,
+            partial_block_error: None,
+            model: None,
+        }
     }
 
     /// Returns the number of seed blocks assigned to this shard.
@@ -97,7 +106,7 @@ impl ShardResults {
 /// # Errors
 /// Fails if a file is invalid or the shards do not belong together.
 pub fn merge(files: &[(String, String)]) -> Result<Vec<MergedSweep>, String> {
-    merge_files(files).map(|merged| merged.sweeps)
+    merge_files(files).map(|merged| merged.sweeps.into_iter().map(|(sweep, _)| sweep).collect())
 }
 
 /// Like [`merge`], but also returns the planned sweeps that no shard started.
@@ -143,7 +152,7 @@ fn parse_slices(text: &str) -> Result<SliceFile, String> {
     for (number, line) in text.lines().enumerate() {
         let at_line = |error: String| format!("{}: {error}", number + 1);
         let is_torn = number + 1 == last && !text.ends_with('\n') && line.starts_with('{');
-        let (line, followed_by) = match SweepLine::read_followed_by(line) {
+        let (line, Extras { followed_by, model }) = match SweepLine::read_with_extras(line) {
             Ok(read) => read,
             Err(_) if is_torn => {
                 // The last line is torn, so the preceding block may lack a failure line.
@@ -175,23 +184,14 @@ fn parse_slices(text: &str) -> Result<SliceFile, String> {
                 add_group(part, group).map_err(at_line)?;
             }
             (SweepLine::End { ending: stop_reason, blocks, counts }, Some(part)) => {
-                part.stop_reason = Some(stop_reason);
-                if blocks != part.blocks.len() as u64 {
-                    let (announced, found) = (plural(blocks, "block"), part.blocks.len());
-                    let message = format!("the end record announces {announced}, not {found}");
-                    return Err(at_line(message));
-                }
+                (part.stop_reason, part.model) = (Some(stop_reason), model);
                 if let Some(short) =
                     part.partial_block_error.take_if(|_| stop_reason == SweepStopReason::Complete)
+                    && blocks == part.blocks.len() as u64
                 {
                     return Err(short);
                 }
-                if stop_reason == SweepStopReason::Complete && !part.is_complete() {
-                    let expected = plural(part.expected_blocks(), "block");
-                    let message = format!("it is marked complete with {blocks} of {expected}");
-                    return Err(at_line(message));
-                }
-                validate_totals(part, &counts).map_err(at_line)?;
+                validate_end(part, blocks, &counts).map_err(at_line)?;
             }
             (SweepLine::Header(_), Some(_)) => {
                 return Err(at_line("the previous sweep has no end record".to_owned()));
@@ -288,6 +288,22 @@ fn add_group(
     Ok(())
 }
 
+/// Validates an end line, which announces this number of blocks and these totals.
+fn validate_end(part: &ShardResults, blocks: u64, counts: &SweepStats) -> Result<(), String> {
+    if blocks != part.blocks.len() as u64 {
+        let (announced, found) = (plural(blocks, "block"), part.blocks.len());
+        return Err(format!("the end record announces {announced}, not {found}"));
+    }
+    if part.stop_reason == Some(SweepStopReason::Complete) && !part.is_complete() {
+        let expected = plural(part.expected_blocks(), "block");
+        return Err(format!("it is marked complete with {blocks} of {expected}"));
+    }
+    if part.model.as_ref().is_some_and(|model| !model.is_within_limits()) {
+        return Err("a count of its model is larger than any sweep can reach".to_owned());
+    }
+    validate_totals(part, counts)
+}
+
 /// Checks that a shard's seed blocks add up to the totals in its end line.
 fn validate_totals(part: &ShardResults, counts: &SweepStats) -> Result<(), String> {
     validate_failures(part)?;
@@ -322,7 +338,9 @@ fn validate_failures(part: &ShardResults) -> Result<(), String> {
 }
 
 /// Merges the shards of one sweep.
-fn merge_slices(parts: Vec<(&str, Option<ShardResults>)>) -> Result<MergedSweep, String> {
+fn merge_slices(
+    parts: Vec<(&str, Option<ShardResults>)>,
+) -> Result<(MergedSweep, Option<ModelCoverage>), String> {
     let present = || parts.iter().filter_map(|(name, part)| Some((*name, part.as_ref()?)));
     let (first, part) = present().next().expect("the longest file has every sweep");
     let header = SweepHeader { slice: Slice::WHOLE, ..part.header.clone() };
@@ -333,6 +351,7 @@ fn merge_slices(parts: Vec<(&str, Option<ShardResults>)>) -> Result<MergedSweep,
             return Err(format!("{first} and {name} are not shards of one sweep: {mismatch}"));
         }
     }
+    let model = merge_models(&parts)?;
     let mut missing: Vec<String> = parts.iter().filter_map(describe_incomplete).collect();
     let stop_reason = match parts.as_slice() {
         [(_, Some(ShardResults { stop_reason: Some(stop_reason), header, .. }))]
@@ -360,8 +379,28 @@ fn merge_slices(parts: Vec<(&str, Option<ShardResults>)>) -> Result<MergedSweep,
     }
     let stop_reason =
         if stats.seeds == header.seeds.count() { SweepStopReason::Complete } else { stop_reason };
+    if let Some(model) = model.as_ref().filter(|_| header.expect.is_empty()) {
+        withhold_passes(model, &mut stats);
+    }
     let result = SweepResult { tally: stats, failed: Vec::new(), ending: stop_reason };
-    Ok(MergedSweep { head: header, blocks, swept: result, missing })
+    Ok((MergedSweep { head: header, blocks, swept: result, missing }, model))
+}
+
+/// Adds up the coverage of the model, unless a shard lacks it.
+fn merge_models(parts: &[(&str, Option<ShardResults>)]) -> Result<Option<ModelCoverage>, String> {
+    let mut sum: Option<ModelCoverage> = None;
+    for (name, part) in parts {
+        let Some(model) = part.as_ref().and_then(|part| part.model.clone()) else {
+            return Ok(None);
+        };
+        match &mut sum {
+            Some(sum) => sum.add(model).ok_or_else(|| {
+                format!("the model in {name} does not fit that of the other shards")
+            })?,
+            None => sum = Some(model),
+        }
+    }
+    Ok(sum)
 }
 
 /// Describes a shard whose results in its file are incomplete.

@@ -46,6 +46,7 @@ pub mod verdict;
 // Reporting a sweep.
 pub mod lines;
 pub mod merge;
+pub(crate) mod model;
 pub mod summary;
 
 pub(crate) mod coverage;

@@ -13,6 +13,7 @@
 //! the same as one from a single machine. It has no wall-clock times.
 
 mod json;
+mod model;
 
 pub(crate) use json::accounted_json;
 pub use json::to_json;
@@ -32,7 +33,7 @@ use crate::{
     },
     engine::faults::{chaos::Chaos, fault_name},
     scenario::{
-        accounting::{Account, GapKind, Severity},
+        accounting::{Account, Gap, GapKind, Severity},
         plan::NO_CHECKS_TEXT,
     },
     search::prelude::*,
@@ -82,6 +83,8 @@ pub(crate) enum Detail<'a> {
     /// Without the checks that hold, the shares of faults and the checksum.
     Brief(&'a str),
     Full(&'a str),
+    /// Also with the whole coverage of a system's model.
+    Verbose(&'a str),
 }
 
 /// Like [`render_text`], with the gaps and omissions that the scenario itself reveals.
@@ -91,13 +94,16 @@ pub(crate) fn render_accounted(
     account: &Account,
     detail: &Detail<'_>,
 ) -> String {
-    let (&Detail::Brief(story) | &Detail::Full(story)) = detail;
+    let (&Detail::Brief(story) | &Detail::Full(story) | &Detail::Verbose(story)) = detail;
     let is_brief = matches!(detail, Detail::Brief(_));
     let mut writer = SummaryWriter { header, result, is_brief, out: String::new() };
     writer.title();
     writer.out += story;
     writer.checks();
     writer.failures();
+    if let Some(model) = &account.model {
+        writer.model(model, matches!(detail, Detail::Verbose(_)));
+    }
     writer.faults();
     if !is_brief {
         writer.determinism();
@@ -408,15 +414,21 @@ impl SummaryWriter<'_> {
 
     /// Writes the gaps that no other line or diagnostic shows, and what the model leaves out.
     fn account(&mut self, account: &Account) {
-        for gap in &account.gaps {
+        for (index, gap) in account.gaps.iter().enumerate() {
+            let is_same =
+                |earlier: &Gap| (earlier.seed, &earlier.message) == (gap.seed, &gap.message);
             match (gap.seed, gap.severity) {
+                (Some(_), _) if account.gaps[..index].iter().any(is_same) => {}
+                (None, Severity::Inconclusive) if gap.kind == GapKind::Model => {
+                    self.paragraph("unknown", "", &gap.describe());
+                }
                 (Some(seed), Severity::Inconclusive) => {
                     self.paragraph("unknown", "", &format!("seed {seed}: {}", gap.describe()));
                 }
                 (Some(seed), _) => {
                     self.paragraph("warning", "", &format!("seed {seed}: {}", gap.describe()));
                 }
-                (None, _) if gap.kind == GapKind::Seeds => {
+                (None, _) if matches!(gap.kind, GapKind::Seeds | GapKind::Model) => {
                     self.paragraph("warning", "", &gap.describe());
                 }
                 (None, _) => {}
@@ -430,7 +442,9 @@ impl SummaryWriter<'_> {
     /// Writes the suggested next command, unwrapped so that it can be copied.
     fn next_command(&mut self, account: &Account) {
         let unknown = account.gaps.iter().filter(|gap| gap.severity == Severity::Inconclusive);
-        let unknown = || unknown.filter_map(|gap| gap.seed).min();
+        let first = self.header.seeds.block(0).next().map(|seed| seed.0);
+        let seed_of = |gap: &Gap| if gap.kind == GapKind::Model { first } else { gap.seed };
+        let unknown = || unknown.filter_map(seed_of).min();
         let command = match illustrating_seed(self.header, &self.result.tally).or_else(unknown) {
             Some(seed) => reproduce_command(self.header, seed),
             None if matches!(verdict(self.header, self.result), SweepVerdict::Undecided(_)) => {

@@ -21,16 +21,20 @@
 use super::{
     block::{PanicCatcher, SeedBatchResult, SeenFailures, Worker},
     floors::CoverageFloor,
+    model::withhold_passes,
     quarantine::KnownFailure,
     seeds::{SEEDS_PER_BLOCK, Seeds, Slice},
     sweep_stats::FailureSummary,
 };
 use crate::{
-    base::digest::digest, engine::observe::trace::ENGINE_EPOCH, scenario::model::Expect,
+    base::digest::digest,
+    blueprint::coverage::ModelCoverage,
+    engine::observe::{tally::Tally, trace::ENGINE_EPOCH},
+    scenario::model::Expect,
     search::prelude::*,
 };
 use serde::{Deserialize, Serialize};
-use std::ops::ControlFlow;
+use std::{ops::ControlFlow, sync::PoisonError};
 
 #[doc(hidden)]
 #[deprecated]
@@ -251,33 +255,77 @@ fn seeds_per_job(params: &SweepParams<'_>, threads: usize) -> u64 {
     1 << (seeds / (threads as u64 * JOBS_PER_THREAD_MIN)).clamp(1, SEEDS_PER_BLOCK).ilog2()
 }
 
+fn job_count(SweepParams { seeds, slice, .. }: &SweepParams<'_>, seeds_per_job: u64) -> u64 {
+    slice.blocks(seeds.blocks()).checked_sub(1).map_or(0, |last| {
+        let last_seeds = seeds.block(slice.block(last)).count() as u64;
+        last * (SEEDS_PER_BLOCK / seeds_per_job) + last_seeds.div_ceil(seeds_per_job)
+    })
+}
+
 /// Runs a sweep, calling `on_block` with the index and statistics of each seed batch, in order.
 pub fn sweep(
     params: &SweepParams<'_>,
     workers: &dyn JobExecutor,
     on_block: &mut dyn FnMut(u64, &SweepStats),
 ) -> SweepResult {
+    let (mut result, model) = sweep_with_model(params, workers, on_block);
+    params.conclude(&mut result, model.as_ref());
+    result
+}
+
+impl SweepParams<'_> {
+    /// Applies the coverage of the model to the result of [`sweep_with_model`].
+    pub(crate) fn conclude(&self, result: &mut SweepResult, model: Option<&ModelCoverage>) {
+        let claims_a_pass = self.slice.of <= 1 && self.plan.expect.violations().is_empty();
+        if let Some(model) = model.filter(|_| claims_a_pass) {
+            withhold_passes(model, &mut result.tally);
+        }
+    }
+}
+
+/// Returns the sum of the blocks, and for a system the coverage of its model.
+pub(crate) fn sweep_with_model(
+    params: &SweepParams<'_>,
+    workers: &dyn JobExecutor,
+    on_block: &mut dyn FnMut(u64, &SweepStats),
+) -> (SweepResult, Option<ModelCoverage>) {
+    let (plan, mut tally) = (params.plan, Tally::default());
+    let result = run_jobs(params, workers, on_block, &mut tally);
+    let model = |system| ModelCoverage::new(system, &plan.text, &tally);
+    (result, plan.catalog.blueprint().map(model))
+}
+
+/// The tallies of the jobs that have ended but are not yet folded. A job's released result has no
+/// room for one.
+#[expect(clippy::disallowed_types, reason = "each job's tally is taken in job order")]
+type Tallies = std::sync::Mutex<Table<u64, Tally>>;
+
+fn run_jobs(
+    params: &SweepParams<'_>,
+    workers: &dyn JobExecutor,
+    on_block: &mut dyn FnMut(u64, &SweepStats),
+    total: &mut Tally,
+) -> SweepResult {
     let SweepParams { plan, seeds, slice, failures_max, known, catch } = *params;
-    let mut result = SweepResult {
-        tally: SweepStats::of(plan),
-        failed: Vec::new(),
-        ending: SweepStopReason::Complete,
-    };
+    let (tally, ending) = (SweepStats::of(plan), SweepStopReason::Complete);
+    let mut result = SweepResult { tally, failed: Vec::new(), ending };
     let size = seeds_per_job(params, workers.parallelism());
     let jobs_per_block = SEEDS_PER_BLOCK / size;
     let jobs_per_batch = if plan.catalog.runs_program { 1 } else { jobs_per_block };
+    let tallies = Tallies::default();
+    let tallies = &|| tallies.lock().unwrap_or_else(PoisonError::into_inner);
     let make_worker = || -> JobFn<'_> {
         let mut worker = Worker::new(plan, catch);
         Box::new(move |job| {
             let (block, part) = (slice.block(job / jobs_per_block), job % jobs_per_block);
             worker.uses_fresh_children = plan.catalog.runs_program && (block, part) == (0, 0);
             let seeds = seeds.block(block).skip((part * size) as usize).take(size as usize);
-            worker.run_part(job / jobs_per_batch, seeds)
+            let result = worker.run_part(job / jobs_per_batch, seeds);
+            tallies().insert(job, std::mem::take(&mut worker.tally));
+            result
         })
     };
-    let jobs = slice.blocks(seeds.blocks()).checked_sub(1).map_or(0, |last| {
-        last * jobs_per_block + (seeds.block(slice.block(last)).count() as u64).div_ceil(size)
-    });
+    let jobs = job_count(params, size);
     // The index and the statistics of the block whose jobs are being folded.
     let mut open_block: Option<(u64, SweepStats)> = None;
     let mut seen = SeenFailures::default();
@@ -289,6 +337,7 @@ pub fn sweep(
             on_block(index, &tally);
         }
         result.tally.add(block.tally);
+        total.add(&tallies().remove(&job).unwrap_or_default());
         let capacity_left = FAILED_MAX.saturating_sub(result.failed.len());
         result.failed.extend(block.failed.into_iter().take(capacity_left));
         let is_unexpected = |fingerprint: &&Fingerprint| {

@@ -50,7 +50,7 @@ impl Problem {
 }
 
 /// Maps an offset in a string's value to the offset in its RON literal.
-fn written_offset(literal: &str, offset: usize) -> Option<usize> {
+pub(crate) fn written_offset(literal: &str, offset: usize) -> Option<usize> {
     let mut written = literal.find('"')? + 1;
     if literal.starts_with('r') {
         return Some(written + offset).filter(|end| literal.is_char_boundary(*end));

@@ -11,12 +11,13 @@ mod reader;
 
 use self::reader::{Reader, Skipped};
 use super::{
-    Isolation, Problem, Row, Value,
+    Isolation, Problem, Row, TextSource, Value,
     plan::Plan,
     resolve::{folded, unknown},
     run::Context,
     statement::failure,
     store::ROW_IDS,
+    texts::seed_flows,
     tokens::{SCHEMA_LENGTH_MAX, STATEMENT_LENGTH_MAX, Tokens},
 };
 use crate::{
@@ -36,6 +37,8 @@ pub(crate) struct Schema {
     tables: Vec<Table>,
     pub(super) seed: Store,
     skipped: Skipped,
+    /// The texts of its defaults and seed rows.
+    pub(crate) flows: Vec<(Symbol, TextSource)>,
 }
 
 #[derive(Clone, Debug)]
@@ -130,7 +133,8 @@ impl Schema {
         }
         let Reader { tables, inserts, last_sequence, warnings, mut errors, skipped } = reader;
         let seed = Store::new(&tables, last_sequence + 1);
-        let mut schema = Self { tables, seed, skipped };
+        let flows = seed_flows(&tables, inserts.iter().map(|(plan, command, _)| (plan, command)));
+        let mut schema = Self { tables, seed, skipped, flows };
         if schema.skipped.is_empty() {
             errors.extend(schema.insert_seed_rows(inserts, hash_text(text)).err());
         }

@@ -8,7 +8,7 @@
 
 use super::{
     Error, Interrupt, Problem, Row, Schema, Value,
-    plan::{Change, Plan},
+    plan::{Change, Plan, Write},
     run::{Context, WORK_MAX},
     tokens::{STATEMENT_LENGTH_MAX, Tokens},
 };
@@ -39,6 +39,8 @@ pub(crate) struct Statement {
     takes_locks: bool,
     /// The text on one line, as pieces that are each followed by a parameter or by the end.
     pieces: Vec<(String, Option<Symbol>)>,
+    /// The caller's number for it.
+    pub(crate) tag: Option<usize>,
 }
 
 impl Statement {
@@ -58,7 +60,8 @@ impl Statement {
         resolver.is_positional = is_positional;
         let (command, columns) = resolver.command(&tree)?;
         let Resolver { plan, parameters, takes_locks, .. } = resolver;
-        Ok(Self { plan, command, parameters, columns, takes_locks, pieces: tokens.pieces(text) })
+        let pieces = tokens.pieces(text);
+        Ok(Self { plan, command, parameters, columns, takes_locks, pieces, tag: None })
     }
 
     /// The `$name` and `:name` parameters, each once, with the range of its first use.
@@ -87,11 +90,23 @@ impl Statement {
         matches!(self.command, Command::SetIsolation(_))
     }
 
-    /// Whether a name is a word of its text. Only for display.
-    pub(crate) fn mentions(&self, name: Symbol) -> bool {
-        let is_separator = |letter: char| !letter.is_alphanumeric() && letter != '_';
-        let mut words = self.pieces.iter().flat_map(|(text, _)| text.split(is_separator));
-        words.any(|word| word.eq_ignore_ascii_case(name.as_str()))
+    /// The tables that it reads, also in joins and subqueries, or to find the rows that it changes.
+    pub(crate) fn reads(&self) -> Vec<usize> {
+        let own = match &self.command {
+            Command::Write(Write {
+                change: Change::Update(select, _) | Change::Delete(select),
+                ..
+            }) => Some(&**select),
+            _ => None,
+        };
+        let mut tables = Vec::new();
+        for source in self.plan.selects.iter().chain(own).flat_map(|select| &select.sources) {
+            match source.origin {
+                Origin::Table(table) if !tables.contains(&table) => tables.push(table),
+                _ => {}
+            }
+        }
+        tables
     }
 
     /// Whether it takes no lock and writes nothing.
@@ -121,8 +136,10 @@ impl Statement {
 /// `$name`, `:name` or `name`. Its types are known only at run time.
 #[derive(Debug)]
 pub(crate) struct Expression {
-    value: Expr,
+    pub(super) value: Expr,
     parameters: Vec<(Symbol, Range<usize>)>,
+    /// The caller's number for it.
+    pub(crate) tag: Option<usize>,
 }
 
 impl Expression {
@@ -130,7 +147,7 @@ impl Expression {
         let tokens = Tokens::new(text, STATEMENT_LENGTH_MAX)?;
         let mut resolver = Resolver::new(&tokens, Catalog::Fields, 0..text.len());
         let value = resolver.expression(&tokens.expression()?)?.value;
-        Ok(Self { value, parameters: resolver.parameters })
+        Ok(Self { value, parameters: resolver.parameters, tag: None })
     }
 
     pub(crate) fn parameters(&self) -> &[(Symbol, Range<usize>)] {
@@ -184,7 +201,7 @@ pub(super) type FindRelation<'a> = dyn FnMut(&str, bool) -> Result<Relation, (St
 /// A read-only SELECT of a rule, over relations that the caller supplies.
 #[derive(Debug)]
 pub(crate) struct Query {
-    plan: Plan,
+    pub(super) plan: Plan,
     select: usize,
     inputs: Vec<(usize, Vec<Symbol>)>,
     columns: Vec<Symbol>,

@@ -72,7 +72,7 @@ pub(super) fn range_of(span: Span) -> Range<usize> {
 
 /// The tokens of a text, without white space and comments.
 #[derive(Clone)]
-pub(super) struct Tokens(Vec<TokenWithSpan>);
+pub(super) struct Tokens(pub(super) Vec<TokenWithSpan>);
 
 impl Tokens {
     pub(super) fn new(text: &str, length_max: usize) -> Result<Self, Problem> {
@@ -247,7 +247,7 @@ impl Tokens {
         Ok(())
     }
 
-    fn is_word(&self, index: usize, expected: &str) -> bool {
+    pub(super) fn is_word(&self, index: usize, expected: &str) -> bool {
         matches!(self.0.get(index).map(|token| &token.token), Some(Token::Word(word))
             if word.keyword != Keyword::NoKeyword && word.value.eq_ignore_ascii_case(expected))
     }

@@ -1,7 +1,7 @@
 //! Compiles a system's settings into its model, or reports every error at its position.
 //!
 //! ```text
-//!   Settings ──presets──▶ components ──▶ handlers ──▶ field flow ──▶ Model, event declarations
+//!   Settings ──presets──▶ components ──▶ handlers ──▶ field flow ──▶ Model, Blueprint
 //!                         nodes, tables,  instructions,  which fields can
 //!                         topics, feeds   sagas, steps   reach each action
 //! ```
@@ -10,6 +10,7 @@
 //! The phases walk the syntax tree beside the settings to find positions.
 
 mod architecture;
+mod blueprint;
 mod caveats;
 mod components;
 mod control;
@@ -21,6 +22,7 @@ mod feeds;
 mod flow;
 mod handlers;
 mod lists;
+mod outline;
 mod program;
 mod queues;
 mod sagas;
@@ -39,7 +41,6 @@ use crate::{
         },
     },
     blocks::rpc::{self, Jitter, Retry},
-    blueprint::Blueprint,
     engine::{
         api::{
             declarations::{Attachment, CallSignature, LoadContext},
@@ -57,6 +58,7 @@ use crate::{
     },
     vocabulary::system::{Exposed, RowCommitted, SagaBegan, Subscribed, ViewDefined},
 };
+use outline::Outline;
 use std::collections::BTreeMap;
 
 /// The maximum length of a name, in bytes.
@@ -80,6 +82,7 @@ pub(super) fn compile(settings: &mut Settings, context: &mut LoadContext<'_>) ->
         settings,
         root,
         model: Model::default(),
+        outline: Outline::default(),
         step_names: BTreeMap::new(),
         errors: Vec::new(),
         warnings: Vec::new(),
@@ -87,11 +90,12 @@ pub(super) fn compile(settings: &mut Settings, context: &mut LoadContext<'_>) ->
     };
     compiler.add_components();
     if compiler.errors.is_empty() {
+        compiler.outline = Outline::of(settings, &compiler.model, root);
         compiler.add_handlers();
         compiler.route_feeds();
         compiler.check_calls(context.calls);
     }
-    let Compiler { mut model, mut errors, warnings, schema_errors, .. } = compiler;
+    let Compiler { mut model, outline, mut errors, warnings, schema_errors, .. } = compiler;
     errors.retain(|error| !schema_errors.contains(error));
     errors.extend(schema_errors);
     context.salvaged = Attachment::new(model.schemas.iter().flatten().cloned().collect::<Vec<_>>());
@@ -101,15 +105,16 @@ pub(super) fn compile(settings: &mut Settings, context: &mut LoadContext<'_>) ->
         model.declarations.events = analysis.events;
         model.reads_reason = analysis.reads_reason || !model.programs.is_empty();
         model.declarations.unused_types = unused_facts(&model);
-        let architecture = architecture::describe(&model, context.calls, root);
-        model.declarations.attachment =
-            Attachment::new(Blueprint { architecture, tables: analysis.tables });
         errors = analysis.errors;
         context.warnings.extend(analysis.warnings);
-    }
-    if errors.is_empty() {
-        model.declarations.fault_hints = Some(fault_hints::derive(&model).into());
-        program::connect(&mut model, context);
+        if errors.is_empty() {
+            let names = (analysis.tables, analysis.user_events);
+            let blueprint =
+                blueprint::assemble(outline, (settings, &model), names, context.calls, root);
+            model.probes = blueprint::probes(&blueprint.code, &model, context.calls);
+            model.declarations.attachment = Attachment::new(blueprint);
+            program::connect(&mut model, context);
+        }
     }
     errors.dedup();
     let is_valid = errors.is_empty();
@@ -144,6 +149,7 @@ struct Compiler<'a> {
     settings: &'a Settings,
     root: Place<'a>,
     model: Model,
+    outline: Outline,
     /// The names of the declared steps, each with the last number that was appended to it.
     step_names: BTreeMap<&'static str, usize>,
     errors: Vec<Diagnostic>,

@@ -31,6 +31,7 @@ mod prelude;
 mod settings;
 
 pub(crate) use dispatch::System;
+pub(crate) use settings::{ACTION_ARGUMENTS, Referent};
 
 use model::Model;
 use serde::Deserialize;

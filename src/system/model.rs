@@ -12,6 +12,7 @@ pub(crate) mod control;
 pub(crate) mod forecast;
 pub(crate) mod messages;
 pub(crate) mod op;
+pub(crate) mod probes;
 pub(crate) mod remote;
 pub(crate) mod route;
 pub(crate) mod values;
@@ -34,6 +35,7 @@ use crate::{
 use control::Control;
 use messages::session::Ending;
 use op::Op;
+use probes::Probes;
 use remote::RemoteAction;
 use route::Route;
 use std::{collections::BTreeMap, sync::Arc};
@@ -86,6 +88,7 @@ pub(crate) struct Model {
     /// The timeouts and retries that routes refer to.
     pub(crate) policies: Vec<rpc::Settings>,
     pub(crate) declarations: Declarations,
+    pub(crate) probes: Probes,
     /// The `Program` actions, and the user's program if there are any.
     pub(crate) programs: Vec<ProgramModel>,
     pub(crate) program: Option<Program>,
@@ -120,6 +123,7 @@ impl Default for Model {
             subscriptions: Vec::new(),
             policies: Vec::new(),
             declarations: Declarations::default(),
+            probes: Probes::default(),
             programs: Vec::new(),
             program: None,
             reads_reason: false,
@@ -417,6 +421,8 @@ pub(crate) enum DualWrite {
 pub(crate) struct ProgramModel {
     pub(crate) handler: Symbol,
     pub(crate) span: Span,
+    /// The tag of its statements.
+    pub(crate) tag: Option<usize>,
     /// The fields that it declares; after the field flow, all that the handler can have.
     pub(crate) fields: Vec<Symbol>,
     pub(crate) has_other_fields: bool,

@@ -14,9 +14,11 @@ mod consumer;
 pub(crate) mod place;
 pub(crate) mod presets;
 mod queue;
+mod referents;
 mod service;
 mod storage;
 
+pub(crate) use actions::ACTION_ARGUMENTS;
 pub(super) use actions::{Action, Assignments, Condition, Operand, SagaStep};
 pub(super) use components::{
     CacheSettings, ExternalOperation, ExternalPreset, ExternalSettings, KeyScope, LeaseSettings,
@@ -25,6 +27,7 @@ pub(super) use consumer::{
     ConsumerPreset, ConsumerSettings, OffsetCommit, OffsetReset, OnError, OnRevocation,
 };
 pub(super) use queue::{Acknowledge, JobOrder, QueueDeadLetters, QueuePreset, QueueSettings};
+pub(crate) use referents::Referent;
 pub(super) use service::{
     CallPolicy, Deploy, HandlerSettings, Relay, ServiceSettings, Trigger, Version,
 };
@@ -33,7 +36,10 @@ pub(super) use storage::{
     DatabaseSettings, Failover, Isolation, OnGap, Replication, Slots, TopicSettings,
 };
 
-use crate::{base::fields::NameMap, blocks::view_store::ViewSettings};
+use crate::{
+    base::{fields::NameMap, symbol::Symbol},
+    blocks::view_store::ViewSettings,
+};
 use serde::Deserialize;
 
 crate::settings! {
@@ -59,5 +65,8 @@ crate::settings! {
         pub(super) leases: NameMap<LeaseSettings>,
         /// Read models that are projected from topics.
         pub(super) views: NameMap<ViewSettings>,
+        /// The handlers, steps, rules and restores whose findings are no mistakes, such as a handler
+        /// that is meant to refuse every request. Each finding gives the name to write.
+        pub(super) intended: Vec<Symbol>,
     }
 }

@@ -195,6 +195,18 @@ fn build(text: &str, named: &NamedValue<'_>) -> Result<Arc<dyn Workload>, Vec<Di
     if errors.is_empty() { Ok(Arc::new(calls)) } else { Err(errors) }
 }
 
+impl Generator {
+    /// Returns the values that it lists, or an example of the numbers that it generates.
+    fn examples(&self) -> Vec<Scalar> {
+        match *self {
+            Self::OneOf(ref values) => values.clone(),
+            Self::Is(value) => vec![value],
+            Self::Between(first, _) => vec![Scalar::Int(first)],
+            Self::Unique | Self::Sequence | Self::Zipf(_) => vec![Scalar::Int(1)],
+        }
+    }
+}
+
 impl CallStream {
     /// Returns each invalid setting with the reason.
     fn problems(&self) -> Vec<(&'static str, String)> {
@@ -322,6 +334,13 @@ impl Workload for Calls {
         let signature = |PacedStream { settings, span, links, .. }: &PacedStream| CallSignature {
             to: settings.to,
             fields: links.fields.clone(),
+            values: settings
+                .fields
+                .iter()
+                .flat_map(|(name, generator)| {
+                    generator.examples().into_iter().map(move |value| (name, value))
+                })
+                .collect(),
             span: *span,
         };
         self.streams.iter().map(signature).collect()

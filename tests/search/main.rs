@@ -15,6 +15,7 @@ mod explorer;
 mod faulty;
 mod fingerprints;
 mod matrix;
+mod model;
 mod planted;
 #[path = "../../src/base/property_tests.rs"]
 mod property_tests;

@@ -7,6 +7,7 @@
 
 pub(crate) mod commands;
 mod repairs;
+mod spellings;
 
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText, time::Duration},

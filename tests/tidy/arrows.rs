@@ -75,17 +75,7 @@ const ARROWS: [(&str, &[&str]); 21] = [
     ),
     (
         "editor",
-        &[
-            "base",
-            "sql",
-            "engine",
-            "blueprint",
-            "checkers",
-            "workload",
-            "scenario",
-            "study",
-            "manual",
-        ],
+        &["base", "sql", "engine", "system", "checkers", "workload", "scenario", "study", "manual"],
     ),
     (
         "playground",

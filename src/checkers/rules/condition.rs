@@ -11,7 +11,10 @@ use super::{
     model::{EventIndex, Events, Field, Selector},
     value::Value,
 };
-use crate::{base::time::Time, sql};
+use crate::{
+    base::{text::source::Span, time::Time},
+    sql,
+};
 
 /// The column of an event that holds its time, unless it has its own field of that name.
 pub(super) const AT: &str = "at";
@@ -24,6 +27,7 @@ pub(super) struct Condition {
     pub(super) expression: sql::Expression,
     /// The text on one line.
     pub(super) text: String,
+    pub(super) span: Span,
     /// Whether it may read the time of the event.
     pub(super) is_timed: bool,
 }
@@ -37,10 +41,9 @@ pub(super) struct Input {
 }
 
 impl Condition {
-    pub(super) fn new(expression: sql::Expression, text: String) -> Self {
-        let letters = text.to_lowercase().replace(' ', "");
-        let is_timed = letters.contains("now(") || letters.contains("timestamp");
-        Self { expression, text, is_timed }
+    pub(super) fn new(expression: sql::Expression, text: String, span: Span) -> Self {
+        let is_timed = expression.reads_clock();
+        Self { expression, text, span, is_timed }
     }
 }
 

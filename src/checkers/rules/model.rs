@@ -66,13 +66,17 @@ pub(crate) struct RuleSet {
 }
 
 impl RuleSet {
+    /// Returns the position of a name in `events`, to which it adds a new one.
+    pub(super) fn name_index(&mut self, name: &str) -> usize {
+        self.events.iter().position(|known| *known == name).unwrap_or_else(|| {
+            self.events.push(intern(name));
+            self.events.len() - 1
+        })
+    }
+
     /// Creates a selector for all events of a name.
     pub(super) fn selector(&mut self, name: &str, span: Span, group: u32) -> Selector {
-        let name = intern(name);
-        let name_index = self.events.iter().position(|known| *known == name).unwrap_or_else(|| {
-            self.events.push(name);
-            self.events.len() - 1
-        });
+        let (name, name_index) = (intern(name), self.name_index(name));
         let (filters, inputs) = (Vec::new(), Vec::new());
         Selector { name, name_index, span, group, filters, condition: None, inputs }
     }
@@ -90,6 +94,10 @@ pub(super) struct Rule {
     pub(super) field: Option<Field>,
     /// The query of `Always` and `Finally`.
     pub(super) query: Option<RuleQuery>,
+    /// If it forbids only failures of handlers, their `started` events in [`RuleSet::events`].
+    pub(super) starts: Vec<usize>,
+    /// The line on which its SQL compares a value with NULL.
+    pub(super) null_comparison: Option<usize>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -275,7 +283,9 @@ impl Kind {
             }
             Self::Precedes => "events that `then` selects",
             Self::LeadsTo { .. } => "obligations that were met, or whose deadline passed",
-            Self::Never { .. } => "events that the filters test; without filters, any work",
+            Self::Never { .. } => {
+                "events that the filters test, or runs of the handler whose failures it forbids; without filters, any work"
+            }
             Self::Increasing { .. } => "events that follow another with the same key",
             Self::Sometimes => "the event, in at least one seed of a sweep",
             Self::Always => "commits to the tables that the query reads",
@@ -285,6 +295,21 @@ impl Kind {
 }
 
 impl Rule {
+    /// Returns a rule without a key, a numeric field or a query.
+    pub(super) fn new(property: &'static str, kind: Kind, selectors: Vec<Selector>) -> Self {
+        let (per, starts) = (Vec::new(), Vec::new());
+        Self {
+            property,
+            kind,
+            selectors,
+            per,
+            field: None,
+            query: None,
+            starts,
+            null_comparison: None,
+        }
+    }
+
     pub(super) fn info(&self) -> PropertyInfo {
         let (demands, exercised_by) = (intern(&self.definition()), self.kind.exercised_by());
         PropertyInfo { name: self.property, demands, exercised_by, source: SOURCE }

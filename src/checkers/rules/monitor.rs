@@ -22,6 +22,8 @@ pub(super) struct Monitor {
     /// For each event name, the rules that mention it.
     readers: Arc<[Vec<usize>]>,
     pub(super) states: Vec<RuleState>,
+    /// For each event name, the number of its events in a run.
+    pub(super) occurrences: Vec<u64>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -109,7 +111,7 @@ impl Monitor {
             states.push(RuleState { coverage, ..RuleState::default() });
         }
         readers.iter_mut().for_each(Vec::dedup);
-        Self { rules, readers: readers.into(), states }
+        Self { occurrences: vec![0; readers.len()], rules, readers: readers.into(), states }
     }
 
     pub(super) fn rules(&self) -> &RuleSet {
@@ -117,6 +119,7 @@ impl Monitor {
     }
 
     pub(super) fn clear(&mut self) {
+        self.occurrences.fill(0);
         for state in &mut self.states {
             state.index.clear();
             state.keys.clear();
@@ -130,6 +133,7 @@ impl Monitor {
 
     /// Processes the next event. `name` is an index into [`RuleSet::events`].
     pub(super) fn observe(&mut self, events: &impl Events, event: EventIndex, name: usize) {
+        self.occurrences[name] += 1;
         for &index in &self.readers[name] {
             let (rule, state) = (&self.rules.rules[index], &mut self.states[index]);
             if let Some(found) = state.select(rule, events, event, name) {

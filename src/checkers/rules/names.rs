@@ -101,7 +101,7 @@ fn position_or_push<T>(items: &mut Vec<T>, item: T, is_same: impl Fn(&T, &T) -> 
 }
 
 impl<'a> Scope<'a> {
-    fn types(self) -> Option<&'a EventTypes> {
+    pub(super) fn types(self) -> Option<&'a EventTypes> {
         if let Self::Protocol(types) = self { Some(types) } else { None }
     }
 
@@ -136,7 +136,7 @@ impl<'a> Scope<'a> {
             }
             selector.inputs.push(input);
         }
-        selector.condition = Some(Condition::new(expression, one_line(text)));
+        selector.condition = Some(Condition::new(expression, one_line(text), span));
         Ok(())
     }
 
@@ -183,7 +183,7 @@ impl<'a> Scope<'a> {
                 }
             });
         }
-        Ok((RuleQuery { query, text: one_line(text), sources }, selectors))
+        Ok((RuleQuery { query, text: one_line(text), span, sources }, selectors))
     }
 
     fn resolve<'t>(

@@ -64,6 +64,7 @@ fn parse_arguments(
     let mut parser = Parser { text, scope, set: RuleSet::default(), errors: Vec::new() };
     let arguments = SyntaxTree::parse_part(text, named.arguments).ok();
     parser.rules(arguments.as_ref().map_or(&[][..], |tree| tree.root.items()), named.name_span);
+    parser.set.analyze(text, scope.types().map(|types| &*types.catalog));
     (parser.set, parser.errors)
 }
 
@@ -91,6 +92,7 @@ fn parse_in(scope: Scope<'_>, text: &str) -> Result<RuleSet, Vec<Diagnostic>> {
         Some("Rules") => parser.rules(root.items(), root.anchor()),
         _ => parser.rules(std::slice::from_ref(&root), root.anchor()),
     }
+    parser.set.analyze(text, None);
     parser.errors.order_by_key(|error| error.span);
     if parser.errors.is_empty() { Ok(parser.set) } else { Err(parser.errors) }
 }
@@ -301,7 +303,7 @@ impl Parser<'_> {
             }
             _ => None,
         };
-        Some(Rule { property, kind, selectors, per, field, query: None })
+        Some(Rule { per, field, ..Rule::new(property, kind, selectors) })
     }
 
     fn query_rule(
@@ -318,7 +320,7 @@ impl Parser<'_> {
         }
         let parsed = self.scope.query(&mut self.set, kind, &text, literal.span);
         let (query, selectors) = self.report_sql(parsed, literal)?;
-        Some(Rule { property, kind, selectors, per: Vec::new(), field: None, query: Some(query) })
+        Some(Rule { query: Some(query), ..Rule::new(property, kind, selectors) })
     }
 
     fn report_sql<T>(&mut self, parsed: Result<T, Problem>, literal: &SyntaxNode) -> Option<T> {

@@ -13,7 +13,7 @@ use super::{
     model::{EventIndex, Events, Rule},
 };
 use crate::{
-    base::fields::Scalar,
+    base::{fields::Scalar, text::source::Span},
     checkers::{prelude::*, support::wording::round_times},
     sql::{self, Row},
     vocabulary::system::CommitId,
@@ -26,6 +26,7 @@ pub(super) struct RuleQuery {
     pub(super) query: sql::Query,
     /// The text on one line.
     pub(super) text: String,
+    pub(super) span: Span,
     /// One for each input of the query.
     pub(super) sources: Vec<Source>,
 }

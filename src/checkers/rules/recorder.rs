@@ -21,6 +21,7 @@ use crate::{
         symbol::Symbol,
         table::Set,
     },
+    blueprint::events::EventKind,
     checkers::{Citation, CitedEvent, prelude::*},
     engine::events::{
         custom::{CustomValue, DecodedValue, NumberCursor, ValueRole, is_continuation},
@@ -188,8 +189,9 @@ impl Recorder {
     /// Returns whether a fact ends idleness. A system reports elections and its final state even if
     /// it has no work, so only the start of a handler counts there.
     fn is_work(&self, fact: Fact) -> bool {
-        let starts_handler =
-            |name: i64| Symbol::from_bits(name as u64).as_str().ends_with(".started");
+        let starts_handler = |name: i64| {
+            self.types.catalog.event_kind(Symbol::from_bits(name as u64)).1 == EventKind::Started
+        };
         !self.types.catalog.is_system()
             || matches!(fact, Fact::Own { kind, value, .. } if kind == EVENT.kind && starts_handler(value))
     }

@@ -66,7 +66,11 @@ pub(super) struct Ending<'a> {
 impl Monitor {
     pub(super) fn results(&self, events: &dyn Events, ending: &Ending<'_>) -> Vec<CheckResult> {
         let all = self.rules().rules.iter().zip(&self.states);
-        all.map(|(rule, state)| Evaluation { rule, state, events, ending }.result()).collect()
+        let result = |(rule, state): (&Rule, _)| {
+            let runs = rule.starts.iter().map(|name| self.occurrences[*name]).sum();
+            Evaluation { rule, state, events, ending, runs }.result()
+        };
+        all.map(result).collect()
     }
 }
 
@@ -75,6 +79,8 @@ struct Evaluation<'a> {
     state: &'a RuleState,
     events: &'a dyn Events,
     ending: &'a Ending<'a>,
+    /// The number of runs of the handlers whose failures the rule forbids.
+    runs: u64,
 }
 
 /// A rule's witness, the number of times that it was exercised, and its note.
@@ -114,7 +120,7 @@ impl Evaluation<'_> {
                 Some(STOPPED_EARLY.to_owned())
             }
             _ if self.ending.is_cut_off && has_share => Some(STOPPED_EARLY.to_owned()),
-            _ => failure,
+            _ => failure.or_else(|| self.null_comparison().filter(|_| witness.is_none())),
         };
         if let Some(reason) = unknown {
             let verdict = Verdict::Unknown(reason);
@@ -135,6 +141,12 @@ impl Evaluation<'_> {
         }
         self.explain_gaps(&mut note, exercised == 0 && witness.is_none());
         check_result(rule.property, witness, exercised, note)
+    }
+
+    fn null_comparison(&self) -> Option<String> {
+        self.rule.null_comparison.map(|line| {
+            format!("line {line}: a comparison with NULL is never true; write `IS NULL` or `IS NOT NULL`")
+        })
     }
 
     fn counted(&self, one: &str, many: &str) -> String {
@@ -193,7 +205,7 @@ impl Evaluation<'_> {
 
     /// Evaluates a query rule. Sets `failure` to the reason if the verdict is unknown.
     fn query(&self, query: &RuleQuery, failure: &mut Option<String>) -> Outcome {
-        let Self { rule, state, events, ending } = *self;
+        let Self { rule, state, events, ending, runs } = *self;
         let run =
             QueryRun { rule, query, commits: ending.commits, events, selected: &state.selected };
         let found = match rule.kind {
@@ -214,7 +226,9 @@ impl Evaluation<'_> {
             ),
         };
         let mut exercised = commits + selected;
-        if exercised == 0 && !ending.is_idle {
+        if exercised == 0 && !rule.starts.is_empty() {
+            exercised = runs.max(u64::from(rule.trusts_names() && !ending.is_idle));
+        } else if exercised == 0 && !ending.is_idle {
             exercised = u64::from(rule.trusts_names() || run.forbids_an_event(ending.at));
         }
         if self.selectors().any(|(it, seen)| self.is_gap(it, seen)) {
@@ -240,11 +254,16 @@ impl Evaluation<'_> {
             self.rule.selectors.iter().any(|it| it.filters.is_empty() && it.condition.is_none());
         let exercised = if self.selectors().any(|(it, seen)| self.is_gap(it, seen)) {
             0
+        } else if !self.rule.starts.is_empty() && !trust_names {
+            tested.max(self.runs)
         } else {
             tested.max(u64::from((trust_names || has_bare_name) && !self.ending.is_idle))
         };
         let note = match tested {
             0 if self.selectors().any(|(_, seen)| seen.named > 0) => "no matching event".to_owned(),
+            0 if !self.rule.starts.is_empty() => {
+                format!("no such failure in {} of its handler", pluralize(self.runs, "run", "runs"))
+            }
             0 => "the forbidden event never occurred".to_owned(),
             _ => pluralize(tested, "event", "events"),
         };

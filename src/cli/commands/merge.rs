@@ -10,6 +10,7 @@
 
 use super::sweep::{end_line, screen::Screen, verdict_code};
 use crate::{
+    blueprint::coverage::ModelCoverage,
     cli::{
         Format,
         prelude::*,
@@ -28,6 +29,8 @@ use crate::{
         coverage::{self, UnknownBlocks},
         lines::{SweepLine, block_lines},
         merge::{MergedFiles, MergedSweep, merge_files},
+        model::add_to_account,
+        sweep_stats::SweepStats,
     },
 };
 use std::path::PathBuf;
@@ -45,7 +48,8 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE", help_heading = "Pipelines")]
     pub(crate) junit: Option<PathBuf>,
 
-    /// After a failure's story, also print the checks that hold, the faults and the checksum.
+    /// Also print a system's whole coverage, and after a failure's story the checks that hold, the
+    /// faults and the checksum.
     #[arg(long, short)]
     verbose: bool,
 }
@@ -66,20 +70,26 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
     let mut objects = Vec::new();
     let mut suites = Vec::new();
     let mut summary = Summary::default();
-    let later = merged.iter().skip(1).map(|sweep| variant_name(&sweep.head));
+    let later = merged.iter().skip(1).map(|(sweep, _)| variant_name(&sweep.head));
     let later: Vec<String> = later.chain(unreached.iter().cloned()).collect();
-    for (index, sweep) in merged.iter().enumerate() {
+    for (index, (sweep, model)) in merged.iter().enumerate() {
         if index > 0 && environment.format == Format::Human {
             environment.print("\n");
         }
         if environment.format == Format::Jsonl {
-            print_lines(environment, sweep, if index == 0 { &later } else { &[] });
+            print_lines(environment, sweep, model.as_ref(), if index == 0 { &later } else { &[] });
         }
         for missing in &sweep.missing {
             environment.eprint(&format!("note: {}: {missing}\n", sweep.head.scenario));
         }
         let plan = reload_plan(environment, &sweep.head);
-        let account = account(plan.as_ref(), sweep);
+        let mut account = account(plan.as_ref(), sweep);
+        add_to_account(
+            &mut account,
+            model.clone(),
+            (&sweep.head, &sweep.swept.tally),
+            plan.as_ref(),
+        );
         let (is_verbose, is_only_scenario) = (arguments.verbose, merged.len() == 1);
         let screen = Screen { plan: plan.as_ref(), is_verbose, is_only_scenario };
         screen.print(environment, (&sweep.head, &sweep.swept), &account, &mut objects);
@@ -131,11 +141,14 @@ fn unreached_suite(name: &str) -> CiSuite {
 fn print_lines(
     environment: &Environment<'_>,
     MergedSweep { head, blocks, swept, .. }: &MergedSweep,
+    model: Option<&ModelCoverage>,
     followed_by: &[String],
 ) {
     environment.print(&SweepLine::Header(Box::new(head.clone())).write_followed_by(followed_by));
+    let mut sum = SweepStats::default();
     for (block, tally) in blocks {
         environment.print(&block_lines(*block, tally));
+        sum.add(tally.clone());
     }
-    environment.print(&end_line(swept, blocks.len() as u64));
+    environment.print(&end_line(swept.ending, blocks.len() as u64, sum, model));
 }

@@ -20,6 +20,7 @@ pub(crate) mod vary;
 use self::{failed_seeds::FailedSeeds, options::SweepOptions, screen::Screen, vary::VaryAxis};
 use crate::{
     base::text::plural::plural,
+    blueprint::coverage::ModelCoverage,
     cli::{
         Format,
         prelude::*,
@@ -41,9 +42,10 @@ use crate::{
         coverage::{self, UnknownBlocks},
         floors::CoverageFloor,
         lines::{SweepLine, block_lines},
+        model::add_to_account,
         quarantine::Day,
         seeds::{Seeds, Slice},
-        sweep::{SweepParams, SweepResult, SweepStopReason, WorkerStopReason, sweep as search},
+        sweep::{SweepParams, SweepResult, SweepStopReason, WorkerStopReason, sweep_with_model},
         sweep_stats::SweepStats,
         verdict::{SweepVerdict, verdict},
     },
@@ -143,7 +145,8 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["partition", "dry_run"])]
     report: Option<PathBuf>,
 
-    /// After a failure's story, also print the checks that hold, the faults and the checksum.
+    /// Also print a system's whole coverage, and after a failure's story the checks that hold, the
+    /// faults and the checksum.
     #[arg(long, short)]
     verbose: bool,
 
@@ -302,7 +305,8 @@ impl SweepSession<'_> {
             code = code.most_severe(case_code);
             let mut artifacts = ArtifactFolders::new();
             if self.arguments.report.is_some() {
-                page_cases.push(page::page_case(&case.head, &swept));
+                page_cases
+                    .push((page::page_case(&case.head, &swept, &account), account.model.clone()));
             }
             if (self.arguments.shrink || self.arguments.artifacts.is_some())
                 && let Err(error) = self.shrink_all(case, &swept, &mut artifacts)
@@ -330,7 +334,7 @@ impl SweepSession<'_> {
                 .eprint(&format!("note: failed seeds were not saved for --failed: {error}\n"));
         }
         self.environment.ci.add(suites);
-        if let Err(error) = self.write_page(&page_cases) {
+        if let Err(error) = self.write_page(page_cases) {
             code = code.or_secondary(self.environment.usage_error(&error));
         }
         code
@@ -383,19 +387,31 @@ impl SweepSession<'_> {
             known: &head.known,
             catch: &|function| catch_panic(function),
         };
-        let swept = search(&order, &threads, &mut on_block);
+        let (mut swept, model) = sweep_with_model(&order, &threads, &mut on_block);
         progress.bar.finish_and_clear();
         if is_jsonl {
-            self.environment.print(&end_line(&swept, blocks));
+            self.environment.print(&end_line(
+                swept.ending,
+                blocks,
+                swept.tally.clone(),
+                model.as_ref(),
+            ));
         }
-        let account = coverage::of_sweep(&file.plan, (head, &swept), &unknown, order.catch);
+        order.conclude(&mut swept, model.as_ref());
+        let mut account = coverage::of_sweep(&file.plan, (head, &swept), &unknown, order.catch);
+        add_to_account(&mut account, model, (head, &swept.tally), Some(&file.plan));
         (swept, account)
     }
 }
 
-/// Returns the final JSONL record of a sweep.
-pub(crate) fn end_line(swept: &SweepResult, blocks: u64) -> String {
-    SweepLine::End { ending: swept.ending, blocks, counts: swept.tally.clone() }.write()
+/// Returns the final JSONL record of a sweep. `counts` is the sum of its blocks.
+pub(crate) fn end_line(
+    ending: SweepStopReason,
+    blocks: u64,
+    counts: SweepStats,
+    model: Option<&ModelCoverage>,
+) -> String {
+    SweepLine::End { ending, blocks, counts }.write_with_model(model)
 }
 
 /// Maps a sweep's verdict to an exit code.

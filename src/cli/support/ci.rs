@@ -157,6 +157,13 @@ impl CiSuite {
     /// Adds the warnings and omissions, and the reason for each property that a sweep left unknown.
     pub(crate) fn with_account(mut self, account: &Account) -> Self {
         for gap in &account.gaps {
+            if (gap.severity, gap.kind) == (Severity::Inconclusive, GapKind::Model) {
+                for case in &mut self.cases {
+                    if let CiOutcome::Undecided(why) = &mut case.outcome {
+                        *why += &format!("; {}", gap.describe());
+                    }
+                }
+            }
             let case = self.cases.iter_mut().find(|case| Some(&case.name) == gap.property.as_ref());
             match (gap.severity, gap.seed, case.map(|case| &mut case.outcome)) {
                 // A property that was not exercised has a skipped case.

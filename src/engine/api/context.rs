@@ -34,7 +34,7 @@ use crate::{
         clients::retry_policy::ReplyHint,
         events::custom::CustomType,
         faults::script::{ChoiceKey, ChoiceKind},
-        observe::work::Work,
+        observe::{tally::Tally, work::Work},
         prelude::*,
         sim::{
             deferred_effect::{CustomReply, ParkedHandler, WaitScope},
@@ -501,6 +501,18 @@ impl<'a, P: Protocol> Ctx<'a, P> {
         if self.is_noting() {
             self.core.note(self.me, describe());
         }
+    }
+
+    /// Returns the protocol's own counters, unless the node has crashed within the handler.
+    #[inline]
+    pub(crate) fn tally(&mut self) -> Option<&mut Tally> {
+        (self.mode != EffectMode::Crashed).then(|| &mut self.core.observer.counters_mut().tally)
+    }
+
+    /// Returns whether another node that is up has reported unfinished work in [`Tally::busy`].
+    pub(crate) fn is_other_node_busy(&mut self) -> bool {
+        let (me, busy) = (self.me, self.core.observer.counters().tally.busy);
+        busy.iter().any(|node| node != me && !self.core.runtime(node).is_down())
     }
 
     /// Returns whether [`Ctx::note`] has an effect. It has none after a crash within the handler.

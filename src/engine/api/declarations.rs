@@ -8,9 +8,10 @@
 //! Most protocols declare their steps and labels as Rust types. A protocol that runs a user's
 //! architecture or program takes them from the scenario or from that program instead.
 
-use super::{fault_hints::FaultHints, program::Launcher, protocol::StepInfo};
+use super::{program::Launcher, protocol::StepInfo};
 use crate::{
     base::{
+        fields::Scalar,
         symbol::Symbol,
         text::{
             diagnostic::Diagnostic,
@@ -54,8 +55,6 @@ pub struct Declarations {
     /// Whether all messages and state are the JSON of a user's program, which is shown as is.
     pub(crate) is_all_users_text: bool,
     pub(crate) attachment: Attachment,
-    /// The targets of aimed chaos.
-    pub(crate) fault_hints: Option<Arc<FaultHints>>,
     /// The nodes that must store each register, if the protocol replicates registers.
     pub(crate) placement: Option<Placement>,
 }
@@ -101,6 +100,8 @@ impl Declarations {
 pub struct CallSignature {
     pub(crate) to: Symbol,
     pub(crate) fields: Vec<Symbol>,
+    /// The values that the scenario lists for the fields, and one example of each range of numbers.
+    pub(crate) values: Vec<(Symbol, Scalar)>,
     /// The position of the operation's name in the scenario.
     pub(crate) span: Span,
 }

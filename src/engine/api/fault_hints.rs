@@ -1,7 +1,7 @@
 //! What a protocol tells aimed chaos about the places and lengths at which faults matter.
 //!
 //! ```text
-//!   settings ──Protocol::declarations──▶ FaultHints ──▶ scenario::chaos ──▶ the rules of each seed
+//!   a blueprint, or a fault-free run ──▶ FaultHints ──▶ scenario::chaos ──▶ the rules of each seed
 //! ```
 //!
 //! Hints change only which faults are drawn, never the effect of a fault.

@@ -137,6 +137,7 @@ pub struct Counters {
     pub(crate) details: Option<Arc<RunDetails>>,
     /// Empty unless the run is recorded in full.
     pub(crate) work: Vec<super::work::WorkNote>,
+    pub(crate) tally: super::tally::Tally,
 }
 
 impl Counters {
@@ -161,6 +162,7 @@ impl Counters {
         self.operations = OperationCounts::default();
         self.events = 0;
         self.work.clear();
+        self.tally.clear();
     }
 
     #[inline]

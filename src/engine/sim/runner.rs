@@ -27,7 +27,6 @@ use crate::{
         api::{
             card::Card,
             declarations::{Attachment, Declarations, Describer, LoadContext},
-            fault_hints::FaultHints,
             guarantees::{Exception, GuaranteeInfo},
             protocol::{
                 Alternative, BadSetting, FaultTolerance, NodeSpec, Step, StepInfo, UnusedSetting,
@@ -274,8 +273,6 @@ pub struct Catalog {
     /// Whether all messages and state are the JSON of a user's program, which is shown as is.
     pub(crate) is_all_users_text: bool,
     pub(crate) attachment: Attachment,
-    /// The targets of aimed chaos, if the protocol declares them.
-    pub(crate) fault_hints: Option<Arc<FaultHints>>,
     /// The nodes that must store each register, if that is known.
     pub(crate) placement: Option<Placement>,
     /// The events that are computed from the protocol's facts.
@@ -313,7 +310,6 @@ impl Catalog {
             runs_program: false,
             is_all_users_text: false,
             attachment: Attachment::default(),
-            fault_hints: None,
             placement: None,
             derived: &[],
             saga_steps: Vec::new(),
@@ -378,7 +374,6 @@ impl Catalog {
             runs_program: declared.runs_program,
             is_all_users_text: declared.is_all_users_text,
             attachment: declared.attachment,
-            fault_hints: declared.fault_hints,
             placement: declared.placement,
             derived: declared.derived,
             saga_steps: declared.saga_steps,

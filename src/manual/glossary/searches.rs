@@ -68,6 +68,13 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
         "states    1,586 distinct, 12,967 generated, depth 20",
     ),
     term(
+        &["handlers", "actions", "branches", "model coverage"],
+        "What a system's model did in a sweep: the outcomes of each handler, and with `--verbose` how \
+         often each statement ran, matched rows and waited, and how often each branch was taken. A \
+         part that never worked gets a warning, or leaves the verdicts unknown.",
+        "handlers  bank.withdraw  1353 refused (insufficient_funds) · 688 succeeded",
+    ),
+    term(
         &["left out"],
         "The parts of the scenario that the command ignores, such as latencies in `explore`. For \
          a preset or a component: the behaviour of the real system that is not modelled.",

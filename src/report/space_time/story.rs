@@ -20,6 +20,7 @@ use crate::{
         order::Order as _,
         payload_fields::{FieldValue, PayloadFields},
     },
+    blueprint::events::EventKind,
     engine::events::named::{EventValue, NamedEvent},
     report::{event_format::symbol, prelude::*},
 };
@@ -209,7 +210,8 @@ pub(super) fn cited(notes: &Notes<'_>) -> Vec<usize> {
 /// A failover counts as a fault, since it has no causal link to the crash that it follows.
 fn faults(notes: &Notes<'_>) -> Vec<Range<usize>> {
     let run = notes.run;
-    let is_election = |event: &NamedEvent| event.name.as_str().ends_with(".elected");
+    let is_election =
+        |event: &NamedEvent| run.catalog.event_kind(event.name).1 == EventKind::Elected;
     let (mut faults, mut open) = (Vec::<Range<usize>>::new(), Vec::<usize>::new());
     for (index, entry) in run.entries.iter().enumerate() {
         open.retain(|&fault| {

@@ -22,7 +22,10 @@ use crate::{
         ids::OpId,
         symbol::Symbol,
     },
-    blueprint::architecture::{ComponentKind, Harm, Occasion},
+    blueprint::{
+        architecture::{ComponentKind, Harm, Occasion},
+        events::EventKind,
+    },
     checkers::{Citation, CitedEvent, FindingKind, Witness},
     engine::{
         events::{custom::DecodedValue, named::EventValue},
@@ -108,7 +111,9 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
         .extend(cited.iter().filter_map(|it| Some((role_of(run, it.node?), Occasion::Use))));
     add_occasions(&focus, &mut subject);
     // Within one event, a handler's outcome follows the response that caused it.
-    let is_outcome = |it: &Event| matches!(it.name_parts().1, "succeeded" | "refused" | "failed");
+    let is_outcome = |event: &Event| {
+        matches!(event.kind, EventKind::Succeeded | EventKind::Refused | EventKind::Failed)
+    };
     if focus.anchors.len() == cited.len() && focus.anchors.iter().all(is_outcome) {
         subject.candidates.rotate_left(cited.len());
     }
@@ -145,11 +150,11 @@ fn evidence(activity: &Activity<'_>, citation: &Citation) -> Candidate {
     let (node, name) = (run.catalog.node(event.node), event.name);
     let text = match activity.event_step(&event).filter(|_| is_named) {
         Some(described) => described.step.text,
-        None if is_named => event.with_fields(&match event.name_parts() {
-            (handler, "started") => format!("{node} started {handler}"),
-            (handler, "succeeded") => format!("{node} finished {handler}"),
-            (handler, "refused") => format!("{node} refused {handler}"),
-            (handler, "failed") => format!("{node} failed in {handler}"),
+        None if is_named => event.with_fields(&match (event.owner, event.kind) {
+            (handler, EventKind::Started) => format!("{node} started {handler}"),
+            (handler, EventKind::Succeeded) => format!("{node} finished {handler}"),
+            (handler, EventKind::Refused) => format!("{node} refused {handler}"),
+            (handler, EventKind::Failed) => format!("{node} failed in {handler}"),
             _ => format!("{node} emitted {name}"),
         }),
         None => event.with_fields(&format!("{node} {} {name}", fact_verb(activity, &event))),
@@ -196,7 +201,16 @@ pub(super) fn fact_event(value: &DecodedValue) -> Option<Event> {
         .or_else(|| said.decode().map(|it: SagaBegan| (it.name, it.fields)))
         .or_else(|| said.decode().map(|it: Exposed| (it.name, it.fields)))?;
     let fields = fields.iter().map(|(name, value)| (name, value.into())).collect();
-    Some(Event { at: value.signal.at, id: value.signal.event, node: value.node, name, fields })
+    let (owner, kind) = ("", EventKind::Other);
+    Some(Event {
+        at: value.signal.at,
+        id: value.signal.event,
+        node: value.node,
+        name,
+        owner,
+        kind,
+        fields,
+    })
 }
 
 /// Returns whether a cited event has this name, with or without its component, or a fact lists it.
@@ -285,7 +299,7 @@ impl Focus<'_> {
     /// Returns the key of a row of a keyed table.
     pub(super) fn row_key(&self, event: &Event) -> Option<(Symbol, EventValue)> {
         let mut tables = self.activity.run.catalog.tables().iter().flat_map(|it| &it.keyed);
-        let table = tables.find(|table| table.name.as_str() == event.name_parts().0)?;
+        let table = tables.find(|table| table.name.as_str() == event.owner)?;
         Some((table.key, event.get(table.key)?.clone()))
     }
 
@@ -390,15 +404,16 @@ impl Focus<'_> {
         let end = self.own().map(|it| self.activity.end_of(it)).max().unwrap_or(Time::ZERO);
         for event in self.activity.events.iter().filter(|it| it.at <= until && !is_cited(it)) {
             let has_key = key.is_some_and(|(name, value)| event.get(*name) == Some(value));
-            let is_relevant = match (event.request(), event.name_parts().1) {
+            let is_relevant = match (event.request(), event.kind) {
                 (Some(request), _) if requests.contains(&request) => true,
-                (_, "restored" | "gap") => true,
-                (_, "elected") => {
-                    let replicas =
-                        run.catalog.nodes_of(event.name_parts().0).map_or(0, |it| it.len());
+                (_, EventKind::Restored | EventKind::Gap) => true,
+                (_, EventKind::Elected) => {
+                    let replicas = run.catalog.nodes_of(event.owner).map_or(0, |it| it.len());
                     1 < replicas && event.get("term".into()) != Some(&EventValue::Int(1))
                 }
-                (_, "offset_reset" | "poll_timeout") => since <= event.at && Time::ZERO < since,
+                (_, EventKind::OffsetReset | EventKind::PollTimeout) => {
+                    since <= event.at && Time::ZERO < since
+                }
                 (None, _) => has_key && (since..=end).contains(&event.at),
                 _ => false,
             };

@@ -16,7 +16,10 @@ use super::{
 };
 use crate::{
     base::symbol::Symbol,
-    blueprint::architecture::{Harm, Occasion},
+    blueprint::{
+        architecture::{Harm, Occasion},
+        events::EventKind,
+    },
     checkers::Citation,
     engine::{
         events::{custom::CustomValue, named::EventValue},
@@ -41,7 +44,7 @@ pub(super) fn view_steps(
     let mut seen = Set::new();
     let repeated = all().filter(|it| !seen.insert((it.name, &it.fields))).filter(is_related).last();
     let first = repeated.and_then(|again| all().find(|it| it.fields == again.fields));
-    let ignored = all().filter(is_related).rfind(|event| event.name_parts().1 == "ignored");
+    let ignored = all().filter(is_related).rfind(|event| event.kind == EventKind::Ignored);
     let of_key = all().rev().filter(|event| key.is_some_and(|key| has(event, key))).take(2);
     let mut events: Vec<&Event> = of_key.chain(all().rfind(is_related)).collect();
     events.extend([first, repeated, ignored].into_iter().flatten());
@@ -91,11 +94,11 @@ pub(super) fn add_occasions(focus: &Focus<'_>, subject: &mut Subject) {
     let mut occasions = Vec::new();
     let told: Set<_> = subject.candidates.iter().filter_map(|it| it.step.event).collect();
     for event in activity.events.iter().filter(|it| told.contains(&it.id)) {
-        let (owner, verb) = event.name_parts();
-        occasions.extend([owner, role_of(run, event.node)].map(|it| (it, Occasion::Event(verb))));
+        let roles = [event.owner, role_of(run, event.node)];
+        occasions.extend(roles.map(|role| (role, Occasion::Event(event.kind))));
     }
     if let [one, other] = &focus.anchors[..]
-        && (one.name, one.name_parts().1) == (other.name, "inserted")
+        && (one.name, one.kind) == (other.name, EventKind::Inserted)
     {
         occasions.extend(one.table().map(|it| (role_of(run, one.node), Occasion::Inserts(it))));
     }
@@ -141,7 +144,7 @@ fn is_writing_during(writer: &Execution<'_>, reader: &Execution<'_>, read: &Perf
 /// Explains a rejected request by the work that occupied the instance.
 pub(super) fn add_busy_workers(activity: &Activity<'_>, anchor: &Event, subject: &mut Subject) {
     let mut waiting = Table::<(Symbol, &str), usize>::new();
-    let is_rejected = anchor.name_parts().1 == "rejected";
+    let is_rejected = anchor.kind == EventKind::Rejected;
     for execution in activity.executions.iter().filter(|it| is_rejected && it.node == anchor.node) {
         let is_open = |it: &&Performed<'_>| {
             it.start.at <= anchor.at && anchor.at < it.end().min(activity.end_of(execution))

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     base::{ids::OpId, symbol::Symbol},
-    blueprint::architecture::ComponentKind,
+    blueprint::{architecture::ComponentKind, events::EventKind},
     engine::{
         events::{
             custom::{DecodedValue, FactDecoder},
@@ -58,6 +58,9 @@ pub(super) struct Event {
     pub(super) id: EventId,
     pub(super) node: NodeId,
     pub(super) name: Symbol,
+    /// The handler, table or component that the name begins with.
+    pub(super) owner: &'static str,
+    pub(super) kind: EventKind,
     pub(super) fields: Vec<(Symbol, EventValue)>,
 }
 
@@ -88,13 +91,7 @@ impl Event {
 
     /// Returns the table, if the event is the change of a row.
     pub(super) fn table(&self) -> Option<Symbol> {
-        let (owner, verb) = self.name_parts();
-        matches!(verb, "inserted" | "updated" | "deleted").then(|| Symbol::new(owner))
-    }
-
-    /// Returns the parts of the name before and after its last dot.
-    pub(super) fn name_parts(&self) -> (&'static str, &'static str) {
-        self.name.as_str().rsplit_once('.').unwrap_or(("", self.name.as_str()))
+        self.kind.is_row_change().then(|| Symbol::new(self.owner))
     }
 }
 
@@ -112,7 +109,10 @@ impl<'a> Activity<'a> {
         let values: Vec<_> = FactDecoder::all(&run.signals).filter(|it| !it.replayed).collect();
         let event = |value: &DecodedValue| {
             let NamedEvent { name, fields } = NamedEvent::decode(&value.said)?;
+            let (owner, kind) = run.catalog.event_kind(name);
             Some(Event {
+                owner,
+                kind,
                 at: value.signal.at,
                 id: value.signal.event,
                 node: value.node,
@@ -313,38 +313,36 @@ impl<'a> Activity<'a> {
 
     /// Describes an event. Returns `None` for those that an execution's steps already tell.
     pub(super) fn event_step(&self, event: &Event) -> Option<Candidate> {
-        use ComponentKind::*;
-        let ((owner, verb), name) = (event.name_parts(), event.name);
-        let (text, weight) = match (kind_of(self.run, event.node)?, verb) {
-            (Service, "started" | "succeeded" | "refused" | "failed" | "booted") => return None,
-            (Service, "rejected") => (format!("had no room for {owner}"), 84),
-            (Service, "dead_lettered") => (format!("gave up on the event of {owner}"), 88),
-            (Service, "duplicate") => (format!("skipped a duplicate in {owner}"), 70),
-            (Service, "stopping") => ("was told to stop by a deploy".to_owned(), 30),
-            (Service, "poll_timeout") => {
+        use {ComponentKind::*, EventKind::*};
+        let Event { owner, name, .. } = *event;
+        let (text, weight) = match (kind_of(self.run, event.node)?, event.kind) {
+            (Service, Started | Succeeded | Refused | Failed | Booted) => return None,
+            (Service, Rejected) => (format!("had no room for {owner}"), 84),
+            (Service, DeadLettered) => (format!("gave up on the event of {owner}"), 88),
+            (Service, Duplicate) => (format!("skipped a duplicate in {owner}"), 70),
+            (Service, Stopping) => ("was told to stop by a deploy".to_owned(), 30),
+            (Service, PollTimeout) => {
                 ("exceeded `max_poll_interval`, and left its group".to_owned(), 88)
             }
-            (External, "refused") => (format!("refused {owner}"), 45),
-            (External, "webhook") => (format!("sent the webhook of {owner}"), 38),
+            (External, Refused) => (format!("refused {owner}"), 45),
+            (External, Webhook) => (format!("sent the webhook of {owner}"), 38),
             (External, _) => (format!("carried out {name}"), 64),
-            (_, "offset_reset") => {
+            (_, OffsetReset) => {
                 (format!("reset {owner}'s offset, which was missing or too old"), 89)
             }
-            (Database | Broker | Topic, "elected") => ("became the leader".to_owned(), 79),
-            (Database, "restored") => ("was restored from a backup".to_owned(), 95),
-            (Database, "inserted") => (format!("committed an insert into {owner}"), 36),
-            (Database, "updated") => (format!("committed an update of {owner}"), 36),
-            (Database, "deleted") => (format!("committed a delete from {owner}"), 36),
-            (_, "gap") => (format!("could not continue the change stream of {owner}: a gap"), 90),
-            (Queue, "expired") => ("returned the unacknowledged job to the queue".to_owned(), 87),
-            (Queue, "duplicated") => {
-                ("returned the job despite its acknowledgement".to_owned(), 87)
-            }
-            (Queue, "deduplicated") => ("dropped the job as a duplicate".to_owned(), 87),
-            (Queue, "dead_lettered") => ("gave up on the job".to_owned(), 88),
-            (Broker | Topic, "assigned") => (format!("assigned a partition to {owner}"), 30),
+            (Database | Broker | Topic, Elected) => ("became the leader".to_owned(), 79),
+            (Database, Restored) => ("was restored from a backup".to_owned(), 95),
+            (Database, Inserted) => (format!("committed an insert into {owner}"), 36),
+            (Database, Updated) => (format!("committed an update of {owner}"), 36),
+            (Database, Deleted) => (format!("committed a delete from {owner}"), 36),
+            (_, Gap) => (format!("could not continue the change stream of {owner}: a gap"), 90),
+            (Queue, Expired) => ("returned the unacknowledged job to the queue".to_owned(), 87),
+            (Queue, Duplicated) => ("returned the job despite its acknowledgement".to_owned(), 87),
+            (Queue, Deduplicated) => ("dropped the job as a duplicate".to_owned(), 87),
+            (Queue, DeadLettered) => ("gave up on the job".to_owned(), 88),
+            (Broker | Topic, Assigned) => (format!("assigned a partition to {owner}"), 30),
             (Broker | Topic | Queue, _) => (format!("stored {name}"), 53),
-            (View, "ignored") => ("ignored a stale or duplicate event".to_owned(), 82),
+            (View, Ignored) => ("ignored a stale or duplicate event".to_owned(), 82),
             (View, _) => ("applied the event".to_owned(), 46),
             (Cache | Lease, _) => (format!("recorded {name}"), 30),
             _ => (format!("emitted {name}"), 50),

@@ -35,7 +35,7 @@ pub(super) fn prepare(
     measured: &Measurement,
 ) -> Aim {
     let (catalog, profile) = (&plan.catalog, &measured.profile);
-    let mut hints = catalog.fault_hints.as_deref().cloned().unwrap_or_else(|| inferred_hints(plan));
+    let mut hints = catalog.fault_hints().cloned().unwrap_or_else(|| inferred_hints(plan));
     if setup.manners.is_active() {
         let nodes = hints.handlers.union(catalog.serving.iter().copied().collect());
         hints.timeouts.push(Timeout { nodes, length: setup.manners.timeout });

@@ -135,5 +135,10 @@ fn group_of(trigger: &TriggerType, catalog: &Catalog) -> usize {
         let last = labels.iter().rposition(|name| name.split('.').next() == Some(group[column]));
         last.expect("a group ends with a declared type") < usize::from(trigger.label)
     };
-    catalog.fault_hints.iter().flat_map(|hints| hints.type_groups).filter(ends_earlier).count()
+    catalog
+        .fault_hints()
+        .into_iter()
+        .flat_map(|hints| hints.type_groups)
+        .filter(ends_earlier)
+        .count()
 }

@@ -62,6 +62,7 @@ pub(crate) fn accounted_json(
         "failing_share_max_by_property": Value::Object(bounds.collect()),
         "gaps": account.gaps,
         "left_out": account.left_out,
+        "model": account.model,
         "note": bound.map(|_| "95 % upper bound; this is not a proof"),
     })
 }

@@ -10,7 +10,11 @@
 
 use super::{Experiment, Experimenter, FailingRun, fault_path};
 use crate::{
-    blueprint::architecture::{Architecture, ComponentKind, LinkKind},
+    blueprint::{
+        Blueprint,
+        actions::ActionKind,
+        architecture::{Architecture, ComponentKind, LinkKind},
+    },
     scenario::model::Group,
     search::prelude::*,
 };
@@ -28,7 +32,7 @@ pub(super) struct Relevance {
 impl Relevance {
     pub(super) fn of(experimenter: &Experimenter<'_>, causes: &[Experiment]) -> Self {
         let failing = &experimenter.failing;
-        let Some(architecture) = failing.plan.catalog.architecture() else {
+        let Some(system) = failing.plan.catalog.blueprint() else {
             return Self::default();
         };
         let mut names = witness_names(failing);
@@ -40,8 +44,8 @@ impl Relevance {
                 names.extend(fault_roles(failing, fault));
             }
         }
-        let components = distances(architecture, &names);
-        Self { is_system: true, components, unused: unused_settings(failing, architecture) }
+        let components = distances(&system.architecture, &names);
+        Self { is_system: true, components, unused: unused_settings(system) }
     }
 
     /// Returns the distance from the failure of the component that has this setting.
@@ -145,9 +149,7 @@ fn distances(architecture: &Architecture, names: &[String]) -> Vec<(&'static str
 }
 
 /// Returns the call policy, consumer and saga settings of the services that have no use for them.
-fn unused_settings(failing: &FailingRun<'_>, architecture: &Architecture) -> Vec<String> {
-    let text = &failing.plan.text;
-    let tree = SyntaxTree::parse(text).ok();
+fn unused_settings(Blueprint { architecture, code, .. }: &Blueprint) -> Vec<String> {
     let mut unused = Vec::new();
     let components = architecture.components.iter().enumerate();
     for (index, service) in components.filter(|(_, it)| it.kind == ComponentKind::Service) {
@@ -157,8 +159,10 @@ fn unused_settings(failing: &FailingRun<'_>, architecture: &Architecture) -> Vec
         let consumes = links().any(|it| {
             it.to == index && architecture.components[it.from].kind == ComponentKind::Topic
         });
-        let written = tree.as_ref().and_then(|tree| tree.find(text, &path).ok());
-        let has_sagas = written.is_none_or(|node| node.text(text).contains("Saga"));
+        let handlers =
+            code.handlers.iter().filter(|handler| handler.service.as_str() == service.name);
+        let mut actions = handlers.flat_map(|handler| &code.actions[handler.actions.clone()]);
+        let has_sagas = actions.any(|action| matches!(action.kind, ActionKind::Saga(_)));
         let uses = [("calls", calls), ("consumer", consumes), ("resume_sagas_after", has_sagas)];
         unused.extend(uses.iter().filter(|it| !it.1).map(|(name, _)| format!("{path}.{name}")));
     }

@@ -9,10 +9,13 @@
 
 use crate::{
     blocks::rpc::Retry,
-    blueprint::architecture::{
-        Caveat,
-        Harm::{self, Duplicate, Loss},
-        Occasion::{self, ClockJump, Event, Failure, Inserts, Outage, Race, Redelivery, Use},
+    blueprint::{
+        architecture::{
+            Caveat,
+            Harm::{self, Duplicate, Loss},
+            Occasion::{self, ClockJump, Event, Failure, Inserts, Outage, Race, Redelivery, Use},
+        },
+        events::EventKind,
     },
     system::{
         model::{FeedMode, Model, Named},
@@ -24,8 +27,8 @@ use crate::{
     },
 };
 
-const ELECTION: Occasion = Event("elected");
-const OFFSET_RESET: Occasion = Event("offset_reset");
+const ELECTION: Occasion = Event(EventKind::Elected);
+const OFFSET_RESET: Occasion = Event(EventKind::OffsetReset);
 
 pub(super) fn of(model: &Model) -> Vec<Caveat> {
     let mut list = Caveats(Vec::new());
@@ -99,7 +102,7 @@ impl Caveats {
             }
             if settings.slots == Slots::Local && 0 < settings.standbys {
                 let text = "`slots: Local`: a failover loses the connector's position";
-                self.add(name, Event("gap"), Loss, text);
+                self.add(name, Event(EventKind::Gap), Loss, text);
             }
             for table in schema.iter().flat_map(|schema| schema.tables()) {
                 let text = match table.unique_keys().join(" and ") {
@@ -157,7 +160,7 @@ impl Caveats {
                 OnGap::Stop => "`on_gap: Stop`: it publishes nothing after a gap",
                 OnGap::Snapshot => "`on_gap: Snapshot`: it publishes the current rows again",
             };
-            self.add(feed.name, Event("gap"), None, text);
+            self.add(feed.name, Event(EventKind::Gap), None, text);
         }
     }
 
@@ -180,7 +183,7 @@ impl Caveats {
         }
         if let Some(time) = settings.max_poll_interval {
             let text = format!("`max_poll_interval: {time}`: a slower handler loses its partition");
-            self.add(name, Event("poll_timeout"), None, &text);
+            self.add(name, Event(EventKind::PollTimeout), None, &text);
         }
         if settings.on_revocation == OnRevocation::Abandon {
             let text = "`on_revocation: Abandon`: in a rebalance, a member gives up its partition \
@@ -202,11 +205,11 @@ impl Caveats {
                 "`visibility_timeout: {}`: it then redelivers a job, even if its handler still runs",
                 settings.visibility_timeout
             );
-            self.add(name, Event("expired"), None, &text);
+            self.add(name, Event(EventKind::Expired), None, &text);
             if settings.retry == Some(Retry::Never) {
                 self.add(
                     name,
-                    Event("dead_lettered"),
+                    Event(EventKind::DeadLettered),
                     Loss,
                     "`retry: Never`: it drops a failed job",
                 );
@@ -235,7 +238,7 @@ impl Caveats {
                 self.add_at((*name, settings.from), Use, None, &text);
             }
             let text = "a version for each key, and ignores events with a lower one";
-            self.add(*name, Event("ignored"), Loss, text);
+            self.add(*name, Event(EventKind::Ignored), Loss, text);
         }
         for Named { name, settings } in &model.leases {
             let text =

@@ -82,7 +82,8 @@ impl<'a> Compiler<'a> {
                 for (name, text) in values.iter() {
                     self.check_name(name, place.item(0).key(name));
                     compiled.extend(
-                        self.expression(text, place.item(0).entry(name)).map(|it| (name, it)),
+                        self.expression(text, Some(name), place.item(0).entry(name))
+                            .map(|it| (name, it)),
                     );
                 }
                 code.push(Control::Let(compiled));
@@ -137,7 +138,7 @@ impl<'a> Compiler<'a> {
         scope: &mut Scope<'a>,
         place: Place<'_>,
     ) -> Option<()> {
-        let condition = self.expression(when, place.field("when"));
+        let condition = self.expression(when, None, place.field("when"));
         let (start, once, last_row) = (code.push(Control::Repeat), scope.once, scope.last_row);
         code.add_list(self, then, Runs::AsBranch, scope, place.field("then"));
         let after_then = (std::mem::replace(&mut scope.once, once), scope.last_row);

@@ -10,12 +10,12 @@
 
 use super::flow::Sink;
 use crate::{
-    base::symbol::Symbol,
+    base::{symbol::Symbol, table::Set},
     blueprint::tables::{DeclaredTables, KeyedTable},
     engine::events::named::EventSchema,
     system::{
-        model::{FeedMode, Model, values::qualified},
-        settings::Trigger,
+        model::{FeedMode, InstructionKind, Model, values::qualified},
+        settings::{Trigger, place::Place},
     },
 };
 use std::collections::BTreeMap;
@@ -125,10 +125,27 @@ pub(super) fn declare(model: &Model, sinks: &BTreeMap<Sink, FieldSet>) -> Vec<Ev
     events.0.into_iter().map(schema).collect()
 }
 
+/// Returns the events whose whole name the user chose.
+pub(super) fn user_events(model: &Model, sinks: &BTreeMap<Sink, FieldSet>) -> Set<Symbol> {
+    let handlers = model.services.iter().flat_map(|service| &service.handlers);
+    let actions = handlers.flat_map(|handler| handler.actions.iter().chain(&handler.on_failure));
+    let emitted = actions.filter_map(|action| match action.kind {
+        InstructionKind::Emit(name) => Some(name),
+        _ => None,
+    });
+    let published = sinks.keys().filter_map(|sink| match *sink {
+        Sink::Event(topic, name) => Some(qualified(topic, name)),
+        _ => None,
+    });
+    let of_programs = model.programs.iter().flat_map(|program| program.emits.iter().copied());
+    emitted.chain(published).chain(of_programs).collect()
+}
+
 /// Declares each database's tables for query rules. `row` returns the columns of a keyed table.
 pub(super) fn declare_tables(
     model: &Model,
     row: &dyn Fn(Symbol) -> FieldSet,
+    root: Place<'_>,
 ) -> Vec<DeclaredTables> {
     let tables = |index: usize| {
         let own = model.tables.iter().filter(|(_, table)| table.database == index);
@@ -137,7 +154,10 @@ pub(super) fn declare_tables(
             KeyedTable { name, key: table.key, columns: row.symbols(), is_open: row.is_open }
         });
         let (database, schema) = (model.databases[index].name, model.schemas[index].clone());
-        DeclaredTables { database, schema, keyed: keyed.collect() }
+        let place = root.field("databases").entry(database);
+        let schema_literal =
+            model.databases[index].settings.schema.as_ref().map(|_| place.field("schema").extent());
+        DeclaredTables { database, schema, schema_literal, keyed: keyed.collect() }
     };
     (0..model.databases.len()).map(tables).collect()
 }

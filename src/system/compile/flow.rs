@@ -19,6 +19,7 @@ use super::{
 use crate::{
     base::{
         symbol::Symbol,
+        table::Set,
         text::{
             diagnostic::{Code, Diagnostic},
             source::Span,
@@ -45,6 +46,8 @@ use std::collections::BTreeMap;
 pub(super) struct Analysis {
     pub(super) events: Vec<EventSchema>,
     pub(super) tables: Vec<DeclaredTables>,
+    /// The events of `Emit`, topics and queues.
+    pub(super) user_events: Set<Symbol>,
     pub(super) errors: Vec<Diagnostic>,
     pub(super) warnings: Vec<Diagnostic>,
     /// Whether an action or a view needs `reason` outside an `on_failure`.
@@ -122,8 +125,9 @@ pub(super) fn analyze(model: &Model, calls: &[CallSignature], root: Place<'_>) -
     }
     flow.settle();
     flow.check_subscribers();
-    let tables = events::declare_tables(model, &|table| flow.row(table));
-    Analysis { events: events::declare(model, &flow.sinks), tables, ..flow.analysis }
+    let tables = events::declare_tables(model, &|table| flow.row(table), root);
+    let user_events = events::user_events(model, &flow.sinks);
+    Analysis { events: events::declare(model, &flow.sinks), tables, user_events, ..flow.analysis }
 }
 
 impl Flow<'_> {

@@ -18,7 +18,7 @@ use crate::{
             op::Op,
             remote::{Fill, Invalidate, Release},
             route::{Pick, Route},
-            values::{Reason, qualified},
+            values::{NO_HANDLER, Reason, qualified},
         },
         prelude::*,
         settings::{
@@ -104,9 +104,8 @@ impl<'a> Compiler<'a> {
                     "This version lacks the handler.",
                     own.span(),
                 );
-                let kind = InstructionKind::Control(Control::Abort(Reason::Exception(
-                    "no_handler".into(),
-                )));
+                let kind =
+                    InstructionKind::Control(Control::Abort(Reason::Exception(NO_HANDLER.into())));
                 compiled.actions.push(Instruction { step, span: own.extent(), kind });
                 self.model.services[service].handlers.push(compiled);
             }

@@ -72,6 +72,7 @@ impl Compiler<'_> {
         let program = ProgramModel {
             handler,
             span: place.span(),
+            tag: self.outline.code.action_at(place.extent()),
             fields: fields.clone(),
             has_other_fields: false,
             database,

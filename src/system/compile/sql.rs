@@ -58,13 +58,17 @@ impl Compiler<'_> {
         self.model.schemas.push(Some(Arc::new(schema)));
     }
 
+    /// `target` is the field that gets the value.
     pub(super) fn expression(
         &mut self,
         text: &str,
+        target: Option<Symbol>,
         place: Place<'_>,
     ) -> Option<Shared<Expression>> {
         let parsed = Expression::parse(text).map_err(|problem| self.report(&problem, place));
-        Some(Shared::parsed(text, parsed.ok()?))
+        let mut expression = parsed.ok()?;
+        expression.tag = self.outline.add_expression(text, &expression, target, place.extent());
+        Some(Shared::parsed(text, expression))
     }
 
     /// Resolves a statement in the first database that accepts it, starting with the open
@@ -94,7 +98,13 @@ impl Compiler<'_> {
         place: Place<'_>,
     ) -> Option<(usize, Shared<Statement>)> {
         match self.resolve(text, scope) {
-            Ok((database, statement)) => return Some((database, Shared::parsed(text, statement))),
+            Ok((database, mut statement)) => {
+                let schema =
+                    self.model.schemas[database].as_deref().expect("it has resolved there");
+                statement.tag =
+                    self.outline.add_statement(text, &statement, schema, place.extent());
+                return Some((database, Shared::parsed(text, statement)));
+            }
             Err(Some(problem)) => {
                 let mut schemas = self.model.schemas.iter().flatten();
                 match schemas.any(|schema| schema.explains(text, &problem)) {

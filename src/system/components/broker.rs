@@ -15,7 +15,9 @@ mod card;
 mod groups;
 
 use super::{
-    Ctx, model,
+    Ctx,
+    coverage::count_direct,
+    model,
     replicated::{ReplicatedState, StateMachine},
 };
 use crate::{
@@ -223,6 +225,7 @@ impl Broker {
     fn produce(&mut self, to: ReplyTo, batch: &Produce, ctx: &mut Ctx<'_>) {
         let (settings, request) = (&self.model(ctx).settings, to.request());
         if !(settings.idempotent_producers && self.topics.state(ctx).appended.contains(&request)) {
+            count_direct(batch, ctx);
             let at = ctx.now();
             self.append(Entry::Events { batch: batch.clone(), at, request }, ctx);
         }

@@ -19,7 +19,7 @@ mod transaction;
 
 pub(super) use transaction::run_local;
 
-use super::{Ctx, model, replicated::ReplicatedState};
+use super::{Ctx, coverage::count_sent, model, replicated::ReplicatedState};
 use crate::{
     blocks::replicated_log::{self, Election, MonitorMessage, Position},
     system::{
@@ -251,6 +251,11 @@ impl Database {
         ctx: &mut Ctx<'_>,
     ) {
         if !changes.is_empty() {
+            for change in &changes {
+                if let Change::Feed(_, item) = change {
+                    count_sent(&item.event, ctx);
+                }
+            }
             changes.shrink_to_fit();
             let entry = Shared::new(Entry { at: ctx.now(), changes, paired });
             self.data.replica.append(entry, &self.model(ctx).group, ctx);

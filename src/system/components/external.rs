@@ -28,7 +28,7 @@ use crate::{
                 Invocation, Record, ReplyTo, Response, Timer,
                 external::{ExternalRecord, Outcome},
             },
-            values::{Context, Reason, id_of, qualified},
+            values::{Context, IDEMPOTENCY_ERROR, Reason, id_of, qualified},
         },
         prelude::*,
         settings::KeyScope,
@@ -208,7 +208,7 @@ impl External {
         };
         let outcome = match key.and_then(|key| self.results.get(&key)).filter(is_current) {
             Some(_) if key.and_then(|key| self.signatures.get(&key).copied()) != signature => {
-                let reason = Reason::Refusal("idempotency_error".into());
+                let reason = Reason::Refusal(IDEMPOTENCY_ERROR.into());
                 let (name, fields) =
                     (qualified(call.operation, "refused"), reason.added_to(fields.clone()));
                 ctx.emit_facts(None, |facts| facts.emit_fields(name, &fields));

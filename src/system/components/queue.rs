@@ -15,6 +15,7 @@ mod jobs;
 use super::{
     Ctx,
     card::{self, LISTED_MAX, counted, keyed_cell},
+    coverage::count_direct,
     model,
 };
 use crate::{
@@ -129,6 +130,7 @@ impl Queue {
     pub(crate) fn on_request(&mut self, to: ReplyTo, request: Request, ctx: &mut Ctx<'_>) {
         match request {
             Request::Produce(batch) => {
+                count_direct(&batch, ctx);
                 let jobs = batch.events.iter().filter(|it| it.kind != EventKind::SnapshotStart);
                 jobs.for_each(|event| self.add(event, &batch, ctx));
                 to.send(Response::Ok, ctx);

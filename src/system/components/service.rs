@@ -13,6 +13,7 @@
 mod actions;
 mod card;
 mod connections;
+mod coverage;
 mod dual_writes;
 mod events;
 mod jobs;
@@ -26,12 +27,14 @@ use super::{
     Ctx,
     client::Client,
     consumer::{Consumer, Delivery},
+    coverage::count_handler,
     external::webhook_id,
     model,
 };
 use crate::{
     base::text::plural::plural,
     blocks::saga_plan::SagaCall,
+    blueprint::coverage::Observation,
     engine::api::protocol::CircuitState,
     system::{
         model::{
@@ -174,6 +177,7 @@ impl Service {
             return self.queue.push_back(task);
         }
         emit(qualified(handlers[task.handler].name, "rejected"), &task.context.fields, ctx);
+        count_handler(handlers[task.handler].name, Observation::Rejected, "", ctx);
         if let Some(Origin::Request(to) | Origin::Webhook(to, _)) = task.origin {
             let reason = if is_stopping { Reason::Unavailable } else { Reason::Overloaded };
             to.send(Response::Rejected(reason), ctx);
@@ -193,6 +197,7 @@ impl Service {
                 break;
             }
         }
+        self.report_busy(ctx);
         self.fetch_jobs(ctx);
         self.exit_if_drained(ctx);
     }

@@ -157,7 +157,7 @@ impl Frames {
             Control::Begin(length) => {
                 self.stack.push(Frame::Transaction { commit: *next + length });
             }
-            Control::Abort(reason) => return Err(reason),
+            Control::Abort(reason) => return Err(reason.resolved(fields)),
         }
         Ok(())
     }

@@ -335,6 +335,44 @@ pub(crate) enum Reason {
 }
 
 impl Reason {
+    /// The reasons that no scenario writes.
+    pub(crate) const BUILT_IN: [Self; 14] = {
+        use Reason::*;
+        [
+            Refused,
+            NotFound,
+            AlreadyExists,
+            OutOfRange,
+            Requirement,
+            BadField,
+            Undone,
+            Conflict,
+            Fenced,
+            LeaseHeld,
+            Overloaded,
+            Unavailable,
+            CircuitOpen,
+            Timeout,
+        ]
+    };
+
+    /// Returns the field that a `Refuse` or a `Fail` takes its text from.
+    pub(crate) fn field(self) -> Option<Symbol> {
+        let (Self::Refusal(text) | Self::Exception(text)) = self else { return None };
+        let name = text.as_str().strip_prefix('$')?;
+        let is_name = name.starts_with(|first: char| first.is_alphabetic() || first == '_')
+            && name.chars().all(|letter| letter.is_alphanumeric() || matches!(letter, '_' | '-'));
+        is_name.then(|| name.into())
+    }
+
+    /// Replaces `"$field"` by the value of that field.
+    pub(crate) fn resolved(self, fields: &Fields) -> Self {
+        let Some(field) = self.field() else { return self };
+        let Some(value) = fields.get(field) else { return Self::BadField };
+        let text = value.as_text().unwrap_or_else(|| Symbol::new(&value.to_string()));
+        if self.is_transient() { Self::Exception(text) } else { Self::Refusal(text) }
+    }
+
     /// Returns whether trying again may succeed. Other reasons are refusals, which are final.
     pub(crate) fn is_transient(self) -> bool {
         use Reason::*;
@@ -379,3 +417,8 @@ impl Reason {
 
 /// The field that numbers an API's webhooks. Duplicates have the same one.
 pub(crate) static EVENT_ID: LazyLock<Symbol> = LazyLock::new(|| "event_id".into());
+
+/// The reason with which the version that lacks a handler fails its input.
+pub(crate) const NO_HANDLER: &str = "no_handler";
+/// The reason with which an external API refuses a key that was used with other parameters.
+pub(crate) const IDEMPOTENCY_ERROR: &str = "idempotency_error";

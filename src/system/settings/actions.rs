@@ -9,7 +9,10 @@
 //! columns and `version` into them. In a keyed action, a value is a literal or a field; the others
 //! take SQL.
 
-use super::CallPolicy;
+use super::{
+    CallPolicy,
+    referents::{ActionArguments, Referent, actions},
+};
 use crate::{
     base::{fields::NameMap, sampler::Distribution, settings::Described},
     blocks::saga_plan::FallbackAfter,
@@ -21,7 +24,7 @@ use std::fmt;
 /// The values to store, by column.
 pub(crate) type Assignments = NameMap<Operand>;
 
-crate::settings! {
+actions! {
     /// An action of a handler. A value is a literal, `"$field"` or `"-$field"`.
     #[derive(Clone, Debug, Deserialize)]
     #[serde(deny_unknown_fields)]
@@ -30,26 +33,26 @@ crate::settings! {
         /// the database is `Serial`, it may contain other actions too, and holds its locks meanwhile.
         Transaction(Vec<Action>),
         /// Reads the row of this table or stream from the primary. Refuses if it is missing.
-        Read(Symbol),
+        Read(Symbol => Table),
         /// Like `Read`, and locks the row until the transaction ends, as `FOR UPDATE` does.
-        Lock(Symbol),
+        Lock(Symbol => Table),
         /// Like `Read`, but from a standby, which may lag.
-        ReadStandby(Symbol),
+        ReadStandby(Symbol => Table),
         /// Inserts a row with the handler's fields and these columns. Refuses if it exists.
-        Insert(Symbol, Assignments),
+        Insert(Symbol => Table, Assignments => Map(&Column, None)),
         /// Sets columns of a row. Refuses if it is missing.
-        Update(Symbol, Assignments),
+        Update(Symbol => Table, Assignments => Map(&Column, None)),
         /// Updates a row, or inserts it if it is missing.
-        Upsert(Symbol, Assignments),
+        Upsert(Symbol => Table, Assignments => Map(&Column, None)),
         /// Deletes a row. Refuses if it is missing.
-        Delete(Symbol),
+        Delete(Symbol => Table),
         /// Adds to a column atomically, or without `table` to a field of the handler.
         Add {
             /// The table.
             #[serde(default)]
-            table: Option<Symbol>,
+            table: Option<Symbol> => Table,
             /// The column or field.
-            field: Symbol,
+            field: Symbol => Field,
             /// The amount.
             by: Operand,
             /// Refuses if the sum is below this.
@@ -63,39 +66,39 @@ crate::settings! {
         Require {
             /// The table. The row is not copied into the handler's fields.
             #[serde(default)]
-            table: Option<Symbol>,
+            table: Option<Symbol> => Table,
             /// The column or field.
-            field: Symbol,
+            field: Symbol => Field,
             /// The condition.
             is: Condition,
         },
         /// Sets fields of the handler.
-        Set(Assignments),
+        Set(Assignments => Map(&NewField, None)),
         /// Appends an event to a stream, and writes it to the outbox.
         Append {
             /// The stream.
-            stream: Symbol,
+            stream: Symbol => Component(&["streams"]),
             /// The event's name.
-            event: Symbol,
+            event: Symbol => Message,
             /// The changes to the stream's state.
             #[serde(default)]
-            set: Assignments,
+            set: Assignments => Map(&NewField, None),
             /// Fails if the stream has changed since the handler read it.
             #[serde(default = "yes")]
             expected_version: bool,
         },
         /// Writes an event or job with this topic or queue and this name to the service's outbox.
-        Outbox(Symbol, Symbol),
+        Outbox(Symbol => Component(&["topics", "queues"]), Symbol => Message),
         /// Fails if the database has seen a higher fencing token of this lease service.
-        Fence(Symbol),
+        Fence(Symbol => Component(&["leases"])),
         /// Sends an event with this topic and name straight to the broker.
-        Publish(Symbol, Symbol),
+        Publish(Symbol => Component(&["topics"]), Symbol => Message),
         /// Sends a job with the handler's fields straight to a queue. `Outbox` sends one with a commit.
         Enqueue {
             /// The queue.
-            queue: Symbol,
+            queue: Symbol => Component(&["queues"]),
             /// The job's name.
-            job: Symbol,
+            job: Symbol => Message,
             /// The time before its first delivery. Replaces the queue's `delay`.
             #[serde(default)]
             after: Option<Duration>,
@@ -103,10 +106,10 @@ crate::settings! {
         /// Calls a service or an external API. A service's response updates the handler's fields.
         Call {
             /// The operation, such as `"psp.charge"`.
-            to: Symbol,
+            to: Symbol => Operation,
             /// The field that an external API takes as the idempotency key.
             #[serde(default)]
-            idempotency_key: Option<Symbol>,
+            idempotency_key: Option<Symbol> => Field,
             /// Replaces the service's `calls`.
             #[serde(default)]
             calls: Option<CallPolicy>,
@@ -125,20 +128,20 @@ crate::settings! {
         /// Copies a cached entry into the handler's fields. A timeout counts as a miss.
         CacheGet {
             /// The cache.
-            cache: Symbol,
+            cache: Symbol => Component(&["caches"]),
             /// The actions that run after a miss, usually a read and `CacheFill`.
             on_miss: Vec<Action>,
         },
         /// Stores the handler's fields in this cache.
-        CacheFill(Symbol),
+        CacheFill(Symbol => Component(&["caches"])),
         /// Removes the entry from this cache.
-        CacheInvalidate(Symbol),
+        CacheInvalidate(Symbol => Component(&["caches"])),
         /// Takes a lease from this lease service and sets the field `token`. Fails if it is held.
-        Acquire(Symbol),
+        Acquire(Symbol => Component(&["leases"])),
         /// Returns the lease. Otherwise it expires.
-        Release(Symbol),
+        Release(Symbol => Component(&["leases"])),
         /// Queries this view and copies the result into the handler's fields. Refuses without one.
-        Query(Symbol),
+        Query(Symbol => Component(&["views"])),
         /// Keeps the worker busy for a time.
         Compute(Distribution),
         /// Emits an event of this name for rules, with the handler's fields.
@@ -148,11 +151,11 @@ crate::settings! {
         Reply,
         /// Runs a SQL statement, in which `$name` is a field. The columns of its first row become
         /// fields, and `rows` is the number of rows.
-        Sql(String),
+        Sql(String => Statement),
         /// Runs one of two lists.
         If {
             /// A SQL expression over the fields.
-            when: String,
+            when: String => Expression,
             /// The actions if it is true.
             #[serde(default)]
             then: Vec<Action>,
@@ -161,11 +164,11 @@ crate::settings! {
             r#else: Vec<Action>,
         },
         /// Sets fields to SQL expressions over the fields, in order.
-        Let(NameMap<String>),
+        Let(NameMap<String> => Map(&NewField, Some(&Expression))),
         /// Runs a query, and then a list for each row, whose columns become fields.
         ForEach {
             /// The query.
-            rows: String,
+            rows: String => Statement,
             /// The actions.
             r#do: Vec<Action>,
         },
@@ -180,9 +183,9 @@ crate::settings! {
             #[serde(default)]
             on_failure: Vec<Action>,
         },
-        /// Refuses with this `reason`, which is a final answer.
+        /// Refuses with this `reason`, which is a final answer. `"$field"` gives the value of a field.
         Refuse(Symbol),
-        /// Fails with this `reason`, as an exception does. The caller may try again.
+        /// Fails with this `reason` or `"$field"`, as an exception does. The caller may try again.
         Fail(Symbol),
         /// Runs this handler's function in the program that `--program` names. It may use the
         /// service's database, all caches, leases and views, and the names that are listed here.
@@ -192,13 +195,13 @@ crate::settings! {
             fields: Vec<Symbol>,
             /// The operations that it calls, such as `"psp.charge"`.
             #[serde(default)]
-            calls: Vec<Symbol>,
+            calls: Vec<Symbol> => Operation,
             /// The events that it publishes or writes to the outbox, by topic.
             #[serde(default)]
-            publishes: NameMap<Vec<Symbol>>,
+            publishes: NameMap<Vec<Symbol>> => Map(&Component(&["topics"]), Some(&Message)),
             /// The jobs that it sends straight to a queue, by queue.
             #[serde(default)]
-            enqueues: NameMap<Vec<Symbol>>,
+            enqueues: NameMap<Vec<Symbol>> => Map(&Component(&["queues"]), Some(&Message)),
             /// The events that it emits for rules.
             #[serde(default)]
             emits: Vec<Symbol>,
@@ -207,7 +210,9 @@ crate::settings! {
             steps: Vec<Symbol>,
         },
     }
+}
 
+crate::settings! {
     /// A condition on a value.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
     pub(crate) enum Condition {

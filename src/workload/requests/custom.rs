@@ -118,7 +118,13 @@ impl CustomRequest {
     pub(super) fn call(&self) -> Option<CallSignature> {
         let Call { to, fields } = self.parsed.as_ref()?.1.decode()?;
         let span = Span { start: self.offset, end: self.offset + self.text.len() };
-        Some(CallSignature { to, fields: fields.iter().map(|(name, _)| name).collect(), span })
+        let values = fields.iter().collect();
+        Some(CallSignature {
+            to,
+            fields: fields.iter().map(|(name, _)| name).collect(),
+            values,
+            span,
+        })
     }
 
     pub(super) fn value(&self) -> Option<CustomValue> {

@@ -40,7 +40,7 @@ const GIFT_CARD: &str = r#"Scenario(
 )"#;
 
 /// Copies a scenario to a neutral name, away from its sibling, and returns the result of `why`.
-fn why_of_copy(text: &str, flags: &str) -> Value {
+pub(super) fn why_of_copy(text: &str, flags: &str) -> Value {
     let file = scratch(&format!("{:x}.ron", hash_text(&format!("{text}{flags}"))));
     fs::write(&file, text).unwrap();
     json(&format!("splitbrain why '{}@1' {flags}", file.display()))
@@ -278,10 +278,12 @@ fn stricter_isolation_is_not_reported_as_a_fix_if_the_read_and_write_are_separat
         r#"Sql("SELECT balance FROM cards WHERE id = 1"), If(when: "$balance < 10", then: [Refuse("empty")])"#,
         r#"Sql("UPDATE cards SET balance = balance - 10 WHERE id = 1")"#,
     );
+    let commented = read.replace("SELECT", "/* app:shop */ SELECT");
     let card = |actions: String| GIFT_CARD.replace("ACTIONS", &actions);
     for (text, is_protected) in [
         (aliased, false),
         (card(format!("Transaction([{read}]), Transaction([{write}])")), false),
+        (card(format!("Transaction([{commented}]), Transaction([{write}])")), false),
         (card(format!("{read}, Transaction([{read}, {write}])")), true),
     ] {
         let result = why_of_copy(&text, "--budget 3000");

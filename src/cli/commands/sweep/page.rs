@@ -7,10 +7,17 @@
 use super::SweepSession;
 use crate::{
     base::text::plural::plural,
+    blueprint::coverage::ModelCoverage,
     cli::{commands::run::write_page, support::shell::shell_path},
-    report::sweep_page::{ExpectationStatus, FailureGroup, PropertyCounts, SweepCase, sweep_page},
-    scenario::plan::NO_CHECKS_TEXT,
-    scenario::{chaos, rules_file},
+    report::sweep_page::{
+        ExpectationStatus, FailureGroup, PropertyCounts, SweepCase, sweep_page_with_models,
+    },
+    scenario::{
+        accounting::{Account, Gap, GapKind},
+        chaos,
+        plan::NO_CHECKS_TEXT,
+        rules_file,
+    },
     search::{
         confidence::{percent, wilson},
         coverage::Bound,
@@ -23,7 +30,7 @@ use crate::{
 use std::{fmt::Write as _, path::Path};
 
 /// Builds the report section of one scenario variant.
-pub(super) fn page_case(head: &SweepHeader, swept: &SweepResult) -> SweepCase {
+pub(super) fn page_case(head: &SweepHeader, swept: &SweepResult, account: &Account) -> SweepCase {
     let (tally, expect) = (&swept.tally, head.expectation());
     let confidence_interval = |failed: u64| {
         let interval = wilson(failed, tally.seeds);
@@ -52,7 +59,8 @@ pub(super) fn page_case(head: &SweepHeader, swept: &SweepResult) -> SweepCase {
         });
     let effective = |id: &String| tally.rules.get(id).map_or(0, |rule| rule.effective);
     let verdict = verdict(head, swept);
-    let mut notes = Vec::new();
+    let findings = account.gaps.iter().filter(|gap| gap.kind == GapKind::Model);
+    let mut notes: Vec<String> = findings.map(Gap::describe).collect();
     if tally.failing == 0 && tally.seeds > 0 {
         let bound = Bound::of(head, tally).describe("fail unexpectedly");
         notes.push(format!(
@@ -102,9 +110,14 @@ pub(super) fn seed_arguments(seeds: &Seeds) -> String {
 
 impl SweepSession<'_> {
     /// Writes the HTML report if `--report` is set.
-    pub(super) fn write_page(&self, cases: &[SweepCase]) -> Result<(), String> {
+    pub(super) fn write_page(
+        &self,
+        cases: Vec<(SweepCase, Option<ModelCoverage>)>,
+    ) -> Result<(), String> {
         let Some(path) = &self.arguments.report else { return Ok(()) };
-        let written = write_page(path, &sweep_page("A sweep", &self.command(path), cases))?;
+        let (cases, models): (Vec<_>, Vec<_>) = cases.into_iter().unzip();
+        let page = sweep_page_with_models("A sweep", &self.command(path), &cases, &models);
+        let written = write_page(path, &page)?;
         self.environment.eprint(&format!("wrote {written}\n"));
         Ok(())
     }

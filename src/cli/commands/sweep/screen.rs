@@ -43,8 +43,9 @@ impl Screen<'_> {
             Format::Human => {
                 let story = self.story(head, swept);
                 let detail = match story.as_deref() {
-                    Some(story) if !self.is_verbose => Detail::Brief(story),
-                    story => Detail::Full(story.unwrap_or_default()),
+                    story if self.is_verbose => Detail::Verbose(story.unwrap_or_default()),
+                    Some(story) => Detail::Brief(story),
+                    None => Detail::Full(""),
                 };
                 environment.print(&summary::render_accounted(head, swept, account, &detail));
             }

@@ -170,7 +170,7 @@ fn event_row(activity: &Activity<'_>, event: &Event) -> Option<Row> {
     let told = activity.event_step(event).filter(|it| WEIGHT_MIN <= it.weight)?;
     let data = event.fields.iter().filter(|(name, _)| is_data(*name));
     let label = describe_event(event.name.as_str(), data.map(|(name, value)| (name, value)));
-    let (source, _) = event.name_parts();
+    let source = event.owner;
     let identity = (ComponentKind::Topic, source, role_of(activity.run, event.node));
     let mut components =
         activity.run.catalog.architecture().into_iter().flat_map(|it| &it.components);

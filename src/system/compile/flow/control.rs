@@ -9,13 +9,16 @@
 
 use super::Flow;
 use crate::{
-    base::symbol::Symbol,
+    base::{
+        symbol::Symbol,
+        text::diagnostic::{Diagnostic, Severity},
+    },
     sql::{Statement, Verb},
     system::{
         compile::events::FieldSet,
         model::{
             control::{Control, is_field},
-            values::{REASON, REQUEST, ROWS, SQLSTATE},
+            values::{REASON, REQUEST, ROWS, Reason, SQLSTATE},
         },
     },
 };
@@ -86,6 +89,7 @@ impl Flow<'_> {
     pub(super) fn run_control(&mut self, control: &Control, fields: &mut FieldSet) {
         match control {
             Control::If(condition, _) => self.need_parameters(condition.parameters(), fields),
+            Control::Abort(reason) => self.check_reason(*reason, fields),
             Control::Let(values) => {
                 for (name, expression) in values {
                     self.need_parameters(expression.parameters(), fields);
@@ -94,6 +98,17 @@ impl Flow<'_> {
             }
             _ => {}
         }
+    }
+
+    /// Warns of an unknown field in `Refuse` or `Fail`. Released scenarios with one must still load.
+    fn check_reason(&mut self, reason: Reason, fields: &FieldSet) {
+        let Some(field) = reason.field() else { return };
+        let errors = self.analysis.errors.len();
+        self.need(field, "which gives the reason", fields);
+        let unknown = self.analysis.errors.drain(errors..);
+        self.analysis
+            .warnings
+            .extend(unknown.map(|error| Diagnostic { severity: Severity::Warning, ..error }));
     }
 
     pub(super) fn run_sql(&mut self, statement: &Statement, fields: &mut FieldSet) {

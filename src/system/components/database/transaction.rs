@@ -21,7 +21,7 @@ use super::state::Data;
 use crate::{
     base::symbol::LOG_POSITION,
     system::{
-        components::{Ctx, model},
+        components::{Ctx, coverage::perform_control, model},
         model::{
             Model,
             control::{Caught, Frames, Moment},
@@ -54,12 +54,12 @@ pub(super) fn execute(
     }
     if let TransactionKind::Saga(update) = kind {
         return match execution.advance_saga(*update) {
-            Ok(()) => execution.run(&ops),
+            Ok(()) => execution.run(&ops, ctx),
             Err(response) => (Vec::new(), response),
         };
     }
     let Some((&Op::Once { handler, field, undoes }, rest)) = ops.split_first() else {
-        return execution.run(&ops);
+        return execution.run(&ops, ctx);
     };
     let Some(value) = execution.result.context.fields.get(field) else {
         return (Vec::new(), Response::Refused(Reason::BadField));
@@ -67,7 +67,7 @@ pub(super) fn execute(
     if let Some(decided) = execution.decide((handler, value), undoes, by.request()) {
         return decided;
     }
-    let (mut changes, response) = execution.run(rest);
+    let (mut changes, response) = execution.run(rest, ctx);
     if !matches!(response, Response::Refused(reason) if reason.is_transient()) {
         let stored = StoredResult { by: Some(by.request()), response: response.clone() };
         changes.push(Change::OnceKey((handler, value), stored.into()));
@@ -125,12 +125,13 @@ impl<'a> Execution<'a> {
         }
     }
 
-    fn run(mut self, ops: &[Op]) -> (Vec<Change>, Response) {
+    fn run(mut self, ops: &[Op], ctx: &mut Ctx<'_>) -> (Vec<Change>, Response) {
         let (mut frames, mut next) = (Frames::default(), 0);
         while let Some(op) = ops.get(next) {
             let result = if let Op::Control(control) = op {
                 self.moment = self.moment.advanced();
-                frames.perform(control, &mut next, &mut self.result.context.fields, self.moment)
+                let fields = &mut self.result.context.fields;
+                perform_control(&mut frames, control, &mut next, fields, self.moment, ctx)
             } else {
                 self.perform(op)
             };

@@ -10,9 +10,10 @@
 
 use super::{External, operation};
 use crate::{
+    blueprint::coverage::Observation,
     engine::api::context::Delay,
     system::{
-        components::{Ctx, client::Client},
+        components::{Ctx, client::Client, coverage::count_handler},
         model::{
             Component, Model, WebhookModel,
             messages::{Record, Request, Response, Timer},
@@ -116,6 +117,7 @@ impl External {
         let (id, at) = (id_in(self.index, number), ctx.now().as_nanos());
         let webhook = &self.webhooks().sent[&number];
         let (Delay::Exactly(delay) | Delay::Between(_, delay)) = webhook.schedule(number, 1, ctx);
+        count_handler(webhook.model(ctx).callee.operation, Observation::Sent, "", ctx);
         let (topic, name, fields) =
             (webhook.operation, "Webhook".into(), webhook.context.fields.clone());
         let label = qualified(topic, "duplicated").as_str();

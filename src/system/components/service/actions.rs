@@ -8,6 +8,7 @@
 //!
 //! The outcome goes to the caller or the consumer once, at `Reply` or at the end.
 
+mod requests;
 mod unwinding;
 
 use super::{
@@ -17,17 +18,12 @@ use crate::{
     base::symbol::LOG_POSITION,
     engine::observe::work::Work,
     system::{
-        components::{Ctx, database::run_local, model},
+        components::{Ctx, coverage::perform_control, database::run_local, model},
         model::{
-            Callee, Handler, Instruction, InstructionKind, StatementRole,
+            Handler, Instruction, InstructionKind, StatementRole,
             control::{Frames, Moment},
-            messages::{
-                Invocation, Request, Response, Timer,
-                database::{Committed, Transaction, TransactionKind},
-                stores::{CacheCommand, CacheRequest, LeaseCommand, LeaseRequest},
-            },
-            remote::HandlerState,
-            route::{Pick, Route},
+            messages::{Response, Timer, database::Committed},
+            route::Route,
             values::{Context, REQUEST, ROWS, Reason, SQLSTATE, Shared, qualified, topic_of},
         },
         prelude::*,
@@ -76,6 +72,9 @@ pub(super) struct Task {
     /// The sagas that it has started. A retry gets the same commit again from its `once_per` key.
     #[serde(skip_serializing)]
     pub(super) sagas: List<u64>,
+    /// The request's fields that a query without rows has removed, each with the query's row.
+    #[serde(skip_serializing)]
+    pub(super) erased: Vec<(Symbol, usize)>,
 }
 
 impl std::fmt::Debug for Task {
@@ -101,6 +100,7 @@ impl Task {
             session: None,
             unwinding: None,
             sagas: List::new(),
+            erased: Vec::new(),
         }
     }
 
@@ -138,27 +138,13 @@ enum Flow {
     Stop(Result<(), Reason>),
 }
 
-impl Callee {
-    pub(crate) fn invocation(&self, context: &Context) -> Invocation {
-        let key = self.key.and_then(|field| context.fields.get(field));
-        Invocation {
-            operation: self.operation,
-            context: context.clone(),
-            idempotency_key: key,
-            pair: key,
-        }
-    }
-}
-
 impl Service {
     pub(super) fn start(&mut self, mut task: Task, ctx: &mut Ctx<'_>) {
         if task.phase == Phase::Actions {
             forget_reason(&mut task.context, ctx);
-            emit(
-                qualified(self.model(ctx).handlers[task.handler].name, "started"),
-                &task.context.fields,
-                ctx,
-            );
+            let name = self.model(ctx).handlers[task.handler].name;
+            emit(qualified(name, "started"), &task.context.fields, ctx);
+            self.count_start(name, ctx);
         }
         if let Some(Origin::Job(fetcher, receipt, _)) = task.origin {
             self.start_job(fetcher, receipt, ctx);
@@ -253,6 +239,7 @@ impl Service {
                 task.report_success(handler, origin, facts);
             }
         });
+        task.count_outcome(handler, outcome, ctx);
         let (service, has_failed) = (self.model(ctx), outcome.is_err_and(Reason::is_transient));
         // Without a dead-letter topic, an event that is given up is lost.
         let is_dropped = task.phase == Phase::DeadLetter
@@ -289,6 +276,7 @@ impl Service {
         if instruction.kind.is_written() {
             ctx.step_at(instruction.step);
         }
+        task.count_uses(instruction, ctx);
         let topic = topic_of(&task.context.fields);
         match instruction.kind {
             InstructionKind::Local(ref op) => {
@@ -298,8 +286,7 @@ impl Service {
             InstructionKind::Control(ref control) => {
                 let moment = Moment::new(self.client.next_id(), ctx);
                 let Task { frames, next, context, .. } = task;
-                return frames
-                    .perform(control, next, &mut context.fields, moment)
+                return perform_control(frames, control, next, &mut context.fields, moment, ctx)
                     .map_or_else(Flow::Failed, |()| Flow::Next);
             }
             InstructionKind::Statement(ref statement) => {
@@ -347,56 +334,11 @@ impl Service {
         Flow::Suspended
     }
 
-    /// Builds the request of an action that another component performs.
-    fn request(
-        &mut self,
-        task: &mut Task,
-        instruction: &Instruction,
-        ctx: &mut Ctx<'_>,
-    ) -> (Route, Request) {
-        let fields = task.context.fields.clone();
-        let cache = |command, fields| Request::Cache(CacheRequest { command, fields });
-        let lease = |command, fields| Request::Lease(LeaseRequest { command, fields });
-        match instruction.kind {
-            InstructionKind::Transaction { ref ops, route } => {
-                let kind = match route {
-                    Route { pick: Pick::Standby, .. } => TransactionKind::StandbyRead,
-                    Route { is_repeatable: true, .. } => TransactionKind::Repeatable,
-                    _ => TransactionKind::Unrepeatable,
-                };
-                (
-                    route,
-                    Request::Transaction(Transaction {
-                        ops: ops.clone(),
-                        context: task.context.clone(),
-                        kind,
-                        pairing: task.pairing(self.index, model(ctx)),
-                    }),
-                )
-            }
-            InstructionKind::Publish { route, .. } => {
-                let handler = &self.model(ctx).handlers[task.handler];
-                (route, Request::Produce(task.publish(handler, self.client.next_id(), ctx)))
-            }
-            InstructionKind::Call(callee) => {
-                (callee.route, Request::Call(callee.invocation(&task.context)))
-            }
-            InstructionKind::CacheGet { route, .. } => (route, cache(CacheCommand::Get, fields)),
-            InstructionKind::Remote(_, route, ref action) => {
-                let Task { missed_at, ref mut leases, .. } = *task;
-                (route, action.request(HandlerState { fields, missed_at, leases }))
-            }
-            InstructionKind::Acquire(_, route) => (route, lease(LeaseCommand::Acquire, fields)),
-            InstructionKind::Query(_, route) => (route, Request::Query(fields)),
-            _ => unreachable!("the service performs the other actions itself"),
-        }
-    }
-
     fn complete(
         &mut self,
         id: u64,
         task: &mut Task,
-        Instruction { kind, .. }: &Instruction,
+        instruction @ Instruction { kind, .. }: &Instruction,
         response: Response,
         ctx: &mut Ctx<'_>,
     ) -> Flow {
@@ -410,6 +352,7 @@ impl Service {
             }
             _ => matches!(kind, Kind::Call(_) | Kind::Publish { .. }),
         };
+        task.count_response(instruction, &response, ctx);
         if let Kind::Statement(statement) = kind {
             task.end_statement(&statement.role, &response);
         }

@@ -221,8 +221,13 @@ impl Service {
                 }
                 let session = self.connections.sessions.get_mut(&session);
                 if let Some(Session { statement, in_flight: Some(in_flight), .. }) = session {
+                    let is_first = !in_flight.is_acknowledged && in_flight.retransmissions == 0;
                     in_flight.is_acknowledged = true;
                     in_flight.is_repeatable &= statement.ending == Ending::Commit;
+                    if is_first && holder.is_some() {
+                        let task = statement.task;
+                        self.count_wait(task, ctx);
+                    }
                 }
             }
             Message::Connected(database, term) => {

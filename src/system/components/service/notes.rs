@@ -11,6 +11,7 @@ use super::{Origin, actions::Task};
 use crate::{
     base::{
         fields::Fields,
+        order::Order as _,
         symbol::{LOG_POSITION, Symbol},
         text::plural::plural,
     },
@@ -167,8 +168,12 @@ pub(super) fn statement(statement: &Statement, database: usize, model: &Model) -
     let mut action = Action::new(kind, format!("ran {text}"), target, &statement.context.fields);
     action.tables = keyed_tables(&statement.ops);
     if let (Some(sql), Some(schema)) = (sql, &model.schemas[database]) {
-        let names = schema.tables().iter().map(|table| table.name);
-        action.tables.extend(names.filter(|name| sql.mentions(*name)));
+        let tables =
+            sql.reads().into_iter().chain(sql.writes().into_iter().map(|(table, _)| table));
+        let mut tables: Vec<usize> = tables.collect();
+        tables.order();
+        tables.dedup();
+        action.tables.extend(tables.into_iter().map(|table| schema.tables()[table].name));
     }
     Work::Began { task: statement.task, slot: 0, call: statement.session, action }
 }

@@ -11,11 +11,13 @@
 use super::{DEADLOCK_TIMEOUT, Session, SessionId, State};
 use crate::{
     blocks::replicated_log::Position,
+    blueprint::coverage::Observation,
     engine::sim::limits::MemoryLimit,
     sql::{self, CommitNumber, Environment, Interrupt, RowChange, Statement, TxnId},
     system::{
         components::{
             Ctx,
+            coverage::{count, count_statement, perform_control, row_of},
             database::{Database, transaction::Execution},
             model,
         },
@@ -65,6 +67,16 @@ impl Progress {
             interruption: None,
             returned: None,
             error: None,
+        }
+    }
+
+    /// Counts an attempt of a statement. It is resumed if it has waited before.
+    fn count(&self, row: usize, result: &Result<(), Stop>, is_resumed: bool, ctx: &mut Ctx<'_>) {
+        match (result, &self.returned) {
+            (Ok(()), Some(returned)) => count_statement(row, Ok(returned.count), ctx),
+            (Err(Stop::Error(error)), _) => count_statement(row, Err(error), ctx),
+            (Err(Stop::Waiting(_)), _) if !is_resumed => count(row, Observation::Waited, "", ctx),
+            _ => {}
         }
     }
 }
@@ -157,7 +169,12 @@ impl Database {
     pub(super) fn proceed(&mut self, id: SessionId, mut session: Session, ctx: &mut Ctx<'_>) {
         let ops = session.request.ops.clone();
         while let Some(op) = ops.get(session.progress.next) {
-            let reason = match self.perform(op, &mut session, ctx) {
+            let is_resumed = session.progress.moment.is_some();
+            let result = self.perform(op, &mut session, ctx);
+            if let Some(row) = row_of(op) {
+                session.progress.count(row, &result, is_resumed, ctx);
+            }
+            let reason = match result {
                 Ok(()) => {
                     (session.progress.next, session.progress.moment) =
                         (session.progress.next + 1, None);
@@ -241,7 +258,14 @@ impl Database {
         match op {
             Op::Control(control) => {
                 let Progress { frames, next, context, .. } = progress;
-                return Ok(frames.perform(control, next, &mut context.fields, moment)?);
+                return Ok(perform_control(
+                    frames,
+                    control,
+                    next,
+                    &mut context.fields,
+                    moment,
+                    ctx,
+                )?);
             }
             Op::Owe { .. } => {
                 let (op, context) = (op.clone(), progress.context.clone());

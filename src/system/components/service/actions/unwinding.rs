@@ -9,7 +9,7 @@ use super::{Flow, Phase, Task};
 use crate::system::{
     components::{
         Ctx,
-        service::{Service, dual_writes::Failure},
+        service::{Service, coverage, dual_writes::Failure},
     },
     model::{
         InstructionKind,
@@ -27,6 +27,9 @@ impl Service {
             return Flow::Suspended;
         }
         let (list, frames) = (task.list(handler), task.frames.clone());
+        if reason == Reason::BadField {
+            coverage::count_bad_field(&list[failed], ctx);
+        }
         let caught = task.frames.catch(reason, &mut task.next, &mut task.context);
         let (end, on_failure) = match caught {
             Caught::Retrying => return Flow::Jumped,
@@ -35,6 +38,7 @@ impl Service {
                 else {
                     unreachable!("`on_failure` follows the end of its body")
                 };
+                coverage::count_branch(&list[task.next - 1], ctx);
                 (task.next, &list[task.next..][..length])
             }
             Caught::No if task.phase == Phase::Actions => (list.len(), &handler.on_failure[..]),

@@ -116,6 +116,7 @@ impl Service {
             let (id, mut context) = (self.client.next_id(), Context::default());
             context.intent = id_of(&(ctx.me(), id));
             emit(qualified(handler.name, "started"), &context.fields, ctx);
+            self.count_start(handler.name, ctx);
             ctx.step_at(handler.actions[0].step);
             self.queue_start(id, &context, program, r#","boot":true"#, ctx);
             let task = Task::new(index, context, Origin::Timer);

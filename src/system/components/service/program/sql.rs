@@ -114,7 +114,10 @@ impl Decoder<'_> {
         }
         let schema = self.model.schemas[self.sql_database(text)].as_ref();
         let statement = match Statement::parse_positional(text, schema.expect("it has a schema")) {
-            Ok(statement) => Shared::parsed(text, statement),
+            Ok(mut statement) => {
+                statement.tag = self.program.tag;
+                Shared::parsed(text, statement)
+            }
             Err(Problem { message, help, .. }) => self.reject(text, &message, &help),
         };
         let mut cache = cache();

@@ -1,0 +1,64 @@
+//! Applies the coverage of a system's model to the result of a sweep.
+//!
+//! ```text
+//!   the seeds' tallies ──▶ ModelCoverage ──▶ a part never worked ──▶ every pass becomes unknown
+//!                                        └─▶ warnings
+//! ```
+//!
+//! The released statistics can gain no field, so the coverage travels beside them. A shard has too
+//! few seeds to show that something never happens; `merge` decides that.
+
+use super::prelude::*;
+use crate::{
+    blueprint::coverage::{
+        ModelCoverage,
+        findings::{FindingKind, ModelFinding},
+    },
+    scenario::accounting::{Account, Severity},
+};
+
+/// Returns whether a finding needs all seeds. The runs have already reported the defects.
+fn withholds_passes(finding: &ModelFinding<'_>) -> bool {
+    matches!(finding.kind, FindingKind::NeverWorked | FindingKind::NeverDelivered)
+}
+
+/// Leaves each property that no seed violated unknown, if a part of the model never worked. The
+/// statistics are those of all shards of a scenario that is meant to hold.
+pub(crate) fn withhold_passes(model: &ModelCoverage, stats: &mut SweepStats) {
+    if model.findings().iter().any(withholds_passes) {
+        for property in stats.properties.values_mut().filter(|property| property.violated == 0) {
+            (property.unknown, property.exercised, property.occasions) = (stats.seeds, 0, 0);
+        }
+    }
+}
+
+/// Adds the coverage and its findings to the account of a sweep. `plan` is `None` without the scenario.
+pub(crate) fn add_to_account(
+    account: &mut Account,
+    model: Option<ModelCoverage>,
+    (header, stats): (&SweepHeader, &SweepStats),
+    plan: Option<&Plan>,
+) {
+    let Some(model) = model else { return };
+    let claims_a_pass = header.expect.is_empty();
+    let has_violation = stats.properties.values().any(|property| property.violated > 0);
+    // A violation shows that the design was tested, unless it is only a quarantined one.
+    let is_untested =
+        if claims_a_pass { header.unexpected(stats).is_empty() } else { !has_violation };
+    if header.slice.of <= 1 && stats.seeds > 0 {
+        for finding in &model.findings() {
+            match finding.kind {
+                _ if claims_a_pass && withholds_passes(finding) => {
+                    account.add_finding(Severity::Inconclusive, finding);
+                }
+                FindingKind::Defect if claims_a_pass => {}
+                _ if is_untested => account.add_finding(Severity::Warning, finding),
+                _ => {}
+            }
+        }
+        if let Some(plan) = plan.filter(|_| is_untested && !claims_a_pass) {
+            account.add_model_warnings(plan);
+        }
+    }
+    account.model = Some(model);
+}

@@ -1,0 +1,313 @@
+//! The clauses of a statement, for tools that edit its text.
+//!
+//! ```text
+//!   select B."room" from Bookings B /* x */ where B.day = :day
+//!   table: bookings        condition: day = $day, which ends at byte 58
+//! ```
+//!
+//! Positions refer to the text as written. Names and expressions are in a canonical spelling, without
+//! aliases, comments and needless quotes, so that they can be compared and copied to other statements.
+
+use super::{
+    Problem, Verb,
+    resolve::folded,
+    tokens::{SCHEMA_LENGTH_MAX, STATEMENT_LENGTH_MAX, Tokens, range_of},
+};
+use crate::base::symbol::Symbol;
+use sqlparser::{
+    ast::{self, BinaryOperator, Expr},
+    tokenizer::{Token, TokenWithSpan},
+};
+use std::ops::Range;
+
+/// The keywords that can follow a `WHERE` clause.
+const AFTER_WHERE: [&str; 6] = ["GROUP", "HAVING", "ORDER", "LIMIT", "FOR", "RETURNING"];
+
+/// The words that PostgreSQL accepts as the name of a column only in quotes.
+const RESERVED: &str = "all analyse analyze and any array as asc asymmetric authorization binary both \
+    case cast check collate collation column concurrently constraint create cross current_catalog \
+    current_date current_role current_schema current_time current_timestamp current_user default \
+    deferrable desc distinct do else end except false fetch for foreign freeze from full grant group \
+    having ilike in initially inner intersect into is isnull join lateral leading left like limit \
+    localtime localtimestamp natural not notnull null offset on only or order outer overlaps placing \
+    primary references returning right select session_user similar some symmetric table tablesample \
+    then to trailing true union unique user using variadic verbose when where window with";
+
+/// The top-level clauses of one statement.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Clauses {
+    /// `None` for a statement that is no write.
+    pub(crate) verb: Option<Verb>,
+    /// The target of a write, or the only table of a query.
+    pub(crate) table: Option<TableName>,
+    pub(crate) condition: Option<WhereClause>,
+    pub(crate) group_by: Vec<String>,
+    pub(crate) has_having: bool,
+    pub(crate) has_limit: bool,
+    /// Whether it is a `SELECT` without a locking clause.
+    pub(crate) is_plain_query: bool,
+    /// Every occurrence of a parameter.
+    pub(crate) parameters: Vec<(Symbol, Range<usize>)>,
+    /// The offset after the last token, not counting semicolons.
+    pub(crate) end: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct TableName {
+    pub(crate) name: Symbol,
+    /// The name as SQL.
+    pub(crate) sql: String,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct WhereClause {
+    /// The operands of its outermost `AND`, or the whole condition.
+    pub(crate) terms: Vec<String>,
+    /// Whether its outermost operator is `OR`, so that no term can be appended.
+    pub(crate) is_disjunction: bool,
+    /// The column and the value, if it only compares a column with a parameter or a literal.
+    pub(crate) key: Option<(String, String)>,
+    /// The offset after its last token.
+    pub(crate) end: usize,
+}
+
+impl WhereClause {
+    pub(crate) fn sql(&self) -> String {
+        self.terms.join(" AND ")
+    }
+
+    fn new(condition: &Expr, end: usize) -> Self {
+        let mut terms = Vec::new();
+        collect_terms(condition, &mut terms);
+        let key = match terms[..] {
+            [only] => key_of(without_parentheses(only)),
+            _ => None,
+        };
+        let is_disjunction = matches!(condition, Expr::BinaryOp { op: BinaryOperator::Or, .. });
+        Self { terms: terms.iter().map(ToString::to_string).collect(), is_disjunction, key, end }
+    }
+}
+
+impl Clauses {
+    pub(crate) fn parse(text: &str) -> Result<Self, Problem> {
+        let mut tokens = Tokens::new(text, STATEMENT_LENGTH_MAX)?;
+        let parameter = |token: &TokenWithSpan| match &token.token {
+            Token::Placeholder(name) => Some((Symbol::new(&name[1..]), range_of(token.span))),
+            _ => None,
+        };
+        let parameters = tokens.0.iter().filter_map(parameter).collect();
+        let (end, where_end) = (tokens.end(), tokens.end_of_where());
+        tokens.normalize_names();
+        if let Some((table, alias)) = only_table(&tokens.statement()?.0) {
+            tokens.remove_qualifiers(table, alias);
+        }
+        let (tree, _) = tokens.statement()?;
+        let table = only_table(&tree)
+            .map(|(name, _)| TableName { name: Symbol::new(&folded(name)), sql: name.to_string() });
+        let mut clauses = Self { table, parameters, end, ..Self::default() };
+        let condition = clauses.read(&tree);
+        clauses.condition = condition.map(|condition| WhereClause::new(condition, where_end));
+        Ok(clauses)
+    }
+
+    /// Reads the clauses that depend on the kind of statement, and returns its condition.
+    fn read<'t>(&mut self, tree: &'t ast::Statement) -> Option<&'t Expr> {
+        let (verb, condition) = match tree {
+            ast::Statement::Query(query) => {
+                let ast::SetExpr::Select(select) = &*query.body else { return None };
+                if let ast::GroupByExpr::Expressions(keys, _) = &select.group_by {
+                    self.group_by = keys.iter().map(ToString::to_string).collect();
+                }
+                self.has_having = select.having.is_some();
+                self.has_limit = query.limit_clause.is_some();
+                self.is_plain_query = query.locks.is_empty();
+                return select.selection.as_ref();
+            }
+            ast::Statement::Insert(_) => (Verb::Insert, None),
+            ast::Statement::Update(update) => (Verb::Update, update.selection.as_ref()),
+            ast::Statement::Delete(delete) => (Verb::Delete, delete.selection.as_ref()),
+            _ => return None,
+        };
+        self.verb = Some(verb);
+        condition
+    }
+}
+
+/// Returns an expression in the canonical spelling.
+pub(crate) fn canonical_expression(text: &str) -> Result<String, Problem> {
+    let mut tokens = Tokens::new(text, STATEMENT_LENGTH_MAX)?;
+    tokens.normalize_names();
+    Ok(tokens.expression()?.to_string())
+}
+
+/// Returns the offset after the last token of a schema, and whether that token is a semicolon.
+pub(crate) fn end_of_schema(text: &str) -> Option<(usize, bool)> {
+    let last = Tokens::new(text, SCHEMA_LENGTH_MAX).ok()?.0.pop()?;
+    Some((range_of(last.span).end, last.token == Token::SemiColon))
+}
+
+impl Tokens {
+    fn end(&self) -> usize {
+        let last = self.0.iter().rfind(|token| token.token != Token::SemiColon);
+        last.map_or(0, |token| range_of(token.span).end)
+    }
+
+    /// Returns the end of the last token before the clause that follows the outermost `WHERE`.
+    fn end_of_where(&self) -> usize {
+        let (mut depth, mut has_begun) = (0, false);
+        for (index, token) in self.0.iter().enumerate() {
+            depth +=
+                i32::from(token.token == Token::LParen) - i32::from(token.token == Token::RParen);
+            let is = |keyword: &str| depth == 0 && self.is_word(index, keyword);
+            if has_begun && AFTER_WHERE.into_iter().any(is) {
+                return range_of(self.0[index - 1].span).end;
+            }
+            has_begun |= is("WHERE");
+        }
+        self.end()
+    }
+
+    /// Folds unquoted words to lower case, and removes the quotes that have no effect.
+    fn normalize_names(&mut self) {
+        for token in &mut self.0 {
+            let Token::Word(word) = &mut token.token else { continue };
+            match word.quote_style {
+                None => word.value.make_ascii_lowercase(),
+                Some(_) if !needs_quotes(&word.value) => word.quote_style = None,
+                Some(_) => {}
+            }
+        }
+    }
+
+    /// Removes the qualifier from the columns of the only table. Beside a subquery, where a column
+    /// may need one, it replaces the alias by the table's name.
+    fn remove_qualifiers(&mut self, table: &ast::Ident, alias: Option<&ast::Ident>) {
+        let label = &alias.unwrap_or(table).value;
+        let has_subquery = (1..self.0.len()).any(|index| self.is_word(index, "SELECT"));
+        for index in (1..self.0.len()).rev() {
+            let [qualifier, dot] = &mut self.0[index - 1..=index] else { continue };
+            match &mut qualifier.token {
+                Token::Word(word) if word.value == *label && dot.token == Token::Period => {
+                    (word.value, word.quote_style) = (table.value.clone(), table.quote_style);
+                    if !has_subquery {
+                        (qualifier.token, dot.token) = (Token::EOF, Token::EOF);
+                    }
+                }
+                _ => {}
+            }
+        }
+        self.0.retain(|token| token.token != Token::EOF);
+    }
+}
+
+fn needs_quotes(name: &str) -> bool {
+    let is_plain = |letter: char| letter.is_ascii_lowercase() || letter == '_';
+    !name.starts_with(is_plain)
+        || !name.chars().all(|letter| is_plain(letter) || letter.is_ascii_digit())
+        || RESERVED.split(' ').any(|word| word == name)
+}
+
+/// Returns the name and the alias of a write's target, or of the only table of a query.
+fn only_table(tree: &ast::Statement) -> Option<(&ast::Ident, Option<&ast::Ident>)> {
+    let from = match tree {
+        ast::Statement::Query(query) => match &*query.body {
+            ast::SetExpr::Select(select) => &select.from[..],
+            _ => return None,
+        },
+        ast::Statement::Insert(insert) => {
+            let ast::TableObject::TableName(name) = &insert.table else { return None };
+            return Some((plain_name(name)?, None));
+        }
+        ast::Statement::Update(update) => std::slice::from_ref(&update.table),
+        ast::Statement::Delete(delete) => match &delete.from {
+            ast::FromTable::WithFromKeyword(from) | ast::FromTable::WithoutKeyword(from) => from,
+        },
+        _ => return None,
+    };
+    match from {
+        [
+            ast::TableWithJoins {
+                relation: ast::TableFactor::Table { name, alias, args: None, .. },
+                joins,
+            },
+        ] if joins.is_empty() => Some((plain_name(name)?, alias.as_ref().map(|alias| &alias.name))),
+        _ => None,
+    }
+}
+
+fn plain_name(name: &ast::ObjectName) -> Option<&ast::Ident> {
+    if let [only] = &name.0[..] { only.as_ident() } else { None }
+}
+
+fn without_parentheses(mut tree: &Expr) -> &Expr {
+    while let Expr::Nested(inner) = tree {
+        tree = inner;
+    }
+    tree
+}
+
+/// Appends the operands of a chain of `AND`. A disjunction keeps its parentheses.
+fn collect_terms<'t>(tree: &'t Expr, terms: &mut Vec<&'t Expr>) {
+    match without_parentheses(tree) {
+        Expr::BinaryOp { left, op: BinaryOperator::And, right } => {
+            collect_terms(left, terms);
+            collect_terms(right, terms);
+        }
+        Expr::BinaryOp { op: BinaryOperator::Or, .. } => terms.push(tree),
+        term => terms.push(term),
+    }
+}
+
+fn key_of(term: &Expr) -> Option<(String, String)> {
+    let Expr::BinaryOp { left, op: BinaryOperator::Eq, right } = term else { return None };
+    match (&**left, &**right) {
+        (Expr::Identifier(column), Expr::Value(value))
+        | (Expr::Value(value), Expr::Identifier(column)) => {
+            Some((column.to_string(), value.to_string()))
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(text: &str) -> Clauses {
+        Clauses::parse(text).expect("the statement parses")
+    }
+
+    #[test]
+    fn every_spelling_of_a_query_has_the_same_table_and_condition() {
+        for text in [
+            "SELECT id FROM seats WHERE status = 'free' AND \"order\" = $id",
+            "select S.id from SEATS s where (S.Status='free') and s.\"order\" = :id;",
+            "/* FROM x */ SELECT \"id\" FROM \"seats\" AS \"T\" -- WHERE y\n\
+             WHERE \"T\".\"status\" = 'free' AND \"order\" = $id -- FOR UPDATE",
+        ] {
+            let clauses = parsed(text);
+            assert_eq!(clauses.table.expect("it has one table").sql, "seats", "{text}");
+            let condition = clauses.condition.expect("it has a condition");
+            assert_eq!(condition.sql(), "status = 'free' AND \"order\" = $id", "{text}");
+            assert!(clauses.is_plain_query && text[..clauses.end].ends_with("id"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_condition_ends_before_the_next_outermost_clause() {
+        let text = "UPDATE t a SET n = 1 WHERE a.id IN (SELECT id FROM u WHERE u.x = a.x LIMIT 1) \
+                    /* last */ RETURNING n";
+        let condition = parsed(text).condition.expect("it has a condition");
+        assert!(text[..condition.end].ends_with("LIMIT 1)"));
+        assert_eq!(condition.sql(), "t.id IN (SELECT id FROM u WHERE u.x = t.x LIMIT 1)");
+    }
+
+    #[test]
+    fn only_a_single_equality_is_a_key() {
+        let key = |condition: &str| {
+            parsed(&format!("DELETE FROM t WHERE {condition}")).condition.and_then(|own| own.key)
+        };
+        assert_eq!(key("($a = t.id)"), Some(("id".to_owned(), "$a".to_owned())));
+        assert_eq!((key("id = $a AND n = 1"), key("id >= $a"), key("id = n")), (None, None, None));
+    }
+}

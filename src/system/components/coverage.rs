@@ -1,0 +1,94 @@
+//! Counts what handlers, statements and branches do, for the coverage of the model.
+//!
+//! A statement is counted where it runs, in the database, so those of sagas and programs count too.
+
+use super::{Ctx, model};
+use crate::{
+    blueprint::coverage::{BAD_FIELD, Observation, findings::needs_example},
+    sql,
+    system::{
+        model::{
+            control::{Control, Frames, Moment},
+            messages::broker::Produce,
+            op::Op,
+            values::{Event, Reason},
+        },
+        prelude::*,
+    },
+};
+
+pub(super) fn count(row: usize, observation: Observation, detail: &'static str, ctx: &mut Ctx<'_>) {
+    if let Some(tally) = ctx.tally() {
+        tally.count(row, observation as u8, detail);
+    }
+}
+
+pub(super) fn count_handler(
+    handler: Symbol,
+    observation: Observation,
+    detail: &'static str,
+    ctx: &mut Ctx<'_>,
+) {
+    let row = model(ctx).probes.handlers.get(&handler).expect("every handler has a row");
+    count(*row, observation, detail, ctx);
+}
+
+/// Counts an event or a job for each of its handlers.
+pub(super) fn count_sent(event: &Event, ctx: &mut Ctx<'_>) {
+    for row in model(ctx).probes.consumers.get(&(event.topic, event.name)).into_iter().flatten() {
+        count(*row, Observation::Sent, "", ctx);
+    }
+}
+
+/// Counts the events that a handler has sent itself. Those of a feed count when they commit.
+pub(super) fn count_direct(batch: &Produce, ctx: &mut Ctx<'_>) {
+    batch.events.iter().filter(|_| batch.is_direct).for_each(|event| count_sent(event, ctx));
+}
+
+/// Runs an action of control flow, and counts it if it is an `If` or a `Let` that has failed.
+pub(super) fn perform_control(
+    frames: &mut Frames,
+    control: &Control,
+    next: &mut usize,
+    fields: &mut Fields,
+    moment: Moment,
+    ctx: &mut Ctx<'_>,
+) -> Result<(), Reason> {
+    let before = *next;
+    let result = frames.perform(control, next, fields, moment);
+    let row = match control {
+        Control::If(condition, _) => condition.tag,
+        Control::Let(values) if result.is_err() => values.first().and_then(|(_, value)| value.tag),
+        _ => None,
+    };
+    if let Some(row) = row {
+        count(row, Observation::Ran, "", ctx);
+        match result {
+            Err(_) => count(row, Observation::Error, BAD_FIELD, ctx),
+            Ok(()) if *next == before => count(row, Observation::Branched, "", ctx),
+            Ok(()) => {}
+        }
+    }
+    result
+}
+
+/// Returns the row of a SQL statement.
+pub(super) fn row_of(op: &Op) -> Option<usize> {
+    if let Op::Sql(statement) | Op::Query(statement) = op { statement.tag } else { None }
+}
+
+/// Counts a statement that has returned or written this number of rows, or has failed.
+pub(super) fn count_statement(row: usize, result: Result<u64, &sql::Error>, ctx: &mut Ctx<'_>) {
+    let Some(tally) = ctx.tally() else { return };
+    tally.count(row, Observation::Ran as u8, "");
+    match result {
+        Ok(0) => {}
+        Ok(_) => _ = tally.count(row, Observation::Matched as u8, ""),
+        Err(error) => {
+            let counter = tally.count(row, Observation::Error as u8, error.code);
+            if counter.example.is_none() && needs_example(error.code) {
+                counter.example = Some(error.message.clone());
+            }
+        }
+    }
+}

@@ -1,0 +1,409 @@
+//! A mistake in a model does not pass: a sweep is inconclusive or warns, with the line.
+//!
+//! Each mistake is an edit of one correct scenario, which has no finding.
+
+#![expect(clippy::unwrap_used, reason = "a test that cannot continue fails")]
+
+mod mutants;
+
+use crate::why::commands::{json, scratch, shell, stdout};
+use serde_json::{Value, json};
+use splitbrain::{
+    base::{digest::hash_text, text::source::SyntaxNode},
+    search::seeds::SEEDS_PER_BLOCK,
+};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+const RIDES: &str = r#"Scenario(
+    title: "Drivers accept rides",
+    protocol: System(
+        databases: {"db": (preset: PostgreSql, schema: "
+            CREATE TABLE rides (ride int PRIMARY KEY, status text NOT NULL DEFAULT 'open', driver int, at timestamptz);
+            CREATE TABLE archive (ride int PRIMARY KEY, token uuid);
+            INSERT INTO rides (ride) VALUES (1), (2);
+        ")},
+        queues: {"jobs": ()},
+        services: {"api": (instances: 2, database: "db", outbox: Polling("50ms"), handlers: [
+            (on: Request("accept"), do: [Transaction([
+                Sql("SELECT status FROM rides WHERE ride = $ride FOR UPDATE"),
+                If(when: "$status <> 'open'", then: [Refuse("gone")]),
+                Sql("UPDATE rides SET status = 'taken', driver = $driver WHERE ride = $ride"),
+                Outbox("jobs", "Notify"),
+            ])]),
+            (on: Job("jobs", "Notify"), do: [Emit("notified")]),
+            (on: Timer(name: "touch", every: "400ms"), do: [Sql("UPDATE rides SET at = now()")]),
+        ])},
+    ),
+    network: (latency: Fixed("1ms"), client: (latency: Fixed("1ms"))),
+    workload: Calls([(to: "api.accept", clients: 3, think: "0ms", operations_max: 1, fields: {"ride": Is(1), "driver": Unique})]),
+    checks: [Rules({"driven": Always(no_rows: "SELECT ride FROM rides WHERE status = 'taken' AND driver IS NULL")})],
+    run: (for: "1s"),
+)"#;
+
+/// Returns the name and text of each shipped system with SQL that expects a violation.
+pub(crate) fn failing_sql_scenarios() -> Vec<(String, String)> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/system");
+    let files = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let read = |path: PathBuf| {
+        (path.file_stem().unwrap().to_str().unwrap().to_owned(), fs::read_to_string(&path).unwrap())
+    };
+    let mut scenarios: Vec<_> = files.map(read).collect();
+    scenarios.retain(|(_, text)| text.contains("Sql(") && text.contains("expect: Violates"));
+    scenarios.sort();
+    assert!(scenarios.len() >= 16);
+    scenarios
+}
+
+/// Returns a node and all nodes within it, in the order of the text.
+pub(crate) fn nodes_within(node: &SyntaxNode) -> Vec<&SyntaxNode> {
+    [node].into_iter().chain(node.children().into_iter().flat_map(nodes_within)).collect()
+}
+
+/// Saves a scenario, and returns its quoted path.
+fn saved(text: &str) -> String {
+    let thread = std::thread::current();
+    let file =
+        scratch(&format!("model_{:x}.ron", hash_text(&format!("{:?}{text}", thread.name()))));
+    fs::write(&file, text).unwrap();
+    format!("'{}'", file.display())
+}
+
+fn edited(edits: &[(&str, &str)]) -> String {
+    edits.iter().fold(RIDES.to_owned(), |text, (old, new)| {
+        assert!(text.contains(old), "{old}");
+        text.replacen(old, new, 1)
+    })
+}
+
+fn sweep(text: &str, seeds: u64) -> Value {
+    json(&format!("splitbrain sweep {} -n {seeds} -j 1", saved(text)))[0].take()
+}
+
+/// Returns each gap of a severity as one line.
+fn gaps(sweep: &Value, severity: &str) -> Vec<String> {
+    let all = sweep["gaps"].as_array().unwrap().iter().filter(|gap| gap["severity"] == severity);
+    all.map(|gap| format!("line {}: {} {}", gap["line"], gap["message"], gap["help"])).collect()
+}
+
+/// Asserts a finding with these parts in its text, and that `intended` accepts it under this name.
+fn assert_finding(
+    edits: &[(&str, &str)],
+    (verdict, severity): (&str, &str),
+    parts: &[&str],
+    name: &str,
+) {
+    let text = edited(edits);
+    let result = sweep(&text, 2);
+    let found = gaps(&result, severity);
+    let has_parts = |gap: &String| parts.iter().all(|part| gap.contains(part));
+    assert!(found.iter().any(has_parts), "{parts:?} in {:#}", result["gaps"]);
+    assert_eq!(result["verdict"], verdict, "{edits:?}");
+    let accepted =
+        sweep(&text.replacen("queues:", &format!("intended: [{name:?}], queues:"), 1), 2);
+    assert!(!gaps(&accepted, severity).iter().any(has_parts), "{name} in {:#}", accepted["gaps"]);
+}
+
+fn assert_inconclusive(edits: &[(&str, &str)], parts: &[&str], name: &str) {
+    assert_finding(edits, ("inconclusive", "inconclusive"), parts, name);
+    let run = shell(&format!("splitbrain run {}", saved(&edited(edits))));
+    assert_eq!(run.status.code(), Some(3), "{edits:?}");
+}
+
+fn assert_warning(edits: &[(&str, &str)], parts: &[&str], name: &str) {
+    assert_finding(edits, ("as_expected", "warning"), parts, name);
+}
+
+#[test]
+fn a_sweep_counts_the_outcomes_of_handlers_statements_and_branches() {
+    let result = sweep(RIDES, 4);
+    assert_eq!((&result["verdict"], &result["gaps"]), (&json!("as_expected"), &json!([])));
+    let pick = |list: &str, index: usize, keys: &[&str]| -> Value {
+        keys.iter().map(|key| result["model"][list][index][key].clone()).collect()
+    };
+    let outcomes = ["name", "line", "started", "overlapped", "succeeded", "refused"];
+    assert_eq!(pick("handlers", 0, &outcomes), json!(["api.accept", 11, 12, 8, 4, {"gone": 8}]));
+    assert_eq!(pick("handlers", 1, &["sent", "started"]), json!([4, 4]));
+    let counts = ["name", "line", "ran", "matched", "waited"];
+    assert_eq!(pick("statements", 0, &counts), json!(["api.accept.Sql", 12, 12, 12, 8]));
+    assert_eq!(pick("statements", 1, &counts), json!(["api.accept.Sql2", 14, 4, 4, 0]));
+    assert_eq!(pick("branches", 0, &["branch", "taken"]), json!(["then", 8]));
+    assert_eq!(pick("branches", 1, &["branch", "taken"]), json!(["else", 4]));
+}
+
+#[test]
+fn the_default_screen_shows_at_most_six_handlers_and_verbose_shows_everything() {
+    let timers: String = (1..=5)
+        .map(|number| format!(r#"(on: Timer(name: "t{number}", every: "300ms"), do: []),"#))
+        .collect();
+    let file = saved(&edited(&[("(on: Job(", &format!("{timers} (on: Job("))]));
+    let screen = stdout(&format!("splitbrain sweep {file} -n 2"));
+    let handlers = |screen: &str| screen.lines().filter(|line| line.contains(" succeeded")).count();
+    assert!(handlers(&screen) == 6 && screen.contains("and 2 more"), "{screen}");
+    assert!(!screen.contains("waited"), "{screen}");
+    let screen = stdout(&format!("splitbrain sweep {file} -n 2 --verbose"));
+    for line in [
+        "4 refused (gone) · 2 succeeded",
+        "6 ran · 6 found rows · 4 waited",
+        "`else` taken 2 times",
+    ] {
+        assert!(handlers(&screen) == 8 && screen.contains(line), "{line} in {screen}");
+    }
+}
+
+#[test]
+fn the_report_shows_the_coverage_and_keeps_markup_as_text() {
+    let (file, page) = (saved(&edited(&[("gone", "<b>gone</b>")])), scratch("model_report.html"));
+    _ = fs::remove_file(&page);
+    assert!(
+        shell(&format!("splitbrain sweep {file} -n 2 --report '{}'", page.display()))
+            .status
+            .success()
+    );
+    let page = fs::read_to_string(page).unwrap();
+    assert!(page.contains("4 refused (&lt;b&gt;gone&lt;/b&gt;)") && page.contains("6 found rows"));
+}
+
+#[test]
+fn merge_adds_up_the_counts_and_decides_what_no_shard_can() {
+    // Only some seeds reach the statement that always fails.
+    let failing = r#"If(when: "$driver = 1 AND $pick = 7", then: [Sql("INSERT INTO archive VALUES ($driver * 3000000000, NULL)")]), Transaction(["#;
+    let text = edited(&[
+        ("Transaction([", failing),
+        (r#""ride": Is(1)"#, r#""ride": Is(1), "pick": Between(1, 9)"#),
+    ]);
+    let file = saved(&text.replace(r#"for: "1s""#, r#"for: "450ms""#));
+    let sweep = format!("splitbrain sweep {file} --seeds 1..{}", SEEDS_PER_BLOCK + 4);
+    let shard = |index: u32| {
+        let (output, path) = (
+            shell(&format!("{sweep} --partition slice:{index}/2 -f jsonl")),
+            scratch(&format!("model_{index}.jsonl")),
+        );
+        assert!(output.status.success(), "{output:?}");
+        fs::write(&path, output.stdout).unwrap();
+        format!("'{}'", path.display())
+    };
+    let (merged, whole) =
+        (json(&format!("splitbrain merge {} {}", shard(1), shard(2))), json(&sweep));
+    assert_eq!(merged, whole);
+    assert_eq!(merged[0]["verdict"], "inconclusive");
+    assert!(
+        gaps(&merged[0], "inconclusive").iter().any(|gap| gap.contains("always ended in 22003"))
+    );
+}
+
+#[test]
+fn a_value_of_the_wrong_type_is_inconclusive() {
+    let text = [(r#""ride": Is(1)"#, r#""ride": Is("one")"#)];
+    assert_inconclusive(&text, &["line 12", "always ended in 22P02", "one"], "api.accept.Sql");
+    let uuid = [("Outbox(", r#"Sql("INSERT INTO archive VALUES ($ride, $driver)"), Outbox("#)];
+    assert_inconclusive(&uuid, &["line 15", "42804"], "api.accept.Sql3");
+    let null = [("status = 'taken', driver", "status = NULL, driver")];
+    assert_inconclusive(&null, &["line 14", "always ended in 23502"], "api.accept.Sql2");
+}
+
+#[test]
+fn a_bad_field_is_inconclusive_even_if_the_handler_catches_it() {
+    assert_inconclusive(
+        &[("$status <> 'open'", "$ride - 1")],
+        &["line 13", "bad_field"],
+        "api.accept.If",
+    );
+    let caught = [(r#"Emit("notified")"#, r#"Try(do: [Set({"n": "x"}), Add(field: "n", by: 1)])"#)];
+    assert_inconclusive(&caught, &["line 17", "bad_field"], "api.Notify.Add");
+}
+
+#[test]
+fn work_that_lies_after_the_run_is_inconclusive() {
+    assert_inconclusive(&[("400ms", "1min")], &["line 18", "never ticked"], "api.touch");
+    assert_inconclusive(
+        &[(r#""400ms""#, r#""400ms", until: "300ms""#)],
+        &["never ticked"],
+        "api.touch",
+    );
+    let undelivered = ["line 17", "never started", "job was sent 2 times"];
+    assert_inconclusive(
+        &[(r#""jobs": ()"#, r#""jobs": (delay: "1min")"#)],
+        &undelivered,
+        "api.Notify",
+    );
+    assert_inconclusive(
+        &[(r#"Polling("50ms")"#, r#"Polling("1min")"#)],
+        &undelivered,
+        "api.Notify",
+    );
+    let restore =
+        [("preset: PostgreSql,", r#"preset: PostgreSql, restore: (backup: "100ms", at: "1min"),"#)];
+    assert_inconclusive(&restore, &["line 4", "ends before db.restore"], "db.restore");
+}
+
+#[test]
+fn a_rule_that_compares_with_null_is_inconclusive() {
+    for comparison in ["driver = NULL", "NULL <> driver", "driver NOT IN (1, NULL)"] {
+        assert_inconclusive(
+            &[("driver IS NULL", comparison)],
+            &["line 23", "IS NULL"],
+            "rules.driven",
+        );
+    }
+}
+
+#[test]
+fn a_handler_that_never_succeeds_and_a_write_that_never_writes_get_warnings() {
+    let refusing = [("$status <> 'open'", "$status = 'open'")];
+    assert_warning(
+        &refusing,
+        &["line 11", "never succeeded", "refused (gone), 6 times"],
+        "api.accept",
+    );
+    let unknown_ride = [(r#""ride": Is(1)"#, r#""ride": Is(9)"#)];
+    assert_warning(&unknown_ride, &["line 14", "never wrote a row"], "api.accept.Sql2");
+}
+
+#[test]
+fn a_test_for_a_text_that_nothing_writes_gets_a_warning_with_the_near_match() {
+    let in_rule = [("WHERE status = 'taken'", "WHERE status IN ('Taken')")];
+    assert_warning(&in_rule, &["line 23", "did you mean 'taken'"], "rules.driven");
+    assert_warning(
+        &[("<> 'open'", "= 'tkaen'")],
+        &["line 13", "did you mean 'taken'"],
+        "api.accept.If",
+    );
+    let in_write = [("SET status = 'taken'", "SET status = 'took'")];
+    assert_warning(&in_write, &["line 23", "'taken'", "'took'"], "rules.driven");
+    let reason = [(
+        r#""driven":"#,
+        r#""calm": Never(event: (name: "api.accept.failed", where: {"reason": Is("conflcit")})), "driven":"#,
+    )];
+    assert_warning(&reason, &["line 23", "did you mean 'conflict'"], "rules.calm");
+}
+
+#[test]
+fn one_wrong_entry_of_the_workload_gets_a_warning_beside_a_right_one() {
+    let entry = |fields: &str| {
+        format!(
+            r#"Calls([(to: "api.accept", think: "0ms", operations_max: 1, fields: {{{fields}, "driver": Unique}}), "#
+        )
+    };
+    let text = entry(r#""ride": Is("one")"#);
+    assert_warning(&[("Calls([", &text)], &["line 22", "`ride`", "integer"], "api.accept.Sql");
+    let by_status = [
+        ("$ride FOR", "$ride AND status = $wanted FOR"),
+        (r#""ride": Is(1)"#, r#""ride": Is(1), "wanted": Is("open")"#),
+    ];
+    let text = entry(r#""ride": Is(1), "wanted": Is("Open")"#);
+    let edits = [&by_status[..], &[("Calls([", &text)]].concat();
+    assert_warning(&edits, &["line 22", "`wanted`", "did you mean 'open'"], "api.accept.Sql");
+}
+
+#[test]
+fn a_text_that_arrives_through_fields_gets_no_warning() {
+    let text = edited(&[
+        ("SET status = 'taken'", "SET status = coalesce($next, 'open')"),
+        ("Transaction([", r#"Let({"next": "CASE WHEN $ride > 0 THEN $wish END"}), Transaction(["#),
+        (r#""ride": Is(1)"#, r#""ride": Is(1), "wish": OneOf(["taken"])"#),
+    ]);
+    assert_eq!(sweep(&text, 2)["gaps"], json!([]));
+}
+
+#[test]
+fn a_query_that_erases_a_field_of_the_request_gets_a_warning() {
+    let rule = ("driver IS NULL", "ride < 0");
+    assert_warning(
+        &[("SELECT status", "SELECT *"), rule],
+        &["line 12", "`driver` with NULL"],
+        "api.accept.Sql",
+    );
+    let lookup =
+        |then: &str| format!(r#"Sql("SELECT ride FROM archive WHERE ride = $ride"), {then}"#);
+    let used = lookup(r#"Emit("notified")"#);
+    assert_warning(
+        &[(r#"Emit("notified")"#, &used)],
+        &["line 17", "`ride` with NULL"],
+        "api.Notify.Sql",
+    );
+    let only_tested = lookup(r#"If(when: "$ride IS NOT NULL", then: [Emit("archived")])"#);
+    assert_eq!(sweep(&edited(&[(r#"Emit("notified")"#, &only_tested)]), 2)["gaps"], json!([]));
+}
+
+#[test]
+fn a_rule_over_an_empty_table_or_the_clock_gets_a_warning() {
+    let empty = [("driver IS NULL", "ride IN (SELECT ride FROM archive)")];
+    assert_warning(&empty, &["line 23", "`archive`", "nothing inserts"], "rules.driven");
+    let aging = [("driver IS NULL", "at < now() - interval '5 seconds'")];
+    assert_warning(&aging, &["line 23", "`now()` only at commits"], "rules.driven");
+}
+
+#[test]
+fn an_unknown_name_under_intended_gets_a_warning() {
+    let found =
+        gaps(&sweep(&edited(&[("queues:", r#"intended: ["api.acept"], queues:"#)]), 1), "warning");
+    assert!(found.concat().contains("did you mean `api.accept`"), "{found:?}");
+}
+
+#[test]
+fn a_rule_against_the_failures_of_a_handler_is_exercised_by_its_runs() {
+    let exercised = |rule: &str| {
+        let idle = r#"(on: Request("idle"), do: []), (on: Job("#;
+        let text = edited(&[
+            (r#""driven":"#, &format!(r#""calm": {rule}, "driven":"#)),
+            ("(on: Job(", idle),
+        ]);
+        sweep(&text, 2)["counts"]["properties"]["rules.calm"]["occasions"].clone()
+    };
+    assert_eq!(
+        exercised(r#"Never(event: (name: "api.accept.failed", when: "reason = 'conflict'"))"#),
+        6
+    );
+    assert_eq!(
+        exercised(
+            r#"Finally(no_rows: "SELECT ride FROM api.accept.failed WHERE reason = 'conflict'")"#
+        ),
+        6
+    );
+    assert_eq!(exercised(r#"Never(event: "api.idle.failed")"#), 0);
+}
+
+#[test]
+fn fail_and_refuse_take_their_reason_from_a_field() {
+    let outcomes = |actions: &str, outcome: &str| {
+        let text = edited(&[("Transaction([", &format!("{actions}, Transaction(["))]);
+        sweep(&text, 1)["model"]["handlers"][0][outcome].clone()
+    };
+    assert_eq!(outcomes(r#"Refuse("$ride")"#, "refused"), json!({"1": 3}));
+    assert_eq!(
+        outcomes(r#"Refuse("$5 is too little")"#, "refused"),
+        json!({"$5 is too little": 3})
+    );
+    assert_eq!(outcomes(r#"Fail("$rdie")"#, "refused"), json!({"bad_field": 3}));
+    let passed_on = outcomes(r#"Try(do: [Fail("busy")], on_failure: [Fail("$reason")])"#, "failed");
+    assert_eq!(passed_on, json!({"busy": 3}));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
+fn no_shipped_scenario_that_is_meant_to_hold_has_a_finding() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+    let files =
+        fs::read_dir(folder).unwrap().filter_map(|entry| fs::read_dir(entry.unwrap().path()).ok());
+    let (mut count, mut findings) = (0, Vec::new());
+    for path in files.flatten().map(|entry| entry.unwrap().path()).filter(|path| path.is_file()) {
+        let text = fs::read_to_string(&path).unwrap();
+        if text.contains("protocol: System(")
+            && !text.contains("expect: Violates")
+            && !text.contains("Study(")
+        {
+            let result = sweep(&text, 20);
+            let all = [gaps(&result, "warning"), gaps(&result, "inconclusive")].concat();
+            findings.extend(
+                all.into_iter()
+                    .filter(|gap| gap.contains("intended"))
+                    .map(|gap| (path.clone(), gap)),
+            );
+            count += 1;
+        }
+    }
+    assert!(count > 30 && findings.is_empty(), "{findings:#?}");
+}
