@@ -21,9 +21,9 @@ use crate::{
     base::symbol::LOG_POSITION,
     sql::{Expression, Row, Value},
     system::prelude::*,
-    vocabulary::system::{IntentConfirmed, IntentUndecided, WriteFollowed},
+    vocabulary::system::{IntentAbandoned, IntentConfirmed, IntentUndecided, WriteFollowed},
 };
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 /// The number of actions that one forecast looks ahead.
 const HORIZON: u32 = 1000;
@@ -88,6 +88,8 @@ pub(crate) struct Forecast<'a> {
     ignored_jumps: Vec<usize>,
     /// Whether the open transaction begins within the forecast, which thus sees all its statements.
     has_begun: bool,
+    /// The actions that a certain refusal skips.
+    refused: Range<usize>,
     actions_left: u32,
 }
 
@@ -106,6 +108,7 @@ impl<'a> Forecast<'a> {
             undecided_until: 0,
             ignored_jumps: Vec::new(),
             has_begun: false,
+            refused: 0..0,
             actions_left: HORIZON,
         }
     }
@@ -120,7 +123,7 @@ impl<'a> Forecast<'a> {
 
     /// Returns the sends that belong to the write at the origin, which are those before the next
     /// write, and the index at which the forecast has stopped. It omits those that `Op::Owe` records.
-    pub(crate) fn owed_sends(mut self) -> (Vec<OwedSend>, usize) {
+    pub(crate) fn owed_sends(&mut self) -> (Vec<OwedSend>, usize) {
         let mut sends = Vec::new();
         while let Some(Upcoming { index, is_certain }) = self.next() {
             let Instruction { step, ref kind, .. } = self.list[index];
@@ -142,6 +145,15 @@ impl<'a> Forecast<'a> {
             sends.push(OwedSend { index, is_certain, topic, name, context });
         }
         (sends, self.next)
+    }
+
+    /// Returns the steps of the sends that `Op::Owe` records, but that a refusal has skipped.
+    fn refused_sends(&self) -> impl Iterator<Item = u16> {
+        let own = Some(DualWrite::After(self.list[self.origin].step));
+        let is_recorded = move |action: &&Instruction| {
+            matches!(action.kind, InstructionKind::Publish { dual_write, .. } if dual_write == own)
+        };
+        self.list[self.refused.clone()].iter().filter(is_recorded).map(|action| action.step)
     }
 
     fn forget(&mut self, names: impl IntoIterator<Item = Symbol>) {
@@ -216,7 +228,12 @@ impl<'a> Forecast<'a> {
                 }
             }
             Control::Begin(_) => self.has_begun = true,
-            Control::Abort(..) if is_certain => self.unwind(index),
+            Control::Abort(reason) if is_certain => {
+                self.unwind(index);
+                if !reason.is_transient() {
+                    self.refused = index..self.next;
+                }
+            }
             Control::Try { .. } | Control::Abort(..) => {}
         }
     }
@@ -351,7 +368,7 @@ pub(crate) struct WriteSite {
 pub(crate) struct Pairing {
     /// The intents that its write fulfils.
     pub(crate) announced: Vec<u64>,
-    /// `None` if no send can follow that it would owe.
+    /// `None` if the sends that it owes do not depend on its result.
     pub(crate) site: Option<WriteSite>,
 }
 
@@ -359,6 +376,8 @@ pub(crate) struct Pairing {
 pub(crate) struct Paired {
     fulfilled: Vec<u64>,
     owed: Vec<OwedSend>,
+    /// The intents of the sends that the commit's result makes the handler refuse.
+    abandoned: Vec<u64>,
 }
 
 impl Pairing {
@@ -375,14 +394,20 @@ impl Pairing {
             Response::Done(context) => (context, Vec::new()),
             _ => return None,
         };
-        let owed = self.site.as_ref().map(|site| {
+        let mut paired = Paired { fulfilled, owed: Vec::new(), abandoned: Vec::new() };
+        if let Some(site) = &self.site {
             let handler = &model.services[site.service].handlers[site.handler];
             let list = if site.is_in_on_failure { &handler.on_failure } else { &handler.actions };
             let cursor =
                 Cursor { list, next: site.index + 1, frames: &site.frames, input: site.input };
-            Forecast { rows, ..Forecast::new(cursor, site.index, &context.fields) }.owed_sends().0
-        });
-        Some(Arc::new(Paired { fulfilled, owed: owed.unwrap_or_default() }))
+            let mut forecast = Forecast { rows, ..Forecast::new(cursor, site.index, &context.fields) };
+            paired.owed = forecast.owed_sends().0;
+            // A repetition that has changed nothing does not cancel what an earlier run owes.
+            if matches!(response, Response::Committed(_)) {
+                paired.abandoned.extend(forecast.refused_sends().map(|step| context.intent_at(step)));
+            }
+        }
+        Some(Arc::new(paired))
     }
 }
 
@@ -392,5 +417,8 @@ impl Paired {
             facts.emit_custom(&WriteFollowed { intent, commit: commit.into() });
         }
         self.owed.iter().for_each(|send| send.report(commit, at, facts));
+        for &intent in &self.abandoned {
+            facts.emit_custom(&IntentAbandoned { intent });
+        }
     }
 }

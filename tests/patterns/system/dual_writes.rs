@@ -219,6 +219,9 @@ fn a_write_owes_the_sends_in_the_branches_and_loops_that_follow() {
             (r#"STORE, LOOK, If(when: "$sent", then: [SEND])"#, "", ""),
             (r#"STORE, Try(do: [Call(to: "api.deny")], on_failure: [SEND])"#, send, lost),
             (r#"STORE, If(when: "$id = 7", then: [Call(to: "api.deny"), SEND])"#, "", ""),
+            (r#"STORE, If(when: "$id = 7", then: [Refuse("no")]), SEND"#, AFTER_COMMIT, ""),
+            (r#"STORE, If(when: "$id = 8", then: [Refuse("no")]), SEND"#, AFTER_COMMIT, lost),
+            (r#"STORE, If(when: "$id = 7", then: [Fail("later")]), SEND"#, AFTER_COMMIT, lost),
         ],
     );
     let keyed = format!(r#"{REQUEST}, once_per: "id""#);

@@ -386,7 +386,8 @@ impl Task {
             let unique = self.unique_write(list, self.next, model).map(|key| id_of(&key));
             announced.extend(unique.filter(|intent| !announced.contains(intent)));
         }
-        let site = may_owe_sends(list, self.next).then(|| WriteSite {
+        let depends_on_result = may_owe_sends(list, self.next) || may_refuse_sends(list, self.next);
+        let site = depends_on_result.then(|| WriteSite {
             service,
             handler: self.handler,
             is_in_on_failure: self.phase != Phase::Actions,
@@ -461,4 +462,12 @@ fn may_owe_sends(list: &[Instruction], index: usize) -> bool {
     list[index + 1..].iter().any(
         |later| matches!(later.kind, InstructionKind::Publish { dual_write, .. } if dual_write != own),
     )
+}
+
+/// Returns whether a refusal can skip a send that `Op::Owe` records at the action at `index`.
+fn may_refuse_sends(list: &[Instruction], index: usize) -> bool {
+    let own = Some(DualWrite::After(list[index].step));
+    let mut later = list[index + 1..].iter().map(|action| &action.kind);
+    later.any(|kind| matches!(kind, InstructionKind::Control(Control::Abort(_))))
+        && later.any(|kind| matches!(*kind, InstructionKind::Publish { dual_write, .. } if dual_write == own))
 }
