@@ -85,6 +85,8 @@ pub(crate) struct Action {
     pub(crate) kind: ActionKind,
     /// The statement of a `Sql` or a `ForEach`.
     pub(crate) statement: Option<SqlText>,
+    /// Whether the statement's condition names one row by a unique key.
+    pub(crate) is_by_key: bool,
     /// The tables and streams that it reads and writes, apart from those of the actions within it.
     pub(crate) reads: Vec<Symbol>,
     pub(crate) writes: Vec<Symbol>,

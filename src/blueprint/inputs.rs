@@ -7,7 +7,7 @@
 //!
 //! The counts of a sweep miss such an entry if another one calls the same handler with good values.
 
-use super::{Blueprint, or_intended};
+use super::{Blueprint, actions::ListRole, or_intended};
 use crate::{
     base::{
         fields::Scalar,
@@ -40,7 +40,8 @@ impl Blueprint {
             other.span.start < code.actions[action].span.start
                 && other.fields_written.contains(&field)
         });
-        if is_replaced || self.is_intended(step) {
+        let is_conditional = code.enclosing(action).any(|list| list.role != ListRole::Body);
+        if is_replaced || is_conditional || self.is_intended(step) {
             return None;
         }
         let values =
@@ -49,7 +50,7 @@ impl Blueprint {
             ParameterUse::Converted(conversion) => {
                 let errors: Option<Vec<String>> =
                     values().map(|value| conversion.error(value.as_text()?)).collect();
-                (format!("{step} rejects: {}", errors?.first()?), None)
+                (format!("{step} cannot take: {}", errors?.first()?), None)
             }
             ParameterUse::Matched(column) => {
                 let (stored, first) = (self.fixed_texts(column)?, values().next()?);

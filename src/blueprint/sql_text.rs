@@ -7,8 +7,11 @@
 pub(crate) use crate::sql::{Clauses, TableName, Verb, WhereClause};
 
 use crate::{
-    base::text::{decode::decode, source::Span},
-    sql::{end_of_schema, written_offset},
+    base::{
+        symbol::Symbol,
+        text::{decode::decode, source::Span},
+    },
+    sql::{Schema, end_of_schema, written_offset},
 };
 use std::ops::Range;
 
@@ -34,6 +37,16 @@ impl SqlText {
     pub(crate) fn new(sql: &str, literal: Span) -> Option<Self> {
         let line = sql.split_whitespace().collect::<Vec<_>>().join(" ");
         Some(Self { literal, clauses: Clauses::parse(sql).ok()?, line })
+    }
+
+    pub(crate) fn is_by_key(&self, schema: &Schema) -> bool {
+        let (Some(table), Some(condition)) = (&self.clauses.table, &self.clauses.condition) else {
+            return false;
+        };
+        let is_fixed = |name: Symbol| {
+            condition.fixed_columns.iter().any(|sql| sql.trim_matches('"') == name.as_str())
+        };
+        schema.tables().iter().any(|own| own.name == table.name && own.has_unique_key(is_fixed))
     }
 
     /// Returns the literal after some edits, which are in ascending order.

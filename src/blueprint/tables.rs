@@ -18,6 +18,13 @@ pub(crate) struct DeclaredTables {
     pub(crate) keyed: Vec<KeyedTable>,
 }
 
+impl DeclaredTables {
+    /// Returns the schema's name under `intended`.
+    pub(crate) fn schema_name(&self) -> Symbol {
+        Symbol::new(&format!("{}.schema", self.database))
+    }
+}
+
 /// A table without a schema, whose rows are identified by one field.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyedTable {

@@ -35,6 +35,8 @@ pub(crate) struct TextFlows {
     pub(crate) parameters: Vec<(usize, Symbol, ParameterUse)>,
     /// The tests in handlers, each with its action.
     pub(crate) tests: Vec<(usize, TextTest)>,
+    /// The comparisons such as `= NULL` in handlers: the action, and the position of its SQL.
+    pub(crate) null_comparisons: Vec<(usize, Span)>,
 }
 
 /// A test of a column or a field for equality with a literal text.
@@ -66,6 +68,34 @@ impl TextFlows {
 }
 
 impl Blueprint {
+    /// Returns the warnings about conditions in handlers and in partial unique indexes.
+    pub(crate) fn check_conditions(&self, scenario: &str) -> Vec<Diagnostic> {
+        let step_of = |action: usize| Symbol::new(self.code.step_of(action));
+        let TextFlows { tests, null_comparisons, .. } = &self.texts;
+        let mut tests: Vec<_> =
+            tests.iter().map(|&(action, test)| (step_of(action), test)).collect();
+        let mut nulls: Vec<_> =
+            null_comparisons.iter().map(|&(action, span)| (step_of(action), span)).collect();
+        for tables in &self.tables {
+            let (Some(schema), Some(within)) = (&tables.schema, tables.schema_literal) else {
+                continue;
+            };
+            let (owner, texts) = (tables.schema_name(), schema.index_texts());
+            let test = |(name, text)| (owner, TextTest { name, text, within });
+            tests.extend(texts.tests.into_iter().map(test));
+            nulls.extend(texts.compares_with_null.then_some((owner, within)));
+        }
+        tests.retain(|(owner, _)| !self.is_intended(owner.as_str()));
+        nulls.retain(|(owner, _)| !self.is_intended(owner.as_str()));
+        let of_null = |(owner, span): (Symbol, Span)| {
+            Diagnostic::warning(Code::BadSetting, span, "a comparison with NULL is never true")
+                .label("compares with NULL")
+                .help(or_intended("write `IS NULL` or `IS NOT NULL`", owner.as_str()))
+        };
+        let of_text = |(owner, test): (Symbol, _)| self.check_text(scenario, test, owner.as_str());
+        tests.into_iter().filter_map(of_text).chain(nulls.into_iter().map(of_null)).collect()
+    }
+
     /// Returns a warning if nothing can write the text. `owner` is the step or rule with the test.
     pub(crate) fn check_text(
         &self,
@@ -113,6 +143,7 @@ impl Blueprint {
 /// Returns whether a text may stand for a number, a time, a truth value or a uuid.
 fn may_be_converted(text: &str) -> bool {
     text.starts_with(|first: char| first.is_ascii_digit() || matches!(first, '-' | '+' | '.'))
+        && !text.contains('_')
         || ["true", "false", "t", "f"].contains(&text)
         || text.len() == UUID_LENGTH
 }

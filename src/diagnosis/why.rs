@@ -432,10 +432,16 @@ impl Report<'_> {
     }
 }
 
-/// Returns the changed paths with their variant names, but without numbers.
+/// Returns the changed paths with their variant names or SQL, but without numbers.
 fn choices(experiment: &Experiment) -> impl Iterator<Item = (&str, Option<&str>)> {
     let sets = experiment.change.sets.iter();
-    sets.map(|(path, value)| (path.as_str(), value.split(|c: char| !c.is_alphabetic()).next()))
+    sets.map(|(path, value)| {
+        let is_sql = experiment.change.series.is_none()
+            && value.ends_with(['"', '#'])
+            && value.contains(' ');
+        let variant = value.split(|letter: char| !letter.is_alphabetic()).next();
+        (path.as_str(), if is_sql { Some(value.as_str()) } else { variant })
+    })
 }
 
 fn description(experiment: &Experiment) -> String {

@@ -40,6 +40,8 @@ pub(crate) struct Clauses {
     pub(crate) verb: Option<Verb>,
     /// The target of a write, or the only table of a query.
     pub(crate) table: Option<TableName>,
+    /// The alias of that table as SQL, or else its name.
+    pub(crate) label: String,
     pub(crate) condition: Option<WhereClause>,
     pub(crate) group_by: Vec<String>,
     pub(crate) has_having: bool,
@@ -67,6 +69,10 @@ pub(crate) struct WhereClause {
     pub(crate) is_disjunction: bool,
     /// The column and the value, if it only compares a column with a parameter or a literal.
     pub(crate) key: Option<(String, String)>,
+    /// The columns that its terms compare for equality with a parameter or a literal.
+    pub(crate) fixed_columns: Vec<String>,
+    /// The name by which its terms refer to the table. Only beside a subquery do they keep one.
+    qualifier: Option<ast::Ident>,
     /// The offset after its last token.
     pub(crate) end: usize,
 }
@@ -76,15 +82,35 @@ impl WhereClause {
         self.terms.join(" AND ")
     }
 
-    fn new(condition: &Expr, end: usize) -> Self {
+    /// Returns the condition for a statement whose table has this label, unless a subquery would
+    /// take a column for one of its own.
+    pub(crate) fn sql_for(&self, label: &str) -> Option<String> {
+        let Some(own) = self.qualifier.as_ref().filter(|own| own.to_string() != label) else {
+            return Some(self.sql());
+        };
+        let Expr::Identifier(label) =
+            Tokens::new(label, STATEMENT_LENGTH_MAX).ok()?.expression().ok()?
+        else {
+            return None;
+        };
+        let mut tokens = Tokens::new(&self.sql(), STATEMENT_LENGTH_MAX).ok()?;
+        (tokens.bindings(own) + tokens.bindings(&label) == 0).then_some(())?;
+        tokens.replace_qualifier(own, Some(&label));
+        Some(tokens.expression().ok()?.to_string())
+    }
+
+    fn new(condition: &Expr, qualifier: Option<ast::Ident>, end: usize) -> Self {
         let mut terms = Vec::new();
         collect_terms(condition, &mut terms);
-        let key = match terms[..] {
-            [only] => key_of(without_parentheses(only)),
-            _ => None,
-        };
-        let is_disjunction = matches!(condition, Expr::BinaryOp { op: BinaryOperator::Or, .. });
-        Self { terms: terms.iter().map(ToString::to_string).collect(), is_disjunction, key, end }
+        let keys = || terms.iter().filter_map(|term| key_of(term));
+        Self {
+            terms: terms.iter().map(ToString::to_string).collect(),
+            is_disjunction: matches!(condition, Expr::BinaryOp { op: BinaryOperator::Or, .. }),
+            key: keys().next().filter(|_| terms.len() == 1),
+            fixed_columns: keys().map(|(column, _)| column).collect(),
+            qualifier,
+            end,
+        }
     }
 }
 
@@ -98,15 +124,18 @@ impl Clauses {
         let parameters = tokens.0.iter().filter_map(parameter).collect();
         let (end, where_end) = (tokens.end(), tokens.end_of_where());
         tokens.normalize_names();
+        let (mut label, mut qualifier) = (String::new(), None);
         if let Some((table, alias)) = only_table(&tokens.statement()?.0) {
-            tokens.remove_qualifiers(table, alias);
+            label = alias.unwrap_or(table).to_string();
+            qualifier = tokens.remove_qualifiers(table, alias.unwrap_or(table));
         }
         let (tree, _) = tokens.statement()?;
         let table = only_table(&tree)
             .map(|(name, _)| TableName { name: Symbol::new(&folded(name)), sql: name.to_string() });
-        let mut clauses = Self { table, parameters, end, ..Self::default() };
+        let mut clauses = Self { table, label, parameters, end, ..Self::default() };
         let condition = clauses.read(&tree);
-        clauses.condition = condition.map(|condition| WhereClause::new(condition, where_end));
+        clauses.condition =
+            condition.map(|condition| WhereClause::new(condition, qualifier, where_end));
         Ok(clauses)
     }
 
@@ -116,7 +145,10 @@ impl Clauses {
             ast::Statement::Query(query) => {
                 let ast::SetExpr::Select(select) = &*query.body else { return None };
                 if let ast::GroupByExpr::Expressions(keys, _) = &select.group_by {
-                    self.group_by = keys.iter().map(ToString::to_string).collect();
+                    self.group_by = keys
+                        .iter()
+                        .map(|key| grouped(key, &select.projection).to_string())
+                        .collect();
                 }
                 self.has_having = select.having.is_some();
                 self.has_limit = query.limit_clause.is_some();
@@ -179,25 +211,58 @@ impl Tokens {
         }
     }
 
-    /// Removes the qualifier from the columns of the only table. Beside a subquery, where a column
-    /// may need one, it replaces the alias by the table's name.
-    fn remove_qualifiers(&mut self, table: &ast::Ident, alias: Option<&ast::Ident>) {
-        let label = &alias.unwrap_or(table).value;
+    /// Removes the qualifier `label` from the columns of the only table. Beside a subquery, where a
+    /// column may need one, it prefers the table's name, and returns the qualifier that remains.
+    fn remove_qualifiers(&mut self, table: &ast::Ident, label: &ast::Ident) -> Option<ast::Ident> {
         let has_subquery = (1..self.0.len()).any(|index| self.is_word(index, "SELECT"));
-        for index in (1..self.0.len()).rev() {
+        let is_unambiguous = self.bindings(table) == 0 && self.bindings(label) == 1;
+        let qualifier = has_subquery.then_some(if is_unambiguous { table } else { label });
+        self.replace_qualifier(label, qualifier);
+        qualifier.cloned()
+    }
+
+    /// Counts the places where a name may become the label of a table: those at which neither a
+    /// column nor an alias follows it.
+    fn bindings(&self, name: &ast::Ident) -> usize {
+        let binds = |index: &usize| match self.0.get(index + 1).map(|next| &next.token) {
+            Some(Token::Period) => false,
+            Some(Token::Word(next)) if next.quote_style.is_none() => {
+                let next = next.value.to_ascii_lowercase();
+                next == "set" || next != "as" && needs_quotes(&next)
+            }
+            Some(Token::Word(_)) => false,
+            _ => true,
+        };
+        let is_name = |index: &usize| matches!(&self.0[*index].token, Token::Word(word) if word.value == name.value);
+        (0..self.0.len()).filter(is_name).filter(binds).count()
+    }
+
+    fn replace_qualifier(&mut self, old: &ast::Ident, new: Option<&ast::Ident>) {
+        for index in 1..self.0.len() {
             let [qualifier, dot] = &mut self.0[index - 1..=index] else { continue };
-            match &mut qualifier.token {
-                Token::Word(word) if word.value == *label && dot.token == Token::Period => {
-                    (word.value, word.quote_style) = (table.value.clone(), table.quote_style);
-                    if !has_subquery {
-                        (qualifier.token, dot.token) = (Token::EOF, Token::EOF);
-                    }
-                }
-                _ => {}
+            let Token::Word(word) = &mut qualifier.token else { continue };
+            match new {
+                _ if word.value != old.value || dot.token != Token::Period => {}
+                Some(new) => (word.value, word.quote_style) = (new.value.clone(), new.quote_style),
+                None => (qualifier.token, dot.token) = (Token::EOF, Token::EOF),
             }
         }
         self.0.retain(|token| token.token != Token::EOF);
     }
+}
+
+/// Returns the expression that a key of `GROUP BY` stands for, by its position or its alias.
+fn grouped<'t>(key: &'t Expr, outputs: &'t [ast::SelectItem]) -> &'t Expr {
+    let is_position = |index: usize| key.to_string() == (index + 1).to_string();
+    let named = outputs.iter().enumerate().find_map(|(index, output)| match output {
+        ast::SelectItem::UnnamedExpr(expr) => is_position(index).then_some(expr),
+        ast::SelectItem::ExprWithAlias { expr, alias } => {
+            let is_alias = matches!(key, Expr::Identifier(name) if name.value == alias.value);
+            (is_alias || is_position(index)).then_some(expr)
+        }
+        _ => None,
+    });
+    named.unwrap_or(key)
 }
 
 fn needs_quotes(name: &str) -> bool {
@@ -300,6 +365,23 @@ mod tests {
         let condition = parsed(text).condition.expect("it has a condition");
         assert!(text[..condition.end].ends_with("LIMIT 1)"));
         assert_eq!(condition.sql(), "t.id IN (SELECT id FROM u WHERE u.x = t.x LIMIT 1)");
+    }
+
+    #[test]
+    fn a_condition_gets_another_label_only_if_no_subquery_captures_a_column() {
+        let moved = |inner: &str, label: &str| {
+            let text = format!("SELECT 1 FROM t a WHERE EXISTS (SELECT 1 FROM {inner} = a.id)");
+            parsed(&text).condition.expect("it has a condition").sql_for(label)
+        };
+        let expected = "EXISTS (SELECT 1 FROM t b WHERE b.id = u.id)";
+        assert_eq!(moved("t b WHERE b.id", "u").as_deref(), Some(expected));
+        assert_eq!((moved("t b WHERE b.id", "b"), moved("t WHERE t.id", "t")), (None, None));
+    }
+
+    #[test]
+    fn a_group_may_be_named_by_position_or_by_alias() {
+        let clauses = parsed("SELECT u.a, b AS other, c FROM t u GROUP BY 1, other, c");
+        assert_eq!(clauses.group_by, ["a", "b", "c"]);
     }
 
     #[test]

@@ -80,6 +80,13 @@ impl Table {
         &self.primary_key
     }
 
+    /// Returns whether some of these columns identify a row.
+    pub(crate) fn has_unique_key(&self, includes: impl Fn(Symbol) -> bool) -> bool {
+        self.unique.iter().filter(|index| index.predicate.is_none()).any(|index| {
+            self.lookups[index.lookup].iter().all(|column| includes(self.column_names[*column]))
+        })
+    }
+
     /// Describes each unique index by its columns. Only for display.
     pub(crate) fn unique_keys(&self) -> Vec<String> {
         let describe = |index: &UniqueIndex| {

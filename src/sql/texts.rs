@@ -9,7 +9,7 @@
 
 use super::{
     Expression, Query, Schema, Statement, Table, Value,
-    plan::{Assignments, Change, NewRows, Plan, Write},
+    plan::{Assignments, CHECKED_SLOT, Change, NewRows, Plan, Write},
     prelude::*,
 };
 use std::{cmp::Ordering, ops::Range};
@@ -81,6 +81,20 @@ impl Query {
     pub(crate) fn texts(&self) -> Texts {
         let mut walk = Walk::new(&self.plan, &[], &[], self.inputs());
         self.plan.selects.iter().for_each(|select| walk.select(select));
+        walk.texts
+    }
+}
+
+impl Schema {
+    /// Returns what the conditions of its partial unique indexes do with texts and NULL.
+    pub(crate) fn index_texts(&self) -> Texts {
+        let plan = Plan { last_slot: CHECKED_SLOT, ..Plan::default() };
+        let mut walk = Walk::new(&plan, &[], self.tables(), &[]);
+        for table in self.tables() {
+            walk.slots[CHECKED_SLOT] = table.column_names();
+            let conditions = table.unique.iter().flat_map(|index| &index.predicate);
+            conditions.for_each(|condition| walk.visit(condition));
+        }
         walk.texts
     }
 }

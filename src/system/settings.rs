@@ -65,8 +65,8 @@ crate::settings! {
         pub(super) leases: NameMap<LeaseSettings>,
         /// Read models that are projected from topics.
         pub(super) views: NameMap<ViewSettings>,
-        /// The handlers, steps, rules and restores whose findings are no mistakes, such as a handler
-        /// that is meant to refuse every request. Each finding gives the name to write.
+        /// The handlers, steps, rules, schemas and restores whose findings are no mistakes, such as a
+        /// handler that is meant to refuse every request. Each finding gives the name to write.
         pub(super) intended: Vec<Symbol>,
     }
 }

@@ -281,6 +281,14 @@ fn a_test_for_a_text_that_nothing_writes_gets_a_warning_with_the_near_match() {
 }
 
 #[test]
+fn a_condition_of_a_handler_or_an_index_that_is_never_true_gets_a_warning() {
+    let in_handler = [("<> 'open'", "= NULL")];
+    assert_warning(&in_handler, &["line 13", "NULL is never true"], "api.accept.If");
+    let index = "(2); CREATE UNIQUE INDEX one ON rides (driver) WHERE status = 'Taken';";
+    assert_warning(&[("(2);", index)], &["line 7", "did you mean 'taken'"], "db.schema");
+}
+
+#[test]
 fn one_wrong_entry_of_the_workload_gets_a_warning_beside_a_right_one() {
     let entry = |fields: &str| {
         format!(

@@ -113,8 +113,9 @@ impl StatementCounts {
         } else if let Some(error) = rejections().max_by_key(|(_, error)| error.count)
             && rejections().map(|(_, error)| error.count).sum::<u64>() == *ran
         {
+            let how = if error.1.count == *ran { "ended" } else { "failed, most often" };
             let message =
-                format!("ran {} and always ended in {}", plural(ran, "time"), describe(error));
+                format!("ran {} and always {how} in {}", plural(ran, "time"), describe(error));
             found.push(finding(FindingKind::NeverWorked, message, types));
         } else if self.writes && *ran > 0 && self.matched == 0 {
             let commonest = self.errors.iter().max_by_key(|(_, error)| error.count);
@@ -147,7 +148,7 @@ impl HandlerCounts {
             TriggerKind::Timer if !has_arrived => (
                 FindingKind::NeverWorked,
                 format!("the timer {name} never ticked"),
-                "shorten `every` or lengthen `run.for`",
+                "make `every` shorter than `until` and `run.for`",
             ),
             _ if !has_arrived && self.sent > 0 => {
                 let input = match self.trigger {
@@ -179,7 +180,7 @@ impl HandlerCounts {
                         "{name} never succeeded in {}: {outcome}",
                         plural(self.started, "execution")
                     ),
-                    "check its conditions and the workload's values",
+                    "check its conditions, the workload's values and the schema's rows",
                 )
             }
             _ => return None,

@@ -64,22 +64,19 @@ pub(super) fn warnings(plan: &Plan) -> Vec<Diagnostic> {
             continue;
         };
         let (end, fix) = match until {
-            Some(until) if until < every => ("its `until`", "shorten `every` or lengthen `until`"),
-            _ if plan.setup.end < Time::ZERO + every => {
-                ("the run's end", "shorten `every` or lengthen `run.for`")
+            Some(until) if until < every => {
+                ("after its `until`", "shorten `every` or lengthen `until`")
+            }
+            _ if plan.setup.end <= Time::ZERO + every => {
+                ("when the run has ended", "shorten `every` or lengthen `run.for`")
             }
             _ => continue,
         };
         let message =
-            format!("the timer {name} never ticks: its first tick is due at {every}, after {end}");
+            format!("the timer {name} never ticks: its first tick is due at {every}, {end}");
         warnings.push(late(handler.span, message, fix, name));
     }
-    for &(action, test) in &system.texts.tests {
-        let step = system.code.step_of(action);
-        warnings.extend(
-            system.check_text(&plan.text, test, step).filter(|_| !system.is_intended(step)),
-        );
-    }
+    warnings.extend(system.check_conditions(&plan.text));
     warnings.extend(system.check_inputs());
     warnings.extend(plan.checkers().iter().flat_map(|checker| checker.warnings(&plan.text)));
     warnings.dedup();
@@ -102,17 +99,18 @@ fn describe_restore(restore: &Restore) -> String {
 
 /// Warns of the names under `intended` that nothing has.
 fn unknown_names(plan: &Plan, system: &Blueprint) -> Vec<Diagnostic> {
-    let Blueprint { code, restores, intended, .. } = system;
+    let Blueprint { code, restores, intended, tables, .. } = system;
     let names = || {
         let handlers = code.handlers.iter().map(|handler| handler.name.as_str());
         let properties = plan.checks.iter().flat_map(|check| check.properties);
         (handlers.chain(code.actions.iter().filter_map(|action| action.step)))
             .chain(restores.iter().map(|restore| restore.name.as_str()))
+            .chain(tables.iter().map(|tables| tables.schema_name().as_str()))
             .chain(properties.map(|property| property.name).filter(|name| is_rule(name)))
     };
     let unknown = intended.iter().filter(|(name, _)| names().all(|known| known != name.as_str()));
     let warning = |&(name, span): &(Symbol, Span)| {
-        let message = format!("no handler, step, rule or restore is called `{name}`");
+        let message = format!("no handler, step, rule, schema or restore is called `{name}`");
         let help = suggest(name.as_str(), names())
             .map_or("remove it".to_owned(), |near| format!("did you mean `{near}`?"));
         Diagnostic::warning(Code::UnknownLabel, span, message).label("it has no effect").help(help)
@@ -153,7 +151,7 @@ pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
             FindingKind::Defect => result.verdict = Verdict::Unknown(reason.clone()),
             FindingKind::NeverDelivered if has_faults(run.simulation) => {}
             FindingKind::NeverWorked | FindingKind::NeverDelivered => {
-                mark_unexercised(result, reason.clone())
+                mark_unexercised(result, reason.clone());
             }
             FindingKind::Warning => {}
         }

@@ -145,6 +145,7 @@ impl Outline {
             step: None,
             kind,
             statement: None,
+            is_by_key: false,
             reads,
             writes,
             fields_read,
@@ -218,6 +219,7 @@ impl Outline {
         let (action, name) =
             (&mut self.code.actions[index], |table: usize| schema.tables()[table].name);
         action.statement = SqlText::new(text, literal);
+        action.is_by_key = action.statement.as_ref().is_some_and(|sql| sql.is_by_key(schema));
         action.reads = statement.reads().into_iter().map(name).collect();
         action.writes = statement.writes().iter().take(1).map(|(table, _)| name(*table)).collect();
         action.fields_read = statement.parameters().iter().map(|(field, _)| *field).collect();
@@ -251,6 +253,7 @@ impl Outline {
 
     fn add_texts(&mut self, index: usize, texts: Texts, within: Span) {
         self.texts.flows.extend(texts.flows);
+        self.texts.null_comparisons.extend(texts.compares_with_null.then_some((index, within)));
         self.texts.stored.extend(texts.stored);
         self.texts
             .parameters

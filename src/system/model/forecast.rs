@@ -150,9 +150,7 @@ impl<'a> Forecast<'a> {
     /// Returns the steps of the sends that `Op::Owe` records, but that a refusal has skipped.
     fn refused_sends(&self) -> impl Iterator<Item = u16> {
         let own = Some(DualWrite::After(self.list[self.origin].step));
-        let is_recorded = move |action: &&Instruction| {
-            matches!(action.kind, InstructionKind::Publish { dual_write, .. } if dual_write == own)
-        };
+        let is_recorded = move |action: &&Instruction| matches!(action.kind, InstructionKind::Publish { dual_write, .. } if dual_write == own);
         self.list[self.refused.clone()].iter().filter(is_recorded).map(|action| action.step)
     }
 
@@ -400,11 +398,14 @@ impl Pairing {
             let list = if site.is_in_on_failure { &handler.on_failure } else { &handler.actions };
             let cursor =
                 Cursor { list, next: site.index + 1, frames: &site.frames, input: site.input };
-            let mut forecast = Forecast { rows, ..Forecast::new(cursor, site.index, &context.fields) };
+            let mut forecast =
+                Forecast { rows, ..Forecast::new(cursor, site.index, &context.fields) };
             paired.owed = forecast.owed_sends().0;
             // A repetition that has changed nothing does not cancel what an earlier run owes.
             if matches!(response, Response::Committed(_)) {
-                paired.abandoned.extend(forecast.refused_sends().map(|step| context.intent_at(step)));
+                paired
+                    .abandoned
+                    .extend(forecast.refused_sends().map(|step| context.intent_at(step)));
             }
         }
         Some(Arc::new(paired))

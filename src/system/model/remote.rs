@@ -1,8 +1,8 @@
 //! Actions that are one request to a store, and whose response only tells success from failure.
 //!
-//! A new one needs its variant in `settings/actions.rs`, an arm in `compile/handlers.rs`, and an
-//! implementation of [`RemoteAction`] here. The field flow, the architecture picture
-//! and the interpreter use this trait.
+//! A new one needs its variant in `settings/actions.rs`, arms in `compile/handlers.rs` and
+//! `compile/outline.rs`, and an implementation of [`RemoteAction`] here. The field flow, the
+//! architecture picture and the interpreter use this trait.
 
 use super::{
     messages::{

@@ -130,6 +130,13 @@ fn every_spelling_of_a_lost_update_is_repaired_with_a_row_lock() {
 }
 
 #[test]
+fn a_limit_on_a_query_by_key_does_not_make_it_skip_locked_rows() {
+    let text = BANK.replacen("id = $account", "id = $account LIMIT 21", 1);
+    let repair = repair_of(&text, "--budget 300");
+    assert_eq!(repair.as_deref(), Some("with FOR UPDATE on accounts in bank.withdraw"));
+}
+
+#[test]
 #[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
 fn every_spelling_of_a_shipped_sql_failure_gets_the_same_repair() {
     let mut differences = Vec::new();

@@ -74,7 +74,7 @@ pub(super) fn for_update(action: Action<'_>) -> Option<Change> {
 /// Applies only to a query that picks work. Skipping a row that was asked for would change the answer.
 pub(super) fn skip_locked(action: Action<'_>) -> Option<Change> {
     let picks_work = matches!(action.kind, ActionKind::ForEach) || action.sql()?.clauses.has_limit;
-    locked(action, "FOR UPDATE SKIP LOCKED").filter(|_| picks_work)
+    locked(action, "FOR UPDATE SKIP LOCKED").filter(|_| picks_work && !action.is_by_key)
 }
 
 /// Locks the rows that a transaction updates by key before its first update, in a fixed order.
@@ -106,7 +106,8 @@ pub(super) fn repeated_condition(action: Action<'_>) -> Option<Change> {
     if condition.is_disjunction || own.is_disjunction || is_repeated {
         return None;
     }
-    let literal = update.with_insertion(action.text, own.end, format!(" AND {}", condition.sql()));
+    let sql = condition.sql_for(&update.clauses.label)?;
+    let literal = update.with_insertion(action.text, own.end, format!(" AND {sql}"));
     let description =
         format!("the query's condition repeated in the update of {}", action.handler().name);
     Some(repair(description, vec![set_statement(write, literal)]))

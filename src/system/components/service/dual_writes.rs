@@ -200,7 +200,7 @@ impl Task {
         let obligations = &mut self.obligations;
         match list.get(self.next).map(|instruction| &instruction.kind) {
             Some(InstructionKind::Control(Control::Begin(_))) => {
-                obligations.has_uncommitted = false
+                obligations.has_uncommitted = false;
             }
             Some(InstructionKind::Control(Control::Repeat)) => {
                 if let (Some(debt), Some((start, ..))) =
