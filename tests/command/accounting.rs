@@ -213,7 +213,8 @@ fn requests_unsent_at_the_until_time_are_inconclusive_only_if_they_hide_a_violat
     cut.with("[Reply]", r#"[Insert("orders", {})]"#).assert_reports(0, "run s.ron", &[warning]);
     cut.with("4150ms", "5s").assert_no_gaps(1);
     // Without `operations_max`, stopping at `until` leaves no request unsent.
-    cut.with("operations_max: 3, from", "from").assert_no_gaps(0);
+    let refusing = cut.with("services:", r#"intended: ["shop.audit"], services:"#);
+    refusing.with("operations_max: 3, from", "from").assert_no_gaps(0);
     // The workload as a whole ends with the last `until`.
     let all = cut.with(r#"think: "10ms""#, r#"think: "10ms", until: "1s""#);
     all.assert_reports(3, "run s.ron", &[warning]);

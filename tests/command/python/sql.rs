@@ -60,6 +60,7 @@ fn check(handler: &str) {
     edit_scenario(&project, r#"to: "bank.deposit","#, &call);
     let rule = format!(r#"LeadsTo(after: "bank.{handler}.started", any_of: "checked"), //"#);
     edit_scenario(&project, "Finally(", &rule);
+    edit_scenario(&project, "services:", r#"intended: ["bank.errors.Program"], services:"#);
     assert_says(&project.expect(0, "run s.ron"), &["checked: 1 event"]);
 }
 
