@@ -23,7 +23,10 @@ impl Blueprint {
     pub(crate) fn check_inputs(&self) -> impl Iterator<Item = Diagnostic> {
         self.calls.iter().filter_map(|call| {
             let mut uses = self.texts.parameters.iter();
-            uses.find_map(|&(action, field, needs)| self.check_input(call, action, field, needs))
+            let (action, warning) = uses.find_map(|&(action, field, needs)| {
+                Some((action, self.check_input(call, action, field, needs)?))
+            })?;
+            (!self.is_intended(self.code.step_of(action))).then_some(warning)
         })
     }
 
@@ -41,7 +44,7 @@ impl Blueprint {
                 && other.fields_written.contains(&field)
         });
         let is_conditional = code.enclosing(action).any(|list| list.role != ListRole::Body);
-        if is_replaced || is_conditional || self.is_intended(step) {
+        if is_replaced || is_conditional {
             return None;
         }
         let values =

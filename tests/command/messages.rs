@@ -173,6 +173,8 @@ fn a_pasted_character_in_sql_is_named_unless_it_is_quoted() {
     assert_has(&call(&home, 2, "check s.ron"), &["a curly quote"]);
     write_system(&home, TABLE, "Sql(\"UPDATE t SET note = '‘a’\u{a0}b' -- it’s fine\")", RULE);
     call(&home, 0, "check s.ron");
+    write_system(&home, TABLE, "Sql(\"SELECT id AS l’id, note AS 在庫（個） FROM t\")", RULE);
+    call(&home, 0, "check s.ron");
 }
 
 #[test]

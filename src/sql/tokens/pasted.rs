@@ -45,7 +45,21 @@ fn problem(start: usize, letter: char) -> Option<Problem> {
 
 /// Finds such a character in the text of a token outside quotes.
 pub(super) fn find(token: &str, span: Span) -> Option<Problem> {
-    token.char_indices().find_map(|(offset, letter)| problem(range_of(span).start + offset, letter))
+    let mut letters = token.char_indices().filter(|(offset, _)| !belongs_to_name(token, *offset));
+    letters.find_map(|(offset, letter)| problem(range_of(span).start + offset, letter))
+}
+
+/// Returns whether a character is an apostrophe between letters, or a full-width parenthesis after
+/// a letter of another script. Names in other languages have them.
+fn belongs_to_name(token: &str, offset: usize) -> bool {
+    let (before, mut after) = (token[..offset].chars().next_back(), token[offset..].chars());
+    match after.next() {
+        Some('’') => {
+            [before, after.next()].iter().all(|own| own.is_some_and(char::is_alphabetic))
+        }
+        Some('（' | '）') => before.is_some_and(|own| own.is_alphabetic() && !own.is_ascii()),
+        _ => false,
+    }
 }
 
 /// Finds a curly quote, which may be the missing half of a pair of quotes.

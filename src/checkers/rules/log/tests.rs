@@ -7,13 +7,15 @@
 use super::{Log, ReadOptions, parse_file};
 use crate::checkers::Verdict;
 
-/// Checks that the verdict and its explanation contain `expected`. All lines have the same time.
+/// Checks that the verdict and its explanation contain `expected`. The default time is 1ms.
 #[track_caller]
 fn assert_judged(rule: &str, files: &[&[&str]], expected: &str) {
     let rules = parse_file(&format!("{{\"r\": {rule}}}")).unwrap();
     let mut log = Log::new(rules, &ReadOptions { skip_invalid: true, ..ReadOptions::default() });
     for lines in files {
-        let lines: Vec<_> = lines.iter().map(|it| format!("{{\"time_ms\":1,{it}}}")).collect();
+        let time =
+            |line: &str| if line.starts_with(r#""time_ms""#) { "" } else { r#""time_ms":1,"# };
+        let lines: Vec<_> = lines.iter().map(|line| format!("{{{}{line}}}", time(line))).collect();
         log.read("log", lines.join("\n").as_bytes()).unwrap();
     }
     let result = log.results().remove(0);
