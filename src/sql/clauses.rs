@@ -225,12 +225,11 @@ impl Tokens {
     /// column nor an alias follows it.
     fn bindings(&self, name: &ast::Ident) -> usize {
         let binds = |index: &usize| match self.0.get(index + 1).map(|next| &next.token) {
-            Some(Token::Period) => false,
             Some(Token::Word(next)) if next.quote_style.is_none() => {
                 let next = next.value.to_ascii_lowercase();
                 next == "set" || next != "as" && needs_quotes(&next)
             }
-            Some(Token::Word(_)) => false,
+            Some(Token::Period | Token::Word(_)) => false,
             _ => true,
         };
         let is_name = |index: &usize| matches!(&self.0[*index].token, Token::Word(word) if word.value == name.value);
