@@ -27,13 +27,16 @@ use std::collections::BTreeMap;
 /// not decided to send, or it had other work than the write.
 const DOUBTS: [&str; 4] = ["a retry", "still running", "branch or loop", "meant to succeed"];
 
+/// Systems with a rare case: a success after a write has failed for a missing field.
+const RARE: [u64; 1] = [1856];
+
 #[test]
 fn the_end_to_end_check_agrees_with_an_independent_audit_of_the_final_state() {
     let systems: u64 = amount(40, 300, 2_000);
     let (mut lossy, mut unknown, mut disagreements) = (0, 0, Vec::new());
     // For each property, the number of systems in which it holds, and in which it is violated.
     let mut verdicts = BTreeMap::<&str, [u64; 2]>::new();
-    for number in 1..=systems {
+    for number in (1..=systems).chain(RARE.into_iter().filter(|rare| *rare > systems)) {
         let design = Design::random(number);
         let text = scenario::text(&design);
         let (results, outcome) = Outcome::of(&plan("audited", &text, &[]), Seed(number));

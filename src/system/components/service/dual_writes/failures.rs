@@ -176,7 +176,9 @@ impl Task {
         let is_tested = |action: &Instruction| {
             matches!(action.kind, InstructionKind::Control(_) | InstructionKind::Local(_))
         };
-        let cause = match (failure.reason.is_transient(), is_own) {
+        // A missing field is a mistake of the handler, not an answer of the database.
+        let is_error = failure.reason.is_transient() || matches!(failure.reason, Reason::BadField);
+        let cause = match (is_error, is_own) {
             _ if obligations.has_committed || obligations.missing.is_some() => return,
             (true, true) => Cause::IgnoredFailure,
             (true, false) => Cause::DoubtfulFailure,
