@@ -53,7 +53,7 @@ pub(crate) struct Restore {
 }
 
 impl Blueprint {
-    /// Returns whether the scenario accepts the findings about a handler, step, rule or restore.
+    /// Returns whether the scenario accepts the findings about the part with this name.
     pub(crate) fn is_intended(&self, name: &str) -> bool {
         self.intended.iter().any(|(intended, _)| intended.as_str() == name)
     }
