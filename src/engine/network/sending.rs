@@ -52,22 +52,23 @@ impl Core {
         message: MessageSlot,
         topic: Topic,
     ) -> HandlerFlow {
-        let envelope = Envelope { from, to, label, digest, message, retransmissions: 0 };
+        // A shared value would be stored on the stack for the slow paths, and reloaded by the fast one.
+        let envelope = || Envelope { from, to, label, digest, message, retransmissions: 0 };
         if !self.is_unobserved() || from == to || self.faults.may_trigger(TriggerEvent::Send, label)
         {
-            return self.transmit_observed(envelope, topic);
+            return self.transmit_observed(envelope(), topic);
         }
-        let (sent, key, attempt) = self.trace_send(envelope, topic);
+        let (sent, key, attempt) = self.trace_send(envelope(), topic);
         let endpoints = (from.into(), to.into());
         if let Some(at) = self.network.fast_path_arrival(endpoints, self.now(), key, attempt) {
             self.enqueue(
                 at,
                 EventClass::Delivery,
-                QueuedEvent { cause: sent, event: Event::Deliver(envelope) },
+                QueuedEvent { cause: sent, event: Event::Deliver(envelope()) },
             );
         } else {
             self.schedule_deliveries(
-                envelope,
+                envelope(),
                 sent,
                 topic,
                 key,

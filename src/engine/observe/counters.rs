@@ -117,8 +117,9 @@ pub struct OperationCounts {
 /// All counters of one run.
 #[derive(Clone, Debug, Default)]
 pub struct Counters {
-    labels: usize,
-    record_labels: usize,
+    /// Narrow, so that computing an index needs no overflow check.
+    labels: u32,
+    record_labels: u32,
     pub(crate) messages: Vec<MessageCounts>,
     pub(crate) records: Vec<RecordCounts>,
     /// The number of times each step was reached.
@@ -143,8 +144,8 @@ pub struct Counters {
 impl Counters {
     pub(crate) fn new(roles: usize, labels: usize, record_labels: usize, steps: usize) -> Self {
         Self {
-            labels,
-            record_labels,
+            labels: labels as u32,
+            record_labels: record_labels as u32,
             messages: vec![MessageCounts::default(); roles * labels],
             records: vec![RecordCounts::default(); roles * record_labels],
             steps: vec![0; steps],
@@ -167,12 +168,12 @@ impl Counters {
 
     #[inline]
     pub(crate) fn message(&mut self, role: u8, label: u16) -> &mut MessageCounts {
-        &mut self.messages[usize::from(role) * self.labels + usize::from(label)]
+        &mut self.messages[usize::from(role) * self.labels as usize + usize::from(label)]
     }
 
     #[inline]
     pub(crate) fn record(&mut self, role: u8, label: u16) -> &mut RecordCounts {
-        &mut self.records[usize::from(role) * self.record_labels + usize::from(label)]
+        &mut self.records[usize::from(role) * self.record_labels as usize + usize::from(label)]
     }
 
     /// Returns the number of messages sent between nodes.
@@ -187,11 +188,11 @@ impl Counters {
 
     /// Returns the message counts for a sender role and a message type.
     pub fn messages_of(&self, role: usize, label: usize) -> MessageCounts {
-        self.messages[role * self.labels + label]
+        self.messages[role * self.labels as usize + label]
     }
 
     /// Returns the write counts for a role and a type of log record.
     pub fn records_of(&self, role: usize, label: usize) -> RecordCounts {
-        self.records[role * self.record_labels + label]
+        self.records[role * self.record_labels as usize + label]
     }
 }
