@@ -19,6 +19,7 @@ pub(super) mod injection;
 pub(super) mod pending;
 mod random;
 pub mod script;
+mod slowdown;
 pub(super) mod state;
 
 use super::network::{PartitionDirection, PartitionMode};

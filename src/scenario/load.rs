@@ -222,7 +222,7 @@ impl Loader<'_> {
             until: workload.until().map_or(end, |until| Time::ZERO + until),
             workload,
             targets: resolved.targets,
-            script: resolved.script,
+            script: resolved.script.with_version(self.version()),
             patience: scenario.patience,
             manners: self.client_policy(&scenario.clients),
             rules: resolved.rules,
@@ -271,7 +271,7 @@ impl Loader<'_> {
         let mut context = LoadContext {
             text,
             node,
-            version: ModelVersion::parse(text, self.root).unwrap_or_default(),
+            version: self.version(),
             calls,
             launcher: self.registry.launcher.as_ref(),
             missing_program: None,
@@ -287,6 +287,10 @@ impl Loader<'_> {
         warnings.append(&mut context.warnings);
         *salvaged = context.salvaged;
         is_valid.then_some(bound)
+    }
+
+    fn version(&self) -> ModelVersion {
+        ModelVersion::parse(self.text, self.root).unwrap_or_default()
     }
 
     /// Returns the warnings of a valid scenario. Skipped for search candidates.

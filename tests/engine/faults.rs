@@ -319,6 +319,30 @@ fn slowing_a_node_never_makes_it_faster() {
 }
 
 #[test]
+fn the_quiet_tail_ends_a_slow_handler_from_version_3_but_not_before_its_service_time() {
+    let service = r#"service: [(nodes: Nodes(["p1"]), time: Fixed("5ms"))],"#;
+    let triggered = r#"Before(event: Deliver("Ask"), node: "p1", nth: 1)"#;
+    for (version, when, tail, service, handled_at) in [
+        (3, r#"At("5ms")"#, "50ms", "", Some(50.0)),
+        (3, triggered, "50ms", "", Some(50.0)),
+        (3, r#"At("5ms")"#, "87ms", service, Some(16.0)),
+        (2, r#"At("5ms")"#, "50ms", "", None),
+    ] {
+        let faults = format!(
+            r#"(id: "x", when: {when}, do: Slow(node: Node("p1"), service: "1s", for: "7ms"))"#
+        );
+        let fields = format!(
+            r#"version: {version}, script: (otherwise: Calm), {service}
+            run: (for: "100ms", quiet_tail: "{tail}"),"#
+        );
+        let run = plan("", &faults, &fields).runner().run(Seed(1), Recording::Full);
+        let mut handled =
+            entries_of_kind(&run, TraceKind::Deliver).filter(|e| name(&run, e.who) == "p1");
+        assert_eq!(handled.next().map(millis), handled_at, "{faults} {fields}");
+    }
+}
+
+#[test]
 fn a_slow_handler_that_finishes_during_a_pause_is_deferred_until_resume() {
     let faults = r#"
         (id: "x", when: At("5ms"), do: Slow(node: Node("p1"), service: "2ms", for: "10ms")),

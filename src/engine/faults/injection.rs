@@ -198,7 +198,7 @@ impl Core {
     /// Calls [`Self::signal_outage`] if a pause, partition or slowdown is still active.
     pub(crate) fn signal_active_outage(&mut self) {
         let mut nodes = self.runtimes.iter();
-        if nodes.any(|node| node.status & PAUSED != 0 || node.slowdown.is_some())
+        if nodes.any(|node| node.status & PAUSED != 0 || node.is_slow())
             || self.network.has_link_faults()
         {
             self.signal_outage();
@@ -534,6 +534,7 @@ impl Core {
         runtime.pause_generation += 1; // A pause does not outlive the process.
         runtime.status = DOWN;
         runtime.paused_by = None;
+        runtime.unslowed_end = None;
         runtime.set_pending_crash(None);
         runtime.finished_while_paused.clear();
         runtime.running_handlers.clear();
@@ -698,7 +699,7 @@ impl Core {
             self.signal(self.cause, SignalKind::Healed);
         }
         for node in healed.iter() {
-            self.runtime(node).slowdown = None;
+            self.repair_slowdown(node);
             self.repair_disk(node);
         }
         for node in (0..self.runtimes.len() as u16).map(NodeId) {
@@ -717,7 +718,7 @@ impl Core {
         let mut peers = (0..self.runtimes.len() as u16).map(Endpoint);
         !runtime.is_down()
             && (runtime.status & PAUSED != 0
-                || runtime.slowdown.is_some()
+                || runtime.is_slow()
                 || runtime.storage.stalled_until(self.now()).is_some()
                 || peers.any(|peer| is_blocked(node.into(), peer) || is_blocked(peer, node.into())))
     }

@@ -184,7 +184,7 @@ impl Core {
             let faulty =
                 runtime.status & (DOWN | PAUSED) != 0 || runtime.has_pending_crash() || stalled;
             if !runtime.permanently_down
-                && (faulty || runtime.slowdown.is_some() || runtime.storage.has_sync_failure())
+                && (faulty || runtime.is_slow() || runtime.storage.has_sync_failure())
             {
                 return;
             }

@@ -16,6 +16,7 @@ use super::SurvivingData;
 use crate::{
     base::{
         draws::name_hash,
+        model_version::ModelVersion,
         quantity::{Offset, PartsPerMillion},
     },
     engine::prelude::*,
@@ -34,6 +35,8 @@ pub struct Script {
     pub(crate) mode: ScriptMode,
     /// The rules that each seed draws. They are kept here because `RunSetup` cannot gain a field.
     pub(crate) chaos: Option<std::sync::Arc<super::chaos::Chaos>>,
+    /// The version of the engine's models, which is kept here for the same reason.
+    pub(crate) version: ModelVersion,
     /// Lets every client continue in the quiet tail, to find out what stopping them has changed.
     pub(crate) continues_clients: bool,
     /// The clients that continue after their own `until` or, if they are followers, in the quiet
@@ -172,6 +175,10 @@ impl Script {
     /// Creates an empty script.
     pub fn new(fallback: ScriptFallback) -> Self {
         Self { otherwise: fallback, ..Self::default() }
+    }
+
+    pub(crate) fn with_version(self, version: ModelVersion) -> Self {
+        Self { version, ..self }
     }
 
     /// Sets a message's delivery outcome, replacing any earlier entry.

@@ -107,6 +107,8 @@ use crate::{
 ///   repairs. The `system/*_repaired` scenarios that failed under aimed chaos have new designs.
 /// - A broker no longer isolates suspected poison events that retention has deleted. Affects no
 ///   shipped scenario. Previously the consumer's other partitions stayed paused.
+/// - From version 3, the quiet tail ends a handler that `Slow` has prolonged. Affects the seeds in
+///   which one runs when the quiet tail begins. Previously its node stayed busy.
 pub const ENGINE_EPOCH: u32 = 2;
 
 /// The `label` of a `Crash` entry that no fault caused.

@@ -149,8 +149,11 @@ impl Core {
         }
         if let Some((duration, rule)) = self.runtime(node).slowdown {
             self.count_fault_effect(rule);
-            service_time =
-                Some(service_time.map_or(duration, |configured| configured.max(duration)));
+            let configured = service_time.unwrap_or(Duration::ZERO);
+            if configured < duration {
+                self.mark_handler_slowed(node, configured);
+            }
+            service_time = Some(configured.max(duration));
         }
         let Some(duration) = service_time else { return true };
         let runtime = self.runtime(node);

@@ -173,6 +173,7 @@ impl Core {
         let incarnation = runtime.incarnation;
         let at = self.now() + duration;
         self.schedule_event(at, EventClass::Timer, Event::ServiceDone { node, incarnation });
+        self.mark_handler_slowed(node, Duration::ZERO);
         self.count_fault_effect(rule);
     }
 }

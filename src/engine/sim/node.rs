@@ -55,6 +55,8 @@ pub(crate) struct NodeRuntime {
     pub(crate) storage: NodeStorage,
     pub(crate) inbox: VecDeque<QueuedEvent>,
     pub(crate) in_service: Option<QueuedEvent>,
+    /// When `in_service` would be handled, if a slowdown had not prolonged its service time.
+    pub(crate) unslowed_end: Option<Time>,
     pending_crash: Option<PendingCrash>,
     pub(crate) paused_by: Option<u16>,
     /// Disk jobs that finished during a pause. Their waiters continue on resume.
@@ -89,6 +91,7 @@ impl NodeRuntime {
             deferred_writes: 0,
             inbox: VecDeque::new(),
             in_service: None,
+            unslowed_end: None,
             pending_crash: None,
             paused_by: None,
             finished_while_paused: VecDeque::new(),
@@ -113,7 +116,7 @@ impl NodeRuntime {
         self.deferred.clear();
         self.deferred_writes = 0;
         self.inbox.clear();
-        (self.in_service, self.paused_by) = (None, None);
+        (self.in_service, self.unslowed_end, self.paused_by) = (None, None, None);
         self.set_pending_crash(None);
         self.finished_while_paused.clear();
         self.slowdown = None;
@@ -144,6 +147,11 @@ impl NodeRuntime {
     #[inline]
     pub(crate) fn is_idle(&self) -> bool {
         self.status == 0 && self.slowdown.is_none()
+    }
+
+    /// Returns whether a slowdown is active, or a handler that one has prolonged still runs.
+    pub(crate) fn is_slow(&self) -> bool {
+        self.slowdown.is_some() || self.unslowed_end.is_some()
     }
 
     #[inline]

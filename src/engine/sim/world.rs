@@ -235,6 +235,7 @@ impl<P: Protocol> World<P> {
             Event::ServiceDone { node, incarnation } => {
                 if self.is_current_incarnation(node, incarnation) {
                     self.core.runtime(node).status &= !SERVING;
+                    self.core.end_slowed_handler(node);
                     if !self.core.is_paused(node) {
                         self.end_service(node);
                     }
