@@ -412,7 +412,8 @@ impl Resolver<'_> {
         }
         let crash_of_actor = matches!(action, FaultAction::Crash { node: FaultTarget::Actor, .. });
         if matches!(when, Engine::EachEffect { .. } | Engine::Inside(..)) && !crash_of_actor {
-            let message = "`Inside` allows only `Crash(node: Actor)`";
+            let trigger = if matches!(when, Engine::Inside(..)) { "Inside" } else { "EachEffect" };
+            let message = format!("`{trigger}` allows only `Crash(node: Actor)`");
             self.error(Code::NeverFires, node.anchor(), message);
         }
         if matches!(when, Engine::EachForce { .. }) && !action.is_disk_fault() {

@@ -290,6 +290,20 @@ fn timers_of_a_paused_node_fire_when_it_resumes() {
 }
 
 #[test]
+fn a_trigger_that_only_crashes_is_named_in_the_error() {
+    for (trigger, arguments) in
+        [("EachEffect", r#"chance: "1%""#), ("Inside", "event: Request, nth: 1, effects: 1")]
+    {
+        let faults = format!(
+            r#"(id: "x", when: {trigger}({arguments}), do: Pause(node: Actor, for: "1ms"))"#
+        );
+        let Err(error) = try_plan("", &faults, "") else { panic!("{faults} loads") };
+        let message = format!("`{trigger}` allows only `Crash(node: Actor)`");
+        assert_eq!(error.mistakes[0].message, message);
+    }
+}
+
+#[test]
 fn handlers_of_a_slow_node_take_longer() {
     let faults =
         r#"(id: "x", when: At("15ms"), do: Slow(node: Node("p1"), service: "5ms", for: "10ms"))"#;
