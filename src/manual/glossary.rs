@@ -42,6 +42,12 @@ pub(super) fn page(topic: &str) -> Option<String> {
     Some(format!("{name}\n\n{}\n\nExample:\n  {example}\n", wrap(text, "")))
 }
 
+/// Returns whether `topic` is only a further name of a glossary entry.
+pub(super) fn is_alias(topic: &str) -> bool {
+    let position = |entry: &Term| entry.names.iter().position(|name| names_match(name, topic));
+    all().find_map(position).is_some_and(|position| position > 0)
+}
+
 /// Terms in the output of a single run, and scenario fields that have no settings page.
 pub(super) const RUN_TERMS: &[Term] = &[
     term(

@@ -73,7 +73,10 @@ pub(crate) fn page(registry: &Registry, topic: &str) -> Option<String> {
     // A lowercase topic can be both an output label and a scenario section: show both pages.
     let is_label = !topic.starts_with(char::is_uppercase) || page.is_none();
     let label = glossary::page(topic).filter(|_| is_label);
-    let pages: Vec<String> = label.into_iter().chain(page).collect();
+    let mut pages: Vec<String> = label.into_iter().chain(page).collect();
+    if glossary::is_alias(topic) {
+        pages.reverse(); // The entry is mainly about another term.
+    }
     match pages.as_slice() {
         [] => setting_index::page(registry, topic),
         pages => Some(pages.join("\n") + &see_also(registry, topic)),

@@ -113,6 +113,13 @@ fn explain_has_a_page_with_an_example_for_every_output_label() {
 }
 
 #[test]
+fn explain_prints_a_section_before_a_glossary_entry_that_also_has_its_name() {
+    let page = succeeds(&["explain", "network"]);
+    assert!(page.starts_with("network (a section of a scenario)"), "{page}");
+    assert!(page.contains("`explore` is a model checker"), "{page}");
+}
+
+#[test]
 fn explain_finds_a_setting_by_name_and_by_path() {
     for (topic, shown) in [
         ("quiet_tail", "run.quiet_tail: None"),
