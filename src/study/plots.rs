@@ -25,13 +25,18 @@ use crate::{
 
 /// Renders the charts of a study as SVG documents, in file order.
 pub fn render_charts(results: &StudyResults<'_>) -> Vec<String> {
-    results.study.charts.iter().map(|chart| build_plot(results, chart).draw()).collect()
+    let labels = Labels::of(results.study);
+    results.study.charts.iter().map(|chart| labelled_plot(results, chart, &labels).draw()).collect()
 }
 
 /// Builds the plot data for one chart.
 pub fn build_plot(results: &StudyResults<'_>, chart: &ChartSpec) -> XyPlot {
+    labelled_plot(results, chart, &Labels::of(results.study))
+}
+
+fn labelled_plot(results: &StudyResults<'_>, chart: &ChartSpec, labels: &Labels) -> XyPlot {
     let measure = &results.study.measures[chart.y];
-    let (axis, labels) = (&results.study.axes[chart.x], Labels::of(results.study));
+    let axis = &results.study.axes[chart.x];
     let (numbers, unit) = numeric_values(axis);
     let mut lines: Table<Vec<usize>, Series> = Table::new();
     for (cell, result) in results.cells.iter().zip(results.measured) {
@@ -68,7 +73,7 @@ pub fn build_plot(results: &StudyResults<'_>, chart: &ChartSpec) -> XyPlot {
     };
     let description = format!("{}: {} against {}.", results.study.title, y.label, x.label);
     let lines = lines.into_values().collect();
-    let notes = notes(results, chart, &labels);
+    let notes = notes(results, chart, labels);
     XyPlot { title: finding.clone(), description, notes, x, y, lines }
 }
 
