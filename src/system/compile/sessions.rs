@@ -13,7 +13,10 @@ use crate::{
     sql::Statement,
     system::{
         model::{
-            InstructionKind, StatementModel, StatementRole, op::Op, route::Pick, values::Shared,
+            InstructionKind, StatementModel, StatementRole,
+            op::{Op, SERIALIZABLE_ON_STANDBY, WRITE_ON_STANDBY},
+            route::Pick,
+            values::Shared,
         },
         settings::{Isolation, place::Place},
     },
@@ -54,11 +57,9 @@ impl Compiler<'_> {
         place: Place<'_>,
     ) {
         if statement.sets_serializable() {
-            let message = "a standby cannot run a serializable transaction";
-            self.error(place.span(), message, "use REPEATABLE READ");
+            self.error(place.span(), SERIALIZABLE_ON_STANDBY, "use REPEATABLE READ");
         } else if !statement.sets_isolation() && !statement.is_plain_read() {
-            let message = "a standby cannot write or lock rows";
-            self.error(place.span(), message, "move the statement outside `OnStandby`");
+            self.error(place.span(), WRITE_ON_STANDBY, "move the statement outside `OnStandby`");
         }
         let has_own_level = statement.sets_isolation()
             || scope

@@ -16,6 +16,10 @@ use crate::{
 use serde::Serialize;
 use std::{fmt, sync::Arc};
 
+/// The errors of operations that a standby refuses, in a scenario or in a program.
+pub(crate) const SERIALIZABLE_ON_STANDBY: &str = "a standby cannot run a serializable transaction";
+pub(crate) const WRITE_ON_STANDBY: &str = "a standby cannot write or lock rows";
+
 /// An operation of a transaction. Tables, streams and topics are given by name.
 #[derive(Clone, Serialize)]
 pub(crate) enum Op {

@@ -28,7 +28,7 @@ use crate::{
                 Response,
                 session::{Reply, Returned},
             },
-            op::Op,
+            op::{Op, SERIALIZABLE_ON_STANDBY, WRITE_ON_STANDBY},
             values::{REQUEST, Reason, Shared},
         },
         prelude::*,
@@ -102,8 +102,7 @@ impl Decoder<'_> {
     }
 
     fn reject_serializable(&self, text: &str) -> ! {
-        let message = "a standby cannot run a serializable transaction";
-        self.reject(text, message, r#"pass `isolation="repeatable read"`"#)
+        self.reject(text, SERIALIZABLE_ON_STANDBY, r#"pass `isolation="repeatable read"`"#)
     }
 
     fn sql_database(&self, text: &str) -> usize {
@@ -208,7 +207,7 @@ impl Decoder<'_> {
                 Op::Sql(sql) | Op::Query(sql) => sql.with_values(&Fields::default()),
                 _ => "COMMIT".to_owned(),
             };
-            self.reject(&text, "a standby cannot write or lock rows", "remove `standby=True`");
+            self.reject(&text, WRITE_ON_STANDBY, "remove `standby=True`");
         }
         Ok(on_standby)
     }
