@@ -56,8 +56,16 @@ pub(crate) fn count_text(steps: u64) {
     TEXT_STEPS.set(TEXT_STEPS.get() + steps);
 }
 
+/// Calls `work`, which fills a cache, and hides its texts from the enclosing [`with_text_steps`].
+pub(crate) fn without_text_steps<T>(work: impl FnOnce() -> T) -> T {
+    let before = TEXT_STEPS.get();
+    let result = work();
+    TEXT_STEPS.set(before);
+    result
+}
+
 /// Calls `work`, and also returns the steps of the texts that it has interned. `work` must do the
-/// same whether or not its run is recorded, and must not fill a cache.
+/// same whether or not its run is recorded, and fill caches only in [`without_text_steps`].
 #[inline]
 pub(crate) fn with_text_steps<T>(work: impl FnOnce() -> T) -> (T, u64) {
     let before = TEXT_STEPS.get();

@@ -86,9 +86,13 @@ mod tests {
     use super::*;
     use crate::{
         base::{ids::Seed, run_limit::RunLimit, text::source::EditedText},
-        engine::observe::trace::Recording,
+        engine::{
+            api::program::{Connection, ExchangeError, Launcher},
+            observe::trace::Recording,
+        },
         scenario::{load::load, registry::Registry},
     };
+    use std::sync::Arc;
 
     const LIMIT: RunLimit = RunLimit { events: u64::MAX, work: 150_000 };
 
@@ -126,6 +130,68 @@ mod tests {
             assert_eq!(first.hash, second.hash, "{template}");
             assert_eq!(first.judgements[0].verdict, Verdict::Unknown(STOPPED_EARLY.to_owned()));
             assert!(matches!(long.expectation_of(&first), ExpectationResult::Undecided(_)));
+        }
+    }
+
+    /// A program that answers the start of a task with these effects, in which `TASK` is its id.
+    #[derive(Clone, Debug)]
+    struct Replying(String);
+
+    impl Launcher for Replying {
+        fn launch(&self) -> Result<Box<dyn Connection>, String> {
+            Ok(Box::new(self.clone()))
+        }
+
+        fn abort(&self, message: String) {
+            panic!("{message}");
+        }
+    }
+
+    impl Connection for Replying {
+        fn exchange(&mut self, line: &str) -> Result<String, ExchangeError> {
+            let input: serde_json::Value = serde_json::from_str(line).expect("an input is JSON");
+            Ok(match input["on"].as_str() {
+                Some("hello") => r#"{"version":1,"handlers":["api.go"]}"#.to_owned(),
+                Some("start") => self.0.replace("TASK", &input["task"].to_string()),
+                Some("inspect") => "{}".to_owned(),
+                _ => "[]".to_owned(),
+            })
+        }
+    }
+
+    #[test]
+    fn a_programs_texts_cost_the_same_work_in_a_first_run_and_in_a_recording() {
+        const SCENARIO: &str = r#"Scenario(title: "Limits",
+            protocol: System(
+                databases: {"db": (schema: "CREATE TABLE t (n int)")},
+                services: {"api": (database: "db", handlers: [
+                    (on: Request("go"), do: [Program(fields: ["x"], emits: ["seen"])]),
+                ])},
+            ),
+            workload: Calls([(to: "api.go", think: "10s", operations_max: 1)]),
+            checks: [EndToEnd],
+            run: (for: "20s", quiet_tail: "1s"))"#;
+        // Twenty long texts exceed the limit. So would the short ones if they were counted twice.
+        for (template, short, long, work) in [
+            (r#""do":"emit","name":"seen","fields":{"x":"TEXT"}"#, 100, 256, 1_600),
+            (r#""do":"sql","id":ID,"text":"SELECT 'TEXT' FROM t""#, 2_000, 3_900, 18_000),
+        ] {
+            for (bytes, stops) in [(short, false), (long, true)] {
+                let effect = |id: usize| {
+                    let members = template.replace("TEXT", &format!("{id:x<bytes$}"));
+                    format!(r#"{{"task":TASK,{}}}"#, members.replace("ID", &id.to_string()))
+                };
+                let effects = (0..20).map(effect).collect::<Vec<_>>().join(",");
+                let reply = format!(r#"[{effects},{{"do":"end","task":TASK}}]"#);
+                let registry = Registry::built_in().with_launcher(Arc::new(Replying(reply)));
+                let plan = load(&registry, "limits", &EditedText::new(SCENARIO.to_owned()))
+                    .expect("the scenario loads");
+                let limit = RunLimit { work, ..LIMIT };
+                let [first, second] = [Recording::HashOnly, Recording::Full]
+                    .map(|recording| limit.apply(|| plan.runner().run(Seed(1), recording)));
+                assert_eq!(first.end.outcome == StopReason::LimitReached, stops, "{bytes} bytes");
+                assert_eq!(first.hash, second.hash, "{bytes} bytes");
+            }
         }
     }
 }

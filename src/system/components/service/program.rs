@@ -19,6 +19,7 @@ mod values;
 
 use super::{Origin, Service, Waiter, actions::Task, emit, leases::schedule_renewal, notes};
 use crate::{
+    base::run_limit::with_text_steps,
     blocks::program::{
         Call, Instance,
         json::{Object, quote, unknown},
@@ -41,7 +42,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
 };
-use values::{fields_json, find, intern, interned_steps, reason_named};
+use values::{fields_json, find, intern, reason_named};
 
 /// The effects that belong to a running handler.
 const TASK_EFFECTS: &str = "read commit publish enqueue call cache lease query sql sql_commit \
@@ -165,14 +166,13 @@ impl Service {
         };
         let link = model(ctx).program.as_ref().expect("the program starts when the scenario loads");
         let mut instance = self.host().instance.take().unwrap_or_else(|| Instance::new(link));
-        let steps_before = interned_steps();
         instance.call(
             ctx,
             &Call { on, members: &members, description: format_args!("{description}") },
             &mut |ctx, name, effect| self.perform_effect(name, effect, ctx),
         );
         self.host().instance = Some(instance);
-        ctx.spend(interned_steps() - steps_before)
+        ctx.spend(0)
     }
 
     fn perform_effect(
@@ -201,7 +201,8 @@ impl Service {
             "emit" => {
                 let emits = program.emits.iter().map(|&name| (name, name));
                 let event = find(effect, "name", "event", emits, "the `emits` of `Program`")?;
-                emit(event, &decoder.handler_fields(effect)?, ctx);
+                let fields = ctx.spend_on_texts(|| decoder.handler_fields(effect))?;
+                emit(event, &fields, ctx);
             }
             "step" => {
                 let steps = program.steps.0.iter().copied();
@@ -209,19 +210,20 @@ impl Service {
             }
             "reply" => {
                 let mut task = self.tasks.remove(&id).expect("a running task holds a worker");
-                task.context.fields = decoder.handler_fields(effect)?;
+                task.context.fields = ctx.spend_on_texts(|| decoder.handler_fields(effect))?;
                 self.conclude(&mut task, Ok(()), ctx);
                 self.tasks.insert(id, task);
             }
             "end" => {
-                self.task(id).context.fields = decoder.handler_fields(effect)?;
+                self.task(id).context.fields =
+                    ctx.spend_on_texts(|| decoder.handler_fields(effect))?;
                 let reason = effect.optional::<String>("reason")?;
                 // An application may refuse with any text.
                 let named = |name| match reason_named(name) {
                     Err(_) if decoder.model.has_application => intern(name).map(Reason::Refusal),
                     known => known,
                 };
-                let failure = reason.as_deref().map(named).transpose()?;
+                let failure = ctx.spend_on_texts(|| reason.as_deref().map(named)).transpose()?;
                 if running.is_some() {
                     self.end_program(id, index, failure, ctx);
                 } else {
@@ -268,7 +270,11 @@ impl Service {
         ctx: &mut Ctx<'_>,
     ) -> Result<(), String> {
         let id: u64 = effect.required("id")?;
-        let (kind, route, request) = decoder.request(name, effect, self.client.next_id(), ctx)?;
+        // `request` needs `ctx`, which `spend_on_texts` would borrow.
+        let serial = self.client.next_id();
+        let (decoded, steps) = with_text_steps(|| decoder.request(name, effect, serial, ctx));
+        ctx.spend(steps);
+        let (kind, route, request) = decoded?;
         self.open_request(id, OpenRequest { task, handler: decoder.program.handler, kind })?;
         if let RequestKind::Acquire(service, _) = kind {
             self.host().check_renewal(task, &decoder.model.leases[service]);

@@ -12,9 +12,10 @@
 use super::{
     OpenRequest,
     requests::{Decoder, RequestKind},
-    values::{count_interned, parameter, value_json},
+    values::{parameter, value_json},
 };
 use crate::{
+    base::run_limit::{count_text, text_steps, without_text_steps},
     blocks::program::{
         fail_seed,
         json::{self, Object, quote, unknown},
@@ -122,7 +123,8 @@ impl Decoder<'_> {
             return statement.clone();
         }
         let schema = self.model.schemas[self.sql_database(text)].as_ref();
-        let statement = match Statement::parse_positional(text, schema.expect("it has a schema")) {
+        let parse = || Statement::parse_positional(text, schema.expect("it has a schema"));
+        let statement = match without_text_steps(parse) {
             Ok(mut statement) => {
                 statement.tag = self.program.tag;
                 Shared::parsed(text, statement)
@@ -146,7 +148,7 @@ impl Decoder<'_> {
     ) -> Result<Shared<Statement>, String> {
         let text: String = effect.required("text")?;
         // Preparing interns the literals, unless an earlier run has.
-        count_interned(&text);
+        count_text(text_steps(text.len()));
         let statement = self.prepare(&text);
         if statement.sets_isolation() && !is_in_transaction {
             let message = "SET TRANSACTION has no effect outside a transaction";
@@ -253,10 +255,12 @@ impl Service {
         let request = decoder.context.fields.iter().filter(|(name, _)| *name == *REQUEST);
         let mut fields: Fields = request.collect();
         let (step, kind, role, is_repeatable) = if name == "sql_commit" {
-            ops.extend(decoder.operations(effect.raw("ops").unwrap_or("[]"))?);
+            let array = effect.raw("ops").unwrap_or("[]");
+            ops.extend(ctx.spend_on_texts(|| decoder.operations(array))?);
             (Step::Commit, RequestKind::Commit, StatementRole::Commit(Vec::new()), false)
         } else {
-            let statement = decoder.statement(effect, number.is_some(), &mut fields)?;
+            let statement =
+                ctx.spend_on_texts(|| decoder.statement(effect, number.is_some(), &mut fields))?;
             let is_read = statement.is_plain_read();
             ops.push(Op::Query(statement.clone()));
             if number.is_some() {

@@ -10,7 +10,7 @@
 use crate::{
     base::{
         fields::spelling::{DAY, Decimal, TIMESTAMPS},
-        run_limit::text_steps,
+        run_limit::{count_text, text_steps},
     },
     blocks::program::{
         fail_seed,
@@ -20,28 +20,12 @@ use crate::{
     system::{model::values::Reason, prelude::*},
 };
 use serde_json::Value;
-use std::cell::Cell;
 
 const TEXT_BYTES_MAX: usize = 256;
 /// The maximum length of a SQL parameter, which is that of a literal.
 const PARAMETER_BYTES_MAX: usize = 4_096;
 
 const UUID_BYTES: usize = 36;
-
-std::thread_local! {
-    /// The steps of all texts that programs have had interned. `with_text_steps` cannot count them,
-    /// because an effect also takes notes and fills the cache of statements.
-    static INTERNED_STEPS: Cell<u64> = const { Cell::new(0) };
-}
-
-/// Returns a total of which only differences have a meaning.
-pub(super) fn interned_steps() -> u64 {
-    INTERNED_STEPS.get()
-}
-
-pub(super) fn count_interned(text: &str) {
-    INTERNED_STEPS.set(interned_steps() + text_steps(text.len()));
-}
 
 const REASONS: [Reason; 14] = {
     use Reason::*;
@@ -102,7 +86,7 @@ fn intern_up_to(text: &str, bytes_max: usize) -> Result<Symbol, String> {
     if text.len() > bytes_max {
         return Err(format!("a text of {} bytes exceeds the limit of {bytes_max}", text.len()));
     }
-    count_interned(text);
+    count_text(text_steps(text.len()));
     Ok(Symbol::new(text))
 }
 
