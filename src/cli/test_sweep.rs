@@ -13,7 +13,7 @@ use super::{
     support::{
         embedded, file_io,
         panics::displayed,
-        threads::{INTERRUPTED, ThreadPool, thread_count},
+        threads::{INTERRUPTED, ThreadPool, text_limit_error, thread_count, with_stop_check},
     },
 };
 use crate::{
@@ -174,7 +174,7 @@ impl<'a> Sweep<'a> {
             unexpected.retain(|(fingerprint, _)| fingerprint.property == NONDETERMINISM);
         }
         let (failing, seeds) = (result.tally.failing, result.tally.seeds);
-        let summary = match unexpected.is_empty() {
+        let mut summary = match unexpected.is_empty() {
             true => format!("{}: {reason}", self.name()),
             false => format!(
                 "{}: {failing} of {seeds} failed",
@@ -185,6 +185,7 @@ impl<'a> Sweep<'a> {
         let examine = |(fingerprint, found)| self.examine(&plan, fingerprint, found);
         let mut failures: Vec<Failure> = unexpected.into_iter().map(examine).collect();
         failures.order_by_key(Failure::seed);
+        summary.extend(text_limit_error().map(|error| format!("; in this process, {error}")));
         Err(SweepError { summary, failures })
     }
 
@@ -272,7 +273,7 @@ impl<'a> Sweep<'a> {
         failure: &mut Failure,
     ) {
         let run = (plan, Seed(failure.seed), format!("{}@{}", self.name(), failure.seed));
-        match shrink_run(self.registry, run, target, runs_max) {
+        match with_stop_check(|| shrink_run(self.registry, run, target, runs_max)) {
             Ok(mut shrunk) => {
                 regression::make_regression_test(&mut shrunk.draft, &target.property, plan);
                 let text = regression::scenario_text(&shrunk.draft, &target.property);

@@ -44,8 +44,6 @@ pub(crate) type Deadline = std::time::Instant;
 const JOBS_AHEAD_MAX: u64 = 4;
 /// The interval between checks of the deadline and the interrupt flag.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The memory of interned texts, which are never freed, at which a command stops.
-const TEXT_BYTES_MAX: usize = 1 << 30;
 
 /// Runs jobs on scoped threads until they finish, the deadline passes or a signal arrives.
 #[derive(Clone, Copy)]
@@ -63,6 +61,9 @@ pub(crate) static INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::de
 std::thread_local! {
     /// The deadline for runs on this thread.
     static DEADLINE: Cell<Option<Deadline>> = const { Cell::new(None) };
+    /// The memory of interned texts, which are never freed, at which a command stops. Only a test
+    /// changes it.
+    static TEXT_BYTES_MAX: Cell<usize> = const { Cell::new(1 << 30) };
 }
 
 /// For each OS signal, how long after the first interrupt it is ignored as a duplicate, shortest
@@ -126,21 +127,27 @@ pub(crate) fn exit_on_interrupt(work: &dyn Fn(), report: &(dyn Fn() -> Code + Sy
 /// Calls `work`, and cancels the run that it is in when the time has passed.
 pub(crate) fn with_time_limit<T>(limit: Duration, work: impl FnOnce() -> T) -> T {
     DEADLINE.set(Some(Deadline::now() + limit));
+    let result = with_stop_check(work);
+    DEADLINE.set(None);
+    result
+}
+
+/// Calls `work`, and cancels the run that it is in at an interrupt or at the limit on texts.
+pub(crate) fn with_stop_check<T>(work: impl FnOnce() -> T) -> T {
     set_stop_check(Some(should_stop));
     let result = work();
     set_stop_check(None);
-    DEADLINE.set(None);
     result
 }
 
 /// Returns whether the runs of this process have filled the memory for texts.
 pub(crate) fn is_past_text_limit() -> bool {
-    TEXT_BYTES_MAX < interned_bytes()
+    TEXT_BYTES_MAX.get() < interned_bytes()
 }
 
 /// Describes the limit on texts, with what to do about it.
 pub(crate) fn text_limit_message(fix: &str) -> String {
-    let limit = TEXT_BYTES_MAX >> 20;
+    let limit = TEXT_BYTES_MAX.get() >> 20;
     format!("the runs have made more than {limit} MiB of different texts; {fix}")
 }
 
@@ -166,15 +173,15 @@ fn combine_codes_at(is_past_text_limit: bool, first: Code, second: Code) -> Code
 
 /// Interrupts the command at the limit on texts. Failing a run instead would make its verdict depend
 /// on the runs before it.
-fn enforce_text_limit() {
+fn enforce_text_limit(interrupted: &AtomicBool) {
     if is_past_text_limit() {
-        INTERRUPTED.store(true, Ordering::Relaxed);
+        interrupted.store(true, Ordering::Relaxed);
     }
 }
 
 /// Returns whether runs on this thread should stop.
 fn should_stop() -> bool {
-    enforce_text_limit();
+    enforce_text_limit(&INTERRUPTED);
     is_interrupted() || DEADLINE.get().is_some_and(|deadline| deadline <= Deadline::now())
 }
 
@@ -194,7 +201,7 @@ impl ThreadPool<'_> {
 
     /// Returns the reason to stop, or `Done` if there is none.
     pub(crate) fn halt_reason(&self) -> WorkerStopReason {
-        enforce_text_limit();
+        enforce_text_limit(self.interrupted);
         if self.interrupted.load(Ordering::Relaxed) {
             return WorkerStopReason::Interrupted;
         }
@@ -343,6 +350,33 @@ pub(crate) fn wait_until(limit: std::time::Duration, mut is_done: impl FnMut() -
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::symbol::intern;
+
+    #[test]
+    fn a_pool_stops_dispatching_at_the_limit_on_texts() {
+        let interrupted = AtomicBool::new(false);
+        let pool = ThreadPool { count: 1, deadline: None, jobs_min: 0, interrupted: &interrupted };
+        let run = |jobs| {
+            let make = || -> JobFn<'static, usize> {
+                Box::new(|job| intern(&format!("{job:1000} of a pool")).len())
+            };
+            let mut folded = 0;
+            let reason = pool.run(jobs, &make, &mut |_, _| {
+                folded += 1;
+                ControlFlow::Continue(())
+            });
+            (reason, folded)
+        };
+        assert_eq!((run(5), text_limit_error()), ((WorkerStopReason::Done, 5), None));
+
+        // Other tests also intern texts, so the pool may stop sooner.
+        let usual = TEXT_BYTES_MAX.replace(interned_bytes() + 10_000);
+        let ((reason, folded), error) = (run(100), text_limit_error());
+        TEXT_BYTES_MAX.set(usual);
+        assert_eq!(reason, WorkerStopReason::Interrupted);
+        assert!(folded < 20, "{folded} jobs ran");
+        assert!(error.is_some_and(|error| error.contains("MiB of different texts")));
+    }
 
     #[test]
     fn a_signal_outranks_a_failure_but_the_limit_on_texts_does_not() {
