@@ -166,3 +166,53 @@ fn add_statistics(
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        base::run_limit::RunLimit,
+        scenario::load::load,
+        search::{
+            seeds::{Seeds, Slice},
+            sweep::{SequentialExecutor, SweepParams, sweep},
+        },
+    };
+
+    const SCENARIO: &str = r#"Scenario(title: "Bound",
+        protocol: System(
+            databases: {"db": (tables: {"t": (key: "n")})},
+            services: {"api": (database: "db", handlers: [
+                (on: Request("go"), do: [Insert("t", {"x": 1}), Reply]),
+            ])},
+        ),
+        workload: Calls([(to: "api.go", think: "10ms", operations_max: 40, fields: {"n": Unique})]),
+        checks: [Rules({"r": AtMostOnce(event: "t.inserted", per: "n")})],
+        run: (for: "10s", quiet_tail: "1s"))"#;
+
+    #[test]
+    fn the_bound_leaves_out_seeds_that_stopped_at_a_limit() {
+        let text = EditedText::new(SCENARIO.to_owned());
+        let plan = load(&Registry::built_in(), "bound", &text).expect("the scenario loads");
+        let catch = |run: &mut dyn FnMut()| -> Result<(), String> {
+            run();
+            Ok(())
+        };
+        let seeds = |first, count| Seeds::range(first, count).expect("the range is valid");
+        let stats_of = |seeds: &Seeds| {
+            let (plan, slice) = (&plan, Slice::WHOLE);
+            let params =
+                SweepParams { plan, seeds, slice, failures_max: None, known: &[], catch: &catch };
+            sweep(&params, &SequentialExecutor, &mut |_, _| {}).tally
+        };
+        let mut header = SweepHeader::new(&plan, String::new(), seeds(1, 5), Slice::WHOLE);
+        let mut stats = RunLimit { events: 100, work: u64::MAX }.apply(|| stats_of(&seeds(1, 2)));
+        assert_eq!((stats.cut_off, Bound::of(&header, &stats).seeds), (2, 0));
+
+        stats.add(stats_of(&seeds(3, 3)));
+        assert_eq!((stats.seeds, stats.cut_off), (5, 2));
+        assert_eq!(Bound::of(&header, &stats).seeds, 3);
+        header.properties.clear();
+        assert_eq!(Bound::of(&header, &stats).seeds, 3, "without a property to hold");
+    }
+}
