@@ -240,20 +240,7 @@ fn sweep_baseline(experimenter: &mut Experimenter<'_>) -> Option<Totals> {
     let mut totals = Totals::default();
     let mut cost_per_seed = experimenter.original.cost;
     for size in SWEEP_SIZES {
-        // Every candidate repeats these seeds, so only a lack of failures justifies a large share.
-        let has_failures = totals.failing >= FAILURES_MIN;
-        let share = match totals.failing {
-            0 => remaining / 4,
-            // A few more seeds are likely to give enough failures.
-            1..FAILURES_MIN => remaining / 3,
-            _ => remaining / 10,
-        };
-        let affordable = share / cost_per_seed / SWEEP_SIZES[0] * SWEEP_SIZES[0];
-        let size = if has_failures { size } else { size.min(affordable) };
-        if has_failures && totals.seeds >= SEEDS_WANTED || affordable < size || size <= totals.seeds
-        {
-            break;
-        }
+        let Some(size) = next_size(size, &totals, remaining, cost_per_seed) else { break };
         let seeds = totals.seeds + 1..=size;
         let is_complete = experimenter.sweep(failing.plan, seeds, u64::MAX, &mut |_, observed| {
             totals.add(&observed, &failing.target.property);
@@ -265,6 +252,22 @@ fn sweep_baseline(experimenter: &mut Experimenter<'_>) -> Option<Totals> {
         cost_per_seed = totals.cost / totals.seeds;
     }
     (totals.seeds > 0).then_some(totals)
+}
+
+/// Returns the number of seeds, at most `size`, to which the baseline grows, or `None` if it ends.
+fn next_size(size: u64, totals: &Totals, budget: u64, cost_per_seed: u64) -> Option<u64> {
+    // Every candidate repeats these seeds, so only a lack of failures justifies a large share.
+    let has_failures = totals.failing >= FAILURES_MIN;
+    let share = match totals.failing {
+        0 => budget / 4,
+        // A few more seeds are likely to give enough failures.
+        1..FAILURES_MIN => budget / 3,
+        _ => budget / 10,
+    };
+    let affordable = share / cost_per_seed / SWEEP_SIZES[0] * SWEEP_SIZES[0];
+    let size = if has_failures { size } else { size.min(affordable) };
+    let has_enough = has_failures && totals.seeds >= SEEDS_WANTED;
+    (!has_enough && size <= affordable && totals.seeds < size).then_some(size)
 }
 
 /// Sweeps a changed scenario over the baseline's seeds. Returns `None` if the budget or an interrupt
@@ -314,4 +317,27 @@ fn object_in_other_seed(
     };
     let (evidence, exposes_other) = (observed.evidence(seed, &[]), status == FixStatus::Rejected);
     Some(FixValidation { exposes_other, ..FixValidation::new(status, reason, evidence) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_baseline_with_a_few_failures_gets_a_third_of_the_budget() {
+        // The budget pays for 1,200 seeds.
+        let next = |seeds, failing, size| {
+            let mut totals = Totals::default();
+            (totals.seeds, totals.failing) = (seeds, failing);
+            next_size(size, &totals, 12_000, 10)
+        };
+        assert_eq!(next(200, 0, 500), Some(300));
+        assert_eq!(next(300, 0, 500), None);
+        assert_eq!(next(300, 1, 500), Some(400));
+        assert_eq!(next(300, FAILURES_MIN - 1, 500), Some(400));
+        assert_eq!(next(400, 1, 1_000), None);
+        assert_eq!(next(50, FAILURES_MIN, 100), Some(100));
+        assert_eq!(next(50, FAILURES_MIN, 200), None);
+        assert_eq!(next(SEEDS_WANTED, FAILURES_MIN, 120), None);
+    }
 }
