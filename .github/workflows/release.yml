@@ -39,6 +39,12 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
+      # The wheel and the archive include every file named LICENSE-* in this folder.
+      - name: Collect the notices of the crates and of Rust's standard library
+        working-directory: sdk/python
+        run: |
+          python ../../.ci/notices.py ${{ matrix.target }} > LICENSE-THIRD-PARTY
+          cp "$(rustc --print sysroot)/share/doc/rust/COPYRIGHT-library.html" LICENSE-RUST.html
       - uses: PyO3/maturin-action@v1
         with:
           working-directory: sdk/python
@@ -51,6 +57,7 @@ jobs:
           python -m zipfile --extract wheels/*.whl unpacked
           mkdir dist "$NAME"
           cp unpacked/*.data/scripts/splitbrain* README.md sdk/python/LICENSE-* "$NAME"
+          cmp "$NAME/LICENSE-THIRD-PARTY" unpacked/*.dist-info/licenses/LICENSE-THIRD-PARTY
           chmod +x "$NAME"/splitbrain*
           cp wheels/*.whl dist
           if [ "$RUNNER_OS" = Windows ]; then
