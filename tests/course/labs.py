@@ -2,6 +2,9 @@
 
 A mutant differs from the solution in one place that the skeleton leaves to the student. It either
 changes the logic, or adds a bound: it gives up or forgets after some time or count.
+
+The bounds are below the limits that each lab's page states. A longer search breaks a mutant with a
+larger bound, but the grader passes it: until its bound, it behaves exactly like the solution.
 """
 
 import ast
