@@ -423,7 +423,7 @@ const STUDIES: [(&str, u32); 12] = [
     ("in_doubt_by_downtime", 60),
     ("presumptions_abort", 20),
     ("presumptions_commit", 20),
-    ("quorum_availability", 60),
+    ("quorum_availability", 1_000),
     ("quorum_latency", 20),
     ("fsync_policy", 60),
     ("group_commit", 10),
