@@ -19,6 +19,7 @@ mod exposure;
 mod facts;
 mod faults;
 mod follow;
+mod groups;
 mod inputs;
 mod key;
 mod races;

@@ -11,6 +11,7 @@ use super::{
     activity::{Activity, Event, Field, kind_of, role_of},
     deliveries, exposure,
     facts::{call_step, cited_step, omitted, remarks},
+    groups,
     inputs::Target,
     slice::{DISTANCE_MAX, Edge, Item, Slice, Slicer},
     system_effects::{add_busy_workers, add_occasions, choices, undelivered, view_steps},
@@ -41,7 +42,7 @@ const IMPLIED: u32 = 2;
 pub(super) struct Anchor {
     pub(super) event: Event,
     /// Its index among the named events. A fact has none.
-    index: Option<usize>,
+    pub(super) index: Option<usize>,
 }
 
 impl Anchor {
@@ -68,7 +69,7 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
         anchors.iter().filter_map(|anchor| anchor.index.filter(|_| anchor.event.version.is_some()));
     let slicer =
         Slicer { activity: &activity, names: &finding.names, cited: versions.collect(), horizon };
-    let evidence: Vec<Candidate> =
+    let mut evidence: Vec<Candidate> =
         cited.iter().filter_map(|citation| evidence(&slicer, citation)).collect();
     let mut requests: Vec<OpId> =
         evidence.iter().filter_map(|cited| cited.step.operation).collect();
@@ -81,6 +82,7 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
         written = written_versions(&activity, &anchors, &requests);
     }
     let slice = slicer.slice(roots, &written);
+    groups::add_sizes((&slicer, &slice), (witness, &cited), &mut evidence);
     let mut subject = Subject { is_complete, ..Subject::default() };
     add_steps(&slicer, &slice, &anchors, &mut subject);
     let missing: Vec<_> =
@@ -450,7 +452,7 @@ pub(super) fn fit(event: &Event, cited: &CitedEvent) -> usize {
 }
 
 /// Returns the event that a citation refers to.
-fn anchor(activity: &Activity<'_>, citation: &Citation) -> Option<Anchor> {
+pub(super) fn anchor(activity: &Activity<'_>, citation: &Citation) -> Option<Anchor> {
     let facts = activity.values.iter().filter(|value| value.signal.event == citation.event);
     let facts = facts.filter_map(fact_event).map(|event| Anchor { event, index: None });
     let named = activity.events.iter().enumerate().filter(|(_, event)| event.id == citation.event);

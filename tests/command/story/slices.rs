@@ -103,9 +103,32 @@ fn a_race_is_found_behind_the_correct_executions_that_passed_its_value_on() {
             "db1 committed an insert into uses (id 5, request 5)",
             "app1 (use #6) ran SELECT n FROM t WHERE id = 1 → n 4",
             "app1 (use #6) ran INSERT INTO uses VALUES (6)",
-            "db1 committed an insert into uses (id 6, request 6)",
+            "db1 committed an insert into uses (id 6, request 6), leaving 6 written rows",
         ],
     );
+}
+
+#[test]
+fn the_last_row_of_an_aggregate_tells_the_size_and_the_values_of_its_group() {
+    let schema = "CREATE TABLE b (id serial PRIMARY KEY, room int, n int);";
+    let handlers = r#"(on: Request("book"), do: [Sql("INSERT INTO b (room, n) VALUES (7, $request)")]),
+        (on: Request("other"), do: [Sql("INSERT INTO b (room, n) VALUES (8, 1)")]),
+        (on: Request("cancel"), do: [Sql("DELETE FROM b WHERE room = 7")])"#;
+    let names = ["book", "cancel", "other", "book", "book", "book"];
+    let calls: Vec<(u32, &str)> = (100..).step_by(100).zip(names).collect();
+    for (condition, end) in [
+        ("count(*) > 1", "request 5)"),
+        ("count(*) > 2", "request 6), leaving 3 written rows with room 7"),
+        ("sum(n) > 14", "request 6), leaving 3 written rows with room 7 (n 4, 5, 6)"),
+    ] {
+        let rule = format!("SELECT room FROM b GROUP BY room HAVING {condition}");
+        let rest = format!(
+            r#"{}, checks: [Rules({{"cap": Always(no_rows: "{rule}")}})]"#,
+            requests(&calls)
+        );
+        let story = story_of(&run_scenario_text(1, "group", &system(schema, "", handlers, &rest)));
+        assert!(steps_of(&story).last().is_some_and(|step| step.ends_with(end)), "{story}");
+    }
 }
 
 #[test]

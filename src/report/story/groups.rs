@@ -1,0 +1,113 @@
+//! The size of the group of rows that violates a rule, such as one with `count` or `sum`.
+//!
+//! ```text
+//!   cited rows ──their common values──▶ all such rows ──▶ ", leaving 3 written rows with seat 7"
+//! ```
+//!
+//! A story follows only the last cited rows, and a witness cites only a few. The size extends the
+//! step of the last one, so it needs no step of its own.
+//!
+//! Limits: it counts the rows that the run wrote, without the query's other conditions.
+
+use super::{
+    Candidate,
+    activity::{Activity, Field, value_of},
+    and_list,
+    slice::{Slice, Slicer},
+    system::anchor,
+};
+use crate::{
+    base::symbol::Symbol,
+    blueprint::events::EventKind,
+    checkers::{Citation, Witness},
+    report::text::sanitize,
+};
+use std::collections::BTreeSet;
+
+/// The values of a larger group are not listed.
+const LISTED_MAX: usize = 6;
+
+/// Extends the last step of each table that has more cited rows than the story follows. `evidence`
+/// has the steps of the `followed` citations.
+pub(super) fn add_sizes(
+    (slicer, slice): (&Slicer<'_>, &Slice),
+    (witness, followed): (&Witness, &[&Citation]),
+    evidence: &mut [Candidate],
+) {
+    if slicer.names.is_empty() || followed.len() != evidence.len() {
+        return;
+    }
+    let activity = slicer.activity;
+    let table_of = |row: usize| activity.version(row).store;
+    let row_of = |citation: &Citation| {
+        let row = anchor(activity, citation)?.index?;
+        let event = &activity.events[row];
+        let is_read = slicer.names.contains(&event.version.as_ref()?.store);
+        (is_read && matches!(event.kind, EventKind::Inserted | EventKind::Updated)).then_some(row)
+    };
+    let cited: Vec<usize> = witness.citations.iter().filter_map(&row_of).collect();
+    // A race on a cited table explains the violation without the sizes of the others.
+    let raced = slice.race.map(|(_, version)| table_of(version));
+    let raced = raced.filter(|table| cited.iter().any(|row| table_of(*row) == *table));
+    let mut extended = Vec::new();
+    for (citation, candidate) in followed.iter().copied().zip(evidence).rev() {
+        let Some(last) = row_of(citation) else { continue };
+        let table = table_of(last);
+        let own: Vec<usize> = cited.iter().copied().filter(|row| table_of(*row) == table).collect();
+        if own.iter().any(|row| !slicer.cited.contains(row))
+            && raced.is_none_or(|raced| raced == table)
+            && !extended.contains(&table)
+        {
+            extended.push(table);
+            candidate.step.text.extend(describe(slicer, last, &own));
+        }
+    }
+}
+
+/// Describes the rows that have the common values of the `cited` ones after the commit of `last`.
+fn describe(slicer: &Slicer<'_>, last: usize, cited: &[usize]) -> Option<String> {
+    let (activity, version) = (slicer.activity, slicer.activity.version(last));
+    let value = |row: usize, name: Symbol| value_of(&activity.version(row).after, name);
+    let has = |row: usize, field: &Field| value(row, field.0) == Some(&field.1);
+    let named = version.after.iter().filter(|field| slicer.names.contains(&field.0));
+    let (common, others): (Vec<&Field>, Vec<&Field>) =
+        named.partition(|field| cited.iter().all(|row| has(*row, field)));
+    let mut rows = written_rows(activity, last);
+    rows.retain(|row| common.iter().all(|field| has(*row, field)));
+    // A failover or a restore may have discarded the commits of other terms.
+    let term = |row: usize| activity.version(row).commit.as_ref().map(|commit| commit.term);
+    let count_max = rows.len();
+    rows.retain(|row| term(*row) == term(last));
+    if rows.len() < 2 {
+        return None;
+    }
+    let bound = if rows.len() < count_max { "at least " } else { "" };
+    let mut text = format!(", leaving {bound}{} written rows", rows.len());
+    if !common.is_empty() {
+        let common: Vec<String> =
+            common.iter().map(|field| format!("{} {}", field.0, field.1)).collect();
+        text = format!("{text} with {}", and_list(&common));
+    }
+    let list = |name: Symbol| {
+        let values = rows.iter().map(|row| value(*row, name).map(ToString::to_string));
+        Some(format!("{name} {}", values.collect::<Option<Vec<String>>>()?.join(", ")))
+    };
+    let listed = others.iter().map(|field| field.0).filter(|name| !version.key.contains(name));
+    let lists: Vec<String> = listed.filter(|_| rows.len() <= LISTED_MAX).filter_map(list).collect();
+    if !lists.is_empty() {
+        text = format!("{text} ({})", lists.join("; "));
+    }
+    Some(sanitize(&text))
+}
+
+/// Returns the latest version of each row of a table after the commit of `last`, except deletions.
+fn written_rows(activity: &Activity<'_>, last: usize) -> Vec<usize> {
+    let all = activity.stores.get(&activity.version(last).store).into_iter().flatten().copied();
+    let is_earlier =
+        |row: &usize| *row <= last || activity.events[*row].id == activity.events[last].id;
+    let mut rows: Vec<usize> = all.filter(is_earlier).collect();
+    let mut replaced = BTreeSet::<usize>::new();
+    replaced.extend(rows.iter().filter_map(|row| activity.version(*row).previous));
+    rows.retain(|row| !replaced.contains(row) && activity.events[*row].kind != EventKind::Deleted);
+    rows
+}
