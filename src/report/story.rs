@@ -125,6 +125,13 @@ pub(crate) enum StepKind {
     Missing,
 }
 
+/// How a story prints the steps that exceed its lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Length {
+    Clipped,
+    Whole,
+}
+
 /// Which faults a story tells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Faults<'a> {
@@ -293,12 +300,12 @@ impl Story {
     }
 
     /// Returns the lines of each step.
-    pub(crate) fn step_lines(&self) -> impl Iterator<Item = (StepKind, String)> {
+    pub(crate) fn step_lines(&self, length: Length) -> impl Iterator<Item = (StepKind, String)> {
         let width = time_width(&self.steps);
         let (room, indent) = (WIDTH - width - MARK_WIDTH, width + MARK_WIDTH + 2);
         let mut spare = self.room() - self.steps.len();
         let mut counts = vec![1; self.steps.len()];
-        let is_unclipped = self.steps.iter().any(Step::has_source);
+        let is_unclipped = length == Length::Whole || self.steps.iter().any(Step::has_source);
         // Every long step gets a second line before any gets a third.
         for count in 2..=STEP_LINES_MAX {
             for (own, step) in counts.iter_mut().zip(&self.steps) {
@@ -329,7 +336,7 @@ impl Story {
     /// continuations of an application's statements.
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut lines = self.violation_lines();
-        lines.extend(self.step_lines().map(|(_, line)| line));
+        lines.extend(self.step_lines(Length::Clipped).map(|(_, line)| line));
         let headings = std::iter::once("setup").chain(std::iter::repeat(""));
         lines.extend(headings.zip(self.setup_lines()).map(|(it, line)| format!("{it:8}{line}")));
         assert!(
@@ -416,14 +423,21 @@ pub(crate) fn step_lines(steps: &[Step]) -> Vec<String> {
 }
 
 /// Shortens a line in its middle, because it begins with the actor and ends with the result.
+/// It cuts a word only if that side has no other.
 fn clip_middle(line: &str, width: usize) -> String {
     if display_width(line) <= width {
         return line.to_owned();
     }
     let mut starts = line.char_indices().map(|(index, _)| index);
     let tail = starts.find(|&index| display_width(&line[index..]) <= width * 2 / 5);
-    let tail = &line[tail.unwrap_or(line.len())..];
-    clip(line, width - display_width(tail)) + tail
+    let (before, tail) = line.split_at(tail.unwrap_or(line.len()));
+    let clipped = clip(line, width - display_width(tail));
+    let head = clipped.strip_suffix('…').unwrap_or(&clipped);
+    let is_whole = line.strip_prefix(head).is_some_and(|rest| rest.starts_with(' '));
+    let head = head.rfind(' ').filter(|_| !is_whole).map_or(head, |space| &head[..=space]);
+    let tail =
+        tail.find(' ').filter(|_| !before.ends_with(' ')).map_or(tail, |space| &tail[space..]);
+    format!("{head}…{tail}")
 }
 
 /// Joins names as `a, b and c`, and counts those after the fifth.

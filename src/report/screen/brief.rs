@@ -8,7 +8,10 @@
 //! the hash are on the full screen.
 
 use super::{
-    super::{story::Story, text::sanitize},
+    super::{
+        story::{Length, Story},
+        text::sanitize,
+    },
     BAD, Colour, ExpectationSummary, FAINT, MARGIN, PLAIN, SummaryContext, SummaryWriter, WARNING,
     explanation,
 };
@@ -23,7 +26,7 @@ pub(crate) fn brief_screen(
 ) -> String {
     let mut screen = SummaryWriter { out: String::new(), colour: Colour::Always };
     screen.title(run);
-    screen.story(story);
+    screen.story(story, Length::Clipped);
     screen.line("");
     screen.other_checks(run, Some(story.property));
     if let Some(expected) = &context.expected {
@@ -49,7 +52,7 @@ pub(crate) fn verbose_screen(
     let mut screen = SummaryWriter { out: String::new(), colour: Colour::Always };
     screen.title(run);
     if let Some(story) = story {
-        screen.story(story);
+        screen.story(story, Length::Whole);
         screen.line("");
     }
     screen.details(address, run, context);
@@ -68,12 +71,12 @@ pub(crate) fn verdict_text(run: &Run, expected: &ExpectationSummary) -> String {
 /// Renders a story alone, in colour.
 pub(crate) fn story_text(story: &Story) -> String {
     let mut screen = SummaryWriter { out: String::new(), colour: Colour::Always };
-    screen.story(story);
+    screen.story(story, Length::Clipped);
     screen.out
 }
 
 impl SummaryWriter {
-    fn story(&mut self, story: &Story) {
+    fn story(&mut self, story: &Story, length: Length) {
         let mut margin = self.paint(BAD, &format!("{:MARGIN$}", "VIOLATED"));
         for line in story.violation_lines() {
             self.line(&format!("{margin}{line}"));
@@ -82,7 +85,7 @@ impl SummaryWriter {
         if !story.steps.is_empty() {
             self.line("");
         }
-        for (kind, line) in story.step_lines() {
+        for (kind, line) in story.step_lines(length) {
             let style = match kind {
                 StepKind::Action => PLAIN,
                 StepKind::Evidence => PLAIN.bold(),

@@ -2,7 +2,7 @@
 //!
 //! The stories of other runs are tested through the command, in `tests/command/story`.
 
-use super::Story;
+use super::{Story, clip_middle};
 use crate::{
     base::{fields::Fields, ids::Seed, text::source::EditedText},
     engine::observe::{trace::Recording, work::Work},
@@ -26,6 +26,13 @@ fn make_opaque(run: &mut Run) {
             _ => {}
         }
     }
+}
+
+#[test]
+fn a_long_step_is_clipped_between_words() {
+    let line = "ran SELECT id FROM blood_unit WHERE free ORDER BY expires_on";
+    assert_eq!(clip_middle(line, 40), "ran SELECT id FROM … BY expires_on");
+    assert_eq!(clip_middle(&"x".repeat(20), 10), "xxxxx…xxxx");
 }
 
 #[test]
