@@ -45,11 +45,11 @@ pub(super) fn add_sizes(
         let is_read = slicer.names.contains(&event.version.as_ref()?.store);
         (is_read && matches!(event.kind, EventKind::Inserted | EventKind::Updated)).then_some(row)
     };
-    let cited: Vec<usize> = witness.citations.iter().filter_map(&row_of).collect();
+    let cited: Vec<usize> = witness.citations.iter().filter_map(row_of).collect();
     // A race on a cited table explains the violation without the sizes of the others.
     let raced = slice.race.map(|(_, version)| table_of(version));
     let raced = raced.filter(|table| cited.iter().any(|row| table_of(*row) == *table));
-    let mut extended = Vec::new();
+    let mut extended = Vec::<Symbol>::new();
     for (citation, candidate) in followed.iter().copied().zip(evidence).rev() {
         let Some(last) = row_of(citation) else { continue };
         let table = table_of(last);

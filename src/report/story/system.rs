@@ -59,8 +59,7 @@ pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
     let (activity, finding, is_rule) =
         (Activity::of(run), run.finding(property), property.starts_with("rules."));
     let cited = followed_citations(run, witness);
-    let anchors: Vec<Anchor> =
-        cited.iter().filter_map(|citation| anchor(&activity, citation)).collect();
+    let anchors: Vec<Anchor> = cited.iter().filter_map(|cited| anchor(&activity, cited)).collect();
     // `EndToEnd` cites a commit, which only a later fault loses.
     let is_complete = finding.kind != FindingKind::Unfinished && (1 < cited.len() || is_rule);
     let last = cited.last().map_or(Time::MAX, |citation| citation.at);
