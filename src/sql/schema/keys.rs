@@ -8,7 +8,7 @@
 
 use super::{Table, UniqueIndex, cursor::Cursor, editor::Editor};
 use crate::sql::{Problem, prelude::*, resolve::folded};
-use sqlparser::ast::Ident;
+use sqlparser::{ast::Ident, tokenizer::Token};
 
 /// The most lookups of one table. A further index is not used.
 const LOOKUPS_MAX: usize = 32;
@@ -94,7 +94,10 @@ impl Editor<'_> {
             None => {
                 self.table.has_unmodelled_key = true;
                 columns.extend(key.predicate.iter().flat_map(|tokens| self.mentioned(*tokens)));
-                self.remember_constraint(&format!("the unique key `{name}`"), &columns);
+                let has_expression = !lists_columns
+                    && key.columns.rest.iter().any(|own| matches!(own.token, Token::LParen));
+                let part = if has_expression { "the expression in " } else { "" };
+                self.remember_constraint(&format!("{part}the unique key `{name}`"), &columns);
             }
         }
         Ok(())

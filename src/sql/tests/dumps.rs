@@ -33,7 +33,7 @@ fn what_is_only_remembered_refuses_the_statements_that_it_affects() {
     check_refusals(
         r#"UPDATE «items» SET "order" = 1 => the trigger `reprice` of `items`
         DELETE FROM «items» => the rule `keep`
-        UPDATE «items» SET name = 'a' => the unique key `items_name`
+        UPDATE «items» SET name = 'a' => the expression in the unique key `items_name`
         INSERT INTO «items» (name) VALUES ('a') => the generated column `twice`
         SELECT «*» FROM items => the generated column `twice`
         SELECT «twice» FROM items => `--postgres`
