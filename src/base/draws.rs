@@ -235,6 +235,7 @@ pub fn below(random: u64, bound: u64) -> u64 {
 mod tests {
     use super::*;
 
+    /// Returns the key that identifies the network's random draw for a message from `c` to `p2`.
     fn key(draws: &Draws, label: &str, topic: u64) -> DrawKey {
         draws.key(Purpose::Network, [name_hash("c"), name_hash("p2"), name_hash(label), topic])
     }

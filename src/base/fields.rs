@@ -323,6 +323,7 @@ mod tests {
         text::{decode::decode_all, source::Span},
     };
 
+    /// Parses a RON map into `Fields`, or returns the first error message.
     fn read(text: &str) -> Result<Fields, String> {
         let map = decode_all::<NameMap<Scalar>>(text, Span { start: 0, end: text.len() });
         map.map(|map| map.0.into_iter().collect()).map_err(|errors| errors[0].message.clone())

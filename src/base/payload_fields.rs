@@ -355,6 +355,7 @@ mod tests {
         Self::Call { to, fields } => "Call({to:?}, {fields:?})";
     });
 
+    /// Returns the fields extracted from a message, after formatting it to collect their names.
     fn fields_of(message: &Message) -> Vec<Field> {
         marked(message);
         PayloadFields::of(message, &take_position_names()).0.to_vec()

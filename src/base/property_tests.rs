@@ -10,10 +10,10 @@ use proptest::test_runner::{Config, FileFailurePersistence, RngSeed};
 const SAVED_CASES: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/proptest-regressions/cases.txt");
 
-/// Returns a configuration that runs the saved cases, and then `cases` cases from a fixed seed.
-/// An unoptimized build runs the first quarter of them.
+/// Returns a proptest configuration that replays the saved regression cases, then runs `cases`
+/// cases from a fixed seed (a quarter as many in an unoptimized build).
 pub(crate) fn seeded(cases: u32) -> Config {
-    assert!(std::path::Path::new(SAVED_CASES).is_file(), "{SAVED_CASES} has moved");
+    assert!(std::path::Path::new(SAVED_CASES).is_file(), "{SAVED_CASES} must exist");
     let cases = if cfg!(unoptimized) { cases.div_ceil(4) } else { cases };
     let failure_persistence = Some(Box::new(FileFailurePersistence::Direct(SAVED_CASES)) as _);
     Config { cases, rng_seed: RngSeed::Fixed(1), failure_persistence, ..Config::default() }

@@ -410,6 +410,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
+    /// Parses invalid `text` as a `T`, and returns the error as `code: message`.
     fn error<T: FromStr<Err = QuantityError> + fmt::Debug>(text: &str) -> String {
         let error = text.parse::<T>().expect_err(text);
         format!("{}: {error}", error.code())

@@ -347,8 +347,8 @@ mod tests {
         assert_eq!(popped, [6, 5, 3, 4, 2, 1, 0]);
     }
 
-    /// Compares the queue with a sorted set. As in a simulation, most events are due soon and a few
-    /// much later.
+    /// Applies random pushes and pops to the queue and to a sorted set, and asserts that they
+    /// agree. As in a simulation, most events are due soon and a few much later.
     fn compare_with_model(seed: u64, spread: u64, instants: u64) {
         let (mut queue, mut model, mut now) = (EventQueue::default(), BTreeSet::new(), 0);
         let mut random = seed;

@@ -430,6 +430,7 @@ mod tests {
         ]
     }
 
+    /// Applies an action to the table and to a `BTreeMap` that serves as its reference model.
     fn apply(action: &Action, table: &mut Table<u8, u16>, model: &mut BTreeMap<u8, u16>) {
         match *action {
             Action::Insert(key, value) => {

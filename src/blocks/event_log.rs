@@ -171,6 +171,7 @@ impl<E: Clone> EventLog<E> {
 mod tests {
     use super::*;
 
+    /// Stores `event` at `position` in the log, as the next version of `stream`.
     fn append(log: &mut EventLog<char>, position: u64, stream: u32, command: u64, event: char) {
         let version = log.version(stream) + 1;
         log.end(position);

@@ -191,7 +191,8 @@ impl SagaPlan {
 mod tests {
     use super::{CallStatus::*, *};
 
-    /// Runs a saga whose calls end as listed, and returns its calls: `1` forward, `-1` undo.
+    /// Runs a saga whose calls return `outcomes` in order, then succeed. Returns the calls made and
+    /// the saga's result as text, where `1` is call 1 and `-1` is its compensation.
     fn run(plan: &SagaPlan, outcomes: &[CallStatus]) -> String {
         let (mut progress, mut outcomes, mut log) = (plan.start(), outcomes.iter(), Vec::new());
         loop {
@@ -206,6 +207,8 @@ mod tests {
         }
     }
 
+    /// Builds a saga plan with two compensable steps, a pivot and a retriable step. The second step
+    /// optionally has a fallback call.
     fn plan(fallback: Option<FallbackAfter>) -> SagaPlan {
         let step =
             |call: usize, kind| PlannedStep { call, fallback: None, stage: call as u16, kind };

@@ -239,11 +239,13 @@ mod tests {
         checks: [Linearizable, NoBlocking(limit: "1s")],
     )"#;
 
-    fn forbidden_changes(text: &str, fence: &[&str]) -> Vec<(String, String)> {
+    /// Compares `text` with `STARTER`, and returns the path and original text of each value changed
+    /// outside the `editable` paths.
+    fn forbidden_changes(text: &str, editable: &[&str]) -> Vec<(String, String)> {
         let tree = |text| SyntaxTree::parse(text).expect("the test input parses");
-        let fence: Vec<String> = fence.iter().map(|&path| path.to_owned()).collect();
-        let found = forbidden_edits((&tree(STARTER), STARTER), (&tree(text), text), &fence);
-        found.into_iter().map(|breach| (breach.path, breach.was)).collect()
+        let editable: Vec<String> = editable.iter().map(|&path| path.to_owned()).collect();
+        let found = forbidden_edits((&tree(STARTER), STARTER), (&tree(text), text), &editable);
+        found.into_iter().map(|edit| (edit.path, edit.was)).collect()
     }
 
     #[test]

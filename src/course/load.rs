@@ -173,12 +173,14 @@ mod tests {
 
     const TASK: &str = "01_a/task.md";
 
+    /// Returns the files of a course with one exercise, whose `exercise.ron` has the given text.
     fn files(exercise: &str) -> Files {
         let course = "Course(format_version: 1, title: \"t\")";
         let all = [("course.ron", course), ("01_a/exercise.ron", exercise), (TASK, "# A")];
         all.map(|(path, text)| (path.to_owned(), text.to_owned())).into()
     }
 
+    /// Returns the text of an `exercise.ron` with the given format version and answer list.
     fn exercise(version: u32, parts: &str) -> String {
         format!(
             "Exercise(format_version: {version}, title: \"t\", level: A, minutes: 5, \
@@ -186,6 +188,7 @@ mod tests {
         )
     }
 
+    /// Loads an invalid course, and returns the faulty file's name and its error messages.
     fn message(files: &Files) -> String {
         let error = Course::read(files).err().expect("the course is invalid");
         let all: Vec<_> = error.error.mistakes.iter().map(|one| &*one.message).collect();

@@ -486,6 +486,7 @@ mod tests {
         ControlFlow::Continue(())
     }
 
+    /// Searches the model breadth-first, collecting all violations. `change` adjusts the options.
     fn explore(model: &Counters, change: impl Fn(&mut SearchOptions)) -> SearchReport {
         let mut options =
             SearchOptions { on_violation: OnViolation::Collect, ..SearchOptions::default() };

@@ -264,7 +264,11 @@ mod tests {
             seen.insert(key * 3, None, Ordinal(0));
             let count = u64::from(seen.len());
             let slack = (CHUNK_LEN * size_of::<Entry>()) as u64;
-            assert!(seen.bytes() <= 40 * count + slack, "{} bytes for {count}", seen.bytes());
+            assert!(
+                seen.bytes() <= 40 * count + slack,
+                "expected about 40 bytes per key at most, got {} bytes for {count} keys",
+                seen.bytes()
+            );
         }
     }
 }

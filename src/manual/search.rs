@@ -235,6 +235,7 @@ fn format_matches(query: &str, matches: &[Match<'_>], listing: Listing) -> Strin
 mod tests {
     use super::*;
 
+    /// Returns all entries of the built-in reference manual.
     fn built_in() -> Vec<Entry> {
         entries::all(&Registry::built_in(), &|_| true)
     }
@@ -278,10 +279,16 @@ mod tests {
             let matches = find(&entries, without_generic_noun(query));
             for name in expected {
                 let found = matches.iter().find(|one| one.entry.name == *name);
-                let kind = found.unwrap_or_else(|| panic!("{query}: no {name}")).entry.kind;
+                let kind = found
+                    .unwrap_or_else(|| panic!("searching for {query} must find {name}"))
+                    .entry
+                    .kind;
                 let group = matches.iter().filter(|one| one.entry.kind == kind);
-                let shown: Vec<&str> = group.take(SHOWN_MAX).map(|it| &*it.entry.name).collect();
-                assert!(shown.contains(name), "{query}: {name} is not among {shown:?}");
+                let shown: Vec<&str> = group.take(SHOWN_MAX).map(|hit| &*hit.entry.name).collect();
+                assert!(
+                    shown.contains(name),
+                    "the top results for {query} must include {name}: {shown:?}"
+                );
             }
         }
     }

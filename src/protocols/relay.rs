@@ -425,6 +425,7 @@ mod tests {
         Effect::Send("broker".to_owned(), message.into())
     }
 
+    /// Returns the effects of publishing `ITEM`: a send to the broker and a retry timer.
     fn publish_item() -> [Effect; 2] {
         let publish = toy_broker::Message::Publish { id: 7, event: ITEM };
         let retry = Duration::from_millis(50).into();
@@ -546,6 +547,7 @@ mod tests {
         RunSetup { until, heal_at, end, ..RunSetup::fault_free(Arc::new(Appends)) }
     }
 
+    /// Returns a setup whose network reorders messages, loses 20% and duplicates 20%.
     fn lossy() -> RunSetup {
         let mut setup = fault_free();
         let one_in_five = Probability::from_ratio(1, 5);
@@ -555,6 +557,7 @@ mod tests {
         setup
     }
 
+    /// Adds a fault that crashes a node for 50 ms, with a 2% chance at each of its effects.
     fn crashing(mut setup: RunSetup) -> RunSetup {
         let what = FaultAction::Crash {
             node: FaultTarget::Actor,
@@ -577,6 +580,7 @@ mod tests {
         TypedProtocol::new(Config { producers: 2, ..Config::default() }).world(Arc::new(setup))
     }
 
+    /// Simulates one seed, and counts how often each item was accepted and applied.
     fn run(world: &mut World<Relay>, seed: u64) -> Tally {
         world.reset(Seed(seed), Recording::HashOnly);
         let mut tally = Tally::default();
@@ -584,15 +588,18 @@ mod tests {
         tally
     }
 
-    /// Checks the guarantees on each seed. Returns the total numbers of items and crashes.
+    /// Asserts exactly-once delivery for each seed. Returns the total numbers of items and crashes.
     fn assert_guarantees_hold(setup: RunSetup, seeds: u64) -> (usize, u64) {
         let mut world = world(setup);
         let (mut items, mut crashes) = (0, 0);
         for seed in 0..seeds {
             let tally = run(&mut world, seed);
             assert_eq!(tally.violated_property(), None, "seed {seed}: {tally:?}");
-            assert!(tally.0.values().all(|&(accepted, _)| accepted == 1), "seed {seed}");
-            assert_eq!(world.waiting(), [], "seed {seed}");
+            assert!(
+                tally.0.values().all(|&(accepted, _)| accepted == 1),
+                "seed {seed}: each item must be accepted once"
+            );
+            assert_eq!(world.waiting(), [], "seed {seed}: no node may be left waiting");
             let done = world.history().iter().filter(|entry| is_done(entry));
             assert!(done.into_iter().all(|entry| tally.0.contains_key(&u64::from(entry.op.0))));
             items += tally.0.len();
@@ -619,7 +626,10 @@ mod tests {
     fn every_item_takes_effect_once_through_crashes() {
         for setup in [crashing(fault_free()), crashing(lossy())] {
             let (items, crashes) = assert_guarantees_hold(setup, 200);
-            assert!(items > 2000 && crashes > 2000, "{items} items, {crashes} crashes");
+            assert!(
+                items > 2000 && crashes > 2000,
+                "expected over 2000 of each, got {items} items and {crashes} crashes"
+            );
         }
     }
 
@@ -664,7 +674,7 @@ mod tests {
             let mut world = world(ablated);
             let violated = (0..300).filter_map(|seed| run(&mut world, seed).violated_property());
             let violated: Vec<_> = violated.collect();
-            assert!(!violated.is_empty(), "{} can be ablated without a violation", info.name);
+            assert!(!violated.is_empty(), "disabling step {} must cause a violation", info.name);
             assert!(violated.iter().all(|property| *property == info.guards), "{}", info.name);
         }
     }

@@ -364,7 +364,7 @@ mod tests {
             assert_eq!(event["index"], index);
             let process = event["process"].as_u64().expect("the value is a number");
             if event["type"] == "invoke" {
-                assert!(open.insert(process), "one call at a time: {event}");
+                assert!(open.insert(process), "a process must have at most one open call: {event}");
             } else {
                 assert!(open.remove(&process), "{event}");
             }
@@ -405,7 +405,8 @@ mod tests {
         ];
         let text = history(&run);
         let read = events::read(&text, Model::CasRegister, events::CasFail::Unknown);
-        let read = read.unwrap_or_else(|errors| panic!("{errors:?} in {text}"));
+        let read = read
+            .unwrap_or_else(|errors| panic!("the export must parse, but got {errors:?} in {text}"));
         let calls: Vec<String> = read
             .calls
             .iter()
@@ -428,11 +429,14 @@ mod tests {
                 serde_json::from_str(clock).expect("the text is valid JSON");
             let ticks = own.entry(host).or_default();
             *ticks += 1;
-            assert_eq!(clock[host], *ticks, "each event is one tick of its host");
+            assert_eq!(
+                clock[host], *ticks,
+                "each event must increment its host's vector clock entry by one"
+            );
             for (other, known) in &clock {
                 assert!(
                     *known <= own.get(other.as_str()).copied().unwrap_or(0),
-                    "a vector clock is ahead of its source"
+                    "a vector clock entry must not exceed that host's own event count"
                 );
             }
         }

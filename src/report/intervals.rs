@@ -317,12 +317,13 @@ mod tests {
         HistoryVerdict, Model, ModelConfig, linearizable, parse::events,
     };
 
-    fn proof(lines: &str) -> (History, Proof) {
+    /// Parses a non-linearizable register history, and returns it with its counterexample.
+    fn counterexample(lines: &str) -> (History, Proof) {
         let history = events::read(lines, Model::Register, events::CasFail::Unknown);
         let history = history.expect("the history is valid");
         match linearizable(&history, &ModelConfig::of(Model::Register)).ruling {
-            HistoryVerdict::Violated(proof) => (history, proof),
-            other => panic!("{other:?}"),
+            HistoryVerdict::Violated(witness) => (history, witness),
+            other => panic!("expected a violation, got {other:?}"),
         }
     }
 
@@ -357,7 +358,7 @@ process 0  write 7              ├┤   #13 to #14
 
     #[test]
     fn calls_are_in_invocation_order_with_inline_labels() {
-        let (history, proof) = proof(INVERTED);
+        let (history, proof) = counterexample(INVERTED);
         let expected = "\
 process 0  ├─ write \"<b>\" ╌╌╌╌╌╌╌╌╌╌╌╌╌╌╌╌╌╌╌╌╌╌╌╌╌▶   from 0s on, or never  (#0)
 process 1    ├─ read -> \"<b>\" ─┤                       10ns to 20ns  (#1, #2)
@@ -368,7 +369,7 @@ process 2                        ├─ read -> null ─┤    30ns to 40ns  (#3
 
     #[test]
     fn the_svg_parses_and_has_a_tooltip_per_call() {
-        let (history, proof) = proof(INVERTED);
+        let (history, proof) = counterexample(INVERTED);
         let svg = svg(&history, &proof, "not linearizable");
         assert_valid_svg(&svg);
         let document = roxmltree::Document::parse(&svg).expect("the SVG is well-formed");

@@ -158,7 +158,10 @@ mod tests {
         let at = Time::from_millis;
         assert!(!has_jumped((at(0), 0), (at(100), -100_000_000)));
         assert!(has_jumped((at(0), 0), (at(100), 120_000_000)));
-        assert!(has_jumped((at(5), 10), (at(5), -10)), "drift needs elapsed time");
+        assert!(
+            has_jumped((at(5), 10), (at(5), -10)),
+            "an offset change in zero time must count as a clock jump"
+        );
     }
 
     #[test]

@@ -373,7 +373,7 @@ mod tests {
             "Seed 17 is the smallest",
             "class=\"idle\"",
         ] {
-            assert!(page.contains(expected), "{expected} in {page}");
+            assert!(page.contains(expected), "the page must contain {expected}: {page}");
         }
         assert!(!page.contains("<script"), "the page has no scripts");
     }

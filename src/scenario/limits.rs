@@ -96,7 +96,8 @@ mod tests {
 
     const LIMIT: RunLimit = RunLimit { events: u64::MAX, work: 150_000 };
 
-    /// Loads a system that commits a row, and then performs `action` for 200 rows.
+    /// Loads a scenario whose request handler inserts a row, then runs `action` in a loop 200
+    /// times.
     fn plan(action: &str) -> Plan {
         let text = format!(
             r#"Scenario(title: "Limits",
@@ -189,8 +190,15 @@ mod tests {
                 let limit = RunLimit { work, ..LIMIT };
                 let [first, second] = [Recording::HashOnly, Recording::Full]
                     .map(|recording| limit.apply(|| plan.runner().run(Seed(1), recording)));
-                assert_eq!(first.end.outcome == StopReason::LimitReached, stops, "{bytes} bytes");
-                assert_eq!(first.hash, second.hash, "{bytes} bytes");
+                assert_eq!(
+                    first.end.outcome == StopReason::LimitReached,
+                    stops,
+                    "with {bytes} bytes, reaching the work limit must be {stops}"
+                );
+                assert_eq!(
+                    first.hash, second.hash,
+                    "with {bytes} bytes, tracing must not change the run's hash"
+                );
             }
         }
     }

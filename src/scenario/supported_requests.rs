@@ -102,6 +102,7 @@ mod tests {
     };
     use std::collections::BTreeMap;
 
+    /// Loads a scenario with the given protocol and workload, both written in RON.
     fn plan(protocol: &str, workload: &str) -> Result<Plan, Vec<Diagnostic>> {
         let text = format!(
             "Scenario(title: \"t\", protocol: {protocol}, network: (latency: Fixed(\"1ms\")), \
@@ -144,7 +145,7 @@ mod tests {
         format!("Requests([{}])", all.collect::<Vec<_>>().join(", "))
     }
 
-    /// Sends every kind of request to a protocol, regardless of those it declares.
+    /// Sends every kind of request to a protocol, supported or not, and returns the client history.
     fn send_all_requests(
         protocol: &dyn crate::engine::sim::runner::ProtocolFactory,
     ) -> Vec<HistoryEntry> {
@@ -171,7 +172,11 @@ mod tests {
     fn protocols_serve_exactly_the_requests_they_declare() {
         for protocol in Registry::built_in().protocols() {
             let supported = protocol.requests();
-            assert!(!supported.is_empty(), "{} names no request", protocol.name());
+            assert!(
+                !supported.is_empty(),
+                "{} must support at least one kind of request",
+                protocol.name()
+            );
             let mut done: BTreeMap<RequestKind, bool> = BTreeMap::new();
             for entry in send_all_requests(protocol) {
                 let is_done = matches!(entry.ending, Some((_, OpOutcome::Ok(_))));
@@ -185,7 +190,12 @@ mod tests {
                 let is_bank = ["EventSourcing", "Cqrs"].contains(&protocol.name());
                 let is_unopened = is_bank && kind == RequestKind::Transfer;
                 if !kind.is(crate::vocabulary::orders::DECIDE_ORDER_REQUEST) && !is_unopened {
-                    assert_eq!(is_done, known, "{} and {kind:?}", protocol.name());
+                    assert_eq!(
+                        is_done,
+                        known,
+                        "{} must complete {kind:?} exactly if it declares support for it",
+                        protocol.name()
+                    );
                 }
             }
         }

@@ -340,6 +340,7 @@ mod tests {
         },
     };
 
+    /// Returns a sample two-phase commit scenario to serialize, with two transfers and a crash.
     fn draft() -> Draft {
         let millis = Duration::from_millis;
         let request = |at, op| ScriptedRequest {

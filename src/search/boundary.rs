@@ -77,6 +77,8 @@ fn grid(low: u64, high: u64) -> impl Iterator<Item = u64> {
 mod tests {
     use super::*;
 
+    /// Searches `low..=high` for the points where `fails` changes, and returns them as `(failing,
+    /// passing)` pairs. Asserts that no value is tried twice or lies out of range.
     fn boundaries(low: u64, high: u64, fails: fn(u64) -> bool) -> Vec<(u64, u64)> {
         let mut tried = Vec::new();
         let found = find_boundaries::<()>(low, high, &mut |value| {
@@ -84,7 +86,11 @@ mod tests {
             tried.push(value);
             Ok(fails(value))
         });
-        found.expect("no step fails").iter().map(|one| (one.failing, one.passing)).collect()
+        found
+            .expect("the callback never returns an error")
+            .iter()
+            .map(|one| (one.failing, one.passing))
+            .collect()
     }
 
     #[test]

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     fn assert_close(value: f64, expected: f64) {
-        assert!((value - expected).abs() < 5e-7, "{value} is not {expected}");
+        assert!((value - expected).abs() < 5e-7, "expected about {expected}, got {value}");
     }
 
     #[test]

@@ -213,6 +213,10 @@ mod tests {
         assert_eq!((stats.seeds, stats.cut_off), (5, 2));
         assert_eq!(Bound::of(&header, &stats).seeds, 3);
         header.properties.clear();
-        assert_eq!(Bound::of(&header, &stats).seeds, 3, "without a property to hold");
+        assert_eq!(
+            Bound::of(&header, &stats).seeds,
+            3,
+            "the seed count must be the same when no property is checked"
+        );
     }
 }

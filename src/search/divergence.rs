@@ -97,6 +97,7 @@ impl Divergence<'_> {
 mod tests {
     use super::*;
 
+    /// Builds the event summaries of a run with one event per hash, 1 ms apart.
     fn run(hashes: &[u64]) -> Vec<EventSummary> {
         let summary = |(index, &hash): (usize, &u64)| EventSummary {
             event: EventId(index as u32 + 1),
@@ -112,8 +113,8 @@ mod tests {
         let (whole, part) = (run(&[1, 2, 3]), run(&[1, 2]));
         assert_eq!(first_difference(&whole, &whole, EventEquality::ToTheBit), None);
         assert_eq!(first_difference(&[], &[], EventEquality::InWords), None);
-        let divergence =
-            first_difference(&whole, &part, EventEquality::ToTheBit).expect("one run is longer");
+        let divergence = first_difference(&whole, &part, EventEquality::ToTheBit)
+            .expect("runs of different lengths must diverge");
         assert_eq!((divergence.same, divergence.other), (2, None));
         assert_eq!(divergence.one.map(|summary| summary.event), Some(EventId(3)));
         assert_eq!(divergence.at(), Time::from_millis(2));

@@ -145,10 +145,12 @@ mod tests {
     use super::*;
     use crate::checkers::{Witness, check_result};
 
+    /// Returns the node names of a cluster with `p1` and `p2`.
     fn catalog() -> Catalog {
         Catalog::named(&["p1", "p2"])
     }
 
+    /// Returns the fingerprint, used to group duplicate failures, of a violation of `property`.
     fn fingerprint(property: &'static str, kind: Option<&str>, message: &str) -> Fingerprint {
         let witness = Witness { sentence: message.to_owned(), citations: Vec::new() };
         let mut result = check_result(property, Some(witness), 1, "1 event".to_owned());

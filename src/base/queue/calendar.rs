@@ -327,7 +327,7 @@ mod tests {
             assert_eq!(calendar.slots.len() > HEAP_MAX, max_pending > HEAP_MAX);
             assert!(
                 (max_pending, span) != (300, 5_000) || calendar.width_bits < WIDTH_BITS,
-                "overflows narrow the buckets"
+                "the bucket width must shrink after buckets overflow"
             );
         }
     }

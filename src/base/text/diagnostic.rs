@@ -260,6 +260,7 @@ mod tests {
         Span { start, end: start + part.len() }
     }
 
+    /// Returns a diagnostic for a misspelled node name, with a suggested correction.
     fn sample() -> Diagnostic {
         let message = "no node is called `coordnator`";
         Diagnostic::error(Code::UnknownNode, span_of("\"coordnator\""), message)

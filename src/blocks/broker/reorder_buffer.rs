@@ -60,6 +60,7 @@ mod tests {
 
     const PARTITION: Partition = Partition { topic: crate::blocks::broker::TopicId(0), number: 0 };
 
+    /// Returns the sequence number of the producer's event that directly follows `after`.
     fn stamp(producer: u32, after: u64) -> ProducerSequence {
         ProducerSequence { producer: ProducerId(producer), after, sequence: after + 1 }
     }

@@ -140,6 +140,7 @@ impl Protocol for Host {
 #[derive(Clone, Debug, Default, Deserialize)]
 struct RetentionSetting(Retention);
 
+/// Executes one action in the transaction and returns its result.
 fn statement(txn: &mut Transaction<'_, Row>, action: Action) -> StatementResult {
     let outcome = match action {
         Action::Get(key) => return StatementResult::Balance(txn.get(Accounts, key).copied()),
@@ -212,6 +213,7 @@ impl Node {
         &self.host().database
     }
 
+    /// Returns the versions of the commits in the change stream after `position`.
     fn versions_after(&self, position: u64) -> Result<Vec<u64>, ChangeStreamError> {
         let changes = self.database().changes_after(Version(position));
         changes.map(|commits| commits.map(|commit| commit.version.0).collect())
@@ -351,7 +353,7 @@ fn sequence_numbers_can_commit_out_of_order() {
     node.run(&[Resume(0), Commit]);
     assert_eq!(node.outbox(), [1, 2]);
     let after = node.database().scan_after(Outbox, cursor);
-    assert_eq!(after.count(), 0, "a cursor by sequence number never sees 1");
+    assert_eq!(after.count(), 0, "a scan after row 2 must miss row 1, which committed late");
     assert_eq!(node.versions_after(1), Ok(vec![2]), "the change stream has the late commit");
 }
 
@@ -364,7 +366,11 @@ fn an_abort_leaves_a_gap_and_no_number_is_committed_twice() {
     assert_eq!(node.outbox(), [0_u64; 0]);
     assert_eq!(node.run(&[Publish, Abort, Checkpoint, Publish]), [Number(3), Number(4)]);
     node.crash();
-    assert_eq!(node.run(&[Publish]), [Number(3)], "3 and 4 were never committed");
+    assert_eq!(
+        node.run(&[Publish]),
+        [Number(3)],
+        "number 3 must be reused, since 3 and 4 were never committed"
+    );
 }
 
 // Changes.
@@ -457,11 +463,13 @@ impl ReferenceModel {
         self.rows.get(&at).map_or(0, |row| row.0)
     }
 
+    /// Returns the version of the last commit that changed `table`, or 0 if none did.
     fn changed(&self, table: Name) -> u64 {
         let of = |commit: &BTreeMap<RowId<Name>, _>| commit.keys().any(|id| id.table == table);
         self.commits.iter().rposition(of).map_or(0, |index| index as u64 + 1)
     }
 
+    /// Returns the rows that `txn` sees: the committed rows overlaid with its own writes.
     fn view(&self, txn: &ModelTxn) -> BTreeMap<RowId<Name>, Row> {
         let mut view: BTreeMap<_, _> =
             self.rows.iter().map(|(id, (_, row))| (*id, row.clone())).collect();
@@ -474,12 +482,14 @@ impl ReferenceModel {
         view
     }
 
+    /// Buffers a write in `txn`, with the row version that `txn` first saw. `None` deletes the row.
     fn write(&self, txn: &mut ModelTxn, at: RowId<Name>, row: Option<Row>) {
         let seen = txn.read.get(&at).copied().unwrap_or_else(|| self.version(at));
         let first = txn.written.get(&at).map_or(seen, |written| written.0);
         txn.written.insert(at, (first, row));
     }
 
+    /// Adds a row to the read set of `txn`, with the row version that `txn` first saw.
     fn read(&self, txn: &mut ModelTxn, at: RowId<Name>) {
         let seen = txn.written.get(&at).map_or_else(|| self.version(at), |written| written.0);
         txn.read.entry(at).or_insert(seen);
@@ -602,6 +612,7 @@ fn any_action() -> impl Strategy<Value = Action> {
     ]
 }
 
+/// Checks that the database has the same rows, version and change stream as the reference model.
 fn compare(node: &Node, model: &ReferenceModel) -> Result<(), TestCaseError> {
     let database = node.database();
     let rows: BTreeMap<_, _> =
@@ -636,7 +647,7 @@ proptest! {
             compare(&node, &model)?;
             for (id, (version, _)) in &model.rows {
                 let before = newest.insert(*id, *version);
-                prop_assert!(before <= Some(*version), "the version of {} decreased", id);
+                prop_assert!(before <= Some(*version), "the version of {} must not decrease", id);
             }
             let live = node.database().checkpoint();
             if crash_choice == 0 {

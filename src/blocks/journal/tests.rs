@@ -37,6 +37,7 @@ impl DiskImage {
         Self { journal, synced: files.clone(), files }
     }
 
+    /// Starts a new segment file, writes a `Seal` frame to it, and syncs.
     fn rotate(&mut self) {
         let number = self.files.len() as u32 + 1;
         self.files.push(Segment { number, bytes: Vec::new() });
@@ -52,6 +53,7 @@ impl DiskImage {
         self.put(Kind::Change, payload)
     }
 
+    /// Appends a `Seal` frame, which has no payload.
     fn seal(&mut self) -> &mut Self {
         self.put(Kind::Seal, &[])
     }
@@ -62,6 +64,7 @@ impl DiskImage {
         self
     }
 
+    /// Encodes a frame and writes it to the last segment file at the journal's current offset.
     fn put(&mut self, kind: Kind, payload: &[u8]) -> &mut Self {
         let (offset, frame) = self.journal.encode_frame(kind, payload);
         let bytes = &mut self.files.last_mut().expect("the journal has a segment").bytes;
@@ -80,8 +83,8 @@ fn payloads(log: &RecoveredLog) -> Vec<&[u8]> {
     log.entries.iter().map(|entry| &entry.payload[..]).collect()
 }
 
-/// Builds four synced batches of four changes in two segments. No frame records that the last batch
-/// was synced.
+/// Builds a log of 16 records in two segment files, synced after every fourth record. No later
+/// frame records that the last sync happened.
 fn batches() -> DiskImage {
     let mut image = DiskImage::new();
     for change in 0..16_u8 {
@@ -116,7 +119,10 @@ fn every_prefix_of_the_bytes_is_a_prefix_of_the_changes() {
         image.files[0].bytes.truncate(0);
         image.files[0].bytes.extend(&bytes[..length]);
         let log = image.read();
-        assert!(payloads(&full_log).starts_with(&payloads(&log)), "{length} bytes");
+        assert!(
+            payloads(&full_log).starts_with(&payloads(&log)),
+            "a file truncated to {length} bytes must recover a prefix of the log"
+        );
     }
 }
 
@@ -140,7 +146,10 @@ fn every_flipped_bit_is_detected_or_lies_in_the_unsealed_tail() {
                 }
                 Ok(log) => {
                     assert!(payloads(&full_log).starts_with(&payloads(&log)));
-                    assert!(log.last >= Lsn(12), "bit {bit} of {segment}: {log:?}");
+                    assert!(
+                        log.last >= Lsn(12),
+                        "synced data must survive (bit {bit}, segment {segment}): {log:?}"
+                    );
                     assert!(log.last < Lsn(16));
                     truncated += 1;
                 }
@@ -191,7 +200,8 @@ fn any_subset_of_unsynced_sectors_recovers_a_prefix_with_all_synced_entries() {
     }
 }
 
-/// Builds a log in which change 5 was torn and rewritten, directly before the stale change 6.
+/// Builds a log in which record 5 was lost to a torn write and rewritten after recovery, so that
+/// the stale records from 6 onwards still follow it on disk.
 fn rewritten() -> Vec<Segment> {
     let mut image = DiskImage::new();
     (1..5_u8).for_each(|change| _ = image.append(&[change; 12]));
@@ -210,7 +220,8 @@ fn rewritten() -> Vec<Segment> {
 fn frames_after_a_truncation_are_not_revived() {
     let log = read(&rewritten(), Verify::Chained).expect("the log is intact");
     assert_eq!(log.last, Lsn(5));
-    let log = read(&rewritten(), Verify::Alone).expect("the check is disabled");
+    let log =
+        read(&rewritten(), Verify::Alone).expect("the weaker checksum mode must accept the log");
     assert_eq!(log.last, Lsn(19), "without chained checksums, stale frames are replayed");
 }
 
@@ -218,7 +229,8 @@ fn frames_after_a_truncation_are_not_revived() {
 fn without_checksums_a_torn_change_is_accepted() {
     let mut image = batches();
     image.files[1].bytes[32 + 40] ^= 1;
-    let log = read(&image.files, Verify::Nothing).expect("the check is disabled");
+    let log =
+        read(&image.files, Verify::Nothing).expect("the weaker checksum mode must accept the log");
     assert_eq!(log.entries.len(), 16);
     assert_ne!(payloads(&log), payloads(&batches().read()));
 }
@@ -228,7 +240,8 @@ fn a_missing_segment_is_detected_if_a_later_one_records_it_as_synced() {
     let mut image = batches();
     image.rotate();
     image.files.remove(1);
-    let corruption = read(&image.files, Verify::Chained).expect_err("a segment is missing");
+    let corruption =
+        read(&image.files, Verify::Chained).expect_err("a missing segment must be detected");
     assert_eq!((corruption.lsn, corruption.synced), (Lsn(9), Lsn(16)));
 }
 

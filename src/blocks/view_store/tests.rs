@@ -13,7 +13,8 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// Parses fields as they are displayed. `+` in a text stands for a space.
+/// Parses space-separated name and value pairs, such as `account 1 note red+shoe`. A `+` in a
+/// string value stands for a space.
 pub(crate) fn fields(text: &str) -> Fields {
     let words: Vec<_> = text.split_whitespace().collect();
     let value = |word: &str| {
@@ -23,13 +24,14 @@ pub(crate) fn fields(text: &str) -> Fields {
     words.chunks(2).map(|pair| (Symbol::new(pair[0]), value(pair[1]))).collect()
 }
 
-/// Parses the settings of a view of the topic `accounts` with the key `account`.
+/// Returns the settings of a materialized view over the topic `accounts`, keyed by `account`, with
+/// the storage type given as RON in `store`.
 pub(crate) fn settings(store: &str) -> ViewSettings {
     let text = format!(r#"(from: "accounts", key: "account", store: {store})"#);
     decode_all(&text, Span { start: 0, end: text.len() }).unwrap()
 }
 
-/// Creates an event that was committed after `id` tenths of a second.
+/// Creates an event with the fields in `text` and a commit time of `id * 100` ms.
 fn event(id: u64, text: &str) -> ViewEvent {
     ViewEvent {
         id,
@@ -49,6 +51,7 @@ fn delete(id: u64, text: &str) -> ViewEvent {
 struct View(ViewSettings, ViewStore);
 
 impl View {
+    /// Creates a materialized view with the given storage type, and applies `events` to it.
     fn of(store: &str, events: &[ViewEvent]) -> Self {
         let settings = settings(store);
         assert_eq!(settings.problems(), []);
@@ -212,9 +215,16 @@ fn the_traversal_of_a_hub_follows_added_and_deleted_edges() {
             0 => "not found".to_owned(),
             count => format!("neighbors {count}, reachable {}", reachable.len()),
         };
-        assert_eq!(view.query("account 0"), expected, "after event {id}");
+        assert_eq!(
+            view.query("account 0"),
+            expected,
+            "the query must return the expected row after event {id}"
+        );
     }
-    assert!(edges.range(..(1, 0)).count() > graph::HUB_DEGREE_MIN, "vertex 0 is a hub");
+    assert!(
+        edges.range(..(1, 0)).count() > graph::HUB_DEGREE_MIN,
+        "vertex 0 must have more than `HUB_DEGREE_MIN` edges"
+    );
 }
 
 #[test]

@@ -223,6 +223,8 @@ mod tests {
         *,
     };
 
+    /// Merges client calls and other events into one trace, sorted by time. Each call's response
+    /// comes 1 ms after its invocation.
     fn timed(calls: &[(u64, [SignalKind; 2])], events: &[(u64, SignalKind)]) -> Vec<Signal> {
         let mut trace: Vec<(u64, SignalKind)> = events.to_vec();
         for &(at, [invocation, ends]) in calls {

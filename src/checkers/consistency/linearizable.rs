@@ -347,8 +347,8 @@ mod tests {
         })
     }
 
-    /// Returns, for each prefix of the checker events, whether the incremental check reports a
-    /// violation.
+    /// Feeds the events to the checker one at a time, and returns whether it reports a violation
+    /// after each.
     fn incremental_verdicts(signals: &[Signal]) -> Vec<bool> {
         let mut checker =
             Linearizable::new(Settings::default()).fork().expect("the checker can be forked");
@@ -360,6 +360,7 @@ mod tests {
         signals.iter().map(step).collect()
     }
 
+    /// Feeds the events to a new checker, and returns the hash of its state.
     fn state_hash(signals: &[Signal]) -> u128 {
         let mut checker = Linearizable::new(Settings::default());
         for signal in signals {
@@ -403,7 +404,7 @@ mod tests {
             for (count, is_broken) in (1..).zip(incremental_verdicts(&signals)) {
                 let results = CheckCase::of("Linearizable").results(&signals[..count]);
                 let is_violated = results[0].verdict.word() == "violated";
-                prop_assert_eq!(is_broken, is_violated, "after {} signals", count);
+                prop_assert_eq!(is_broken, is_violated, "must agree after {} events", count);
             }
         }
 

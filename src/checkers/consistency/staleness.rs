@@ -178,7 +178,8 @@ mod tests {
         engine::events::operations::Operation,
     };
 
-    /// Builds writes that complete at 1, 3 and 5 ms, and a read that begins at 6 ms.
+    /// Builds a history of writes that complete at 1, 3 and 5 ms, and a read that begins at 6 ms
+    /// and returns `seen`.
     fn three_writes_then_read(seen: i64) -> Vec<crate::engine::events::signal::Signal> {
         to_signals(&[write(1, 0, 4), write(2, 0, 5), write(3, 0, 6), read(4, 1, seen)].concat())
     }

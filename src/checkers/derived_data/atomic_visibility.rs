@@ -224,19 +224,24 @@ mod tests {
     use super::*;
     use crate::checkers::support::litmus::*;
 
+    /// Returns an event in which the source database changes `key` in commit `number`.
     fn commits(number: u64, key: u32) -> SignalKind {
         fact(C, Fact::Commits { number, key, event: number })
     }
+    /// Returns an event in which the replica makes commit `number` visible to readers.
     fn applied(number: u64) -> SignalKind {
         fact(P1, Fact::Applied(number))
     }
-    fn lacks(key: u32) -> SignalKind {
+    /// Returns an event in which the replica deletes `key`.
+    fn deleted(key: u32) -> SignalKind {
         fact(P1, Fact::Lacks { key })
     }
 
+    /// Builds a trace in which commit 2 changes keys 1 and 2. The replica applies key 1 at 5 ms,
+    /// and key 2 at `second` ms as part of commit `number`.
     fn two_commits_copied(second: u64, number: u64) -> Vec<Signal> {
         let copied =
-            [(5, applied(2)), (5, lacks(1)), (second, applied(number)), (second, lacks(2))];
+            [(5, applied(2)), (5, deleted(1)), (second, applied(number)), (second, deleted(2))];
         let source = [(0, commits(2, 1)), (0, commits(2, 2))];
         to_timed_signals(&[&source[..], &copied[..], &[(30, HEALED)]].concat())
     }
@@ -258,7 +263,7 @@ mod tests {
     #[test]
     fn a_witness_may_cite_the_second_of_two_equal_facts_of_one_event() {
         let source = [(0, commits(1, 1)), (0, commits(2, 1)), (0, commits(2, 2))];
-        let batch = [(5, applied(1)), (5, lacks(1)), (5, applied(2)), (5, lacks(1))];
+        let batch = [(5, applied(1)), (5, deleted(1)), (5, applied(2)), (5, deleted(1))];
         let mut signals = to_timed_signals(&[&source[..], &batch[..]].concat());
         let event = signals[source.len()].event;
         for signal in &mut signals[source.len()..] {
@@ -271,7 +276,7 @@ mod tests {
     #[test]
     fn a_key_that_no_copy_ever_exposed_counts_as_deleted() {
         let source = |now| [commits(2, 1), commits(2, 2), fact(C, now)];
-        let exposed = [applied(2), lacks(1), HEALED];
+        let exposed = [applied(2), deleted(1), HEALED];
         let trace = |now| [&source(now)[..], &exposed[..]].concat();
         legal(WHOLE_COMMITS, &trace(Fact::Lacks { key: 2 }));
         illegal(WHOLE_COMMITS, &trace(Fact::Holds { key: 2, value: 7, beside: 0 }));
@@ -279,14 +284,14 @@ mod tests {
 
     #[test]
     fn a_single_key_commit_does_not_exercise_atomic_visibility() {
-        untested(WHOLE_COMMITS, &[commits(2, 1), applied(2), lacks(1)]);
+        untested(WHOLE_COMMITS, &[commits(2, 1), applied(2), deleted(1)]);
     }
 
     #[test]
     fn restart_clears_the_commit_scope() {
         let trace = |replayed: &[SignalKind]| {
             let before = [commits(2, 1), commits(2, 2), applied(2), crash(P1), boot(P1)];
-            [&before[..], replayed, &[lacks(1), HEALED]].concat()
+            [&before[..], replayed, &[deleted(1), HEALED]].concat()
         };
         untested(WHOLE_COMMITS, &trace(&[]));
         illegal(WHOLE_COMMITS, &trace(&[as_replay(applied(2))]));
@@ -295,8 +300,8 @@ mod tests {
     #[test]
     fn reexposed_commit_is_not_counted_again() {
         let once = two_commits_copied(5, 2);
-        let exposed = [(0, commits(2, 1)), (0, commits(2, 2)), (5, applied(2)), (5, lacks(1))];
-        let again = [(5, lacks(2)), (9, applied(2)), (9, lacks(1))];
+        let exposed = [(0, commits(2, 1)), (0, commits(2, 2)), (5, applied(2)), (5, deleted(1))];
+        let again = [(5, deleted(2)), (9, applied(2)), (9, deleted(1))];
         let twice = to_timed_signals(&[&exposed[..], &again].concat());
         let exercised = |signals: &[Signal]| {
             CheckCase::of("WholeCommits").expect_verdict(WHOLE_COMMITS, signals, "holds").exercised

@@ -209,10 +209,12 @@ mod tests {
     use super::*;
     use crate::checkers::support::litmus::*;
 
+    /// Builds a trace in which the source database writes key 5 in commit 2 at time 0, and the
+    /// replica applies commit `number`, deleting the key, at `visible_at` ms.
     fn commit_then_copy(visible_at: u64, number: u64) -> Vec<Signal> {
         to_timed_signals(&[
             (0, fact(C, Fact::Commits { number: 2, key: 5, event: 2 })),
-            (0, holds()),
+            (0, source_stores_row()),
             (visible_at, fact(P1, Fact::Applied(number))),
             (visible_at, fact(P1, Fact::Lacks { key: 5 })),
         ])
@@ -243,7 +245,8 @@ mod tests {
         let case = CheckCase { settings: r#"(limit: "20ms")"#, ..CheckCase::of("CopyLag") };
         let row = |node| fact(node, Fact::Holds { key: 5, value: 7, beside: 0 });
         let shows = |at, node| [(at, fact(node, Fact::Applied(1))), (at, row(node))];
-        let commit = [(0, fact(C, Fact::Commits { number: 1, key: 5, event: 1 })), (0, holds())];
+        let commit =
+            [(0, fact(C, Fact::Commits { number: 1, key: 5, event: 1 })), (0, source_stores_row())];
         let trace = |at| to_timed_signals(&[commit, shows(1, P1), shows(at, P2)].concat());
         assert_eq!(
             case.expect_verdict(LAG, &trace(20), "holds").note,
@@ -263,12 +266,12 @@ mod tests {
         let deleted = fact(C, Fact::Lacks { key: 5 });
         let seen = [(1, fact(P1, Fact::Applied(1))), (1, deleted_at(P1))];
         let later = [(30, commits(4)), (31, fact(P1, Fact::Applied(4))), (31, deleted_at(P1))];
-        let source = [(2, commits(2)), (2, holds()), (3, commits(3)), (3, deleted)];
+        let source = [(2, commits(2)), (2, source_stores_row()), (3, commits(3)), (3, deleted)];
         case.expect_verdict(LAG, &to_timed_signals(&[&source[..], &later].concat()), "holds");
         case.expect_verdict(LAG, &to_timed_signals(&[&seen[..], &source[..]].concat()), "violated");
     }
 
-    fn holds() -> SignalKind {
+    fn source_stores_row() -> SignalKind {
         fact(C, Fact::Holds { key: 5, value: 7, beside: 0 })
     }
 
@@ -288,7 +291,7 @@ mod tests {
         let applied = fact(P1, Fact::Applied(2));
         let commits = fact(C, Fact::Commits { number: 2, key: 5, event: 2 });
         let trace = |replayed: &[(u64, SignalKind)]| {
-            let before = [(0, commits), (0, holds()), (1, applied)];
+            let before = [(0, commits), (0, source_stores_row()), (1, applied)];
             let booted = [(2, crash(P1)), (3, boot(P1))];
             to_timed_signals(&[&before[..], &booted, replayed, &[(4, deleted_at(P1))]].concat())
         };

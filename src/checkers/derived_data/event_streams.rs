@@ -411,16 +411,18 @@ mod tests {
         },
     };
 
+    /// Encodes `value` as the trace events that node `C` would emit for it.
     fn emit(value: &impl CustomType) -> Vec<SignalKind> {
         value.say().facts(ValueRole::States).map(|part| fact(C, part)).collect()
     }
 
-    /// Emits event `version` of stream 7, with `version` as its command id.
+    /// Returns the trace events for appending event `version`, of `adds` cents, to stream 7.
     fn event(version: u64, adds: i64) -> Vec<SignalKind> {
         emit(&Happened { stream: 7, version, command: version, adds, transfer: 0 })
     }
 
-    fn adds_up(version: u64, to: i64) -> Vec<SignalKind> {
+    /// Returns the trace events that report a balance of `to` cents for stream 7 at `version`.
+    fn reported_balance(version: u64, to: i64) -> Vec<SignalKind> {
         emit(&AddsUp { stream: 7, version, to, replayed: 0 })
     }
 
@@ -459,8 +461,8 @@ mod tests {
     #[test]
     fn a_state_is_the_sum_of_its_events() {
         let before = [event(1, 5), event(2, 3)].concat();
-        legal(STATE, &[before.clone(), adds_up(1, 5), adds_up(2, 8)].concat());
-        let message = illegal(STATE, &[before.clone(), adds_up(2, 5)].concat());
+        legal(STATE, &[before.clone(), reported_balance(1, 5), reported_balance(2, 8)].concat());
+        let message = illegal(STATE, &[before.clone(), reported_balance(2, 5)].concat());
         let expected = "c reported a balance of 0.05 for account 7 at 6ms, but the events up to \
                         version 2 sum to 0.08";
         assert_eq!(message, expected);

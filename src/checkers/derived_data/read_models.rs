@@ -624,17 +624,20 @@ mod tests {
     use super::*;
     use crate::{checkers::support::litmus::*, engine::events::custom::CustomType};
 
+    /// Encodes `value` as the trace events that `node` would emit for it.
     fn emit(node: u16, role: ValueRole, value: &impl CustomType) -> Vec<SignalKind> {
         value.say().facts(role).map(|part| fact(node, part)).collect()
     }
 
-    /// Emits an event that adds `by` to row 7, with `position` as its operation id.
+    /// Returns the trace events for logging an increment of row 7 by `by`. `position` is both the
+    /// log position and the operation id.
     fn event(position: u64, by: i64) -> Vec<SignalKind> {
         let adds = [Adds { shape: 0, row: 7, by }].into();
         emit(C, ValueRole::States, &Projects { position, op: OpId(position as u32), adds })
     }
 
-    fn shows(op: u32, to: i64, as_of: u64) -> Vec<SignalKind> {
+    /// Returns the response to query `op`: row 7 has the value `to` as of log position `as_of`.
+    fn query_result(op: u32, to: i64, as_of: u64) -> Vec<SignalKind> {
         emit(P1, ValueRole::Answers(OpId(op)), &Shows { shape: 0, row: 7, to, upto: as_of })
     }
 
@@ -646,8 +649,8 @@ mod tests {
     #[test]
     fn view_equals_the_projection_of_its_events() {
         let events = [event(1, 5), event(2, 3)].concat();
-        legal(PROJECTION, &[events.clone(), shows(9, 8, 2), shows(9, 5, 1)].concat());
-        let message = illegal(PROJECTION, &[events.clone(), shows(9, 8, 1)].concat());
+        legal(PROJECTION, &[events.clone(), query_result(9, 8, 2), query_result(9, 5, 1)].concat());
+        let message = illegal(PROJECTION, &[events.clone(), query_result(9, 8, 1)].concat());
         let expected = "p1 returned 0.08 as the balance of account 7 at 8ms, but the events up to \
                         log position 1 give 0.05";
         assert_eq!(message, expected);
@@ -657,23 +660,29 @@ mod tests {
     #[test]
     fn an_event_that_replaces_a_lost_one_supersedes_it() {
         let events = [event(1, 5), event(2, 3), event(2, 4)].concat();
-        legal(PROJECTION, &[events.clone(), shows(9, 9, 2)].concat());
-        illegal(PROJECTION, &[events, shows(9, 8, 2)].concat());
+        legal(PROJECTION, &[events.clone(), query_result(9, 9, 2)].concat());
+        illegal(PROJECTION, &[events, query_result(9, 8, 2)].concat());
     }
 
     #[test]
     fn a_client_reads_its_writes() {
         let wrote = acknowledged(1, &event(1, 5));
-        legal(READ_YOUR_WRITES, &[wrote.clone(), acknowledged(2, &shows(2, 5, 1))].concat());
-        illegal(READ_YOUR_WRITES, &[wrote, acknowledged(2, &shows(2, 0, 0))].concat());
-        untested(READ_YOUR_WRITES, &[event(1, 5), acknowledged(2, &shows(2, 0, 0))].concat());
+        legal(READ_YOUR_WRITES, &[wrote.clone(), acknowledged(2, &query_result(2, 5, 1))].concat());
+        illegal(READ_YOUR_WRITES, &[wrote, acknowledged(2, &query_result(2, 0, 0))].concat());
+        untested(
+            READ_YOUR_WRITES,
+            &[event(1, 5), acknowledged(2, &query_result(2, 0, 0))].concat(),
+        );
     }
 
     #[test]
     fn a_client_has_monotonic_reads() {
-        let before = [event(1, 5), acknowledged(8, &shows(8, 5, 1))].concat();
-        legal(MONOTONIC_READS, &[before.clone(), acknowledged(9, &shows(9, 5, 1))].concat());
-        illegal(MONOTONIC_READS, &[before.clone(), acknowledged(9, &shows(9, 0, 0))].concat());
+        let before = [event(1, 5), acknowledged(8, &query_result(8, 5, 1))].concat();
+        legal(MONOTONIC_READS, &[before.clone(), acknowledged(9, &query_result(9, 5, 1))].concat());
+        illegal(
+            MONOTONIC_READS,
+            &[before.clone(), acknowledged(9, &query_result(9, 0, 0))].concat(),
+        );
         untested(MONOTONIC_READS, &before);
     }
 

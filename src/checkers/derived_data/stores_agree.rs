@@ -171,19 +171,21 @@ mod tests {
     use super::*;
     use crate::{checkers::support::litmus::*, engine::events::custom::CustomType as _};
 
-    fn holds(store: u16, key: u32, value: i64) -> SignalKind {
+    fn stores_value(store: u16, key: u32, value: i64) -> SignalKind {
         fact(store, Fact::Holds { key, value, beside: 0 })
     }
 
-    /// Builds the checker events that announce a migration phase for one of two tables.
-    fn moves(table: u32, phase: u32) -> Vec<SignalKind> {
+    /// Returns the events of `table`, one of two, entering `phase` of a migration from p1 to p2.
+    fn enters_phase(table: u32, phase: u32) -> Vec<SignalKind> {
         let encoded = Moves { table, of: 2, phase, from: NodeId(P1), to: NodeId(P2) }.say();
         encoded.facts(ValueRole::States).map(|encoded| fact(C, encoded)).collect()
     }
 
     #[test]
     fn both_stores_have_the_same_rows_at_cutover() {
-        let trace = |value| [vec![holds(P1, 4, 7), holds(P2, 4, value)], moves(0, 5)].concat();
+        let trace = |value| {
+            [vec![stores_value(P1, 4, 7), stores_value(P2, 4, value)], enters_phase(0, 5)].concat()
+        };
         legal(AGREE, &trace(7));
         let message = illegal(AGREE, &trace(8));
         assert_eq!(
@@ -191,22 +193,29 @@ mod tests {
             "row 4 differed when reads were switched to the store `p2` at 2ms: `p1` held 7 and \
              `p2` held 8"
         );
-        untested(AGREE, &[trace(8)[..2].to_vec(), moves(0, 4)].concat());
+        untested(AGREE, &[trace(8)[..2].to_vec(), enters_phase(0, 4)].concat());
     }
 
     #[test]
     fn a_row_that_only_one_store_has_differs_and_a_deleted_one_does_not() {
         let lacks = fact(P1, Fact::Lacks { key: 4 });
-        let both = |last| [vec![holds(P1, 2, 1), holds(P2, 2, 1), holds(P1, 4, 7)], last].concat();
-        let message = illegal(AGREE, &both(moves(0, 5)));
+        let both = |last| {
+            [vec![stores_value(P1, 2, 1), stores_value(P2, 2, 1), stores_value(P1, 4, 7)], last]
+                .concat()
+        };
+        let message = illegal(AGREE, &both(enters_phase(0, 5)));
         assert!(message.ends_with("`p1` held 7 and `p2` held no value"), "{message}");
-        legal(AGREE, &both([vec![lacks], moves(0, 5)].concat()));
+        legal(AGREE, &both([vec![lacks], enters_phase(0, 5)].concat()));
     }
 
     #[test]
     fn rows_of_other_tables_are_not_compared() {
-        let trace =
-            |table| [vec![holds(P1, 4, 7), holds(P1, 5, 7), holds(P2, 5, 7)], moves(table, 5)];
+        let trace = |table| {
+            [
+                vec![stores_value(P1, 4, 7), stores_value(P1, 5, 7), stores_value(P2, 5, 7)],
+                enters_phase(table, 5),
+            ]
+        };
         legal(AGREE, &trace(1).concat());
         illegal(AGREE, &trace(0).concat());
     }

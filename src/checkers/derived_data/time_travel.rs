@@ -206,6 +206,7 @@ mod tests {
         },
     };
 
+    /// Encodes `value` as the trace events that node `C` would emit for it.
     fn emit(value: &impl CustomType) -> Vec<SignalKind> {
         value.say().facts(ValueRole::States).map(|part| fact(C, part)).collect()
     }

@@ -313,11 +313,15 @@ mod tests {
     use super::*;
     use crate::{checkers::support::litmus::*, engine::events::custom::ValueRole};
 
+    /// Returns an event in which the request for `op` reaches the server.
     fn arrives(op: u32) -> SignalKind {
         let encoded = Arrived { op: OpId(op) }.say();
         fact(
             P1,
-            encoded.facts(ValueRole::States).next().expect("a single field encodes to one fact"),
+            encoded
+                .facts(ValueRole::States)
+                .next()
+                .expect("the value must encode to at least one event"),
         )
     }
 
@@ -325,7 +329,7 @@ mod tests {
         SignalKind::Ended(OpId(op), OpOutcome::Unknown)
     }
 
-    /// Asserts the verdict on recovery under the given settings.
+    /// Runs the goodput checker on `trace`, and asserts its verdict on whether goodput recovers.
     fn expect_verdict(settings: &str, trace: &[SignalKind], verdict: &str) -> CheckResult {
         let case = CheckCase { settings, ..CheckCase::of("Goodput") };
         case.expect_verdict(RECOVERS, &to_signals(trace), verdict)

@@ -218,6 +218,8 @@ mod tests {
         engine::sim::runner::StopReason,
     };
 
+    /// Runs the progress checker on `trace` and asserts its verdict. `waiting` lists the nodes that
+    /// are still blocked at the end of the run, and what each waits for.
     fn expect_verdict(waiting: &[(u16, &str)], trace: &[SignalKind], verdict: &str) -> CheckResult {
         let named = waiting.iter().map(|&(node, what)| (NodeId(node), what.to_owned()));
         let case = CheckCase { waiting: named.collect(), ..CheckCase::of("Progress") };

@@ -200,7 +200,9 @@ mod tests {
     use super::*;
     use crate::{base::ids::ClientId, checkers::support::litmus::*, engine::events::facts::Fact};
 
-    fn holds(value: i64, beside: u16) -> SignalKind {
+    /// Returns an event in which p1 stores `value` under key 5: as a sibling of the previous values
+    /// if `beside` is nonzero, otherwise in place of them.
+    fn stores_value(value: i64, beside: u16) -> SignalKind {
         fact(P1, Fact::Holds { key: 5, value, beside })
     }
 
@@ -211,10 +213,10 @@ mod tests {
     #[test]
     fn concurrent_writes_are_both_stored() {
         let trace = |stored: &[SignalKind]| {
-            [&[write(1, 7), write(2, 8), ack(1), ack(2), holds(7, 0)], stored].concat()
+            [&[write(1, 7), write(2, 8), ack(1), ack(2), stores_value(7, 0)], stored].concat()
         };
-        legal(CONCURRENT, &trace(&[holds(8, 1)]));
-        let message = illegal(CONCURRENT, &trace(&[holds(8, 0)]));
+        legal(CONCURRENT, &trace(&[stores_value(8, 1)]));
+        let message = illegal(CONCURRENT, &trace(&[stores_value(8, 0)]));
         let expected = "the write of 7 to key 5 was acknowledged at 2ms, but was lost: at the \
                         end of the run the register holds the concurrently written 8";
         assert_eq!(message, expected);
@@ -222,21 +224,21 @@ mod tests {
 
     #[test]
     fn a_write_may_overwrite_writes_that_completed_before_it_began() {
-        let trace = [write(1, 7), ack(1), write(2, 8), ack(2), holds(8, 0)];
+        let trace = [write(1, 7), ack(1), write(2, 8), ack(2), stores_value(8, 0)];
         untested(CONCURRENT, &trace);
-        let third = [write(1, 7), write(2, 8), ack(1), ack(2), write(3, 9), holds(9, 0)];
+        let third = [write(1, 7), write(2, 8), ack(1), ack(2), write(3, 9), stores_value(9, 0)];
         untested(CONCURRENT, &third);
     }
 
     #[test]
     fn unacknowledged_write_may_be_lost() {
         let unknown = SignalKind::Ended(OpId(1), OpOutcome::Unknown);
-        untested(CONCURRENT, &[write(1, 7), write(2, 8), unknown, ack(2), holds(8, 0)]);
+        untested(CONCURRENT, &[write(1, 7), write(2, 8), unknown, ack(2), stores_value(8, 0)]);
     }
 
     #[test]
     fn write_lost_to_an_older_one_is_not_concurrent() {
-        let older = [write(1, 6), ack(1), write(2, 7), ack(2), holds(6, 0)];
+        let older = [write(1, 6), ack(1), write(2, 7), ack(2), stores_value(6, 0)];
         untested(CONCURRENT, &older);
     }
 }

@@ -353,15 +353,17 @@ mod tests {
         invoke(op, Operation::Append { key: 5, value })
     }
 
-    fn holds(value: i64, beside: u16) -> SignalKind {
+    /// Returns an event in which p1 stores `value` under key 5: as a sibling of the previous values
+    /// if `beside` is nonzero, otherwise in place of them.
+    fn stores_value(value: i64, beside: u16) -> SignalKind {
         fact(P1, Fact::Holds { key: 5, value, beside })
     }
 
     #[test]
     fn concurrent_additions_are_both_stored() {
-        let trace = |last| [append(1, 7), append(2, 8), ack(1), ack(2), holds(7, 0), last];
-        legal(ADDITIONS_KEPT, &trace(holds(8, 1)));
-        let message = illegal(ADDITIONS_KEPT, &trace(holds(8, 0)));
+        let trace = |last| [append(1, 7), append(2, 8), ack(1), ack(2), stores_value(7, 0), last];
+        legal(ADDITIONS_KEPT, &trace(stores_value(8, 1)));
+        let message = illegal(ADDITIONS_KEPT, &trace(stores_value(8, 0)));
         let expected = "the addition of 7 to key 5 was acknowledged at 2ms and never \
                         overwritten or deleted, but no replica stores it at the end of the run";
         assert_eq!(message, expected);
@@ -390,7 +392,7 @@ mod tests {
                 append(2, -2),
                 ack(1),
                 SignalKind::Ended(OpId(2), outcome),
-                holds(total, 0),
+                stores_value(total, 0),
             ]
         };
         legal(COUNTS_ADD_UP, &trace(OpOutcome::Ok(None), 5));
@@ -403,8 +405,9 @@ mod tests {
         legal(COUNTS_ADD_UP, &trace(OpOutcome::Unknown, 5));
         illegal(COUNTS_ADD_UP, &trace(OpOutcome::Unknown, 8));
         illegal(COUNTS_ADD_UP, &trace(OpOutcome::NotDone, 5));
-        let several = [append(1, 7), append(2, 8), ack(1), ack(2), holds(7, 0), holds(8, 1)];
+        let several =
+            [append(1, 7), append(2, 8), ack(1), ack(2), stores_value(7, 0), stores_value(8, 1)];
         illegal(COUNTS_ADD_UP, &several);
-        untested(COUNTS_ADD_UP, &[append(1, 7), ack(1), holds(8, 0)]);
+        untested(COUNTS_ADD_UP, &[append(1, 7), ack(1), stores_value(8, 0)]);
     }
 }

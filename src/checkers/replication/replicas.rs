@@ -570,11 +570,11 @@ mod tests {
         base::ids::ClientId, checkers::support::litmus::*, engine::sim::runner::StopReason,
     };
 
-    fn holds(node: u16, value: i64) -> SignalKind {
+    fn stores_value(node: u16, value: i64) -> SignalKind {
         fact(node, Fact::Holds { key: 5, value, beside: 0 })
     }
 
-    fn holds_sibling(node: u16, value: i64) -> SignalKind {
+    fn stores_sibling(node: u16, value: i64) -> SignalKind {
         fact(node, Fact::Holds { key: 5, value, beside: 1 })
     }
 
@@ -584,22 +584,28 @@ mod tests {
 
     #[test]
     fn replicas_agree_once_faults_are_over() {
-        let trace = |last| [holds(P1, 7), holds(P2, 7), holds(P1, 9), DISTURBED, HEALED, last];
-        legal(AGREE, &trace(holds(P2, 9)));
-        let message = illegal(AGREE, &trace(holds(P2, 8)));
+        let trace = |last| {
+            [stores_value(P1, 7), stores_value(P2, 7), stores_value(P1, 9), DISTURBED, HEALED, last]
+        };
+        legal(AGREE, &trace(stores_value(P2, 9)));
+        let message = illegal(AGREE, &trace(stores_value(P2, 8)));
         assert_eq!(message, "key 5 differs at the end of the run: p1 holds 9, but p2 holds 8");
-        untested(AGREE, &[holds(P1, 7), holds(P2, 8), DISTURBED]);
-        untested(AGREE, &[holds(P1, 7)]);
+        untested(AGREE, &[stores_value(P1, 7), stores_value(P2, 8), DISTURBED]);
+        untested(AGREE, &[stores_value(P1, 7)]);
     }
 
     #[test]
     fn recent_change_is_within_the_grace_period() {
         let case = |within| CheckCase { settings: within, ..CheckCase::of("ReplicasAgree") };
-        let trace = to_timed_signals(&[(0, holds(P1, 7)), (0, holds(P2, 7)), (10, holds(P1, 9))]);
+        let trace = to_timed_signals(&[
+            (0, stores_value(P1, 7)),
+            (0, stores_value(P2, 7)),
+            (10, stores_value(P1, 9)),
+        ]);
         case("()").expect_verdict(AGREE, &trace, "violated");
         case("(within: \"990ms\")").expect_verdict(AGREE, &trace, "violated");
         case("(within: \"991ms\")").expect_verdict(AGREE, &trace, "not_exercised");
-        let before = [(0, holds(P1, 7)), (0, holds(P2, 7)), (9, crash(P2))];
+        let before = [(0, stores_value(P1, 7)), (0, stores_value(P2, 7)), (9, crash(P2))];
         let healed = to_timed_signals(&[&before[..], &[(10, boot(P2)), (10, HEALED)]].concat());
         case("(within: \"990ms\")").expect_verdict(AGREE, &healed, "violated");
         case("(within: \"991ms\")").expect_verdict(AGREE, &healed, "not_exercised");
@@ -607,52 +613,68 @@ mod tests {
 
     #[test]
     fn siblings_are_compared_as_a_set() {
-        legal(AGREE, &[holds(P1, 7), holds_sibling(P1, 8), holds(P2, 8), holds_sibling(P2, 7)]);
-        illegal(AGREE, &[holds(P1, 7), holds_sibling(P1, 8), holds(P2, 8)]);
-        legal(AGREE, &[holds(P1, 7), holds_sibling(P1, 8), holds(P1, 9), holds(P2, 9)]);
+        legal(
+            AGREE,
+            &[
+                stores_value(P1, 7),
+                stores_sibling(P1, 8),
+                stores_value(P2, 8),
+                stores_sibling(P2, 7),
+            ],
+        );
+        illegal(AGREE, &[stores_value(P1, 7), stores_sibling(P1, 8), stores_value(P2, 8)]);
+        legal(
+            AGREE,
+            &[stores_value(P1, 7), stores_sibling(P1, 8), stores_value(P1, 9), stores_value(P2, 9)],
+        );
     }
 
     #[test]
     fn value_lost_in_a_crash_is_no_longer_stored() {
-        let trace = |last| [holds(P1, 7), holds(P2, 7), crash(P2), boot(P2), last, HEALED];
-        legal(AGREE, &trace(as_replay(holds(P2, 7))));
+        let trace =
+            |last| [stores_value(P1, 7), stores_value(P2, 7), crash(P2), boot(P2), last, HEALED];
+        legal(AGREE, &trace(as_replay(stores_value(P2, 7))));
         let message = illegal(AGREE, &trace(DISTURBED));
         assert_eq!(
             message,
             "key 5 differs at the end of the run: p1 holds 7, but p2 holds no value"
         );
-        untested(AGREE, &[holds(P1, 7), holds(P2, 8), crash(P2), HEALED]);
+        untested(AGREE, &[stores_value(P1, 7), stores_value(P2, 8), crash(P2), HEALED]);
     }
 
     #[test]
     fn an_acknowledged_write_is_stored_or_overwritten_by_a_possibly_later_one() {
         let trace = |last| [write(1, 7), ack(1), write(2, 8), ack(2), last];
-        legal(KEEP, &trace(holds(P1, 8)));
-        let message = illegal(KEEP, &trace(holds(P1, 7)));
+        legal(KEEP, &trace(stores_value(P1, 8)));
+        let message = illegal(KEEP, &trace(stores_value(P1, 7)));
         let expected = "the write of 8 to key 5 was acknowledged at 3ms, but at the end of \
                         the run the key holds 7, written earlier";
         assert_eq!(message, expected);
         let concurrent = [write(1, 7), write(2, 8), ack(1), ack(2)];
         for value in [7, 8] {
-            legal(KEEP, &[&concurrent[..], &[holds(P1, value)]].concat());
+            legal(KEEP, &[&concurrent[..], &[stores_value(P1, value)]].concat());
         }
-        legal(KEEP, &[&trace(holds(P1, 7))[..], &[holds_sibling(P1, 8)]].concat());
+        legal(KEEP, &[&trace(stores_value(P1, 7))[..], &[stores_sibling(P1, 8)]].concat());
     }
 
     #[test]
     fn a_write_stored_only_on_a_lost_disk_is_lost() {
-        let trace = |survived| [write(1, 7), holds(P1, 7), ack(1), crash(P1), boot(P1), survived];
-        legal(KEEP, &trace(as_replay(holds(P1, 7))));
+        let trace =
+            |survived| [write(1, 7), stores_value(P1, 7), ack(1), crash(P1), boot(P1), survived];
+        legal(KEEP, &trace(as_replay(stores_value(P1, 7))));
         let message = illegal(KEEP, &trace(DISTURBED));
         assert!(message.ends_with("at the end of the run no replica stores a value"), "{message}");
-        untested(KEEP, &[write(1, 7), holds(P1, 7), ack(1), crash(P1)]);
-        illegal(KEEP, &[write(1, 7), holds(P1, 7), ack(1), crash(P1), HEALED]);
-        legal(KEEP, &[write(1, 7), holds(P1, 7), holds(P2, 7), ack(1), crash(P1), HEALED]);
+        untested(KEEP, &[write(1, 7), stores_value(P1, 7), ack(1), crash(P1)]);
+        illegal(KEEP, &[write(1, 7), stores_value(P1, 7), ack(1), crash(P1), HEALED]);
+        legal(
+            KEEP,
+            &[write(1, 7), stores_value(P1, 7), stores_value(P2, 7), ack(1), crash(P1), HEALED],
+        );
     }
 
     #[test]
     fn an_empty_register_retains_a_write_of_zero() {
-        let first = [write(1, 7), holds(P1, 7), ack(1), write(2, 0), ack(2)];
+        let first = [write(1, 7), stores_value(P1, 7), ack(1), write(2, 0), ack(2)];
         illegal(KEEP, &first);
         let SignalKind::Stated(_, Fact::Holds { key, .. }) = first[1] else { unreachable!() };
         legal(KEEP, &[&first[..], &[fact(P1, Fact::Lacks { key })]].concat());
@@ -660,16 +682,17 @@ mod tests {
 
     #[test]
     fn a_stored_value_belongs_to_its_latest_write() {
-        let first = [write(1, 7), holds(P1, 7), ack(1), write(2, 8), holds(P1, 8), ack(2)];
-        legal(KEEP, &[&first[..], &[write(3, 7), holds(P1, 7), ack(3)]].concat());
+        let first =
+            [write(1, 7), stores_value(P1, 7), ack(1), write(2, 8), stores_value(P1, 8), ack(2)];
+        legal(KEEP, &[&first[..], &[write(3, 7), stores_value(P1, 7), ack(3)]].concat());
         illegal(KEEP, &[&first[..], &[write(3, 7), ack(3)]].concat());
     }
 
     #[test]
     fn a_deleted_register_has_no_value_on_its_replica() {
         let lacks = |node| fact(node, Fact::Lacks { key: 5 });
-        legal(AGREE, &[holds(P1, 7), holds(P2, 7), lacks(P1), lacks(P2)]);
-        let message = illegal(AGREE, &[holds(P1, 7), holds(P2, 7), lacks(P1)]);
+        legal(AGREE, &[stores_value(P1, 7), stores_value(P2, 7), lacks(P1), lacks(P2)]);
+        let message = illegal(AGREE, &[stores_value(P1, 7), stores_value(P2, 7), lacks(P1)]);
         assert_eq!(
             message,
             "key 5 differs at the end of the run: p1 holds no value, but p2 holds 7"
@@ -689,7 +712,7 @@ mod tests {
     fn unacknowledged_write_may_be_lost() {
         let ended = |outcome| SignalKind::Ended(OpId(2), outcome);
         for outcome in [OpOutcome::Unknown, OpOutcome::NotDone] {
-            let trace = [write(1, 7), ack(1), write(2, 8), ended(outcome), holds(P1, 7)];
+            let trace = [write(1, 7), ack(1), write(2, 8), ended(outcome), stores_value(P1, 7)];
             legal(KEEP, &trace);
         }
     }
@@ -698,7 +721,7 @@ mod tests {
     fn writes_whose_intervals_touch_are_concurrent() {
         let trace = |began| {
             let calls = [(0, write(1, 7)), (1, ack(1)), (began, write(2, 8))];
-            to_timed_signals(&[&calls[..], &[(3, ack(2)), (4, holds(P1, 7))]].concat())
+            to_timed_signals(&[&calls[..], &[(3, ack(2)), (4, stores_value(P1, 7))]].concat())
         };
         CheckCase::of("ReplicasKeep").expect_verdict(KEEP, &trace(1), "holds");
         CheckCase::of("ReplicasKeep").expect_verdict(KEEP, &trace(2), "violated");
@@ -707,14 +730,14 @@ mod tests {
     #[test]
     fn only_the_writer_of_the_stored_value_is_compared() {
         let before = [write(1, 7), ack(1)];
-        let beside = [write(2, 8), write(3, 9), ack(2), ack(3), holds(P1, 9)];
+        let beside = [write(2, 8), write(3, 9), ack(2), ack(3), stores_value(P1, 9)];
         legal(KEEP, &[&before[..], &beside].concat());
     }
 
     #[test]
     fn a_witness_that_cites_touching_writes_as_ordered_is_rejected() {
         let calls = [(0, write(1, 7)), (1, ack(1)), (1, write(3, 9)), (2, ack(3))];
-        let lost = [(2, write(2, 8)), (3, ack(2)), (4, holds(P1, 7))];
+        let lost = [(2, write(2, 8)), (3, ack(2)), (4, stores_value(P1, 7))];
         let signals = to_timed_signals(&[&calls[..], &lost].concat());
         let case = CheckCase::of("ReplicasKeep");
         case.expect_verdict(KEEP, &signals, "violated");
@@ -728,7 +751,7 @@ mod tests {
                 CheckCase { outcome: StopReason::LimitReached, ..CheckCase::of("ReplicasAgree") };
             case.expect_verdict(AGREE, &to_signals(trace), verdict);
         };
-        gives(&[holds(P1, 7)], "not_exercised");
-        gives(&[holds(P1, 7), holds(P2, 7)], "unknown");
+        gives(&[stores_value(P1, 7)], "not_exercised");
+        gives(&[stores_value(P1, 7), stores_value(P2, 7)], "unknown");
     }
 }

@@ -234,11 +234,11 @@ mod tests {
     use super::*;
     use crate::{base::ids::ClientId, checkers::support::litmus::*};
 
-    fn holds(node: u16, value: i64) -> SignalKind {
+    fn stores_value(node: u16, value: i64) -> SignalKind {
         fact(node, Fact::Holds { key: 5, value, beside: 0 })
     }
 
-    fn lacks(node: u16) -> SignalKind {
+    fn deletes_value(node: u16) -> SignalKind {
         fact(node, Fact::Lacks { key: 5 })
     }
 
@@ -248,29 +248,40 @@ mod tests {
 
     #[test]
     fn deleted_value_stays_deleted() {
-        let before = [write(1, 7), holds(P1, 7), holds(P2, 7), ack(1), lacks(P1)];
+        let before =
+            [write(1, 7), stores_value(P1, 7), stores_value(P2, 7), ack(1), deletes_value(P1)];
         let trace = |last: &[SignalKind]| [&before[..], last].concat();
-        legal(STAYS_DELETED, &trace(&[lacks(P2)]));
+        legal(STAYS_DELETED, &trace(&[deletes_value(P2)]));
         let message = illegal(STAYS_DELETED, &trace(&[]));
         let expected = "p1 deleted 7 from key 5 at 4ms and no client wrote it again, but p2 \
                         stores it at the end of the run";
         assert_eq!(message, expected);
-        illegal(STAYS_DELETED, &trace(&[lacks(P2), holds(P1, 7)]));
-        untested(STAYS_DELETED, &[write(1, 7), holds(P1, 7), ack(1), lacks(P2)]);
+        illegal(STAYS_DELETED, &trace(&[deletes_value(P2), stores_value(P1, 7)]));
+        untested(STAYS_DELETED, &[write(1, 7), stores_value(P1, 7), ack(1), deletes_value(P2)]);
     }
 
     #[test]
     fn rewritten_value_counts_as_new() {
-        let trace = |again| [write(1, 7), holds(P1, 7), ack(1), lacks(P1), again, holds(P1, 7)];
+        let trace = |again| {
+            [
+                write(1, 7),
+                stores_value(P1, 7),
+                ack(1),
+                deletes_value(P1),
+                again,
+                stores_value(P1, 7),
+            ]
+        };
         legal(STAYS_DELETED, &trace(write(2, 7)));
         illegal(STAYS_DELETED, &trace(write(2, 8)));
-        let late = [write(1, 7), holds(P1, 7), lacks(P1), ack(1), holds(P1, 7)];
+        let late =
+            [write(1, 7), stores_value(P1, 7), deletes_value(P1), ack(1), stores_value(P1, 7)];
         legal(STAYS_DELETED, &late);
     }
 
     #[test]
     fn a_replica_that_is_down_or_within_the_grace_period_may_keep_a_deleted_value() {
-        let before = [holds(P1, 7), holds(P2, 7), lacks(P1)];
+        let before = [stores_value(P1, 7), stores_value(P2, 7), deletes_value(P1)];
         legal(STAYS_DELETED, &[&before[..], &[crash(P2), HEALED]].concat());
         untested(STAYS_DELETED, &[&before[..], &[DISTURBED]].concat());
         let case = |within| CheckCase { settings: within, ..CheckCase::of("StaysDeleted") };

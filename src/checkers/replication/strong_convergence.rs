@@ -234,10 +234,12 @@ mod tests {
     use super::*;
     use crate::{checkers::support::litmus::*, engine::events::custom::CustomType as _};
 
-    fn holds(node: u16, value: i64) -> SignalKind {
+    fn stores_value(node: u16, value: i64) -> SignalKind {
         fact(node, Fact::Holds { key: 5, value, beside: 0 })
     }
 
+    /// Returns an event in which `node` reports the set of updates that it has applied, identified
+    /// by `changes`.
     fn applied_set(node: u16, changes: u64) -> SignalKind {
         let report = ComesOf { changes }.say();
         fact(
@@ -245,14 +247,15 @@ mod tests {
             report
                 .facts(ValueRole::States)
                 .next()
-                .expect("a custom value encodes to at least one fact"),
+                .expect("the value must encode to at least one event"),
         )
     }
 
     #[test]
     fn same_changes_give_the_same_state() {
-        let trace =
-            |value| [holds(P1, 7), applied_set(P1, 3), holds(P2, value), applied_set(P2, 3)];
+        let trace = |value| {
+            [stores_value(P1, 7), applied_set(P1, 3), stores_value(P2, value), applied_set(P2, 3)]
+        };
         legal(STRONG_CONVERGENCE, &trace(7));
         let message = illegal(STRONG_CONVERGENCE, &trace(8));
         let expected = "two replicas had applied the same updates to key 5 at 3ms, but p1 \
@@ -264,21 +267,21 @@ mod tests {
     fn different_changes_are_not_compared() {
         untested(
             STRONG_CONVERGENCE,
-            &[holds(P1, 7), applied_set(P1, 3), holds(P2, 8), applied_set(P2, 4)],
+            &[stores_value(P1, 7), applied_set(P1, 3), stores_value(P2, 8), applied_set(P2, 4)],
         );
         let later = [
-            holds(P1, 7),
+            stores_value(P1, 7),
             applied_set(P1, 3),
-            holds(P1, 8),
+            stores_value(P1, 8),
             applied_set(P1, 4),
-            holds(P2, 9),
+            stores_value(P2, 9),
             applied_set(P2, 3),
         ];
         untested(STRONG_CONVERGENCE, &later);
         let elsewhere = fact(P2, Fact::Holds { key: 6, value: 8, beside: 0 });
         untested(
             STRONG_CONVERGENCE,
-            &[holds(P1, 7), applied_set(P1, 3), elsewhere, applied_set(P2, 3)],
+            &[stores_value(P1, 7), applied_set(P1, 3), elsewhere, applied_set(P2, 3)],
         );
     }
 
@@ -286,7 +289,7 @@ mod tests {
     fn deleted_register_is_empty() {
         let trace = |last| {
             [
-                holds(P1, 7),
+                stores_value(P1, 7),
                 fact(P1, Fact::Lacks { key: 5 }),
                 applied_set(P1, 3),
                 last,
@@ -294,20 +297,25 @@ mod tests {
             ]
         };
         legal(STRONG_CONVERGENCE, &trace(fact(P2, Fact::Lacks { key: 5 })));
-        illegal(STRONG_CONVERGENCE, &trace(holds(P2, 7)));
+        illegal(STRONG_CONVERGENCE, &trace(stores_value(P2, 7)));
     }
 
     #[test]
     fn a_node_that_crashed_is_compared_once_it_has_read_its_log() {
         let trace = |then: &[SignalKind]| {
-            let before =
-                [holds(P1, 7), applied_set(P1, 3), crash(P1), holds(P2, 8), applied_set(P2, 3)];
+            let before = [
+                stores_value(P1, 7),
+                applied_set(P1, 3),
+                crash(P1),
+                stores_value(P2, 8),
+                applied_set(P2, 3),
+            ];
             [&before[..], then].concat()
         };
         untested(STRONG_CONVERGENCE, &trace(&[]));
         illegal(
             STRONG_CONVERGENCE,
-            &trace(&[boot(P1), as_replay(holds(P1, 7)), as_replay(applied_set(P1, 3))]),
+            &trace(&[boot(P1), as_replay(stores_value(P1, 7)), as_replay(applied_set(P1, 3))]),
         );
     }
 }

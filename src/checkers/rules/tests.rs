@@ -56,6 +56,7 @@ impl Events for Sequence {
 /// The possible next events: a name, a key, the delay in seconds and a value.
 type Alphabet = Vec<(&'static str, i64, u64, i64)>;
 
+/// Returns every combination of an event name, a key (0 or 1), a delay and a value.
 fn alphabet(names: &[&'static str], delays: &[u64], values: &[i64]) -> Alphabet {
     let mut all = Vec::new();
     for &name in names {
@@ -70,8 +71,9 @@ fn alphabet(names: &[&'static str], delays: &[u64], values: &[i64]) -> Alphabet 
 
 const FAULTS_END: u64 = 2;
 
-/// Checks a rule on every sequence, which ends a second after its last event. `definition` returns
-/// whether the rule is violated, and whether it is exercised.
+/// Asserts that the rule monitor agrees with the reference implementation `definition` on every
+/// short sequence of events from `alphabet`. `definition` gets the events and the end time (a
+/// second after the last event), and returns whether the rule is violated and whether it applied.
 fn assert_agrees(
     rule: &str,
     alphabet: &Alphabet,
@@ -109,11 +111,21 @@ fn assert_agrees(
             (false, true) => "holds",
             (false, false) => "not_exercised",
         };
-        assert_eq!(verdict.word(), expected, "{rule} on {:?}", sequence.0);
+        assert_eq!(
+            verdict.word(),
+            expected,
+            "the verdict for {rule} must match the reference on {:?}",
+            sequence.0
+        );
         if let Verdict::Violated(witness) = &verdict {
             let rechecked =
                 recheck(&rules.rules[0], witness, &sequence, &all, faults_end, ending.at);
-            assert_eq!(rechecked, Ok(()), "{rule} on {:?}", sequence.0);
+            assert_eq!(
+                rechecked,
+                Ok(()),
+                "the counterexample to {rule} must be valid for {:?}",
+                sequence.0
+            );
         }
         if !verdicts.contains(&expected) {
             verdicts.push(expected);

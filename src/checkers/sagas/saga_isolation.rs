@@ -271,15 +271,17 @@ mod tests {
     use super::*;
     use crate::checkers::support::litmus::*;
 
+    /// Returns an event in which `saga` changes the balance of account 3 by `by`.
     fn moves(saga: u64, by: i64) -> SignalKind {
         fact(P1, Fact::Moves { saga, account: 3, by })
     }
+    /// Returns an event in which `saga` compensates its step 0.
     fn undid(saga: u64) -> SignalKind {
         fact(P1, Fact::UndidStep(saga, 0))
     }
 
-    /// Builds `Signal`s in which each part, such as a compensation and its balance change, is one
-    /// event.
+    /// Builds checker input in which the entries of each group share one timestamp and event id, so
+    /// that they happen atomically.
     fn grouped_signals(parts: &[&[SignalKind]]) -> Vec<Signal> {
         let mut signals = to_signals(&parts.iter().map(|part| part[0]).collect::<Vec<_>>());
         for (index, part) in parts.iter().enumerate().rev() {

@@ -246,17 +246,18 @@ mod tests {
     use super::*;
     use crate::{checkers::support::litmus::*, engine::events::custom::CustomType as _};
 
-    /// Updates a row from 0 to 5.
+    /// Returns the events of p1 updating `row` from 0 to 5.
     fn updated(row: u32) -> Vec<SignalKind> {
-        let said = Updated { row, version: 1, from: 0, to: 5 }.say();
-        said.facts(ValueRole::States).map(|said| fact(P1, said)).collect()
+        let report = Updated { row, version: 1, from: 0, to: 5 }.say();
+        report.facts(ValueRole::States).map(|part| fact(P1, part)).collect()
     }
 
-    /// Builds the response to a request for rows 0 and 1.
+    /// Returns the events of a response to a request for rows 0 and 1, which contains `values` and
+    /// reports `missing` rows as unavailable.
     fn page(values: &[i64], missing: u32, age_ms_max: Option<u64>) -> Vec<SignalKind> {
         let rows = (0..).zip(values).map(|(row, &value)| Displayed { row, value, age_ms_max });
-        let said = Composed { wanted: 2, missing, rows: rows.collect() }.say();
-        said.facts(ValueRole::Answers(OpId(1))).map(|said| fact(C, said)).collect()
+        let report = Composed { wanted: 2, missing, rows: rows.collect() }.say();
+        report.facts(ValueRole::Answers(OpId(1))).map(|part| fact(C, part)).collect()
     }
 
     #[test]

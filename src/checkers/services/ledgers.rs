@@ -218,7 +218,7 @@ mod tests {
         fact(P2, Credited::INFO.encode_single(op))
     }
 
-    /// Restores one of two services to the given rows.
+    /// Returns the events of `node`, one of two services, restoring a backup that contains `rows`.
     fn restore(node: u16, rows: &[SignalKind]) -> Vec<SignalKind> {
         [
             &[fact(node, RollsBack::INFO.encode_single(1))],

@@ -163,11 +163,14 @@ mod tests {
         },
     };
 
+    /// Returns the events of `op` taking `quantity` of item 7 from a stock of initially 3 units,
+    /// which leaves `left`.
     fn took(op: u32, quantity: u32, left: i64) -> Vec<SignalKind> {
         let encoded = Took { op: OpId(op), item: 7, quantity, left, of: 3 }.say();
         encoded.facts(ValueRole::States).map(|encoded| fact(P1, encoded)).collect()
     }
 
+    /// Returns the events that confirm the order of `op` for `quantity` of item 7.
     fn ordered(op: u32, quantity: u32) -> Vec<SignalKind> {
         let encoded = Ordered { op: OpId(op), item: 7, quantity }.say();
         encoded.facts(ValueRole::States).map(|encoded| fact(P2, encoded)).collect()

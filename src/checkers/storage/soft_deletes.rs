@@ -438,19 +438,20 @@ mod tests {
         engine::events::custom::{CustomType, ValueRole},
     };
 
-    fn holds(key: u32, value: i64) -> SignalKind {
+    fn stores_row(key: u32, value: i64) -> SignalKind {
         fact(P1, Fact::Holds { key, value, beside: 0 })
     }
 
-    fn lacks(key: u32) -> SignalKind {
+    fn deletes_row(key: u32) -> SignalKind {
         fact(P1, Fact::Lacks { key })
     }
 
+    /// Encodes `value` as the trace events that p1 would emit for it.
     fn emit(value: &impl CustomType) -> Vec<SignalKind> {
         value.say().facts(ValueRole::States).map(|fact_value| fact(P1, fact_value)).collect()
     }
 
-    /// Builds the fact that row 9 has a foreign key to row 5.
+    /// Returns the events that declare a foreign key from row 9 to row 5.
     fn refers() -> Vec<SignalKind> {
         emit(&RefersTo { row: 9, to: 5 })
     }
@@ -459,46 +460,53 @@ mod tests {
     fn deleted_row_is_never_read() {
         let invocation = SignalKind::Invoked(OpId(1), ClientId(0), Operation::Read { key: 5 });
         let response = |seen| SignalKind::Ended(OpId(1), OpOutcome::Ok(Some(seen)));
-        legal(UNSEEN, &[holds(5, 7), lacks(5), invocation, response(0)]);
-        let message = illegal(UNSEEN, &[holds(5, 7), lacks(5), invocation, response(7)]);
+        legal(UNSEEN, &[stores_row(5, 7), deletes_row(5), invocation, response(0)]);
+        let message = illegal(UNSEEN, &[stores_row(5, 7), deletes_row(5), invocation, response(7)]);
         assert_eq!(
             message,
             "a client read 7 from key 5 at 3ms, although the row was deleted throughout the read"
         );
-        legal(UNSEEN, &[holds(5, 7), invocation, lacks(5), response(7)]);
-        legal(UNSEEN, &[holds(5, 7), lacks(5), invocation, holds(5, 7), response(7)]);
-        untested(UNSEEN, &[holds(5, 7), invocation, response(7)]);
+        legal(UNSEEN, &[stores_row(5, 7), invocation, deletes_row(5), response(7)]);
+        legal(
+            UNSEEN,
+            &[stores_row(5, 7), deletes_row(5), invocation, stores_row(5, 7), response(7)],
+        );
+        untested(UNSEEN, &[stores_row(5, 7), invocation, response(7)]);
     }
 
     #[test]
     fn no_live_row_refers_to_a_deleted_one() {
-        let trace =
-            |last: &[SignalKind]| [&refers()[..], &[holds(5, 7), holds(9, 1)], last].concat();
+        let trace = |last: &[SignalKind]| {
+            [&refers()[..], &[stores_row(5, 7), stores_row(9, 1)], last].concat()
+        };
         legal(REFERENCES, &trace(&[]));
-        untested(REFERENCES, &trace(&[lacks(9), lacks(5)]));
-        let message = illegal(REFERENCES, &trace(&[lacks(5)]));
+        untested(REFERENCES, &trace(&[deletes_row(9), deletes_row(5)]));
+        let message = illegal(REFERENCES, &trace(&[deletes_row(5)]));
         let expected = "at the end of the run, the live key 9 on p1 references the deleted key 5";
         assert_eq!(message, expected);
     }
 
     #[test]
     fn no_two_live_rows_have_the_same_value() {
-        legal(UNIQUE, &[holds(5, 7), lacks(5), holds(6, 7), holds(8, 1)]);
-        let message = illegal(UNIQUE, &[holds(5, 7), holds(6, 7)]);
+        legal(UNIQUE, &[stores_row(5, 7), deletes_row(5), stores_row(6, 7), stores_row(8, 1)]);
+        let message = illegal(UNIQUE, &[stores_row(5, 7), stores_row(6, 7)]);
         assert_eq!(
             message,
             "at the end of the run, key 5 and key 6 on p1 are both live with the value 7, which must be \
              unique"
         );
-        let order = [&refers()[..], &[holds(5, 7), holds(9, 7)]].concat();
+        let order = [&refers()[..], &[stores_row(5, 7), stores_row(9, 7)]].concat();
         untested(UNIQUE, &order);
     }
 
     #[test]
     fn restoring_a_row_restores_its_dependents() {
-        let before = [&refers()[..], &[holds(5, 7), holds(9, 1), lacks(9), lacks(5), holds(5, 7)]];
+        let before = [
+            &refers()[..],
+            &[stores_row(5, 7), stores_row(9, 1), deletes_row(9), deletes_row(5), stores_row(5, 7)],
+        ];
         let before = before.concat();
-        legal(WHOLE, &[&before[..], &[holds(9, 1)]].concat());
+        legal(WHOLE, &[&before[..], &[stores_row(9, 1)]].concat());
         let message = illegal(WHOLE, &before);
         let expected =
             "at the end of the run, key 5 on p1 is live, but its child key 9 is still soft-deleted";

@@ -407,15 +407,21 @@ mod tests {
             checker.recheck(CONSERVATION, &witness(message.to_owned(), &cited), &signals)
         };
         assert_eq!(recheck(&[0, 3], "from 150 to 160"), Ok(()));
-        assert!(recheck(&[0, 3], "from 150 to 170").is_err(), "wrong total");
-        assert!(recheck(&[0, 1], "from 150 to 160").is_err(), "the changes cancel out");
+        assert!(
+            recheck(&[0, 3], "from 150 to 170").is_err(),
+            "a counterexample with the wrong total must be rejected"
+        );
+        assert!(
+            recheck(&[0, 1], "from 150 to 160").is_err(),
+            "a counterexample whose changes cancel out must be rejected"
+        );
         assert!(
             recheck(&[0], "from 150 to 160").is_err(),
-            "the witness cites only half of a transfer"
+            "a counterexample with only half of a transfer must be rejected"
         );
         assert!(
             recheck(&[1, 4], "from 150 to 160").is_err(),
-            "the cited writes follow one another"
+            "a counterexample whose writes are sequential must be rejected"
         );
     }
 }

@@ -307,8 +307,8 @@ mod tests {
     use super::*;
     use crate::checkers::support::litmus::*;
 
-    /// Builds a trace: p1 votes, c commits and acknowledges, then p1 crashes and replays
-    /// `survived`.
+    /// Builds a trace in which p1 votes yes, the coordinator commits and acknowledges, and p1
+    /// crashes and restarts. `survived` is what p1 then replays from its log.
     fn after_a_crash(survived: &[SignalKind]) -> Vec<SignalKind> {
         let before = [yes(P1, 1), commit(C, 1), voters(C, 1, &[P1]), ack(1), crash(P1), boot(P1)];
         [&before[..], survived].concat()

@@ -345,7 +345,8 @@ mod tests {
         "StrictSerializable",
     ];
 
-    /// Asserts that the trace violates `weakest` and all stronger levels, and satisfies the others.
+    /// Asserts that `trace` violates the isolation level `weakest` and all stronger ones, with the
+    /// anomaly `name`, and satisfies the weaker ones.
     #[track_caller]
     fn assert_violates_from(weakest: &str, trace: &[SignalKind], name: &str) {
         let weakest = LEVELS.iter().position(|level| *level == weakest).expect("the level exists");

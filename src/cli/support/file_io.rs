@@ -167,6 +167,7 @@ fn temporary_path(path: &Path) -> PathBuf {
 mod tests {
     use super::*;
 
+    /// Creates an empty temporary directory for the test `name`.
     fn folder(name: &str) -> PathBuf {
         let folder =
             std::env::temp_dir().join(format!("splitbrain-texts-{name}-{}", std::process::id()));

@@ -313,6 +313,7 @@ mod tests {
         },
     };
 
+    /// Decodes the first custom value from its encoded form in `facts`.
     fn round_trip(facts: &Facts) -> CustomValue {
         let signal = |fact: &_| Signal {
             at: Time::ZERO,

@@ -347,6 +347,7 @@ pub(crate) fn operation_topic(op: OpId) -> Topic {
 mod tests {
     use super::*;
 
+    /// Returns the key that identifies the `nth` message of one type from endpoint 0 to endpoint 1.
     fn key(nth: u32) -> MessageKey {
         let carried = TrafficKind::Message(2);
         MessageKey { from: Endpoint(0), to: Endpoint(1), carried, topic: Topic(3), nth }

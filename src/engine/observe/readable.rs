@@ -237,6 +237,7 @@ mod tests {
         time::Time,
     };
 
+    /// Rewrites `Debug` output as readable text, for a cluster with nodes `n1` to `n3`.
     fn rewritten(text: &str) -> String {
         readable(text, &["n1", "n2", "n3"].map(str::to_owned))
     }

@@ -233,6 +233,7 @@ impl<R> Log<R> {
 mod tests {
     use super::*;
 
+    /// Builds a log with `durable` synced records, followed by `written` unsynced ones.
     fn log(durable: u32, written: u32) -> Log<u32> {
         let mut log = Log::new();
         for record in 1..=durable + written {

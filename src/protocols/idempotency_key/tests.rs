@@ -27,7 +27,7 @@ fn bench(charge: ChargeLocation) -> Bench<IdempotencyKey> {
     Bench::new(Config { charge, ..Config::default() })
 }
 
-/// Filters out timer effects and step markers.
+/// Returns the effects without timer operations and trace annotations.
 fn visible(effects: Vec<Effect>) -> Vec<Effect> {
     let hidden = |effect: &Effect| {
         matches!(
@@ -47,6 +47,7 @@ fn reply_effect(answer: Reply) -> Effect {
     send_to("front1", response)
 }
 
+/// Builds the store's response to a lookup that finds the idempotency key, at row version 4.
 fn found(amount: i64, outcome: Option<Outcome>, reservation: LeaseStatus) -> Message {
     let row = KeyRow { amount, outcome, at: None };
     Message::Found(REQUEST, Some(KeyLookup { version: Version(4), row, reservation }))

@@ -192,7 +192,8 @@ fn new_store(table: u16) -> NodeId {
 mod tests {
     use super::*;
 
-    /// Returns all phases of a migration, with an optional rollback after `turn_back`.
+    /// Returns the phases that a migration goes through, each with its source store.
+    /// If `turn_back` is set, the migration rolls back once after that phase.
     fn phases(turn_back: Option<Phase>) -> Vec<(Phase, NodeId)> {
         let stages = std::iter::successors(Some(MigrationStage::first(1)), |stage| {
             Some(stage.next(turn_back)).filter(|next| !next.is_complete())
@@ -209,7 +210,11 @@ mod tests {
             assert_eq!(with_rollback[..=index], without_rollback[..=index]);
             assert_eq!(with_rollback[with_rollback.len() - 7..], without_rollback);
             let back = if index < 5 { Phase::OldOnly } else { Phase::DualWrite };
-            assert_eq!(with_rollback[index + 1].0, back, "after {phase:?}");
+            assert_eq!(
+                with_rollback[index + 1].0,
+                back,
+                "a rollback after {phase:?} must return to {back:?}"
+            );
         }
     }
 

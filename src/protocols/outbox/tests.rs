@@ -29,7 +29,7 @@ fn polling(cursor: Cursor) -> Publish {
     Publish::Polling { cursor, interval: Duration::from_millis(20) }
 }
 
-/// Filters out timer effects and step markers.
+/// Returns the effects without timer operations and trace annotations.
 fn visible(effects: Vec<Effect>) -> Vec<Effect> {
     let hidden = |effect: &Effect| {
         matches!(
@@ -40,13 +40,15 @@ fn visible(effects: Vec<Effect>) -> Vec<Effect> {
     effects.into_iter().filter(|effect| !hidden(effect)).collect()
 }
 
+/// Returns the outbox rows in the last effect, which must send a `Rows` message.
 fn rows_of(effects: &[Effect]) -> Vec<(u64, Event)> {
     match effects.last() {
         Some(BenchEffect::Send(_, Message::Rows { rows, .. })) => rows.clone(),
-        other => panic!("no rows: {other:?}"),
+        other => panic!("expected a `Rows` message, got {other:?}"),
     }
 }
 
+/// Delivers the relay's request for the outbox rows after id `after`, and returns the effects.
 fn read(bench: &mut Bench<Outbox>, after: u64) -> Vec<Effect> {
     visible(bench.message("orders", "relay", Message::ReadOutbox { after }))
 }
@@ -55,7 +57,7 @@ fn read(bench: &mut Bench<Outbox>, after: u64) -> Vec<Effect> {
 fn order_and_outbox_row_commit_atomically_before_reply() {
     let effects = visible(bench(polling(Cursor::ByCommit)).request("orders", OP, OPERATION));
     let [BenchEffect::Force("ForceCommit", Record::Database(record)), reply] = &effects[..] else {
-        panic!("expected a force and a reply: {effects:?}")
+        panic!("expected a synced log write and a reply: {effects:?}")
     };
     let database::Record::Committed(commit) = record else { panic!("expected a commit record") };
     assert_eq!(commit.changes.len(), 2);
@@ -73,7 +75,11 @@ fn read_prunes_published_rows_and_returns_the_rest() {
     let effects = read(&mut bench, 1);
     assert!(matches!(effects[0], BenchEffect::Write(Record::Database(_))), "{effects:?}");
     assert_eq!(rows_of(&effects), [(2, second)]);
-    assert_eq!(rows_of(&read(&mut bench, 1)), [(2, second)], "rows are pruned once");
+    assert_eq!(
+        rows_of(&read(&mut bench, 1)),
+        [(2, second)],
+        "a repeated read must return the same rows"
+    );
 }
 
 #[test]
@@ -104,7 +110,11 @@ fn gap_aware_cursors_wait_for_slow_transaction() {
         });
         bench.request("orders", OpId(1), Operation::Append { key: 2, value: 1 });
         bench.request("orders", OP, OPERATION);
-        assert_eq!(rows_of(&read(&mut bench, 0)), [], "{cursor:?}: id 1 may still commit");
+        assert_eq!(
+            rows_of(&read(&mut bench, 0)),
+            [],
+            "{cursor:?}: no row may be returned while id 1 can still commit"
+        );
         bench.timer("orders", Timer::Commit(OpId(1)));
         let positions: Vec<u64> = rows_of(&read(&mut bench, 0)).iter().map(|row| row.0).collect();
         assert_eq!(positions, [1, 2], "{cursor:?}");

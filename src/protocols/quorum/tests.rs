@@ -21,6 +21,7 @@ const OP: OpId = OpId(1);
 const READ: Operation = Operation::Read { key: 0 };
 const WRITE: Operation = Operation::Write { key: 0, value: 70 };
 
+/// Creates a test harness for a quorum register that runs ABD with one coordinator.
 fn abd() -> Bench<Quorum> {
     Bench::new(Config { mode: Mode::Abd, coordinators: 1, ..Config::default() })
 }
@@ -30,7 +31,7 @@ fn version(time: u64, value: i64) -> Versions {
     Versions::of(Version { tag, value, past: VersionVector::default() })
 }
 
-/// Filters out timer effects and step markers.
+/// Returns the effects without timer operations and trace annotations.
 fn visible(effects: Vec<Effect>) -> Vec<Effect> {
     let hidden = |effect: &Effect| {
         matches!(
@@ -45,15 +46,18 @@ fn send_to(node: &str, message: Message) -> Effect {
     BenchEffect::Send(node.to_owned(), message)
 }
 
+/// Returns the effect of sending `node` a request to store `versions` under key 0.
 fn store(node: &str, versions: &Versions) -> Effect {
     let versions = versions.clone();
     send_to(node, Message::Store(StoreRequest { op: OP, key: 0, versions, home: None }))
 }
 
+/// Delivers a replica's read response to the coordinator, and returns the coordinator's effects.
 fn state(bench: &mut Bench<Quorum>, from: &str, versions: Versions) -> Vec<Effect> {
     visible(bench.message("c1", from, Message::State(OP, versions)))
 }
 
+/// Delivers a replica's write acknowledgement to the coordinator, and returns its effects.
 fn stored(bench: &mut Bench<Quorum>, from: &str) -> Vec<Effect> {
     visible(bench.message("c1", from, Message::Stored(OP, None)))
 }

@@ -172,6 +172,7 @@ mod tests {
         Versions::of(Version { tag: Tag { time, writer }, value, past })
     }
 
+    /// Builds a write with an empty version vector, as from a client that has read nothing.
     fn blind(time: u64, writer: u32, value: i64) -> Versions {
         write(time, writer, value, VersionVector::default())
     }
@@ -216,8 +217,8 @@ mod tests {
         assert_eq!(values(&merged(&[&a, &b, &c], SiblingPolicy::Kept)), [2, 3]);
     }
 
-    /// Generates the versions that three coordinators replicate. Each write includes its
-    /// coordinator's siblings, and its context is a random subset of the earlier writes.
+    /// Generates the version sets that three coordinators send to replicas. Each holds a new write,
+    /// which causally follows a random subset of earlier writes, and that coordinator's siblings.
     fn any_writes() -> impl Strategy<Value = Vec<Versions>> {
         let plan = (0..3_u32, prop::collection::vec(any::<bool>(), 8));
         prop::collection::vec(plan, 1..8).prop_map(|plan| {

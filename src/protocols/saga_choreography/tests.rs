@@ -19,7 +19,8 @@ const INVENTORY: u16 = 1;
 const PAYMENT: u16 = 2;
 const SHIPPING: u16 = 3;
 
-/// Delivers events in order. Returns the last one's effects, except timers and step markers.
+/// Delivers `events` from the broker to `node` in order. Returns the effects of the last one,
+/// without timers and trace annotations.
 fn deliver(bench: &mut Bench<SagaChoreography>, node: &str, events: &[StepEvent]) -> Vec<Effect> {
     let mut effects = Vec::new();
     for step_event in events {
@@ -47,6 +48,7 @@ fn deliver(bench: &mut Bench<SagaChoreography>, node: &str, events: &[StepEvent]
     effects.into_iter().filter(|effect| !hidden(effect)).collect()
 }
 
+/// Returns the index of the saga step that the service `node` executes.
 fn bench_step(bench: &Bench<SagaChoreography>, node: &str) -> u16 {
     let SagaChoreography::Service(service) = bench.state(node) else {
         panic!("expected a service")
@@ -61,7 +63,7 @@ fn bench() -> Bench<SagaChoreography> {
 /// Returns the transaction synced to disk, the published event and the number of effects.
 fn summarize(effects: &[Effect]) -> (LocalTxn, Option<StepEvent>, usize) {
     let BenchEffect::Force("ForceTurn", Record::Turn(txn)) = &effects[0] else {
-        panic!("the force comes first: {effects:?}")
+        panic!("the first effect must be a synced log write: {effects:?}")
     };
     let published = effects[1..].iter().find_map(|effect| match effect {
         BenchEffect::Send(_, Message::Broker(ToBroker::Publish { event, .. })) => Some(event.what),
@@ -85,7 +87,7 @@ fn position_effect_and_event_are_one_record_forced_before_publishing() {
         (txn.publishes, published),
         (Some(StepEvent::Did(PAYMENT)), Some(StepEvent::Did(PAYMENT)))
     );
-    assert_eq!(effects, 3, "expected a force, an event and an acknowledgement");
+    assert_eq!(effects, 3, "expected a synced log write, an event and an acknowledgement");
 }
 
 #[test]
@@ -108,7 +110,11 @@ fn a_step_whose_successors_abort_before_it_runs_leaves_a_tombstone() {
     assert_eq!(txn.deed, Some(StepEffect { fate: StepOutcome::Tombstone, moved: None }));
     assert_eq!(published, Some(StepEvent::Undid(PAYMENT)));
     let (txn, published, _) = summarize(&deliver(&mut bench, "payment", &[StepEvent::Did(ROOT)]));
-    assert_eq!((txn.deed, published), (None, None), "the step comes too late");
+    assert_eq!(
+        (txn.deed, published),
+        (None, None),
+        "a step that arrives after its compensation must do nothing"
+    );
 }
 
 #[test]

@@ -134,7 +134,11 @@ fn a_rereading_compensation_does_not_overwrite_concurrent_updates() {
         |message| format_effects(&bench.message("inventory", "orchestrator", message)).len();
     let other = StepRequest { at: StepId { saga: 2, step: 1 }, ..step_request(1) };
     assert_eq!((send(Message::Do(step_request(1))), send(Message::Do(other))), (2, 2));
-    assert_eq!(send(Message::Undo(step_request(1))), 0, "the other saga has changed it since");
+    assert_eq!(
+        send(Message::Undo(step_request(1))),
+        0,
+        "the compensation must not overwrite the other saga's later update"
+    );
     assert_eq!(send(Message::Undo(other)), 2);
     assert_eq!(send(Message::Undo(step_request(1))), 2);
 }
@@ -150,19 +154,35 @@ fn invalid_plans_are_rejected_with_reasons() {
         call: None,
         steps: Vec::new(),
     };
-    let reasons = |steps: &[settings::StepPlan]| {
+    let error_count = |steps: &[settings::StepPlan]| {
         let config = Config { steps: steps.to_vec(), ..Config::default() };
         SagaOrchestration::validate(&config).len()
     };
     let first = step("first", &[], StepKind::Compensable);
     let pivot = step("pivot", &["first"], StepKind::Pivot);
     let letter = step("letter", &["pivot"], StepKind::Retriable);
-    assert_eq!(reasons(&[first.clone(), pivot.clone(), letter.clone()]), 0);
-    assert_eq!(reasons(&[]), 1, "an empty plan is rejected");
-    assert_eq!(reasons(std::slice::from_ref(&pivot)), 1, "unknown predecessor");
-    assert_eq!(reasons(&[first.clone(), first.clone()]), 1, "duplicate name");
+    assert_eq!(error_count(&[first.clone(), pivot.clone(), letter.clone()]), 0);
+    assert_eq!(error_count(&[]), 1, "an empty plan is rejected");
+    assert_eq!(
+        error_count(std::slice::from_ref(&pivot)),
+        1,
+        "an unknown predecessor must be rejected"
+    );
+    assert_eq!(
+        error_count(&[first.clone(), first.clone()]),
+        1,
+        "a duplicate step name must be rejected"
+    );
     let early = step("early", &[], StepKind::Retriable);
-    assert_eq!(reasons(&[first.clone(), early, pivot.clone()]), 1, "before the pivot");
+    assert_eq!(
+        error_count(&[first.clone(), early, pivot.clone()]),
+        1,
+        "a retriable step before the pivot must be rejected"
+    );
     let kept = step("kept", &["first"], StepKind::Kept);
-    assert_eq!(reasons(&[first, kept]), 1, "its predecessor is not kept");
+    assert_eq!(
+        error_count(&[first, kept]),
+        1,
+        "a `Kept` step after a `Compensable` one must be rejected"
+    );
 }

@@ -30,7 +30,7 @@ fn prepared_txn(presume: Presume) -> PreparedTxn {
     PreparedTxn { txn, presume, cohort, writes: [Some(change), None] }
 }
 
-/// Filters out timer effects and step markers.
+/// Returns the effects without timer operations and trace annotations.
 fn visible(effects: Vec<Effect>) -> Vec<Effect> {
     let hidden = |effect: &Effect| {
         matches!(
@@ -41,6 +41,7 @@ fn visible(effects: Vec<Effect>) -> Vec<Effect> {
     effects.into_iter().filter(|effect| !hidden(effect)).collect()
 }
 
+/// Returns the effect of sending `message` to `node`.
 fn to(node: &str, message: Message) -> Effect {
     BenchEffect::Send(node.to_owned(), message)
 }

@@ -29,34 +29,41 @@ fn booted(config: Config) -> Bench<Wal> {
     bench
 }
 
-/// Filters out timer effects and step markers.
+/// Returns the effects without timer operations and trace annotations.
 fn visible(effects: Vec<Effect>) -> Vec<Effect> {
     let hidden =
         |effect: &Effect| matches!(effect, BenchEffect::Mark(_) | BenchEffect::SetTimer(..));
     effects.into_iter().filter(|effect| !hidden(effect)).collect()
 }
 
+/// Returns the effect of the file operation with this description.
 fn file(description: &str) -> Effect {
     BenchEffect::File(description.to_owned())
 }
 
+/// Returns the effect of syncing `target` to disk in the protocol step named `step`.
 fn sync(step: &'static str, target: &str) -> Effect {
     BenchEffect::Sync(step, target.to_owned())
 }
 
+/// Returns the effect of sending `message` to `node`.
 fn to(node: &str, message: Message) -> Effect {
     BenchEffect::Send(node.to_owned(), message)
 }
 
+/// Builds the message that reports the log as synced up to `last_lsn`.
 fn forced(last_lsn: u32) -> Message {
     Message::Forced(ForcedLsns { upto: Lsn(last_lsn), vouches: Lsn(0) })
 }
 
+/// Returns a configuration with a standby that takes over after 90 ms without contact, and a 50 ms
+/// lease.
 fn standby(standby: Standby) -> Config {
     let (silence, lease) = (Duration::from_millis(90), Duration::from_millis(50));
     Config { standby, takeover: FailoverMode::After { silence, lease }, ..Config::default() }
 }
 
+/// Builds a log-shipping message that carries `changes` from the start of the log.
 fn ship(changes: Vec<Change>) -> Message {
     Message::Ship(LogBatch { after: Lsn(0), changes, sent: Time::from_millis(3) })
 }

@@ -273,14 +273,14 @@ mod tests {
             run.signals.push(Signal { at: at(instant), event: EventId(1), what });
         }
         run.end.quiet_at = at(100);
-        let chart = unpublished(&run).expect("events are queued");
+        let chart = unpublished(&run).expect("queued events must produce a chart");
         let title = "At most 2 events waited at once, the longest for 80ms, 1 of them still waiting at the end \
                      (n = 2)";
         assert_eq!(chart.title, title);
         let csv = "event,committed_ns,published_ns\n7,10000000,30000000\n8,20000000,\n";
         assert_eq!(chart.csv, csv);
-        assert_eq!(backlog(&run), None, "nothing was accepted");
-        assert_eq!(replication_lag(&run), None, "no node stores rows");
+        assert_eq!(backlog(&run), None, "a run that accepts no work must have no backlog chart");
+        assert_eq!(replication_lag(&run), None, "a run that stores no rows must have no lag chart");
     }
 
     #[test]
@@ -300,7 +300,7 @@ mod tests {
             run.signals.push(Signal { at: at(instant), event: EventId(1), what });
         }
         run.end.quiet_at = at(100);
-        let chart = replication_lag(&run).expect("a replica lags");
+        let chart = replication_lag(&run).expect("a lagging replica must produce a chart");
         let title = "Copies were up to 2 changes and 80ms behind; 1 never applied (n = 2)";
         assert_eq!(chart.title, title);
         assert_eq!(unpublished(&run), None, "row changes are not published events");

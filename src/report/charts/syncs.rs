@@ -101,7 +101,7 @@ mod tests {
             .entries
             .iter()
             .find(|entry| entry.kind == TraceKind::Force)
-            .expect("the run has a forced write");
+            .expect("the run must contain a synced write");
         let window_of = (early.at.as_nanos() / 100_000_000) as usize;
         assert!(
             windows[..window_of].iter().all(|window| window[0] == 0) && windows[window_of][0] > 0

@@ -387,10 +387,12 @@ mod tests {
         Axis { label: "loss (%)".to_owned(), steps }
     }
 
+    /// Returns the tick labels of an axis with the given scale and range.
     fn labels(steps: PlotScale, range: (f64, f64)) -> Vec<String> {
         ticks(&axis(steps), range).into_iter().map(|(_, label)| label).collect()
     }
 
+    /// Builds a plot of one series with `values` as its y values, each with an error bar.
     fn curves(values: &[f64], x: PlotScale, y: PlotScale) -> XyPlot {
         let mark =
             |(x, y): (usize, &f64)| DataPoint { x: x as f64, y: *y, interval: Some((*y, y * 2.0)) };

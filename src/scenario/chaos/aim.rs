@@ -198,7 +198,8 @@ mod tests {
         scenario::{load::load, registry::Registry},
     };
 
-    /// Returns each warning about an interval, with the text that it points at.
+    /// Loads a scenario whose SQL uses the time interval `interval`, with the random faults in
+    /// `chaos`. Returns each warning about the interval, with the source text that it points at.
     fn warnings(interval: &str, chaos: &str) -> Vec<(String, String)> {
         let text = format!(
             r#"Scenario(

@@ -18,7 +18,7 @@ fn scenario(protocol: &str) -> String {
     parts.join("\n")
 }
 
-/// Returns a protocol's effective settings.
+/// Loads a scenario with `protocol`, and returns its effective settings as text, or the errors.
 fn settings(protocol: &str) -> Result<String, Vec<Diagnostic>> {
     let loaded = load(&Registry::built_in(), "t", &EditedText::new(scenario(protocol)));
     loaded.map(|plan| plan.configured.settings()).map_err(|errors| errors.mistakes)
@@ -30,7 +30,8 @@ fn a_preset_equals_its_values_written_out() {
     for preset in all() {
         for name in preset.protocols {
             let protocol = registry.protocols().find(|protocol| protocol.name() == *name);
-            let protocol = protocol.unwrap_or_else(|| panic!("{}: no {name}", preset.name));
+            let protocol = protocol
+                .unwrap_or_else(|| panic!("preset {}: protocol {name} must exist", preset.name));
             let text = |arguments: &str| format!("(protocol: {name}({arguments}))");
             let read = |text: &str| {
                 let root = SyntaxTree::parse(text).expect("the text is valid RON").root;
@@ -60,14 +61,19 @@ fn every_value_names_a_setting_that_its_protocol_describes() {
                 let mut form = protocol.settings();
                 for section in setting.split('.') {
                     let Some(SettingsSchema::Fields(fields)) = form else {
-                        panic!("{setting} is not a valid path")
+                        panic!("{setting} must be a valid path")
                     };
                     form = fields
                         .iter()
                         .find(|field| field.name == section)
                         .map(|field| (field.form)());
                 }
-                assert!(form.is_some(), "{}: {} has no {setting}", preset.name, protocol.name());
+                assert!(
+                    form.is_some(),
+                    "{}: {} must have the setting {setting}",
+                    preset.name,
+                    protocol.name()
+                );
             }
         }
     }
@@ -103,7 +109,7 @@ fn a_partly_written_section_keeps_the_preset_values() {
             }
         }
     }
-    assert!(compared > 50, "only {compared} settings were compared");
+    assert!(compared > 50, "expected to compare over 50 settings, got {compared}");
 }
 
 #[test]
@@ -152,7 +158,7 @@ fn errors_keep_their_source_positions() {
     }
     // A conflict between the file and the preset is reported at the preset's name.
     let dual = "Outbox(preset: \"kafka_3\", publish: DualWrite(order: DatabaseFirst))";
-    let errors = settings(dual).expect_err("a dual write has no sequence numbers");
+    let errors = settings(dual).expect_err("the preset must conflict with `DualWrite`");
     assert_eq!(text_at(dual, &errors[0]), "\"kafka_3\"");
     let near =
         settings("Outbox(preset: \"kafka3\", relay: 2)").expect_err("both typos are rejected");

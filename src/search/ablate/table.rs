@@ -428,7 +428,8 @@ fn outcome_name(outcome: &StepOutcome) -> &'static str {
 mod tests {
     use super::*;
 
-    /// Returns the probability of at least one failure within `seeds` seeds.
+    /// Returns the probability of at least one failure in `seeds` runs that each fail with
+    /// probability `share`.
     fn within(share: f64, seeds: u64) -> f64 {
         1.0 - libm::pow(1.0 - share, seeds as f64)
     }
@@ -442,10 +443,19 @@ mod tests {
             let interval = wilson(found, seeds);
             for share in [interval.low, share, interval.high] {
                 let inside = within(share, high) - within(share, low - 1);
-                assert!(inside >= 0.95, "{found} of {seeds}: {inside} at {share}");
+                assert!(
+                    inside >= 0.95,
+                    "{found} of {seeds}: expected 95% coverage at rate {share}, got {inside}"
+                );
             }
-            assert!(within(interval.low, high - 1) < 0.975 || high == 1, "{found} of {seeds}");
-            assert!(within(interval.high, low) > 0.025, "{found} of {seeds}");
+            assert!(
+                within(interval.low, high - 1) < 0.975 || high == 1,
+                "{found} of {seeds}: the upper bound must be tight"
+            );
+            assert!(
+                within(interval.high, low) > 0.025,
+                "{found} of {seeds}: the lower bound must be tight"
+            );
         }
     }
 

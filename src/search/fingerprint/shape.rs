@@ -162,6 +162,7 @@ mod tests {
     use super::*;
     use crate::base::{ids::EventId, time::Time};
 
+    /// Returns the node names and roles of a cluster with one coordinator and four participants.
     fn catalog() -> Catalog {
         let mut catalog = Catalog::named(&["c", "p1", "p2", "p10", "p-3"]);
         catalog.roles = vec!["coordinator", "participant"];
@@ -169,6 +170,7 @@ mod tests {
         catalog
     }
 
+    /// Returns a violation message in the normalized form used to group duplicate failures.
     fn shape_of(sentence: &str) -> String {
         let witness = Witness { sentence: sentence.to_owned(), citations: Vec::new() };
         normalize_witness(&witness, &catalog())

@@ -18,6 +18,7 @@ use super::{
 };
 use crate::scenario::model::{Fault, Scenario};
 
+/// Returns the text of every bundled scenario, except the files that define a parameter study.
 fn files() -> Vec<String> {
     let mut folders = vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios"))];
     let mut texts = Vec::new();
@@ -39,8 +40,9 @@ fn is_study(path: &Path) -> bool {
     path.parent().is_some_and(|folder| folder.ends_with("studies"))
 }
 
-/// Decodes with both parsers; `None` means rejected. `ron` accepts `Some 5` for `Some(5)` and the
-/// scanner does not, so `ron` is run only on input that the scanner accepts.
+/// Parses `text` with our decoder and with the `ron` crate, and returns both values in `Debug` form
+/// (`None` if rejected). `ron` wrongly accepts `Some 5`, so it only gets input that passes our
+/// syntax check.
 fn decode_with_both<T: DeserializeOwned + Debug>(text: &str) -> [Option<String>; 2] {
     let options = ron::Options::default().with_default_extension(Extensions::IMPLICIT_SOME);
     let ours = decode_all::<T>(text, Span { start: 0, end: text.len() });
@@ -52,14 +54,14 @@ fn decode_with_both<T: DeserializeOwned + Debug>(text: &str) -> [Option<String>;
 #[test]
 fn every_scenario_decodes_as_in_ron() {
     let files = files();
-    assert!(files.len() > 50, "only {} files", files.len());
+    assert!(files.len() > 50, "expected over 50 scenario files, found {}", files.len());
     let mut read = 0;
     for text in files {
         let [ours, theirs] = decode_with_both::<Scenario>(&text);
         assert_eq!(ours, theirs, "{text}");
         read += usize::from(ours.is_some());
     }
-    assert!(read > 50, "only {read} files could be read");
+    assert!(read > 50, "expected over 50 files to decode, got {read}");
 }
 
 #[derive(Debug, Deserialize)]
@@ -97,7 +99,7 @@ fn every_data_shape_decodes_as_in_ron() {
     assert_eq!(ours, theirs);
 }
 
-/// Replaces up to `length` characters at a random position.
+/// Replaces up to `length` characters at a random position with `inserted`.
 fn mutate(text: &str, from: Index, length: usize, inserted: &str) -> String {
     let letters: Vec<char> = text.chars().collect();
     let from = from.index(letters.len());

@@ -104,7 +104,7 @@ fn decode_text<T: DeserializeOwned>(text: &str) -> Result<T, Vec<Diagnostic>> {
 
 /// Returns the code, token and message of each error.
 fn errors<T: DeserializeOwned>(text: &str) -> Vec<(&str, &str, String)> {
-    let Err(diagnostics) = decode_text::<T>(text) else { panic!("{text} is accepted") };
+    let Err(diagnostics) = decode_text::<T>(text) else { panic!("{text} must be rejected") };
     let summary = |diagnostic: Diagnostic| {
         (diagnostic.code.as_str(), diagnostic.span.of(text), diagnostic.message)
     };

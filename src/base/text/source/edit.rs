@@ -208,6 +208,7 @@ mod tests {
     use super::*;
     use crate::base::text::diagnostic::Code;
 
+    /// Returns `text` with the value at `path` replaced, and asserts that the result still parses.
     fn set(text: &str, path: &str, value: &str) -> String {
         let edited = splice(text, path, value).unwrap_or_else(|error| panic!("{error}"));
         SyntaxTree::parse(&edited.text).expect("the test input is well formed");
@@ -258,7 +259,11 @@ mod tests {
             ("(a: [1])", "a", None),
         ] {
             let mut edited = EditedText::new(text);
-            assert_eq!(edited.remove_item(path), expected.is_some(), "{path} in {text}");
+            assert_eq!(
+                edited.remove_item(path),
+                expected.is_some(),
+                "removing {path} from {text} must report whether it succeeded"
+            );
             assert_eq!(edited.text, expected.unwrap_or(text));
         }
     }

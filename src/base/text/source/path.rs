@@ -249,6 +249,7 @@ mod tests {
         weights: {"p1": 4},
     )"#;
 
+    /// Returns the source text of the value at `path` in `TEXT`.
     fn at(path: &str) -> Result<&'static str, PathError> {
         let tree = SyntaxTree::parse(TEXT).expect("the test input is well formed");
         tree.find(TEXT, path).map(|node| node.span.of(TEXT))
@@ -309,7 +310,10 @@ mod tests {
             ("workload[0].rate", "workload[0][1].rate"),
             ("workload.fields.id", "workload[0][1].fields.id"),
         ] {
-            let error = tree.find(text, path).expect_err("an index is missing").to_string();
+            let error = tree
+                .find(text, path)
+                .expect_err("a path without its index must be rejected")
+                .to_string();
             assert!(error.contains(&format!("did you mean `{whole}`?")), "{error}");
             assert!(tree.find(text, whole).is_ok(), "{whole}");
         }

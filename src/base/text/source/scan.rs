@@ -436,6 +436,7 @@ mod tests {
     use super::super::SyntaxTree;
     use super::*;
 
+    /// Parses invalid `text`, and returns the error's code, offending token and message.
     fn parse_error(text: &str) -> (Code, String, String) {
         let diagnostic = SyntaxTree::parse(text).unwrap_err();
         for other in &diagnostic.secondary {
@@ -556,6 +557,7 @@ mod tests {
         );
     }
 
+    /// Generates syntactically valid RON text with nested values.
     fn well_formed() -> impl Strategy<Value = String> {
         let scalar = prop_oneof![
             Just("5".to_owned()),

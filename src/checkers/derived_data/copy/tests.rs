@@ -16,6 +16,7 @@ use crate::checkers::{
     },
 };
 
+/// Returns an event in which `node` stores `value` under `key`, or deletes the key if `None`.
 fn row_state(node: u16, key: u32, value: Option<i64>) -> SignalKind {
     match value {
         Some(value) => fact(node, Fact::Holds { key, value, beside: 0 }),
@@ -23,19 +24,22 @@ fn row_state(node: u16, key: u32, value: Option<i64>) -> SignalKind {
     }
 }
 
+/// Returns the events of the source database setting key 5 to `value` in commit `number`.
 fn commit(number: u64, value: Option<i64>) -> [SignalKind; 2] {
     [fact(C, Fact::Commits { number, key: 5, event: number }), row_state(C, 5, value)]
 }
 
+/// Returns the events of replica `node` applying commit `number`, which sets key 5 to `value`.
 fn copied(node: u16, number: u64, value: Option<i64>) -> [SignalKind; 2] {
     [fact(node, Fact::Applied(number)), row_state(node, 5, value)]
 }
 
+/// Marks the events as replayed from the log after a restart.
 fn replayed(facts: [SignalKind; 2]) -> [SignalKind; 2] {
     facts.map(as_replay)
 }
 
-/// Builds the checker events of two commits at the source database, with values 7 and 9.
+/// Returns the events of the source database setting key 5 to 7, and then to 9.
 fn two_commits() -> [[SignalKind; 2]; 2] {
     [commit(1, Some(7)), commit(2, Some(9))]
 }
@@ -221,12 +225,13 @@ fn checker_matches_the_definition_on_every_short_history() {
     assert_eq!(traces, 9 * 36);
 }
 
-/// With `mutates`, the checker and its recheck must also agree on the history's mutations.
-fn assert_verdict(property: &str, holds: bool, history: &[SignalKind], mutates: bool) {
-    if !mutates {
+/// Asserts whether `history` satisfies `property`. With `also_mutated`, also tests the checker on
+/// mutated copies of the history.
+fn assert_verdict(property: &str, should_hold: bool, history: &[SignalKind], also_mutated: bool) {
+    if !also_mutated {
         let verdict = CheckCase::of("Copy").result(property, &to_signals(history)).verdict;
-        assert_eq!(verdict.word(), if holds { "holds" } else { "violated" }, "{history:?}");
-    } else if holds {
+        assert_eq!(verdict.word(), if should_hold { "holds" } else { "violated" }, "{history:?}");
+    } else if should_hold {
         legal(property, history);
     } else {
         illegal(property, history);

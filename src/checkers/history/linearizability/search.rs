@@ -313,7 +313,8 @@ mod tests {
         },
     };
 
-    /// Adds twelve concurrent calls, with actions chosen by `change`.
+    /// Adds twelve overlapping calls to `history`. `change` builds each call's action from a
+    /// distinct value.
     fn add_concurrent_calls(history: &mut History, change: impl Fn(&mut History, Value) -> Action) {
         let moment = |at: u64| EventPosition { rank: 0, event: at, at: Time::from_nanos(at) };
         let call = |process: u32, action, (invoked, ended)| Call {
@@ -331,6 +332,8 @@ mod tests {
         history.rank();
     }
 
+    /// Runs the linearizability search with at most `words_max` words of memory. Returns the
+    /// outcome and the number of words used.
     fn run_with_memory_limit(
         calls: &[Call],
         object: &mut impl SequentialSpec,
@@ -355,7 +358,7 @@ mod tests {
             assert_eq!(outcome, SearchOutcome::GaveUp(SearchLimit::Memory));
             assert!(
                 words > words_max && words < 2 * words_max,
-                "{words} words used, with a limit of {words_max}"
+                "memory use must be between {words_max} words and twice that, got {words}"
             );
         }
     }

@@ -25,6 +25,7 @@ fn client_timeout(op: u32) -> SignalKind {
     SignalKind::Ended(OpId(op), OpOutcome::Unknown)
 }
 
+/// Returns an event in which `node` charges `amount` under idempotency key 7.
 fn charges(node: u16, amount: i64) -> SignalKind {
     fact(node, Fact::Charges { key: 7, amount })
 }
@@ -124,8 +125,8 @@ fn refused_retry_counts_as_a_response() {
     illegal(ANSWERED, &trace(2));
 }
 
-/// Returns the violated properties by direct transcription of the definitions in the checker's
-/// header.
+/// Returns the idempotency properties that `trace` violates, computed by brute force as a reference
+/// for the checker.
 fn violated_by_definition(trace: &[SignalKind]) -> Vec<&'static str> {
     let bodies: BTreeMap<OpId, (u32, i64)> = trace
         .iter()

@@ -11,6 +11,7 @@ const SERVICE: u16 = C;
 const BROKER: u16 = P1;
 const RECEIVER: u16 = P2;
 
+/// Returns a trace entry in which the service commits `event` in its commit `number`.
 fn commits(event: u64, number: u64) -> SignalKind {
     fact(SERVICE, Fact::Commits { number, key: 5, event })
 }
@@ -19,6 +20,7 @@ fn publishes(event: u64) -> SignalKind {
     fact(BROKER, Fact::Publishes { key: 5, event })
 }
 
+/// Returns a trace entry in which the consumer applies `event`.
 fn takes_effect(event: u64) -> SignalKind {
     effect(RECEIVER, event)
 }
@@ -158,7 +160,8 @@ fn event_committed_twice_keeps_its_position_and_is_a_duplicate() {
     illegal(EXACTLY_ONCE, &kept);
 }
 
-/// Evaluates the four definitions directly on list positions.
+/// Returns whether `trace` violates each of the four publication properties, computed by brute
+/// force as a reference for the checker.
 fn violated_by_definition(trace: &[SignalKind]) -> [bool; 4] {
     let first = |expected: SignalKind| trace.iter().position(|what| *what == expected);
     let of = |event: u64| {

@@ -10,18 +10,19 @@ use crate::{
     engine::events::operations::Operation,
 };
 
+/// Returns a test case for the failover checker, configured for asynchronous replication.
 fn asynchronous() -> CheckCase<'static> {
     CheckCase { settings: "(mode: Asynchronous)", ..CheckCase::of("Takeover") }
 }
 
-/// Builds a trace: p1 logs and acknowledges two writes, p2 applies `has` of them and takes over at
-/// `last_lsn`.
-fn failover_trace(has: u64, last_lsn: u64) -> Vec<SignalKind> {
+/// Builds a trace in which p1 logs and acknowledges two writes and then crashes. p2 applies the
+/// first `applied_count` writes, and takes over with its log ending at `last_lsn`.
+fn failover_trace(applied_count: u64, last_lsn: u64) -> Vec<SignalKind> {
     let invocations = [write(1, 7), write(2, 8)];
     let logs = [logged(P1, 1, 7), synced(P1, 1), logged(P1, 2, 8), synced(P1, 2)];
-    let has: Vec<SignalKind> = (1..=has).map(|lsn| applied(P2, lsn)).collect();
+    let replicated: Vec<SignalKind> = (1..=applied_count).map(|lsn| applied(P2, lsn)).collect();
     let then = [ack(1), ack(2), crash(P1), recovered(P2, last_lsn)];
-    [&invocations[..], &logs, &has, &then].concat()
+    [&invocations[..], &logs, &replicated, &then].concat()
 }
 
 #[test]
@@ -113,12 +114,12 @@ fn a_write_that_was_read_but_not_yet_logged_is_not_lost() {
     assert_eq!(acked.note, "1 failover, 0 acknowledged writes lost, lag of 0 log entries");
 }
 
-/// Emits the facts of a replica applying a change.
+/// Returns the events of replica `node` applying the write of `value` at `lsn`.
 fn replicates(node: u16, lsn: u64, value: i64) -> [SignalKind; 2] {
     [applied(node, lsn), holds(node, value)]
 }
 
-/// Emits the facts of a node becoming the primary of `term` with its log up to `last_lsn`.
+/// Returns the events of `node` becoming the primary of `term`, with its log ending at `last_lsn`.
 fn becomes_primary(node: u16, term: u32, last_lsn: u64) -> [SignalKind; 2] {
     [leads(node, term), recovered(node, last_lsn)]
 }

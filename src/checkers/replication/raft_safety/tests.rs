@@ -20,10 +20,11 @@ const STATE_MACHINE: &str = NAMES[4];
 
 type Event = Vec<SignalKind>;
 
+/// Builds a named trace event with the given fields, as emitted by `node`.
 fn event(node: u16, name: &str, fields: &[(&str, EventValue)]) -> Event {
     let mut facts = Facts::default();
     facts.emit_event(name, fields);
-    facts.as_slice().iter().map(|it| fact(node, *it)).collect()
+    facts.as_slice().iter().map(|part| fact(node, *part)).collect()
 }
 
 fn elected(node: u16, term: u32, (last_index, last_term): (u32, u32)) -> Event {
@@ -46,11 +47,13 @@ fn applied(node: u16, (index, term): (u32, u32), command: &'static str) -> Event
     event(node, "raft.applied", &fields)
 }
 
+/// Flattens the trace into the checker's input events.
 fn signals(trace: &[Event]) -> Vec<Signal> {
     to_signals(&trace.concat())
 }
 
-/// Returns the verdict's name, or the message of a violation or an unknown verdict.
+/// Runs the Raft safety checker. Returns the explanation if `property` is violated or undecided,
+/// and otherwise the verdict's name.
 fn verdict(property: &str, trace: &[Event]) -> String {
     match CheckCase::of("RaftSafety").result(property, &signals(trace)).verdict {
         Verdict::Violated(witness) => witness.sentence,
@@ -95,7 +98,8 @@ fn equal_entries_have_equal_commands_and_predecessors() {
     );
 }
 
-/// Two branches after entry 1: `(2,1) (3,1)` and `(2,2) (3,2)`. `p1` leads term 1.
+/// Builds a trace in which p1 leads term 1 and the logs diverge after index 1: p1 appends indexes 2
+/// and 3 in term 1, and p2 appends them in term 2.
 fn fork() -> Event {
     let one = [(1, 1, 0), (2, 1, 1), (3, 1, 1)].map(|(i, t, prev)| appended(P1, (i, t), prev, "a"));
     let other = [(2, 2, 1), (3, 2, 2)].map(|(i, t, prev)| appended(P2, (i, t), prev, "b"));

@@ -7,9 +7,10 @@
 use super::{Log, ReadOptions, parse_file};
 use crate::checkers::Verdict;
 
-/// Checks that the verdict and its explanation contain `expected`. The default time is 1ms.
+/// Checks `rule` against JSON log files, and asserts that the text `verdict: explanation` contains
+/// `expected`. Lines without a `time_ms` get a timestamp of 1 ms.
 #[track_caller]
-fn assert_judged(rule: &str, files: &[&[&str]], expected: &str) {
+fn assert_verdict(rule: &str, files: &[&[&str]], expected: &str) {
     let rules = parse_file(&format!("{{\"r\": {rule}}}")).unwrap();
     let mut log = Log::new(rules, &ReadOptions { skip_invalid: true, ..ReadOptions::default() });
     for lines in files {
@@ -36,35 +37,35 @@ const ONCE: &str = r#"AtMostOnce(event: "a")"#;
 fn equal_times_keep_the_order_of_each_file() {
     let [one, two, three] = [1, 2, 3].map(|n| format!(r#"{A},"n":{n}"#));
     let rule = r#"Increasing(event: "a", field: "n")"#;
-    assert_judged(rule, &[&[&two, &one], &[&three]], "violated");
-    assert_judged(rule, &[&[&one, &three], &[&two]], "holds");
-    assert_judged(r#"Precedes(first: "a", then: "b")"#, &[&[B, A], &[B]], "violated");
-    assert_judged(r#"LeadsTo(after: "a", any_of: "b")"#, &[&[B], &[B, A]], "holds");
+    assert_verdict(rule, &[&[&two, &one], &[&three]], "violated");
+    assert_verdict(rule, &[&[&one, &three], &[&two]], "holds");
+    assert_verdict(r#"Precedes(first: "a", then: "b")"#, &[&[B, A], &[B]], "violated");
+    assert_verdict(r#"LeadsTo(after: "a", any_of: "b")"#, &[&[B], &[B, A]], "holds");
 }
 
 #[test]
 fn the_name_field_is_the_one_that_holds_the_events_of_the_rules() {
-    assert_judged(ONCE, &[&[A, r#""type":"a","message":"Done""#]], "violated");
-    assert_judged(ONCE, &[&[A, r#""event":"Card charged","type":"a""#]], "unknown");
-    assert_judged(ONCE, &[&[r#""event":"Card charged","type":"a""#; 2]], "violated");
-    assert_judged(ONCE, &[&[A, r#""event":"mailed","type":"a""#]], "holds");
+    assert_verdict(ONCE, &[&[A, r#""type":"a","message":"Done""#]], "violated");
+    assert_verdict(ONCE, &[&[A, r#""event":"Card charged","type":"a""#]], "unknown");
+    assert_verdict(ONCE, &[&[r#""event":"Card charged","type":"a""#; 2]], "violated");
+    assert_verdict(ONCE, &[&[A, r#""event":"mailed","type":"a""#]], "holds");
 }
 
 #[test]
 fn a_skipped_event_makes_its_rules_unknown() {
     let (bad_time, cut) = (r#""time_ms":"01/03/2026","event":"a""#, r#""event":"a","x"#);
-    assert_judged(ONCE, &[&[A, bad_time]], "unknown: the skipped line log:2");
-    assert_judged(ONCE, &[&[A, cut]], "unknown");
-    assert_judged(ONCE, &[&[A, A, cut]], "violated");
-    assert_judged(ONCE, &[&[A, r#""event":"b","a":"#]], "holds");
-    assert_judged(r#"Precedes(first: "a", then: "b")"#, &[&[cut, B]], "unknown");
+    assert_verdict(ONCE, &[&[A, bad_time]], "unknown: the skipped line log:2");
+    assert_verdict(ONCE, &[&[A, cut]], "unknown");
+    assert_verdict(ONCE, &[&[A, A, cut]], "violated");
+    assert_verdict(ONCE, &[&[A, r#""event":"b","a":"#]], "holds");
+    assert_verdict(r#"Precedes(first: "a", then: "b")"#, &[&[cut, B]], "unknown");
 }
 
 #[test]
 fn a_misspelt_alternative_is_not_exercised() {
     let log = [A, r#""event":"card.charged""#];
-    assert_judged(r#"AtMostOnce(event: ["a", "card.chargd"])"#, &[&log], "not_exercised");
-    assert_judged(r#"AtMostOnce(event: ["a", "card.changed_pin"])"#, &[&log], "holds");
+    assert_verdict(r#"AtMostOnce(event: ["a", "card.chargd"])"#, &[&log], "not_exercised");
+    assert_verdict(r#"AtMostOnce(event: ["a", "card.changed_pin"])"#, &[&log], "holds");
 }
 
 #[test]
@@ -82,8 +83,8 @@ fn filters_compare_logged_values() {
         (r#""id": Is(1), "stat": Is(1)"#, "no matching event; no `a` event has `stat`"),
     ] {
         let rule = format!(r#"Never(event: (name: "a", where: {{{filter}}}))"#);
-        assert_judged(&rule, &[&[line]], expected);
+        assert_verdict(&rule, &[&[line]], expected);
     }
     let trusting = r#"Never(event: (name: "a", where: {"stat": Is(1)}), trust_names: true)"#;
-    assert_judged(trusting, &[&[line]], "not_exercised");
+    assert_verdict(trusting, &[&[line]], "not_exercised");
 }

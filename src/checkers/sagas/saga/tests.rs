@@ -22,32 +22,38 @@ const SAGA: u64 = 7;
 fn node_of_step(step: u16) -> u16 {
     step + 1
 }
+/// Returns an event in which saga step `step` takes effect.
 fn did(step: u16) -> SignalKind {
     fact(node_of_step(step), Fact::DidStep(SAGA, step))
 }
+/// Returns an event in which the compensation of `step` takes effect.
 fn undid(step: u16) -> SignalKind {
     fact(node_of_step(step), Fact::UndidStep(SAGA, step))
 }
+/// Returns an event in which the compensation of `step` arrives before the step itself.
 fn tombstoned(step: u16) -> SignalKind {
     fact(node_of_step(step), Fact::Tombstoned(SAGA, step))
 }
+/// Returns an event in which `step` changes the balance of `account` by `by`.
 fn moves(step: u16, account: u32, by: i64) -> SignalKind {
     fact(node_of_step(step), Fact::Moves { saga: SAGA, account, by })
 }
 fn ended(end: SagaOutcome) -> SignalKind {
     fact(C, Fact::SagaEnded(SAGA, end))
 }
+/// Returns an event that declares a saga step. `after` is a bit mask of the steps it depends on.
 fn planned(step: u16, after: u32, kind: StepKind) -> SignalKind {
     fact(C, Fact::Planned { saga: SAGA, step, after, kind })
 }
 
-/// Plans three sequential steps of the given kinds, followed by `trace`.
+/// Returns events that declare a saga of three sequential steps, followed by `trace`.
 fn chain_of(kinds: [StepKind; 3], trace: &[SignalKind]) -> Vec<SignalKind> {
     let steps = (0..3_u16).zip([0b000, 0b001, 0b010]).zip(kinds);
     let plan = steps.map(|((step, after), kind)| planned(step, after, kind));
     plan.chain(trace.iter().copied()).collect()
 }
 
+/// Returns events that declare a saga of three sequential compensable steps, followed by `trace`.
 fn chain(trace: &[SignalKind]) -> Vec<SignalKind> {
     chain_of([Compensable; 3], trace)
 }
@@ -61,13 +67,15 @@ fn late_saga_is_within_the_grace_period() {
     case("(within: \"1001ms\")").expect_verdict(TERMINATION, &trace, "not_exercised");
 }
 
-/// Plans two parallel steps that depend on the first, followed by `trace`.
+/// Returns events that declare a saga whose steps 1 and 2 run in parallel after step 0, followed by
+/// `trace`.
 fn diamond_of(kinds: [StepKind; 3], trace: &[SignalKind]) -> Vec<SignalKind> {
     let steps = (0..3_u16).zip([0b000, 0b001, 0b001]).zip(kinds);
     let plan = steps.map(|((step, after), kind)| planned(step, after, kind));
     plan.chain(trace.iter().copied()).collect()
 }
 
+/// Like `diamond_of`, with all three steps compensable.
 fn diamond(trace: &[SignalKind]) -> Vec<SignalKind> {
     diamond_of([Compensable; 3], trace)
 }

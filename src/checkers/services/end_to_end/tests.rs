@@ -33,6 +33,7 @@ use proptest::prelude::*;
 /// The signals of one fact.
 type Step = Vec<SignalKind>;
 
+/// Encodes `value` as the trace events that `node` would emit for it.
 fn report(node: u16, value: &impl CustomType) -> Step {
     value.say().facts(ValueRole::States).map(|part| fact(node, part)).collect()
 }
@@ -41,14 +42,17 @@ fn commit(term: u32, index: u32) -> CommitId {
     CommitId { database: "db".into(), term, index }
 }
 
+/// Reports that at the end of the run, the log of `node` has entries `first..=last` of `term`.
 fn log(node: u16, term: u32, first: u32, last: u32) -> Step {
     report(node, &SurvivingEntries { database: "db".into(), term, first, last })
 }
 
+/// Reports that `commit` wrote order 7 to the table `orders`.
 fn write(commit: CommitId) -> Step {
     report(0, &RowCommitted { commit, table: "orders".into(), row: fields("order 7") })
 }
 
+/// Reports that an event with the fields in `text` was committed for `topic`.
 fn event_on(topic: &str, id: u64, text: &str, commit: Option<CommitId>) -> Step {
     let (topic, name, fields) = (topic.into(), "Changed".into(), fields(text));
     report(0, &EventCommitted { id, topic, name, fields, deleted: 0, at: id, commit })
@@ -67,21 +71,25 @@ fn consumed(consumer: &str, id: u64) -> Step {
     report(2, &Consumed { consumer: consumer.into(), id })
 }
 
+/// Reports the definition of a materialized view with the storage type given in `store`.
 fn view(store: &str) -> Step {
     report(2, &ViewDefined { view: "view".into(), definition: settings(store).definition() })
 }
 
+/// Reports that the materialized view returns `result` for `query`.
 fn row(query: &str, result: &str) -> Step {
     report(2, &ViewRow { view: "view".into(), query: fields(query), result: fields(result) })
 }
 
+/// Flattens steps, each with a time in milliseconds, into the checker's input events.
 fn signals(steps: &[(u64, Step)]) -> Vec<Signal> {
     let parts = steps.iter().flat_map(|(at, step)| step.iter().map(|part| (*at, *part)));
     to_timed_signals(&parts.collect::<Vec<_>>())
 }
 
-/// Judges steps at the given milliseconds of a run of one second.
-fn judge(settings: &str, property: &str, steps: &[(u64, Step)]) -> CheckResult {
+/// Checks `property` on a one-second run made of `steps`, each with a time in milliseconds. If it
+/// finds no violation, also asserts that no single event is accepted as a counterexample.
+fn run_checker(settings: &str, property: &str, steps: &[(u64, Step)]) -> CheckResult {
     let (case, signals) = (CheckCase { settings, ..CheckCase::of("EndToEnd") }, signals(steps));
     let result = case.result(property, &signals);
     if !matches!(result.verdict, Verdict::Violated(_)) {
@@ -90,8 +98,9 @@ fn judge(settings: &str, property: &str, steps: &[(u64, Step)]) -> CheckResult {
     result
 }
 
+/// Checks `property` with default settings, on steps that happen 1 ms apart.
 fn untimed(property: &str, steps: &[Step]) -> CheckResult {
-    judge("()", property, &(1..).zip(steps.iter().cloned()).collect::<Vec<_>>())
+    run_checker("()", property, &(1..).zip(steps.iter().cloned()).collect::<Vec<_>>())
 }
 
 fn verdict(property: &str, steps: &[Step]) -> &'static str {
@@ -175,7 +184,7 @@ fn work_is_checked_only_after_its_grace_period_and_within_is_a_deadline() {
         steps.extend(consumed_at.map(|at| (at, consumed("shop", 1))));
         steps.push((1000, subscribed("shop", None)));
         steps.sort_by_key(|(at, _)| *at);
-        let result = judge(settings, EVENTS_DELIVERED, &steps);
+        let result = run_checker(settings, EVENTS_DELIVERED, &steps);
         result.failure_kind().unwrap_or(result.verdict.word()).to_owned()
     };
     let (within, faults) = (r#"(within: "100ms")"#, [(0, vec![DISTURBED]), (800, vec![HEALED])]);
@@ -200,7 +209,7 @@ fn liveness_is_unknown_in_a_truncated_run() {
 fn a_view_has_exactly_the_rows_of_the_surviving_events() {
     let result = |rows: &[Step]| {
         let events = [1, 2]
-            .map(|it| event(it.into(), &format!("account 1 version {it}"), Some(commit(1, it))));
+            .map(|id| event(id.into(), &format!("account 1 version {id}"), Some(commit(1, id))));
         untimed(VIEWS_MATCH, &[&events[..], &[log(0, 1, 1, 1), view("KeyValue")], rows].concat())
     };
     let correct = row("account 1", "version 1 account 1");
@@ -219,7 +228,7 @@ fn an_event_in_flight_exempts_only_the_rows_that_it_can_change() {
     let empty_view = |store, recent: &[Step]| {
         let recent = recent.iter().cloned().chain([view(store)]).map(|step| (999, step));
         let steps = [(1, event(1, "account 1 owner 3", None))].into_iter().chain(recent);
-        judge("()", VIEWS_MATCH, &steps.collect::<Vec<_>>()).verdict.word()
+        run_checker("()", VIEWS_MATCH, &steps.collect::<Vec<_>>()).verdict.word()
     };
     let same_key = || event(2, "account 1", None);
     assert_eq!(empty_view("KeyValue", &[same_key()]), "not_exercised");
@@ -235,7 +244,10 @@ fn an_event_in_flight_exempts_only_the_rows_that_it_can_change() {
 fn the_only_setting_selects_properties_and_rejects_unknown_ones() {
     let settings = r#"(only: ["sagas_end", "end_to_end.writes_kept"])"#;
     let results = CheckCase { settings, ..CheckCase::of("EndToEnd") }.results(&[]);
-    assert_eq!(results.iter().map(|it| it.property).collect::<Vec<_>>(), [WRITES_KEPT, SAGAS_END]);
+    assert_eq!(
+        results.iter().map(|result| result.property).collect::<Vec<_>>(),
+        [WRITES_KEPT, SAGAS_END]
+    );
     let error_at = |text: &'static str| {
         let named = decode_named(text, &SyntaxTree::parse(text).unwrap().root).unwrap();
         let errors = (ENTRY.build)(text, &named, &Catalog::named(&["c"]).into()).err().unwrap();
@@ -268,7 +280,7 @@ fn any_events() -> impl Strategy<Value = Vec<ViewEvent>> {
             names
                 .iter()
                 .zip(numbers)
-                .for_each(|(name, it)| all.set((*name).into(), Scalar::Int(it)));
+                .for_each(|(name, number)| all.set((*name).into(), Scalar::Int(number)));
             names.get(omitted).into_iter().for_each(|name| all.remove((*name).into()));
             ViewEvent {
                 id,
@@ -292,7 +304,8 @@ fn any_delivery() -> impl Strategy<Value = (Vec<ViewEvent>, Vec<ViewEvent>)> {
     })
 }
 
-/// Delivers events to a store, and checks its rows against the committed events.
+/// Applies the `delivered` events to a materialized view, and returns the checker's verdict on
+/// whether its rows match the `committed` events.
 fn projected(store: &str, committed: &[ViewEvent], delivered: &[ViewEvent]) -> Verdict {
     let settings = settings(store);
     let mut contents = ViewStore::new(&settings);

@@ -16,7 +16,8 @@ use crate::{
     engine::events::operations::Operation,
 };
 
-/// Builds a trace in which p1 logs 7 and 8 for key 5, restarts, and emits `facts`.
+/// Builds a trace in which p1 logs two writes, syncs only the first, crashes and restarts, followed
+/// by `facts`.
 fn after_a_crash(facts: &[SignalKind]) -> Vec<SignalKind> {
     let before = [logged(P1, 1, 7), logged(P1, 2, 8), synced(P1, 1), crash(P1), boot(P1)];
     [&before[..], facts].concat()
@@ -85,7 +86,8 @@ fn truncated_entries_leave_the_log() {
     illegal(PREFIX, &trace(8));
 }
 
-/// Builds a trace in which a write is logged, `observed` happens, and p1 recovers up to `last_lsn`.
+/// Builds a trace in which p1 logs and syncs one write, the events in `observed` follow, and p1
+/// crashes and recovers its log up to `last_lsn`.
 fn observed_then_recovered(observed: &[SignalKind], last_lsn: u64) -> Vec<SignalKind> {
     let before = [write(1, 7), logged(P1, 1, 7), synced(P1, 1)];
     let value: &[SignalKind] = if last_lsn == 1 { &[holds(P1, 7)] } else { &[] };

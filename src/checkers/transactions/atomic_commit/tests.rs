@@ -109,7 +109,10 @@ fn recent_vote_is_within_the_grace_period() {
     case("()").expect_verdict(TERMINATION, &trace, "violated");
     case("(within: \"999ms\")").expect_verdict(TERMINATION, &trace, "violated");
     let result = case("(within: \"1001ms\")").expect_verdict(TERMINATION, &trace, "holds");
-    assert_eq!(result.exercised, 1, "a decided vote counts, however recent");
+    assert_eq!(
+        result.exercised, 1,
+        "a vote with a decision must be counted as checked, even within the grace period"
+    );
 }
 
 #[test]
@@ -119,7 +122,8 @@ fn truncated_run_leaves_termination_unknown() {
     case.expect_verdict(AGREEMENT, &to_signals(&[commit(C, 1), abort(P1, 1)]), "violated");
 }
 
-/// Returns whether a pair of opposite decisions exists, by brute force.
+/// Returns whether some transaction is both committed and aborted, by two nodes that satisfy
+/// `is_pair`. Compares all decisions by brute force.
 fn has_conflict_by_definition(trace: &[SignalKind], is_pair: fn(NodeId, NodeId) -> bool) -> bool {
     let decisions = |what: &SignalKind| match *what {
         SignalKind::Stated(node, Fact::Decided(txn, decision)) => Some((node, txn, decision)),
@@ -132,12 +136,16 @@ fn has_conflict_by_definition(trace: &[SignalKind], is_pair: fn(NodeId, NodeId) 
     })
 }
 
+/// Returns the events from which traces are generated: each commit and abort of two transactions on
+/// two nodes, and a restart of the coordinator.
 fn alphabet() -> Vec<SignalKind> {
     let node_txns = [(C, 1), (C, 2), (P1, 1), (P1, 2)];
     let decided = node_txns.iter().flat_map(|&(at, txn)| [commit(at, txn), abort(at, txn)]);
     decided.chain([boot(C)]).collect()
 }
 
+/// Asserts that the checker finds the same conflicting decisions in `trace` as a brute-force
+/// search.
 fn assert_matches_definition(trace: &[SignalKind]) {
     let results = CheckCase::of("AtomicCommit").results(&to_signals(trace));
     let violated = |index: usize| results[index].verdict.word() == "violated";
@@ -192,8 +200,11 @@ fn a_witness_of_the_wrong_pair_is_rejected() {
     let pair = |one: usize, other: usize| witness(String::new(), &[signals[one], signals[other]]);
     let recheck = |property, pair| checker.recheck(property, &pair, &signals).is_ok();
     assert!(recheck(AGREEMENT, pair(0, 3)) && recheck(STABILITY, pair(1, 2)));
-    assert!(!recheck(AGREEMENT, pair(0, 1)), "different transactions");
-    assert!(!recheck(AGREEMENT, pair(0, 2)), "no contradiction");
+    assert!(
+        !recheck(AGREEMENT, pair(0, 1)),
+        "decisions on different transactions must not conflict"
+    );
+    assert!(!recheck(AGREEMENT, pair(0, 2)), "two commits must not conflict");
     assert!(!recheck(AGREEMENT, pair(1, 2)) && !recheck(STABILITY, pair(0, 3)));
     assert_eq!(signals[3].at, Time::from_millis(3));
 }

@@ -201,12 +201,15 @@ mod tests {
         },
     };
 
+    /// Returns the events of `txn` reading the version of `key` that transaction `by` wrote, or the
+    /// initial version if `None`.
     fn saw(txn: u32, key: u32, by: Option<u32>) -> Vec<SignalKind> {
         let encoded = Saw { key, txn: TxnId(txn), by: by.map(TxnId) }.say();
-        encoded.facts(ValueRole::States).map(|own| fact(P1, own)).collect()
+        encoded.facts(ValueRole::States).map(|part| fact(P1, part)).collect()
     }
 
-    /// Builds two transactions that each read both keys and write one of them.
+    /// Builds two transactions that each read keys 3 and 4 and write a different one. `second` is
+    /// the writer of the version of key 3 that the second one reads; `None` gives write skew.
     fn skew(second: Option<u32>) -> Vec<SignalKind> {
         let first = [saw(1, 3, None), saw(1, 4, None)].concat();
         let then = [saw(2, 3, second), saw(2, 4, None)].concat();

@@ -228,6 +228,8 @@ mod tests {
         scenario::{load::load, registry::Registry},
     };
 
+    /// Loads a two-phase commit scenario in which the coordinator crashes before it logs its
+    /// decision, and stays down for `down`.
     fn plan(down: &str) -> Plan {
         let text = format!(
             r#"Scenario(
@@ -246,13 +248,15 @@ mod tests {
     #[test]
     fn a_rerun_without_the_failure_says_why_it_has_no_story() {
         let (failing, passing) = (plan("2s"), plan("1ms"));
-        let run = record(&failing, Seed(1), None).expect("the run is short");
+        let run = record(&failing, Seed(1), None).expect("the run must be short enough to record");
         let mut results = run.judgements.iter();
         let fingerprint = results.find_map(|result| Fingerprint::of(result, &run.catalog));
-        let fingerprint = fingerprint.expect("the participants block");
-        let story = rerun_story(&failing, 1, &fingerprint, false).expect("the failure repeats");
+        let fingerprint = fingerprint.expect("the run must fail with blocked participants");
+        let story = rerun_story(&failing, 1, &fingerprint, false)
+            .expect("the rerun must reproduce the failure");
         assert!(story.contains("c crashed"), "{story}");
-        let reason = rerun_story(&passing, 1, &fingerprint, false).expect_err("nothing blocks");
+        let reason = rerun_story(&passing, 1, &fingerprint, false)
+            .expect_err("a 1 ms outage must not reproduce the failure");
         assert!(reason.starts_with("seed 1 did not fail in this way"), "{reason}");
     }
 

@@ -224,6 +224,7 @@ pub(crate) fn append(path: &Path, text: &str) -> std::io::Result<()> {
 mod tests {
     use super::*;
 
+    /// Builds a CI test suite with `failures` failed cases, whose messages need escaping.
     fn suite(failures: usize) -> CiSuite {
         let case = |nth: usize| CiCase {
             name: format!("p/{nth:06x}"),
@@ -304,7 +305,10 @@ mod tests {
         let page = summary(&big, 0);
         assert!(page.len() < 1_000_000 && page.contains("1 more omitted"));
         let second = summary(&big, page.len());
-        assert!(page.len() + second.len() < 1_000_000, "the step's summaries share the limit");
+        assert!(
+            page.len() + second.len() < 1_000_000,
+            "both summaries together must fit GitHub's 1 MB limit per step"
+        );
         assert!(second.contains("3 more omitted"), "{}", second.len());
     }
 }

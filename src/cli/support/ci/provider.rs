@@ -142,6 +142,7 @@ pub(crate) fn today() -> Result<Day, String> {
 mod tests {
     use super::*;
 
+    /// Returns the shard of the work that a CI job gets, given the environment variables in `set`.
     fn slice(set: &[(&str, &str)]) -> Result<Slice, String> {
         let variable = |name: &str| {
             let found = set.iter().find(|(known, _)| *known == name);

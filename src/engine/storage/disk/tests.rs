@@ -71,6 +71,7 @@ impl Oracle {
         all.filter(|(_, location)| *location == from).for_each(|(_, location)| *location = to);
     }
 
+    /// Returns the version that a read of `sector` should see, or 0 if it was never written.
     fn visible(&self, sector: u32) -> u8 {
         let versions = self.sectors.get(&sector).map_or(&[][..], Vec::as_slice);
         versions.last().map_or(0, |(version, _)| *version)
@@ -87,6 +88,7 @@ impl Oracle {
         std::iter::once(stable.map_or(0, |stable| versions[stable].0)).chain(surviving).collect()
     }
 
+    /// Resets the model to the sector versions `found` on the disk after a crash.
     fn crash(&mut self, found: &[u8]) {
         for (sector, versions) in &mut self.sectors {
             let version = found.get(*sector as usize).copied().unwrap_or(0);
@@ -136,7 +138,7 @@ proptest! {
         let mut oracle = Oracle::default();
         let mut version = 0;
         for step in steps {
-            let file = disk.find(FILE).expect("its directory entry is durable");
+            let file = disk.find(FILE).expect("the file must survive the crash");
             match step {
                 Step::Write(from, count) => for sector in from..(from + count).min(SECTORS) {
                     version += 1;
@@ -294,18 +296,22 @@ fn bit_rot_is_visible_after_the_next_crash_and_persists() {
     for _ in 0..2 {
         disk.crash(SurvivingFileData::default());
         disk.drop_page_cache();
-        let file = disk.find(FILE).expect("its directory entry is durable");
+        let file = disk.find(FILE).expect("the file must survive the crash");
         let differ = disk.read(file, 0..u32::MAX).iter().zip(&good).filter(|(is, was)| is != was);
         assert_eq!(differ.count(), 1);
     }
-    let file = disk.find(FILE).expect("its directory entry is durable");
+    let file = disk.find(FILE).expect("the file must survive the crash");
     assert_eq!(
         disk.expose_bit_flips(file, 0..SECTOR_BYTES as u32),
         [0; 0],
         "the other sector is intact"
     );
     assert_eq!(disk.expose_bit_flips(file, 0..u32::MAX), [3]);
-    assert_eq!(disk.expose_bit_flips(file, 0..u32::MAX), [0; 0], "an effect is counted once");
+    assert_eq!(
+        disk.expose_bit_flips(file, 0..u32::MAX),
+        [0; 0],
+        "a bit flip must be reported only once"
+    );
 }
 
 #[test]
@@ -314,6 +320,6 @@ fn a_crash_during_a_sync_that_writes_nothing_leaves_no_sync_behind() {
     disk.start_sync(file);
     disk.start_directory_sync();
     disk.crash(SurvivingFileData::default());
-    let file = disk.find(FILE).expect("its directory entry is durable");
+    let file = disk.find(FILE).expect("the file must survive the crash");
     assert!(!disk.is_syncing(file) && !disk.is_directory_syncing());
 }

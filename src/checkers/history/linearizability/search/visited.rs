@@ -147,12 +147,12 @@ mod tests {
         let mut visited = VisitedSet::new(2, 3);
         let mut is_new = |completed, unknown| visited.insert(7, 1, &[completed, unknown]);
         assert!(is_new(0b1, 0b0110));
-        assert!(!is_new(0b1, 0b0110), "the same set is not new");
-        assert!(!is_new(0b1, 0b1110), "a superset is not new");
-        assert!(is_new(0b1, 0b1100), "an incomparable set is new");
-        assert!(is_new(0b1, 0b0100), "a subset is new");
-        assert!(!is_new(0b1, 0b0101), "a superset of that subset is not new");
-        assert!(is_new(0b0, 0b0110), "a different set of completed calls is new");
+        assert!(!is_new(0b1, 0b0110), "the same set must count as visited");
+        assert!(!is_new(0b1, 0b1110), "a superset of a visited set must count as visited");
+        assert!(is_new(0b1, 0b1100), "a set that is neither subset nor superset must be unvisited");
+        assert!(is_new(0b1, 0b0100), "a strict subset of a visited set must be unvisited");
+        assert!(!is_new(0b1, 0b0101), "a superset of 0b0100 must now count as visited");
+        assert!(is_new(0b0, 0b0110), "a different set of completed calls must be unvisited");
         assert!(visited.insert(8, 1, &[0b1, 0b0110]) && visited.insert(7, 2, &[0b1, 0b0110]));
     }
 
