@@ -79,6 +79,7 @@ struct ReportPage {
     path: PathBuf,
 }
 
+/// Loads the scenario file at `path`, after applying the setting overrides in `sets`.
 fn plan_of(path: &str, sets: &[(&str, &str)]) -> Plan {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut edited =
@@ -91,7 +92,7 @@ fn plan_of(path: &str, sets: &[(&str, &str)]) -> Plan {
         .expect("the scenario is valid")
 }
 
-/// Writes the report of a run, and opens it with the URL fragment `hash`.
+/// Runs seed 1, writes its HTML report, and opens it in a browser with the URL fragment `hash`.
 fn open_report(plan: Plan, options: &PageOptions, hash: &str) -> Option<ReportPage> {
     let browser = Browser::open()?;
     let run = plan.runner().run(Seed(1), Recording::Full);
@@ -103,7 +104,7 @@ fn open_report(plan: Plan, options: &PageOptions, hash: &str) -> Option<ReportPa
     Some(ReportPage { browser, plan, run, path })
 }
 
-/// Opens the report of the scenario `WINDOW` with the URL fragment `hash`.
+/// Opens the HTML report of the scenario file `WINDOW`, with the URL fragment `hash`.
 fn open_window_scenario(hash: &str) -> Option<ReportPage> {
     open_report(plan_of(WINDOW, &[]), &PageOptions::default(), hash)
 }
@@ -153,17 +154,19 @@ impl ReportPage {
         self.browser.script_with(script, &json!([selector, text]));
     }
 
+    /// Returns the fragment of the page's URL.
     fn hash(&self) -> String {
         self.evaluate("location.hash").as_str().expect("the value is a string").to_owned()
     }
 
-    /// The number of the selected event; 0 for none.
+    /// Returns the number of the selected event from the URL fragment, or 0 if none is selected.
     fn selected(&self) -> u64 {
         let hash = self.hash();
         let part = hash.trim_start_matches('#').split('&').find_map(|part| part.strip_prefix("e="));
         part.map_or(0, |number| number.parse().expect("the text is a valid number"))
     }
 
+    /// Returns the geometry of the drawn diagram, as reported by the page's script.
     fn layout(&self) -> Value {
         self.evaluate("window.__sb.layout()")
     }
@@ -183,8 +186,9 @@ fn a_report_page_loads_without_console_errors_or_network_requests() {
     let _alone = lock_browser();
     let Some(shown) = open_window_scenario("") else { return };
     shown.assert_console_empty();
-    let asked = shown.evaluate("performance.getEntriesByType('resource').map((one) => one.name)");
-    assert_eq!(asked, json!([]), "the page loads no other resource");
+    let requested =
+        shown.evaluate("performance.getEntriesByType('resource').map((one) => one.name)");
+    assert_eq!(requested, json!([]), "the page loads no other resource");
     let chips: Vec<String> = shown
         .run
         .judgements
@@ -385,7 +389,11 @@ fn selecting_a_cited_event_updates_the_table_panels_and_diagram() {
     let cited = shown.evaluate("[...document.querySelectorAll('.evidence button')].map((one) => Number(one.dataset.event))");
     let cited = numbers(&cited);
     assert!(cited.len() >= 2);
-    assert_eq!(shown.selected(), cited[0], "the first cited event is selected initially");
+    assert_eq!(
+        shown.selected(),
+        cited[0],
+        "the counterexample's first event must be selected on load"
+    );
     for event in cited {
         shown.click_element(&format!(".evidence button[data-event='{event}']"));
         shown.browser.wait_for_render();
@@ -435,6 +443,7 @@ struct HappensBefore<'a> {
 }
 
 impl<'a> HappensBefore<'a> {
+    /// Indexes a trace by finding each event's predecessor on the same node.
     fn of(run: &'a Run) -> Self {
         let mut latest: BTreeMap<u16, usize> = BTreeMap::new();
         let mut before = Vec::new();
@@ -520,7 +529,12 @@ fn event_search_and_causal_history_follow_the_happens_before_order_of_the_trace(
                 0
             };
             if place % 7 == 0 || expected == 1 {
-                assert_eq!(*actual, expected, "#{} from #{event}", place + 1);
+                assert_eq!(
+                    *actual,
+                    expected,
+                    "wrong causal relation of event #{} to event #{event}",
+                    place + 1
+                );
             }
         }
     }
@@ -594,7 +608,7 @@ fn keyboard_shortcuts_navigate_filter_zoom_and_search_the_report() {
     assert!(there > 2 && place(there) == place(2), "the next event is on the same node");
     assert_eq!(press("h"), 2);
     let evidence = press("v");
-    assert_eq!(place(evidence).0, 3, "the cited event is on p3");
+    assert_eq!(place(evidence).0, 3, "the counterexample's event must be on node p3");
     assert!(press("v") > evidence);
     press("f");
     assert!(shown.hash().contains("cone=past"));
@@ -672,7 +686,7 @@ fn filters_update_the_event_count_and_keep_causal_arrows_across_hidden_nodes() {
     shown.assert_console_empty();
 }
 
-/// Returns the arrival events of the drawn arrows of a kind.
+/// Returns the numbers of the events at which the diagram's arrows of this kind end.
 fn arrivals(layout: &Value, kind: &str) -> BTreeSet<u64> {
     let arrows = layout["arrows"].as_array().expect("the value is an array").iter();
     let of_kind = arrows.filter(|one| one["kind"] == kind);
@@ -796,7 +810,9 @@ fn delivered_messages_are_solid_arrows_labelled_with_the_unwrapped_message_name(
     assert!(labels.contains(&json!("Poll")) && !labels.contains(&json!("Broker")), "{labels:?}");
     let arrows = layout["arrows"].as_array().expect("the value is an array");
     assert!(arrows.iter().all(|arrow| arrow["kind"] == "delivered" && arrow["dash"] == json!([])));
-    assert!(shown.run.entries.iter().any(|it| it.kind == TraceKind::Send && 5 <= it.label));
+    assert!(
+        shown.run.entries.iter().any(|entry| entry.kind == TraceKind::Send && 5 <= entry.label)
+    );
 }
 
 #[test]
@@ -861,10 +877,10 @@ fn html_in_names_is_rendered_as_text_and_never_executed() {
     shown.fill("#search", hostile::SCRIPT_INJECTION);
     shown.fill("#focus", hostile::ATTRIBUTE_INJECTION);
     shown.click_element("#everything");
-    let strangers = "document.querySelectorAll('script:not([type])').length === 1 && \
+    let is_not_injected = "document.querySelectorAll('script:not([type])').length === 1 && \
         [...document.querySelectorAll('img')].every((one) => one.src.startsWith('data:image/svg+xml')) && \
         document.querySelectorAll('svg, [onerror], [onload], iframe, object').length === 0";
-    assert_eq!(shown.evaluate(strangers), true, "no name was parsed as an HTML element");
+    assert_eq!(shown.evaluate(is_not_injected), true, "no name was parsed as an HTML element");
     assert_eq!(shown.evaluate("typeof window.pwned"), "undefined");
     shown.assert_console_empty();
     // The Content Security Policy blocks an injected script even if escaping fails.
@@ -987,7 +1003,7 @@ fn a_report_with_50_000_events_opens_in_under_three_seconds() {
     assert!(shown.text("#window").contains("only"), "the page says that it omits events");
     let counted =
         shown.number("window.__sb.overview.counts.flat().reduce((sum, one) => sum + one, 0)");
-    assert_eq!(counted, all as u64, "the overview is complete");
+    assert_eq!(counted, all as u64, "the overview must count every event");
     eprintln!(
         "{all} events: opened in {opened:?}, {frame:.1} ms a frame, {} bytes",
         std::fs::metadata(&shown.path).expect("the page exists").len()
@@ -1022,8 +1038,12 @@ fn a_report_of_200_000_events_shows_the_window_around_the_violation() {
         _ => None,
     });
     let cited = u64::from(cited.expect("a node is blocked"));
-    assert!(40_000 < first, "the window starts far into the run: {first}");
-    assert_eq!(cited - first, 37_500, "#{cited} in the window from #{first}");
+    assert!(40_000 < first, "the displayed range must start after event 40,000: {first}");
+    assert_eq!(
+        cited - first,
+        37_500,
+        "event #{cited} must be 37,500 events after the first displayed one, #{first}"
+    );
     let buttons = shown.evaluate("[...document.querySelectorAll('.evidence button')].map((one) => Number(one.dataset.event))");
     assert_eq!(numbers(&buttons)[0], cited);
     shown.click_element(&format!(".evidence button[data-event='{cited}']"));
@@ -1052,7 +1072,7 @@ fn a_report_of_200_000_events_shows_the_window_around_the_violation() {
     assert!(placed < all, "some events, such as the partition, belong to no node");
     let counted =
         shown.number("window.__sb.overview.counts.flat().reduce((sum, one) => sum + one, 0)");
-    assert_eq!(counted, placed as u64, "the overview is complete");
+    assert_eq!(counted, placed as u64, "the overview must count every event");
     assert!(shown.text("#window").contains("only"), "the page says that it omits events");
     let frame = "const began = performance.now(); for (let k = 0; k < 10; k++) { \
         document.getElementById('scroller').scrollTop = k * 40000; window.__sb.paint(); } return (performance.now() - began) / 10";

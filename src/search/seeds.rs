@@ -187,6 +187,7 @@ impl fmt::Display for Slice {
 mod tests {
     use super::*;
 
+    /// Returns the seeds in the block with this index, as plain integers.
     fn numbers(seeds: &Seeds, block: u64) -> Vec<u64> {
         seeds.block(block).map(|seed| seed.0).collect()
     }
@@ -227,7 +228,11 @@ mod tests {
             let mut blocks: Vec<u64> =
                 slices.flat_map(|s| (0..s.blocks(17)).map(move |nth| s.block(nth))).collect();
             blocks.sort_unstable();
-            assert_eq!(blocks, (0..17).collect::<Vec<_>>(), "{of} slices");
+            assert_eq!(
+                blocks,
+                (0..17).collect::<Vec<_>>(),
+                "{of} slices must cover each block once"
+            );
         }
         assert_eq!(Slice { index: 3, of: 3 }.blocks(2), 0);
     }

@@ -219,6 +219,7 @@ fn entry<'t, T: Default>(table: &'t mut BTreeMap<String, T>, name: &str) -> &'t 
 mod tests {
     use super::*;
 
+    /// Builds the statistics of a single run with this seed that violates `property`.
     fn stats(seed: u64, property: &str) -> SweepStats {
         let mut stats =
             SweepStats { seeds: 1, hashes: u128::MAX - u128::from(seed), ..SweepStats::default() };

@@ -265,6 +265,8 @@ mod tests {
         sweep_stats::{FailureSummary, PropertyStats},
     };
 
+    /// Builds the header of a multi-seed test of the properties `p` and `q`. `expect` lists the
+    /// properties that should be violated.
     fn head(expect: &[&str]) -> SweepHeader {
         SweepHeader {
             scenario: "a.ron".to_owned(),
@@ -287,6 +289,8 @@ mod tests {
         }
     }
 
+    /// Builds statistics for the properties `p` and `q`, each from its counts of exercised,
+    /// violated and inconclusive runs.
     fn tally(p: [u64; 3], q: [u64; 3]) -> SweepStats {
         let counts = |[exercised, violated, unknown]: [u64; 3]| PropertyStats {
             exercised,
@@ -298,6 +302,8 @@ mod tests {
         SweepStats { seeds: 9, properties: properties.into(), ..SweepStats::default() }
     }
 
+    /// Returns the name of the overall verdict on these statistics. `expect` lists the properties
+    /// that should be violated.
     fn verdict_name(expect: &[&str], tally: &SweepStats) -> &'static str {
         verdict(&head(expect), &sweep_result(tally)).word()
     }
@@ -335,7 +341,7 @@ mod tests {
     fn general_floor_applies_only_without_expected_violations() {
         let tested = sweep_result(&tally([5, 2, 0], [9, 0, 0]));
         let with = |expect: &[&str], floor: &str| {
-            let floors = vec![floor.parse().expect("the text is a valid floor")];
+            let floors = vec![floor.parse().expect("the minimum run count parses")];
             verdict(&SweepHeader { floors, ..head(expect) }, &tested).word()
         };
         for (floor, word) in [("5", "as_expected"), ("6", "as_expected"), ("p=5", "as_expected")] {
@@ -346,23 +352,27 @@ mod tests {
         assert_eq!(with(&["p"], "somebody=5"), "as_expected");
         let tested = sweep_result(&tally([5, 0, 0], [9, 0, 0]));
         let all_hold = |floor: &str| {
-            let floors = vec![floor.parse().expect("the text is a valid floor")];
+            let floors = vec![floor.parse().expect("the minimum run count parses")];
             verdict(&SweepHeader { floors, ..head(&[]) }, &tested).word()
         };
         assert_eq!((all_hold("5"), all_hold("6")), ("as_expected", "inconclusive"));
         assert_eq!((all_hold("50%"), all_hold("60%")), ("as_expected", "inconclusive"));
         let tested = sweep_result(&tally([2, 0, 0], [9, 0, 0]));
-        let floors = vec!["2".parse().expect("the text is a valid floor")];
+        let floors = vec!["2".parse().expect("the minimum run count parses")];
         let word = verdict(&SweepHeader { floors, ..head(&[]) }, &tested).word();
         assert_eq!(word, "as_expected", "--require-exercised overrides the scenario's minimum");
         let named = |floors: &[&str]| {
             let floors = floors
                 .iter()
-                .map(|floor| floor.parse().expect("the text is a valid floor"))
+                .map(|floor| floor.parse().expect("the minimum run count parses"))
                 .collect();
             verdict(&SweepHeader { floors, ..head(&[]) }, &tested).word()
         };
-        assert_eq!(named(&["p=2"]), "as_expected", "so does the minimum of one property");
+        assert_eq!(
+            named(&["p=2"]),
+            "as_expected",
+            "a per-property minimum overrides the scenario's"
+        );
         assert_eq!(
             named(&["5", "p=1"]),
             "as_expected",

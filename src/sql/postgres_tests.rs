@@ -53,8 +53,8 @@ const SHOWN_MAX: usize = 5;
 /// How often each outcome occurred.
 type Tally = BTreeMap<String, usize>;
 
-/// Finds an order of resuming sessions in which the engine gives the server's answers. At
-/// serializable, what it commits must have a serial order.
+/// Checks that the SQL engine reproduces PostgreSQL's results (`theirs`) for some order of waking
+/// blocked sessions. At the serializable level, also checks that its commits are serializable.
 fn check(schedule: &Schedule, theirs: &[String], tally: &mut Tally) -> Result<(), String> {
     let (mut overtakes, mut contests, mut best) = (0, 0, None);
     while overtakes < 1 << contests {
@@ -79,7 +79,8 @@ fn check(schedule: &Schedule, theirs: &[String], tally: &mut Tally) -> Result<()
     compare(schedule, &ours, theirs, tally)
 }
 
-/// Compares the lines that both sides have, and counts what they contain.
+/// Compares the engine's results with PostgreSQL's step by step, and counts steps, waits and errors
+/// in `tally`. Stops early, without an error, at a known kind of difference such as a race.
 fn compare(
     schedule: &Schedule,
     ours: &Transcript,
@@ -90,7 +91,9 @@ fn compare(
     let mut end = if ours.cut.is_some() { "cut: row order" } else { "complete" }.to_owned();
     for (number, (line, other)) in ours.comparable().iter().zip(theirs).enumerate() {
         let has_no_zone = || {
-            ["timestamp '", "timestamp,", "timestamp)"].iter().any(|it| text(schedule).contains(it))
+            ["timestamp '", "timestamp,", "timestamp)"]
+                .iter()
+                .any(|pattern| text(schedule).contains(pattern))
         };
         if line != other && !(line.replace("+00", "") == other.replace("+00", "") && has_no_zone())
         {
@@ -99,7 +102,10 @@ fn compare(
                 break;
             }
             let victims = |line: &str| -> Vec<String> {
-                line.split("; ").filter(|it| it.ends_with("!40001")).map(Into::into).collect()
+                line.split("; ")
+                    .filter(|result| result.ends_with("!40001"))
+                    .map(Into::into)
+                    .collect()
             };
             if schedule.level != Isolation::Serializable || victims(line) == victims(other) {
                 if ours.races.contains(&number) {
@@ -114,13 +120,14 @@ fn compare(
         }
         count("steps");
         let answers = line.split("; ").filter_map(|part| part.get(3..));
-        answers.filter(|it| it.starts_with('!') || *it == "waits").for_each(&mut count);
+        answers.filter(|result| result.starts_with('!') || *result == "waits").for_each(&mut count);
     }
     count(&end);
     Ok(())
 }
 
-/// Whether the server rejected a value for its column where the engine wrote no row.
+/// Whether PostgreSQL rejected a constant as too long or out of range while planning a write,
+/// whereas the engine changed no row or blocked.
 fn fails_in_planner(step: &Step, ours: &str, theirs: &str) -> bool {
     let Step { session, sql, .. } = step;
     let is_rejected = |code: &&str| theirs.starts_with(&format!("{session}: !{code}"));
@@ -130,11 +137,13 @@ fn fails_in_planner(step: &Step, ours: &str, theirs: &str) -> bool {
         && ["22001", "22003"].iter().any(is_rejected)
 }
 
-/// Identifies a schedule in the recording, so that a change of the generator is noticed.
+/// Formats the header line of a test case in the file of recorded results. It includes a hash of
+/// the SQL, so that a change in the generator is detected.
 fn heading(schedule: &Schedule, seed: u64) -> String {
     format!("# {:?} {seed} {:08x}", schedule.level, hash_text(&text(schedule)) as u32)
 }
 
+/// Returns all the SQL of a schedule: its DDL, its initial rows and its statements.
 fn text(schedule: &Schedule) -> String {
     let steps: String = schedule.steps.iter().map(Step::with_values).collect();
     format!("{}{}{steps}", schedule.definitions, schedule.seed_rows)
@@ -144,6 +153,8 @@ fn recorded_path() -> std::path::PathBuf {
     std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(RECORDED_PATH)
 }
 
+/// Runs the generated schedules of an isolation level on the engine, and asserts that the results
+/// match those recorded from PostgreSQL.
 fn replay(level: Isolation) {
     let recorded = std::fs::read_to_string(recorded_path()).unwrap();
     let (mut lines, mut tally) = (recorded.lines(), Tally::new());
@@ -163,7 +174,7 @@ fn replay(level: Isolation) {
     }
     assert!(
         tally["steps"] * 10 >= recorded_steps * 7,
-        "too many steps are not compared: {tally:?}"
+        "at least 70% of the recorded steps must be compared: {tally:?}"
     );
     assert!(tally["waits"] >= 10 && tally["!23503"] >= 10 && tally["two resume"] > 0, "{tally:?}");
 }
@@ -204,7 +215,8 @@ fn an_ignored_insert_reads_the_row_that_it_conflicts_with() {
 
 #[test]
 fn write_skew_has_no_serial_order() {
-    let (_, schedule, _) = hermitage::cases().find(|it| it.0.ends_with("skew commits")).unwrap();
+    let (_, schedule, _) =
+        hermitage::cases().find(|case| case.0.ends_with("skew commits")).unwrap();
     let mut model = Model::new(&schedule, 0);
     schedule.run(&mut model);
     assert!(!model.has_serial_order(0));
@@ -243,6 +255,7 @@ fn a_live_server_gives_the_same_answers() {
     assert!(failures.is_empty(), "{} schedules differ: {failures:?}", failures.len());
 }
 
+/// Runs the generated schedules on PostgreSQL, and saves the results for the offline tests.
 fn record(server: &mut Server) {
     let mut text =
         "PostgreSQL's answers. SPLITBRAIN_BLESS=1 tests/postgresql/differential.sh records them.\n"

@@ -63,6 +63,8 @@ impl Server {
         Self { engine, schema, log: Vec::new(), answer: None, asked: Vec::new() }
     }
 
+    /// Calls `call` with the engine and, if `self.answer` is set, a stub for its random choices
+    /// that logs each choice and returns that number, capped to the valid range.
     fn choosing<T>(&mut self, call: impl FnOnce(&mut Engine, Chooser<'_>) -> T) -> T {
         let Some(answer) = self.answer else { return call(&mut self.engine, None) };
         let mut choose = |choice, bound: u64| {
@@ -72,6 +74,7 @@ impl Server {
         call(&mut self.engine, Some(&mut choose))
     }
 
+    /// Executes SQL in `txn`, with the parameters `two` and `word` bound, and formats the result.
     fn run(&mut self, txn: TxnId, sql: &str) -> String {
         let statement = Statement::parse(sql, &self.schema).unwrap();
         let fields = [("two", Scalar::Int(2)), ("word", Scalar::Text("it's".into()))];
@@ -79,6 +82,8 @@ impl Server {
         self.execute(txn, &statement, fields)
     }
 
+    /// Executes a statement, and returns its rows, its row count, its SQLSTATE, `waits` or
+    /// `yields`.
     fn execute(&mut self, txn: TxnId, statement: &Statement, fields: Fields) -> String {
         let environment = Environment { fields, now: 0, entropy: 1 };
         match self.choosing(|engine, chooser| engine.execute(txn, statement, &environment, chooser))
@@ -109,11 +114,13 @@ impl Server {
     }
 }
 
-/// Each line is a statement, `=>` and its result. They run in order.
+/// Runs each `SQL => RESULT` line of `script` in order on the default schema, and asserts its
+/// result.
 fn check(script: &str) {
     check_on(SCHEMA, script);
 }
 
+/// Runs each `SQL => RESULT` line of `script` in order on `schema`, and asserts its result.
 fn check_on(schema: &str, script: &str) {
     let mut server = Server::with_schema(schema);
     for (sql, expected) in script.trim().lines().map(|line| line.split_once(" => ").unwrap()) {
@@ -283,6 +290,7 @@ fn a_statement_shows_its_names_and_values() {
     );
 }
 
+/// Parses a query against stub relations, each with the single column `at` (events) or `id`.
 fn rule(sql: &str) -> Result<Query, Problem> {
     Query::parse(sql, ModelVersion::CURRENT, &mut |name, is_event| {
         let columns = vec![Symbol::new(if is_event { "at" } else { "id" })];

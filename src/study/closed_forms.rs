@@ -203,7 +203,7 @@ mod tests {
     }
 
     fn assert_evaluates_to(name: &str, values: &[&str], expected: f64) {
-        let value = evaluate(name, values).expect("the source gives a number");
+        let value = evaluate(name, values).expect("the formula is defined for these values");
         let tolerance = 5e-7 * expected.abs().max(1.0);
         assert!(
             (value - expected).abs() < tolerance,

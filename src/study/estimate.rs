@@ -224,10 +224,11 @@ mod tests {
     fn assert_close(value: f64, expected: f64) {
         assert!(
             (value - expected).abs() < 1e-4 * expected.abs().max(1e-3),
-            "{value} is not {expected}"
+            "expected about {expected}, got {value}"
         );
     }
 
+    /// Builds samples from one `(numerator, denominator)` pair per seed.
     fn pairs(all: &[(u64, u64)]) -> Samples {
         let pairs = all.iter().map(|&(sum, of)| SeedSample { sum, of }).collect();
         Samples { pairs, values: Vec::new() }
@@ -316,7 +317,11 @@ mod tests {
         let interval = estimate.interval.expect("many seeds give a confidence interval");
         assert_eq!((interval.low, interval.high), (470.0, 532.0));
         let tail = Statistic::Quantile(0.999).estimate(&samples);
-        assert_eq!((tail.value, tail.interval), (Some(999.0), None), "too few samples");
+        assert_eq!(
+            (tail.value, tail.interval),
+            (Some(999.0), None),
+            "too few samples must give no confidence interval"
+        );
     }
 
     #[test]

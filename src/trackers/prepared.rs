@@ -221,6 +221,8 @@ mod tests {
     const STAGES: Fact = Fact::Stages { txn: TxnId(1), key: 7, before: 0, after: 1 };
     const COMMIT: Fact = Fact::Decided(TxnId(1), Decision::Commit);
 
+    /// Feeds timestamped events to a tracker, and returns the length of each in-doubt or locked
+    /// period in nanoseconds.
     fn durations<P: PreparedState>(signals: &[(u64, SignalKind)]) -> Vec<u64> {
         let (mut tracker, mut durations) = (PreparedTracker::<P>::default(), Vec::new());
         let mut on_close =
@@ -233,10 +235,15 @@ mod tests {
         durations.into_iter().map(Duration::as_nanos).collect()
     }
 
-    /// Asserts the same durations for in-doubt periods and locks, which follow the same rule.
+    /// Asserts that `trace` yields the `expected` durations both for a yes vote (time in doubt) and
+    /// for a staged write (time locked).
     fn assert_durations(trace: impl Fn(Fact) -> Vec<(u64, SignalKind)>, expected: &[u64]) {
-        assert_eq!(durations::<TxnId>(&trace(YES)), expected, "in doubt");
-        assert_eq!(durations::<Lock>(&trace(STAGES)), expected, "locked");
+        assert_eq!(durations::<TxnId>(&trace(YES)), expected, "durations of the in-doubt periods");
+        assert_eq!(
+            durations::<Lock>(&trace(STAGES)),
+            expected,
+            "durations for which locks are held"
+        );
     }
 
     #[test]

@@ -91,6 +91,7 @@ mod tests {
     };
     use std::collections::BTreeMap;
 
+    /// Returns the key and amount of a `Charge` operation; panics on any other operation.
     fn charge(operation: Operation) -> (u32, i64) {
         match operation {
             Operation::Charge { key, amount } => (key, amount),
@@ -98,6 +99,8 @@ mod tests {
         }
     }
 
+    /// Generates `count` charges for each of two clients from the workload config in `text`, and
+    /// returns their keys and amounts.
     fn charges(text: &str, count: u64) -> Vec<(u32, i64)> {
         let of = |client| operations(&ENTRY, text, client, count);
         (0..2).flat_map(of).map(charge).collect()
@@ -125,7 +128,7 @@ mod tests {
         let others: usize = by_key.values().map(other).sum();
         assert!(
             others.abs_diff(repeats / 4) < 100,
-            "{others} of {repeats} repeats have another amount"
+            "about a quarter of {repeats} repeated keys must change the amount, got {others}"
         );
     }
 
@@ -134,7 +137,7 @@ mod tests {
         let text = r#"Charges(rate: "1/s", again: "50%", within: "5ms")"#;
         for pair in requests(&ENTRY, text, 0, 101).windows(2) {
             let NextTiming::After(pause) = pair[0].again else {
-                unreachable!("expected an open loop")
+                unreachable!("expected an open-loop workload")
             };
             let [one, next] = [0, 1].map(|at| charge(pair[at].operation).0);
             assert!(one != next || pause <= Duration::from_millis(5));

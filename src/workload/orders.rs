@@ -106,7 +106,7 @@ mod tests {
         let mut seen = [[[0_u32; 5]; 2]; 3];
         for request in order_requests(text, 0, 2_400) {
             let OrderRequest::Place { customer, item, quantity } = request else {
-                panic!("nothing is cancelled: {request:?}")
+                panic!("expected only `Place` requests, got {request:?}")
             };
             seen[item as usize][customer as usize][quantity as usize] += 1;
         }

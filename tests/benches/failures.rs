@@ -59,6 +59,8 @@ struct Search {
 }
 
 impl Search {
+    /// Prepares a search for failures in the scenario named `swarm`, with the protocol step `step`
+    /// disabled and the setting overrides `sets` applied.
     fn new(swarm: &str, step: &StepInfo, sets: &[(&str, &str)], first_seed: u64) -> Self {
         let omitted = format!("[{:?}]", step.name);
         let plan = plan(&shipped_text(swarm), &[&[("ablate", omitted.as_str())], sets].concat());
@@ -69,6 +71,7 @@ impl Search {
         Self { plan, properties, first_seed, runs: 0, failures: 0, events: 0, seconds: 0.0 }
     }
 
+    /// Runs the next `runs` seeds, and adds their failures, events and CPU time to the totals.
     fn run_more_seeds(&mut self, runs: u64) {
         let (mut runner, start) = (self.plan.runner(), ThreadTime::now());
         for seed in self.first_seed + self.runs..self.first_seed + self.runs + runs {
@@ -78,7 +81,7 @@ impl Search {
                 continue;
             };
             let mut violated =
-                results.iter().filter(|it| matches!(it.verdict, Verdict::Violated(_)));
+                results.iter().filter(|result| matches!(result.verdict, Verdict::Violated(_)));
             let is_wanted = |name: &str| self.properties.iter().any(|wanted| wanted == name);
             self.failures += u64::from(violated.any(|result| is_wanted(result.property)));
             self.events += runner.simulation().counters().events;
@@ -92,8 +95,7 @@ impl Search {
         (self.runs / 4).clamp(5, 50)
     }
 
-    /// Divides `total` by the failures plus one half, which keeps the result finite without
-    /// failures.
+    /// Returns `total` per failure found. Half a failure is added to avoid dividing by zero.
     fn per_failure(&self, total: f64) -> f64 {
         total / (self.failures as f64 + 0.5)
     }
@@ -114,6 +116,8 @@ struct Swarm {
 }
 
 impl Swarm {
+    /// Runs a scenario with no step disabled, to find which protocol steps it reaches and which
+    /// properties it never violates.
     fn load(name: String) -> Self {
         let (mut reached, mut checked, mut violated) = (Vec::new(), Vec::new(), Vec::new());
         let plans = VARIANTS.map(|sets| plan(&shipped_text(&name), sets));
@@ -133,6 +137,7 @@ impl Swarm {
     }
 }
 
+/// Returns the names of the bundled randomized-fault scenarios, whose files start with `swarm`.
 fn swarm_names() -> Vec<String> {
     let entries = |folder: String| {
         let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
@@ -148,7 +153,8 @@ fn swarm_names() -> Vec<String> {
     names
 }
 
-/// Returns the swarm that catches the step in the least CPU time, and whether the step is rare.
+/// Disables a protocol step, and returns the scenario that exposes the bug in the least CPU time,
+/// and whether it needs more than `RUNS_RARE` runs per failure.
 fn fastest_swarm<'a>(swarms: &[&'a Swarm], step: &StepInfo) -> Option<(&'a str, bool)> {
     let mut searches: Vec<_> =
         swarms.iter().map(|swarm| (&swarm.name, Search::new(&swarm.name, step, &[], 1))).collect();
@@ -170,12 +176,16 @@ struct Row {
     speedups: [f64; 3],
 }
 
-/// Measures and prints one step. Returns its speed-ups, unless no variant catches it.
+/// Disables a protocol step, and prints the CPU time per failure for each fault configuration.
+/// Returns the speed-ups over the first configuration, or `None` if none finds the bug.
 fn measure(swarm: &str, step: &StepInfo) -> Option<[f64; 3]> {
     let mut searches = VARIANTS.map(|sets| Search::new(swarm, step, sets, PILOT_RUNS_MAX + 100));
     let is_open = |search: &Search| search.failures < FAILURES && search.seconds < SECONDS_MAX;
     while searches.iter().any(is_open) {
-        searches.iter_mut().filter(|it| is_open(it)).for_each(|it| it.run_more_seeds(it.batch()));
+        searches
+            .iter_mut()
+            .filter(|search| is_open(search))
+            .for_each(|search| search.run_more_seeds(search.batch()));
     }
     let cells = searches.each_ref().map(|search| {
         let Search { failures, runs, .. } = search;
@@ -191,6 +201,7 @@ fn geometric_mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {
     libm::exp(values.map(libm::log).sum::<f64>() / count)
 }
 
+/// Prints the geometric mean of each speed-up over the rows that `keep` selects.
 fn summarize(title: &str, rows: &[Row], keep: impl Fn(&Row) -> bool) {
     let rows: Vec<_> = rows.iter().filter(|row| keep(row)).collect();
     let mean = |variant: usize| geometric_mean(rows.iter().map(|row| row.speedups[variant]));
@@ -207,8 +218,9 @@ fn summarize(title: &str, rows: &[Row], keep: impl Fn(&Row) -> bool) {
 fn main() {
     // An omitted step can make a handler panic.
     std::panic::set_hook(Box::new(|_| {}));
-    let wanted: Vec<String> = std::env::args().skip(1).filter(|it| !it.starts_with('-')).collect();
-    if wanted.is_empty() || wanted.iter().any(|it| it == "System") {
+    let wanted: Vec<String> =
+        std::env::args().skip(1).filter(|argument| !argument.starts_with('-')).collect();
+    if wanted.is_empty() || wanted.iter().any(|argument| argument == "System") {
         system_bugs::run();
     }
     if wanted == ["System"] {
@@ -216,13 +228,13 @@ fn main() {
     }
     let swarms: Vec<Swarm> = swarm_names().into_iter().map(Swarm::load).collect();
     let titles =
-        ["as written", "with chaos", "alone", "aimed, alone"].map(|it| format!("{it:>21}"));
+        ["as written", "with chaos", "alone", "aimed, alone"].map(|title| format!("{title:>21}"));
     println!("{:65} {}", "per failure", titles.join("  "));
     let mut rows = Vec::new();
     let registry = Registry::built_in();
     for protocol in registry.protocols() {
         let name = protocol.name();
-        let is_wanted = wanted.is_empty() || wanted.iter().any(|it| it == name);
+        let is_wanted = wanted.is_empty() || wanted.iter().any(|argument| argument == name);
         for (index, step) in protocol.steps().iter().enumerate().filter(|_| is_wanted) {
             let suitable = swarms.iter().filter(|swarm| {
                 swarm.protocol == name

@@ -196,7 +196,7 @@ impl Pending for Wheel {
             let before = bucket.partition_point(|other| other.key > event.key);
             return bucket.insert(before, event);
         }
-        assert!(place - self.at < BUCKETS, "delays are shorter than the wheel");
+        assert!(place - self.at < BUCKETS, "the delay must fit in the timing wheel");
         bucket.push(event);
     }
     #[inline]

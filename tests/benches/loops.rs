@@ -305,7 +305,7 @@ pub(crate) struct BaselineLeader {
 }
 
 impl BaselineLeader {
-    /// Creates a leader that runs this many rounds.
+    /// Creates a leader that runs `upto` rounds.
     pub(crate) fn of(upto: u32) -> Self {
         Self { upto, ..Self::default() }
     }
@@ -382,19 +382,20 @@ impl floor::Node for BaselineForwarder {
     }
 }
 
-/// Returns the baseline nodes of the quorum loop.
+/// Creates the leader and replicas of the quorum benchmark for the baseline simulator.
 pub(crate) fn baseline_quorum(rounds: u32) -> Vec<Box<dyn floor::Node>> {
     let leader: Box<dyn floor::Node> = Box::new(BaselineLeader::of(rounds));
     let replicas = (0..REPLICAS).map(|_| Box::new(BaselineReplica) as Box<dyn floor::Node>);
     std::iter::once(leader).chain(replicas).collect()
 }
 
-/// Returns the two baseline nodes of ping-pong.
+/// Creates the two nodes of the ping-pong benchmark for the baseline simulator.
 pub(crate) fn baseline_players(upto: u32) -> Vec<Box<dyn floor::Node>> {
     (0..2).map(|_| Box::new(BaselinePlayer { upto }) as Box<dyn floor::Node>).collect()
 }
 
-/// Returns `nodes` baseline nodes, which start `each` tokens each and forward them `upto` times.
+/// Creates `nodes` nodes for the baseline simulator. Every node sends `each` tokens, and a token
+/// travels `upto` hops.
 pub(crate) fn baseline_forwarders(nodes: u16, each: u32, upto: u32) -> Vec<Box<dyn floor::Node>> {
     let holder = |_| Box::new(BaselineForwarder { nodes, each, upto }) as Box<dyn floor::Node>;
     (0..nodes).map(holder).collect()

@@ -40,7 +40,7 @@ fn time_action(page: &Page<'_>, action: &str) -> f64 {
     page.eval(&script).as_f64().expect("the script returns milliseconds")
 }
 
-/// Returns the median time of jumps to three positions on the timeline.
+/// Returns the median time, in milliseconds, that the UI takes to seek on the timeline.
 fn measure_jump(page: &Page<'_>, scenario: &str) -> Option<f64> {
     page.open(&format!("#scenario={scenario}"));
     if page.hash().is_empty() {
@@ -56,7 +56,8 @@ fn measure_jump(page: &Page<'_>, scenario: &str) -> Option<f64> {
     Some(times[1])
 }
 
-/// Returns the median time of a crash, or `None` if no node of the scenario can be crashed.
+/// Returns the median time, in milliseconds, that the UI takes to show an injected crash, or `None`
+/// if no node of the scenario can be crashed.
 fn measure_crash(page: &Page<'_>, scenario: &str) -> Option<f64> {
     page.open(&format!("#scenario={scenario}"));
     let hash = page.hash();

@@ -56,7 +56,7 @@ fn baseline<Q: Pending + 'static>(
     })
 }
 
-/// Runs a scenario, with the same setup as a sweep does between two seeds.
+/// Returns a benchmark that runs `protocol` on the full simulator and counts delivered messages.
 fn simulated(protocol: String, loss: &'static str) -> Implementation {
     let plan = Box::leak(Box::new(plan(&protocol, loss)));
     let mut runner = plan.runner();

@@ -52,6 +52,7 @@ static LOG: LazyLock<String> = LazyLock::new(|| {
     log
 });
 
+/// Returns a benchmark that runs the randomized saga scenario with `rules` as extra checks.
 fn swarm_with_rules(rules: &str) -> Implementation {
     let checks = ("checks".to_owned(), format!("[Saga, Unattended, Progress, {rules}]"));
     let text = edit(include_str!("../../scenarios/saga_orchestration/swarm.ron"), &[checks]);
@@ -64,6 +65,7 @@ fn swarm_with_rules(rules: &str) -> Implementation {
     })
 }
 
+/// Returns two benchmarks of the overhead of user-defined rules: on simulations and on a log file.
 pub(crate) fn pairs() -> [Pair; 2] {
     let parse = |_| {
         for line in LOG.lines() {

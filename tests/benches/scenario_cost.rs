@@ -18,6 +18,7 @@ use splitbrain::{
     },
 };
 
+/// Loads a scenario from `text`, after applying the `(path, value)` overrides in `sets`.
 pub(crate) fn plan(text: &str, sets: &[(&str, &str)]) -> Plan {
     let sets: Vec<_> =
         sets.iter().map(|&(path, value)| (path.to_owned(), value.to_owned())).collect();
@@ -25,6 +26,7 @@ pub(crate) fn plan(text: &str, sets: &[(&str, &str)]) -> Plan {
     load(&Registry::built_in(), "bench", &edited).expect("the scenario is valid")
 }
 
+/// Reads the bundled scenario file `scenarios/{name}.ron`.
 pub(crate) fn shipped_text(name: &str) -> String {
     let path = format!("{}/scenarios/{name}.ron", env!("CARGO_MANIFEST_DIR"));
     std::fs::read_to_string(path).expect("the scenario exists")

@@ -22,7 +22,8 @@ mod scenario_cost;
 
 const ROUNDS: usize = 5;
 
-/// Each service stores a row and passes an event to the next through its outbox.
+/// Returns a scenario with a chain of services, each of which stores a row and publishes an event
+/// to the next through its outbox.
 fn pipeline_scenario(services: usize, requests: u64) -> String {
     let each = |part: &dyn Fn(usize) -> String| (0..services).map(part).collect::<String>();
     let databases = each(&|n| format!(r#""db{n}_": (tables: {{"rows{n}": (key: "id")}}),"#));
@@ -46,12 +47,13 @@ fn pipeline_scenario(services: usize, requests: u64) -> String {
     )
 }
 
-/// Each request updates one row by its key, and there are as many requests as rows.
+/// Returns a scenario with `rows` rows and as many requests, each of which updates one row by key.
 fn keyed_statements(rows: u64) -> String {
     sql_system(rows, rows, "")
 }
 
-/// One request, and a rule that joins two tables of this size at the end.
+/// Returns a scenario with one request and an end-of-run check that joins two tables of `rows`
+/// rows.
 fn final_join(rows: u64) -> String {
     let join = "SELECT s.item FROM stock s JOIN prices p ON p.item = s.item WHERE p.price < s.sold";
     sql_system(rows, 1, &format!(r#"Rules({{"join": Finally(no_rows: "{join}")}})"#))
@@ -72,7 +74,8 @@ fn sql_system(rows: u64, requests: u64, checks: &str) -> String {
     )
 }
 
-/// Tables as `pg_dump` writes them, each with a sequence, a row, two indexes and a foreign key.
+/// Returns a `pg_dump`-style schema. Each table has a sequence, a row, two indexes and a foreign
+/// key.
 fn schema_dump(tables: usize) -> String {
     let parts: [&dyn Fn(usize) -> String; 4] = [
         &|n| {
@@ -108,7 +111,7 @@ fn schema_dump(tables: usize) -> String {
     parts.iter().flat_map(|part| (0..tables).map(part)).collect()
 }
 
-/// Ten requests update one table of a dump.
+/// Returns a scenario in which ten requests update one table of a schema with `tables` tables.
 fn system_from_dump(tables: usize) -> String {
     format!(
         r#"Scenario(title: "Dump", protocol: System(databases: {{"db": (schema: r"-- PostgreSQL database dump
@@ -135,7 +138,8 @@ fn print_schema_costs() {
     println!("{:30} × {:.2}", "a seed, 500 tables against 5", costs[1] / costs[0]);
 }
 
-/// Each job stores a row. With `pays`, it also charges at a provider, which sends a webhook.
+/// Returns a scenario with `count` queued jobs that each store a row. If `pays` is set, each job
+/// also calls a payment provider, which sends a webhook.
 fn jobs_scenario(count: u64, pays: bool) -> String {
     let charge = if pays { r#"Call(to: "psp.charge", idempotency_key: "id")"# } else { "" };
     format!(

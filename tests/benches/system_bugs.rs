@@ -34,7 +34,8 @@ fn scenario_names() -> Vec<String> {
     names
 }
 
-/// Measures how fast broad and targeted faults violate `properties` in one scenario.
+/// Measures and prints how fast untargeted and targeted fault injection violate `properties` in the
+/// scenario `name`.
 fn measure(name: &str, properties: &[String], is_tuned: bool, all_names: &[String]) -> Row {
     let search = |name: &str, sets: &[(&str, &str)]| {
         Search::from_plan(plan(&shipped_text(name), sets), properties.to_vec(), 1)
@@ -62,6 +63,8 @@ fn measure(name: &str, properties: &[String], is_tuned: bool, all_names: &[Strin
     Row { is_tuned, needs_faults, searches }
 }
 
+/// Prints the mean cost per failure of targeted relative to untargeted fault injection, over the
+/// rows that `keep` selects.
 fn summarize(title: &str, rows: &[Row], keep: impl Fn(&Row) -> bool) {
     let rows: Vec<_> = rows.iter().filter(|row| keep(row)).collect();
     let ratio = |cost: fn(&Search) -> f64| {

@@ -34,7 +34,7 @@ fn main() {
     divan::main();
 }
 
-/// A shipped scenario.
+/// Loads the bundled scenario `scenarios/{name}.ron`.
 fn plan(name: &str) -> Plan {
     let path = format!("{}/scenarios/{name}.ron", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(&path).expect("the file is readable");
@@ -54,6 +54,7 @@ mod runs {
         "quorum/swarm",
         "wal/swarm",
     ])]
+    /// Benchmarks single simulation runs of the bundled scenario `name`.
     fn a_seed(bencher: Bencher<'_, '_>, name: &str) {
         let plan = plan(name);
         let mut runner = plan.runner();
@@ -121,6 +122,7 @@ mod explorer {
         bencher.counter(ItemsCount::new(generated)).bench_local(|| explore_two_phase(symmetry));
     }
 
+    /// Benchmarks a breadth-first search of the state space of a bundled scenario.
     #[divan::bench(args = ["quorum/small_register", "saga_choreography/small_saga"], sample_count = 5)]
     fn whole_worlds(bencher: Bencher<'_, '_>, name: &str) {
         let plan = plan(name);

@@ -11,7 +11,8 @@ use super::{
 };
 use serde_json::json;
 
-/// Runs a test body against each back end while holding the browser lock.
+/// Runs `body` on the web playground, once per back end (local server and, if available, static
+/// build), while holding the browser lock.
 fn with_playground(body: impl Fn(&Page<'_>)) {
     let _guard = lock_browser();
     on_each_back_end(body);

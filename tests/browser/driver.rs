@@ -90,7 +90,7 @@ impl Browser {
         Some(browser)
     }
 
-    /// Sends a command and returns its result.
+    /// Sends an HTTP request to chromedriver, and returns the `value` of its JSON response.
     fn call(&self, method: &str, path: &str, body: &Value) -> Value {
         let mut socket =
             TcpStream::connect(("127.0.0.1", self.port)).expect("chromedriver accepts connections");

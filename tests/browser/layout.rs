@@ -92,6 +92,7 @@ impl<'a> Inspector<'a> {
         }
     }
 
+    /// Opens an HTML file, and records its layout defects at each screen size.
     fn inspect_file(&mut self, path: &Path) {
         self.browser.navigate(&format!("file://{}", path.display()));
         let name = path.file_name().expect("the path names a file").to_string_lossy();
@@ -102,7 +103,7 @@ impl<'a> Inspector<'a> {
         }
     }
 
-    /// Inspects the images of all pages, and returns every fault.
+    /// Opens and inspects each image found on the pages, and returns all recorded layout defects.
     fn finish(mut self) -> Vec<String> {
         for (address, place) in std::mem::take(&mut self.images) {
             self.browser.navigate(&address);
@@ -111,9 +112,15 @@ impl<'a> Inspector<'a> {
         self.faults
     }
 
+    /// Asserts that no inspected page or image has a layout defect.
     fn assert_no_fault(self) {
         let faults = self.finish();
-        assert!(faults.is_empty(), "{} faults:\n{}", faults.len(), faults.join("\n"));
+        assert!(
+            faults.is_empty(),
+            "expected no layout defects, found {}:\n{}",
+            faults.len(),
+            faults.join("\n")
+        );
     }
 }
 
@@ -190,7 +197,11 @@ fn the_report_of_a_failure_of_each_pattern_fits_every_screen() {
         std::fs::remove_file(&path).expect("the report can be removed");
     }
     for protocol in Registry::built_in().protocols() {
-        assert!(protocols.contains(protocol.name()), "FAILURES lacks {}", protocol.name());
+        assert!(
+            protocols.contains(protocol.name()),
+            "`FAILURES` must have a scenario for {}",
+            protocol.name()
+        );
     }
     inspector.assert_no_fault();
 }
@@ -276,7 +287,11 @@ fn the_playground_fills_a_projector_and_shows_its_picture_on_a_phones_first_scre
             resize(page, SCREENS[1]);
             let on_laptop = card_width();
             resize(page, SCREENS[2]);
-            assert!(card_width() > 1.25 * on_laptop, "{name}: {} and {on_laptop}", card_width());
+            assert!(
+                card_width() > 1.25 * on_laptop,
+                "{name}: the card ({} px) must be over 25% wider than on a laptop ({on_laptop} px)",
+                card_width()
+            );
             assert!(
                 number("$('#cluster-view').scrollHeight - $('#cluster-view').clientHeight") < 2.0
             );

@@ -15,18 +15,19 @@ use std::{path::Path, process::Command};
 const LOSS: &str = "[data-path='network.client.loss']";
 const SCENARIO: &str = ".part[data-file='scenario.ron']";
 
-/// Runs a test body against each back end while holding the browser lock.
+/// Runs `body` on the web playground, once per back end (local server and, if available, static
+/// build), while holding the browser lock.
 fn with_playground(body: impl Fn(&Page<'_>)) {
     let _guard = lock_browser();
     on_each_back_end(body);
 }
 
-/// Asserts that the page has the outcome and the messages of `exercise verify` for each part up to
-/// the first failed one, after which the command prints only a summary.
+/// Asserts that the page grades an exercise as the `exercise verify` command does. Parts after the
+/// first failed one are skipped, because the command only summarizes them.
 fn assert_same_as_command_line(page: &Page<'_>, folder: &str, code: i32) {
-    let desk = Path::new(env!("CARGO_TARGET_TMPDIR")).join("playground_exercises");
-    _ = std::fs::remove_dir_all(&desk);
-    assert!(Command::new(PROGRAM).args(["exercise", "init"]).arg(&desk).output().is_ok());
+    let workspace = Path::new(env!("CARGO_TARGET_TMPDIR")).join("playground_exercises");
+    _ = std::fs::remove_dir_all(&workspace);
+    assert!(Command::new(PROGRAM).args(["exercise", "init"]).arg(&workspace).output().is_ok());
     let parts = page.eval(
         "$$('.part').map((part) => [part.dataset.file, part.querySelector('.whole-file textarea').value, \
          part.querySelector('.feedback').dataset.outcome, [...part.querySelectorAll('.claim')].map(\
@@ -34,10 +35,10 @@ fn assert_same_as_command_line(page: &Page<'_>, folder: &str, code: i32) {
     );
     let parts: Vec<[String; 4]> = serde_json::from_value(parts).expect("every part is verified");
     for [file, text, ..] in &parts {
-        std::fs::write(desk.join(folder).join(file), text).expect("the folder exists");
+        std::fs::write(workspace.join(folder).join(file), text).expect("the folder exists");
     }
     let mut verify = Command::new(PROGRAM);
-    let output = verify.args(["exercise", "verify", folder, "--in"]).arg(&desk).output();
+    let output = verify.args(["exercise", "verify", folder, "--in"]).arg(&workspace).output();
     let output = output.expect("the program runs");
     let screen = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(code), "{screen}");
@@ -89,9 +90,9 @@ fn an_exercise_solved_in_the_browser_gets_the_same_results_as_exercise_verify() 
 
         let is_ticked = || page.text("#exercise-choice option").starts_with('✔');
         page.open("#exercise=0");
-        assert!(is_ticked(), "a reload keeps the tick");
+        assert!(is_ticked(), "the exercise must stay marked as solved after a reload");
         page.enter(LOSS, "0.5%");
-        assert!(!is_ticked(), "the edited answer is not verified");
+        assert!(!is_ticked(), "editing the answer must clear the solved mark");
         page.open("#exercise=0");
         assert!(!is_ticked());
     });

@@ -34,7 +34,7 @@ const IS_READY: &str = "document.documentElement.dataset.state === 'ready'";
 struct Server(Child);
 
 impl Server {
-    /// Returns the server and its address.
+    /// Starts `splitbrain play`, and returns the process and the URL that it serves.
     fn start() -> (Self, String) {
         let started = Command::new(PROGRAM).arg("play").stdout(Stdio::piped()).spawn();
         let mut server = Self(started.expect("the program starts"));
@@ -96,7 +96,8 @@ pub(crate) struct Page<'a> {
     pub(crate) is_static: bool,
 }
 
-/// Calls `visit` for each back end, and asserts that the page logs no error.
+/// Calls `visit` with the playground served by `splitbrain play`, then with the static build if
+/// `SPLITBRAIN_SITE` is set. Asserts that the page logs no error.
 pub(crate) fn on_each_back_end(visit: impl Fn(&Page<'_>)) {
     let Some(browser) = Browser::open() else { return };
     let (_server, address) = Server::start();
@@ -111,7 +112,7 @@ pub(crate) fn on_each_back_end(visit: impl Fn(&Page<'_>)) {
 }
 
 impl Page<'_> {
-    /// Loads the page afresh with a fragment.
+    /// Reloads the page with this URL fragment, and waits until it is ready.
     pub(crate) fn open(&self, fragment: &str) {
         self.browser.navigate("about:blank");
         self.browser.navigate(&format!("{}{fragment}", self.address));
@@ -151,7 +152,7 @@ impl Page<'_> {
         self.string("$('#text').value")
     }
 
-    /// Returns `up`, `down`, `paused` or `in-doubt`.
+    /// Returns the status that the page shows for a node: `up`, `down`, `paused` or `in-doubt`.
     pub(crate) fn status(&self, node: &str) -> String {
         self.string(&format!("$('[data-node={node}]').dataset.status"))
     }
@@ -179,7 +180,8 @@ impl Page<'_> {
         self.wait_for(IS_READY);
     }
 
-    /// Clicks the centre of an element with the mouse, once it is visible and not covered.
+    /// Clicks the centre of an element once it is visible and not covered, without waiting for the
+    /// page to update.
     pub(crate) fn start(&self, selector: &str) {
         let element = format!("$({})", json!(selector));
         assert_eq!(

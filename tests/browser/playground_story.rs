@@ -15,7 +15,7 @@ const BLOCKED: &str = "#scenario=two_phase_commit/coordinator_dies_in_the_window
 const HAPPY: &str = "#scenario=two_phase_commit/happy_path";
 const LOST_DEPOSIT: &str = "#scenario=system/lost_deposit";
 
-/// Returns the names of the nodes that the page marks as involved, separated by spaces.
+/// Returns the space-separated names of the nodes whose element has a `data-involved` attribute.
 fn involved_nodes(page: &Page<'_>) -> String {
     page.string("$$('[data-involved]').map((node) => node.dataset.node).join(' ')")
 }
@@ -35,7 +35,10 @@ fn a_failing_run_opens_at_its_failure_summary_and_can_play_its_steps() {
         page.press("[");
         assert_eq!(page.status("c"), "up");
         page.enter("#clock", "1");
-        assert!(page.text("#caption-text").contains("c crashed"), "the caption follows the cursor");
+        assert!(
+            page.text("#caption-text").contains("c crashed"),
+            "the caption must describe the event at the playback position"
+        );
 
         page.click("#story-play");
         page.wait_for("$('#caption').dataset.kind === 'violation'");
@@ -93,7 +96,10 @@ fn tables_show_a_lost_update_and_clicking_a_row_follows_its_key() {
         assert!(page.text("#story-setup").contains("isolation: ReadCommitted"));
 
         let playhead = page.eval("parseFloat($('#playhead').style.left)");
-        assert!(playhead.as_f64() > Some(50.0), "the timeline omits the idle end: {playhead}");
+        assert!(
+            playhead.as_f64() > Some(50.0),
+            "the timeline must omit the idle time at the end of the run: {playhead}"
+        );
 
         page.click("#contents [data-key='id=1']");
         assert_eq!(page.text("#story h2"), "Following id=1");
@@ -112,13 +118,13 @@ fn a_shared_link_keeps_the_followed_key() {
         page.open(LOST_DEPOSIT);
         page.click("#story [data-key='account=1']");
         page.click("#story-step-3");
-        let told = || (page.text("#story"), page.string("$('#clock').value"));
-        let (before, link) = (told(), page.shared_link());
+        let story_and_clock = || (page.text("#story"), page.string("$('#clock').value"));
+        let (before, link) = (story_and_clock(), page.shared_link());
         let fragment = &link[link.find('#').expect("the link has a fragment")..];
         assert!(fragment.starts_with("#v=1&"), "{fragment}");
         page.open(fragment);
         assert_eq!(page.text("#story h2"), "Following account=1");
-        assert_eq!(told(), before);
+        assert_eq!(story_and_clock(), before);
 
         page.open(&format!("{LOST_DEPOSIT}&key=account%3D99"));
         assert!(page.text("#notice-text").contains("account"));
@@ -155,7 +161,7 @@ fn traffic_outside_the_story_is_dimmed_and_idle_time_is_folded() {
         assert_eq!(
             page.count(".message.dimmed"),
             0,
-            "no message is dimmed after the story's last step"
+            "no message may be dimmed after the last step of the failure explanation"
         );
 
         page.open("#scenario=system/checkout");
@@ -165,7 +171,10 @@ fn traffic_outside_the_story_is_dimmed_and_idle_time_is_folded() {
         assert!(playhead.as_f64() > Some(25.0), "{playhead}");
         page.eval("$('#scrub').dispatchEvent(new Event('input'))");
         let time: f64 = page.string("$('#clock').value").parse().expect("the clock has a number");
-        assert!((time - 3.0).abs() < 0.02, "the slider has the playhead's scale: {time}");
+        assert!(
+            (time - 3.0).abs() < 0.02,
+            "the slider must use the same time scale as the playhead: {time}"
+        );
     });
 }
 

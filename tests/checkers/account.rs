@@ -51,12 +51,12 @@ fn run_scenario(text: String, seed: u64) -> (Plan, Run) {
 
 fn run_edited(text: &EditedText, seed: u64) -> (Plan, Run) {
     let plan = load(&Registry::built_in(), "story", text);
-    let plan = plan.unwrap_or_else(|mistakes| panic!("{mistakes:?}"));
+    let plan = plan.unwrap_or_else(|errors| panic!("{errors:?}"));
     let run = plan.runner().run(Seed(seed), Recording::Full);
     (plan, run)
 }
 
-/// Every shipped scenario.
+/// Returns the paths of all bundled scenarios, except the files that define a parameter study.
 pub(super) fn files() -> Vec<PathBuf> {
     let mut files = Vec::new();
     collect_scenarios(&Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"), &mut files);
@@ -65,7 +65,7 @@ pub(super) fn files() -> Vec<PathBuf> {
     files
 }
 
-/// Every shipped scenario, run once.
+/// Runs each bundled scenario with seed 1, and yields its path, its configuration and the run.
 pub(super) fn runs() -> impl Iterator<Item = (PathBuf, Plan, Run)> {
     files().into_iter().map(|path| {
         let (plan, run) =
@@ -94,7 +94,7 @@ fn chart_titles_agree_with_the_history_and_the_trace() {
                     messages saga_strips sagas staleness syncs tail unpublished";
     let missing: Vec<&str> = expected.split(' ').filter(|name| !seen.contains(name)).collect();
     // Only the course has a pattern with a backlog.
-    assert_eq!(missing, ["backlog"], "every kind of chart is recomputed");
+    assert_eq!(missing, ["backlog"], "the test must recompute every chart except the backlog");
 }
 
 #[test]
@@ -102,9 +102,9 @@ fn the_lag_chart_and_the_lag_check_report_the_same_maximum() {
     let text = include_str!("../../scenarios/cdc/copy_is_behind.ron");
     let (plan, run) = run_scenario(text.to_owned(), 1);
     let lag = charts::all(&run, &plan).into_iter().find(|(name, _)| *name == "lag");
-    let (_, lag) = lag.expect("a copy has a lag chart");
-    let judged = run.judgements.iter().find(|judgement| judgement.property == "copy_lag");
-    let note = &judged.expect("the scenario has this check").note;
+    let (_, lag) = lag.expect("the run has a replication lag chart");
+    let result = run.judgements.iter().find(|judgement| judgement.property == "copy_lag");
+    let note = &result.expect("the scenario has this check").note;
     assert_eq!(note, "70 changes replicated, maximum lag 511.2ms");
     assert!(lag.title.contains(" and 511ms behind (n = 70)"), "{}", lag.title);
 }
@@ -121,7 +121,8 @@ fn a_queue_without_dequeue_events_gets_no_chart() {
     }
 }
 
-/// The result of `judge` on the exported history of a run, without further options.
+/// Exports a run's client history, checks it with `splitbrain judge`, and returns the exit code and
+/// stderr.
 fn judge_exported_history(run: &Run, name: &str) -> (Option<i32>, String) {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("account");
     std::fs::create_dir_all(&folder).expect("the folder can be created");
@@ -132,8 +133,8 @@ fn judge_exported_history(run: &Run, name: &str) -> (Option<i32>, String) {
     (judge.status.code(), String::from_utf8_lossy(&judge.stderr).into_owned())
 }
 
-/// Whether `judge` can check the run's deletes: there are none, or the run has reads and no
-/// appends.
+/// Whether `splitbrain judge` supports the run's history: either it has no deletes, or it has reads
+/// and no appends.
 fn judge_supports_deletes(run: &Run) -> bool {
     let any = |predicate: fn(&Operation) -> bool| {
         run.history.iter().any(|call| predicate(&call.operation))
@@ -143,7 +144,7 @@ fn judge_supports_deletes(run: &Run) -> bool {
             && !any(|operation| matches!(operation, Operation::Append { .. }))
 }
 
-/// Whether a run has only writes and appends, and both: a register's write is invalid for a list.
+/// Whether the history consists of both register writes and list appends, and nothing else.
 fn mixes_registers_and_lists(run: &Run) -> bool {
     let count = |predicate: fn(&Operation) -> bool| {
         run.history.iter().filter(|call| predicate(&call.operation)).count()
@@ -153,7 +154,8 @@ fn mixes_registers_and_lists(run: &Run) -> bool {
     writes > 0 && appends > 0 && writes + appends == run.history.len()
 }
 
-/// The exit code for the verdicts on properties that clients can observe.
+/// Returns the exit code that `splitbrain judge` should give for `properties`: 1 if the run
+/// violated any, otherwise 0 if any held, otherwise 3 (inconclusive).
 fn expected_exit_code(run: &Run, properties: &[&str]) -> i32 {
     let of_clients = run.judgements.iter().filter(|one| properties.contains(&one.property));
     let words: Vec<&str> = of_clients.map(|one| one.verdict.word()).collect();
@@ -165,7 +167,8 @@ fn expected_exit_code(run: &Run, properties: &[&str]) -> i32 {
     }
 }
 
-/// The exit code of `judge` for transfers and audits: all audits must report one total.
+/// Returns the exit code that `splitbrain judge` should give for a bank history: 0 if all audits
+/// report the same total, 1 if they differ, and 3 if fewer than two succeeded.
 fn expected_bank_exit_code(run: &Run) -> i32 {
     let totals = run.history.iter().filter_map(|entry| match (entry.operation, entry.ending) {
         (Operation::Audit, Some((_, OpOutcome::Ok(total)))) => total,
@@ -188,22 +191,24 @@ fn judging_an_exported_history_gives_the_verdict_of_its_run_or_a_usage_hint() {
         let (_, run) =
             run_edited(&edit(&text, &sets).expect("the scenario has a `checks` section"), 1);
         let all = |fits: fn(&Operation) -> bool| run.history.iter().all(|one| fits(&one.operation));
-        let (what, expected) = if all(|asked| matches!(asked, Operation::Charge { .. })) {
+        let (what, expected) = if all(|operation| matches!(operation, Operation::Charge { .. })) {
             let of_clients = ["idempotency.same_answer", "idempotency.refuses_another_body"];
             ("charges", expected_exit_code(&run, &of_clients))
         } else if mixes_registers_and_lists(&run) {
             ("mixed", 2)
         } else if judge_supports_deletes(&run)
-            && all(|asked| {
+            && all(|operation| {
                 use Operation::{Append, Cas, Delete, Read, Write};
                 matches!(
-                    asked,
+                    operation,
                     Read { .. } | Write { .. } | Cas { .. } | Append { .. } | Delete { .. }
                 )
             })
         {
             ("objects", expected_exit_code(&run, &["linearizable"]))
-        } else if all(|asked| matches!(asked, Operation::Transfer { .. } | Operation::Audit)) {
+        } else if all(|operation| {
+            matches!(operation, Operation::Transfer { .. } | Operation::Audit)
+        }) {
             ("banks", expected_bank_exit_code(&run))
         } else {
             ("others", 2)
@@ -223,12 +228,12 @@ fn judging_an_exported_history_gives_the_verdict_of_its_run_or_a_usage_hint() {
     assert!(least.iter().all(|(what, least)| counts.get(what) > Some(least)), "{counts:?}");
 }
 
-/// The properties that one run violates.
+/// Runs the scenario in `text` with seed 1, and returns the names of the violated properties.
 fn violated_in_run(text: &str) -> Vec<&'static str> {
     let (_, run) = run_scenario(text.to_owned(), 1);
-    let broken = run.judgements.iter();
-    let broken = broken.filter(|one| matches!(one.verdict, Verdict::Violated(_)));
-    broken.map(|one| one.property).collect()
+    let violated = run.judgements.iter();
+    let violated = violated.filter(|one| matches!(one.verdict, Verdict::Violated(_)));
+    violated.map(|one| one.property).collect()
 }
 
 #[test]

@@ -42,7 +42,7 @@ struct Subject<'r> {
 }
 
 impl<'r> Subject<'r> {
-    /// Prepares to apply `check` to corrupted copies of the signals of `run`.
+    /// Builds the checker `check`, and records which properties the uncorrupted `run` satisfies.
     fn new(run: &'r Run, check: &str) -> Self {
         // Damage can name a node that the run does not have.
         let mut catalog = (*run.catalog).clone();
@@ -57,6 +57,7 @@ impl<'r> Subject<'r> {
         subject
     }
 
+    /// Resets the checker, feeds it a corrupted trace, and returns its result for each property.
     fn results(&mut self, damaged: &Damaged) -> Vec<checkers::CheckResult> {
         self.checker.reset();
         damaged.signals.iter().for_each(|signal| self.checker.on_signal(signal));
@@ -64,7 +65,7 @@ impl<'r> Subject<'r> {
         self.checker.finish(&EndOfRun { end, waiting: &damaged.waiting, history })
     }
 
-    /// Returns the violations that the corruption causes.
+    /// Returns the properties, with counterexamples, that only the corrupted trace violates.
     fn violations(&mut self, damaged: &Damaged) -> Vec<(&'static str, Witness)> {
         let results = self.results(damaged).into_iter();
         let violations = results.filter_map(|result| match result.verdict {
@@ -79,7 +80,7 @@ fn plan_of(text: String) -> Plan {
     load(&Registry::built_in(), "damaged", &EditedText::new(text)).expect("the scenario is valid")
 }
 
-/// Returns evenly spaced sites of each label, including the last.
+/// Picks up to `SITES_PER_LABEL` evenly spaced events of each type to corrupt, including the last.
 fn sample_sites(sites: &[Site]) -> Vec<&Site> {
     let mut by_label: BTreeMap<&str, Vec<&Site>> = BTreeMap::new();
     sites.iter().for_each(|site| by_label.entry(&site.label).or_default().push(site));
@@ -90,8 +91,8 @@ fn sample_sites(sites: &[Site]) -> Vec<&Site> {
     spaced.collect()
 }
 
-/// Corrupts the runs of shipped scenarios until each of `properties` is violated with a witness
-/// that satisfies `accepts`. `adapt` maps a scenario's check to the checks to apply.
+/// Asserts that, for each of `properties`, some corrupted trace of a bundled scenario violates it
+/// with a counterexample that passes `accepts`. `adapt` chooses the checks to run.
 fn assert_all_violated(
     mut properties: BTreeSet<&'static str>,
     damages: &[Damage],
@@ -106,7 +107,9 @@ fn assert_all_violated(
         let mut checks: Vec<_> = listed.flat_map(|(check, text)| adapt(check.name, text)).collect();
         checks.retain(|text| {
             let entry = registry.iter().find(|entry| text.split('(').next() == Some(entry.name));
-            entry.is_some_and(|it| it.properties.iter().any(|info| properties.contains(info.name)))
+            entry.is_some_and(|checker| {
+                checker.properties.iter().any(|info| properties.contains(info.name))
+            })
         });
         if checks.is_empty() {
             continue;
@@ -117,7 +120,7 @@ fn assert_all_violated(
             let (mut subject, mut rechecked) = (Subject::new(&run, check), BTreeSet::new());
             let cases = sample_sites(&sites)
                 .into_iter()
-                .flat_map(|it| damages.iter().map(move |d| (it, *d)));
+                .flat_map(|site| damages.iter().map(move |d| (site, *d)));
             for (site, damage) in cases {
                 for damaged in damage.apply(&run, &sites, site) {
                     for (property, witness) in subject.violations(&damaged) {
@@ -140,7 +143,10 @@ fn assert_all_violated(
     }
     let rejected = rejected.join("\n");
     assert!(properties.is_empty(), "no mutation violates {properties:?}\n{rejected}");
-    assert!(rejected.is_empty(), "witnesses fail their recheck:\n{rejected}");
+    assert!(
+        rejected.is_empty(),
+        "counterexamples must pass validation against the trace:\n{rejected}"
+    );
 }
 
 #[test]
@@ -160,7 +166,9 @@ fn every_property_detects_some_mutation_of_a_passing_run() {
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_documented_deadline_is_violated_by_an_injected_delay() {
     let has_deadline = |info: &&checkers::PropertyInfo| {
-        ["at most `within`", "at the latest `within`"].iter().any(|it| info.demands.contains(it))
+        ["at most `within`", "at the latest `within`"]
+            .iter()
+            .any(|phrase| info.demands.contains(phrase))
     };
     let all = checkers::all().into_iter().flat_map(|entry| entry.properties);
     let properties: BTreeSet<_> = all.filter(has_deadline).map(|info| info.name).collect();
@@ -244,5 +252,9 @@ fn checkers_detect_a_corrupted_trace_event_wherever_it_occurs() {
             missed.push(format!("{scenario}: {damage:?} {label}: {count} of {all}, as {first:?}"));
         }
     }
-    assert!(missed.is_empty(), "undetected:\n{}", missed.join("\n"));
+    assert!(
+        missed.is_empty(),
+        "the checkers must detect these corruptions:\n{}",
+        missed.join("\n")
+    );
 }

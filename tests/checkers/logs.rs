@@ -13,9 +13,10 @@ use splitbrain::{
     scenario::{custom_history::expand_citations, registry::Registry},
 };
 
-/// The results of the checks that a log names, or that its facts imply.
+/// Parses an event log, runs the checks that it names or that its events imply, and returns their
+/// results.
 fn check_log(log: &str) -> Vec<CheckResult> {
-    let facts = facts::read(log).unwrap_or_else(|mistakes| panic!("{mistakes:?}"));
+    let facts = facts::read(log).unwrap_or_else(|errors| panic!("{errors:?}"));
     let registry = Registry::built_in();
     let of_check = |check: &String| {
         let mut checker = registry.check(check, &facts.catalog).expect("the check is valid");
@@ -30,13 +31,13 @@ fn check_log(log: &str) -> Vec<CheckResult> {
     results
 }
 
-/// The violated properties with their messages.
+/// Checks an event log, and returns each violated property with its message.
 fn violations(log: &str) -> Vec<(&'static str, String)> {
-    let broken = check_log(log).into_iter().filter_map(|judgement| match judgement.verdict {
-        Verdict::Violated(witness) => Some((judgement.property, witness.sentence)),
+    let violated = check_log(log).into_iter().filter_map(|result| match result.verdict {
+        Verdict::Violated(witness) => Some((result.property, witness.sentence)),
         _ => None,
     });
-    broken.collect()
+    violated.collect()
 }
 
 #[test]
@@ -84,8 +85,8 @@ fn each_sample_node_log_passes_but_fails_after_a_one_line_edit() {
         ),
     ];
     for (log, [right, wrong], properties, sentence) in cases {
-        let judgements = check_log(log);
-        assert!(judgements.iter().any(|one| one.verdict == Verdict::Holds), "{judgements:?}");
+        let results = check_log(log);
+        assert!(results.iter().any(|one| one.verdict == Verdict::Holds), "{results:?}");
         assert_eq!(violations(log), [], "{log}");
         let corrupted = log.replacen(right, wrong, 1);
         assert_ne!(corrupted, log, "{right}");
@@ -161,9 +162,9 @@ fn a_misspelt_name_is_reported_with_its_line_and_a_suggestion() {
     ];
     for (wrong, message) in cases {
         let log = format!("{{\"nodes\":[\"a\"]}}\n\n{wrong}\n");
-        let mistakes = facts::read(&log).expect_err(wrong);
+        let errors = facts::read(&log).expect_err(wrong);
         let actual: Vec<_> =
-            mistakes.iter().map(|actual| (actual.line, actual.message.as_str())).collect();
+            errors.iter().map(|actual| (actual.line, actual.message.as_str())).collect();
         assert_eq!(actual, [(3, message)]);
     }
 }

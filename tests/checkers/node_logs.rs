@@ -62,6 +62,7 @@ fn folder() -> PathBuf {
     folder
 }
 
+/// Writes each text to a log file, runs `splitbrain judge` on them, and parses its output.
 fn judge_files(files: &[&str], options: &[&str]) -> JudgeOutput {
     let (folder, mut command) = (folder(), Command::new(env!("CARGO_BIN_EXE_splitbrain")));
     command.current_dir(&folder).arg("judge").args(options);
@@ -71,7 +72,8 @@ fn judge_files(files: &[&str], options: &[&str]) -> JudgeOutput {
         command.arg(name);
     }
     let output = command.output().unwrap();
-    let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+    let [stdout, stderr] =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     let rows = stdout.lines().take_while(|line| !line.is_empty()).filter_map(|row| {
         let mut cells = row.split("  ").map(str::trim).filter(|cell| !cell.is_empty());
         Some((cells.next()?.to_owned(), cells.next()?.to_owned()))
@@ -83,10 +85,12 @@ fn judge_files(files: &[&str], options: &[&str]) -> JudgeOutput {
     }
 }
 
+/// Runs `splitbrain judge` on a single log.
 fn judge(log: &str, options: &[&str]) -> JudgeOutput {
     judge_files(&[log], options)
 }
 
+/// Formats a JSON log line in which `node` reports the event `fact` at time `millis`.
 fn fact_line(millis: u64, node: &str, fact: &Json) -> String {
     format!("{}\n", json!({"time": millis * 1_000_000, "node": node, "states": fact}))
 }
@@ -123,9 +127,9 @@ fn a_violation_within_the_clock_skew_is_inconclusive() {
     for (bound, verdict, code) in
         [("999us", "VIOLATED", 1), ("1ms", "unknown", 3), ("1h", "unknown", 3)]
     {
-        let judged = judge(SKEW, &["--clock-skew", bound]);
-        judged.assert(VALIDITY, verdict, &[]);
-        assert_eq!(judged.code, code);
+        let output = judge(SKEW, &["--clock-skew", bound]);
+        output.assert(VALIDITY, verdict, &[]);
+        assert_eq!(output.code, code);
     }
 }
 
@@ -170,14 +174,14 @@ fn the_verdict_is_unknown_if_a_node_restarts_without_logging_what_it_recovered()
         (OUTBOX_RESTART, "publication.no_loss", "holds", "VIOLATED"),
         (VOTER_RESTART, TERMINATION, "VIOLATED", "holds"),
     ] {
-        let judged = judge(log, &[]);
-        judged.assert(property, "unknown", &["without replaying", r#""facts":"kept""#]);
-        assert_eq!(judged.code, 3);
+        let output = judge(log, &[]);
+        output.assert(property, "unknown", &["without replaying", r#""facts":"kept""#]);
+        assert_eq!(output.code, 3);
         for (facts, verdict) in [("kept", if_kept), ("lost", if_lost)] {
             let log = log.replace(r#""booted""#, &format!(r#""booted","facts":"{facts}""#));
-            let judged = judge(&log, &[]);
-            judged.assert(property, verdict, &[]);
-            assert!(!judged.text.contains("warning"), "{}", judged.text);
+            let output = judge(&log, &[]);
+            output.assert(property, verdict, &[]);
+            assert!(!output.text.contains("warning"), "{}", output.text);
         }
     }
     let replay = r#"{"time":10000000,"node":"mail","replays":{"TookEffect":"e"}}"#;
@@ -216,15 +220,16 @@ fn an_invalid_fact_in_a_node_log_is_reported_with_its_position_and_a_fix() {
         (r#""stream":1"#, r#""stream":-1"#, "`stream`: expected a nonnegative id"),
         ("states", "state", "did you mean `states`?"),
     ] {
-        let judged = judge(&(HAPPENED.to_owned() + &HAPPENED.replace(right, wrong)), &[]);
-        judged.assert_prints(&["0.log:2: ", message]);
-        assert_eq!(judged.code, 2);
+        let output = judge(&(HAPPENED.to_owned() + &HAPPENED.replace(right, wrong)), &[]);
+        output.assert_prints(&["0.log:2: ", message]);
+        assert_eq!(output.code, 2);
     }
     let future = judge(&format!("{{\"format\":3,\"nodes\":[]}}\n{HAPPENED}"), &[]);
     future.assert_prints(&["0.log:1: this log has format 3"]);
 }
 
-/// Rewrites each line of [`SKEW`], given its time in milliseconds and its other fields.
+/// Reformats each line of the sample log [`SKEW`] with `line`, which receives the time in
+/// milliseconds and the other fields.
 fn rewritten(line: impl Fn(u64, Json) -> String) -> Vec<String> {
     let rewrite = |text| {
         let mut fields: Json = serde_json::from_str(text).unwrap();
@@ -234,7 +239,7 @@ fn rewritten(line: impl Fn(u64, Json) -> String) -> Vec<String> {
     SKEW.lines().map(rewrite).collect()
 }
 
-/// Rewrites [`SKEW`] with each time in the field `name`, formatted by `time`.
+/// Returns the sample log [`SKEW`] with each timestamp formatted by `time` in the field `name`.
 fn with_time(name: &str, time: impl Fn(u64) -> String) -> String {
     let line = |millis, fields: Json| {
         format!("{{\"{name}\":{},{}", time(millis), &fields.to_string()[1..])
@@ -242,6 +247,7 @@ fn with_time(name: &str, time: impl Fn(u64) -> String) -> String {
     rewritten(line).join("\n")
 }
 
+/// Returns the sample log [`SKEW`] as CSV rows.
 fn csv_rows() -> Vec<String> {
     rewritten(|millis, fields| {
         let text = |name: &str| fields[name].as_str().unwrap_or_default().to_owned();
@@ -283,7 +289,7 @@ fn a_node_log_gets_the_same_verdicts_in_every_format() {
         (vec![SKEW.replacen("[7,", "[\"7\",", 2)], &[]),
         (
             [&lines[..2], &lines[2..]]
-                .map(|it| it.join("\n").replace("\"states\"", "\"fact\""))
+                .map(|lines| lines.join("\n").replace("\"states\"", "\"fact\""))
                 .into(),
             &["--field", "states=fact"],
         ),
@@ -293,8 +299,8 @@ fn a_node_log_gets_the_same_verdicts_in_every_format() {
         expected.assert(VALIDITY, verdict, &[]);
         for (files, options) in &forms {
             let files: Vec<&str> = files.iter().map(String::as_str).collect();
-            let judged = judge_files(&files, &[options, &["--clock-skew", bound][..]].concat());
-            assert_eq!(judged.verdicts, expected.verdicts, "{files:?}: {}", judged.text);
+            let output = judge_files(&files, &[options, &["--clock-skew", bound][..]].concat());
+            assert_eq!(output.verdicts, expected.verdicts, "{files:?}: {}", output.text);
         }
     }
     judge(&forms[2].0[0], &[]).assert_prints(&["skipped 11 unrelated lines; the first is 0.log:1"]);
@@ -323,11 +329,11 @@ fn logs_exported_in_format_version_1_still_get_their_original_verdicts() {
         let read = |extension| fs::read_to_string(folder.join(name).with_extension(extension));
         let (log, verdicts) = (read("jsonl").unwrap(), read("txt").unwrap());
         assert!(log.contains("\"Own\""));
-        let judged = judge(&log, &[]);
+        let output = judge(&log, &[]);
         let rows =
-            judged.verdicts.iter().map(|(property, verdict)| format!("{property} {verdict}\n"));
-        assert_eq!(rows.collect::<String>(), verdicts, "{}", judged.text);
-        assert!(!judged.text.contains("warning"), "{}", judged.text);
+            output.verdicts.iter().map(|(property, verdict)| format!("{property} {verdict}\n"));
+        assert_eq!(rows.collect::<String>(), verdicts, "{}", output.text);
+        assert!(!output.text.contains("warning"), "{}", output.text);
     }
 }
 
@@ -369,8 +375,8 @@ fn files_that_repeat_one_header_are_merged() {
         let decided = format!(r#""states":{{"Decided":[7,"{decision}"]}}"#);
         format!("{{\"nodes\":[\"shop\",\"bank\"]}}\n{}", lines(&[(1, node, &decided)]))
     };
-    let judged = judge_files(&[&file("shop", "Commit"), &file("bank", "Abort")], &[]);
-    judged.assert(AGREEMENT, "VIOLATED", &[]);
+    let output = judge_files(&[&file("shop", "Commit"), &file("bank", "Abort")], &[]);
+    output.assert(AGREEMENT, "VIOLATED", &[]);
 }
 
 #[test]
@@ -395,9 +401,9 @@ fn only_order_independent_violations_are_reported_if_timestamps_jump_far_back() 
         ]
         .concat()
     };
-    let judged = judge(&log("Commit"), &[]);
-    judged.assert(VALIDITY, "unknown", &["the times of shop go back"]);
-    assert_eq!(judged.code, 3);
+    let output = judge(&log("Commit"), &[]);
+    output.assert(VALIDITY, "unknown", &["the times of shop go back"]);
+    assert_eq!(output.code, 3);
     judge(&log("Abort"), &[]).assert(AGREEMENT, "VIOLATED", &[]);
 }
 
@@ -408,9 +414,9 @@ fn a_skipped_line_that_may_be_a_protocol_event_makes_verdicts_unknown() {
         r#"{"time":9000000,"node":"bank","states":{"Decided":[7,"Abord"]}}"#,
         "time=9000000 node=bank states=Decided",
     ] {
-        let judged = judge(&format!("{CUT}{line}"), &["--skip-invalid"]);
-        judged.assert(VALIDITY, "unknown", &["may be an event"]);
-        assert_eq!(judged.code, 3);
+        let output = judge(&format!("{CUT}{line}"), &["--skip-invalid"]);
+        output.assert(VALIDITY, "unknown", &["may be an event"]);
+        assert_eq!(output.code, 3);
     }
     judge(&format!("{CUT}all states: fine"), &[]).assert(
         VALIDITY,
@@ -450,7 +456,7 @@ fn client_events_alone_do_not_exercise_the_progress_check() {
     );
 }
 
-/// A log line with the fact `Holds`: `node` stores the value 1 for `key`.
+/// Formats a log line in which `node` reports that it stores the value 1 for `key`.
 fn holds_line(node: &str, key: u32) -> String {
     fact_line(7, node, &json!({"Holds": {"key": key, "value": 1, "beside": 0}}))
 }

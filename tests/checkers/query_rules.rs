@@ -76,6 +76,7 @@ fn finally_rule(query: &str) -> String {
     format!("Finally(no_rows: {query:?})")
 }
 
+/// Loads a scenario with its checks replaced by the single user-defined rule `rule`.
 fn try_load(scenario: &str, rule: &str) -> Result<Plan, LoadError> {
     let sets = [("checks".into(), format!(r#"[Rules({{"r": {rule}}})]"#))];
     load(&Registry::built_in(), "test", &edit(scenario, &sets).expect("the path exists"))
@@ -85,12 +86,14 @@ fn plan(scenario: &str, rule: &str) -> Plan {
     try_load(scenario, rule).unwrap_or_else(|error| panic!("{:?}", error.mistakes))
 }
 
-/// Runs the first seed with a recording, which rechecks the witness.
+/// Runs seed 1 with full tracing, which also validates any counterexample against the trace, and
+/// returns the result of checking `rule`.
 fn run(scenario: &str, rule: &str) -> CheckResult {
     let results = plan(scenario, rule).runner().run(Seed(1), Recording::Full).judgements;
-    results.into_iter().find(|it| it.property == "rules.r").expect("the rule is checked")
+    results.into_iter().find(|result| result.property == "rules.r").expect("the rule is checked")
 }
 
+/// Returns the scenario template `KEYED` with `database` substituted for its placeholder.
 fn keyed_scenario(database: &str) -> String {
     KEYED.replace("DATABASE", database)
 }
@@ -105,11 +108,13 @@ fn unknown_reason(result: CheckResult) -> String {
     reason
 }
 
+/// Returns the description of each event that a counterexample cites.
 fn citations(witness: &Witness) -> Vec<&str> {
     witness.citations.iter().map(|citation| citation.says.as_str()).collect()
 }
 
-/// Applies a rule to a log with one event per second. Each is given as its name and JSON members.
+/// Checks `rule` against a log of these events, one per second. Each event is a name and its JSON
+/// fields.
 fn judge(rule: &str, events: &[(&str, &str)]) -> CheckResult {
     let mut log = String::new();
     for (second, (name, fields)) in events.iter().enumerate() {
@@ -147,7 +152,9 @@ fn a_sentence_replaces_the_sql_in_a_witness_and_changes_no_hash_or_fingerprint()
     }
     for words in [" ".to_owned(), "x".repeat(241)] {
         let rule = format!(r#"Never(event: "stock.updated", sentence: "{words}")"#);
-        let Err(error) = try_load(SCHEMA, &rule) else { panic!("{words:?} is accepted") };
+        let Err(error) = try_load(SCHEMA, &rule) else {
+            panic!("expected a load error for {words:?}")
+        };
         assert_eq!(error.mistakes[0].message, "`sentence` must have 1 to 240 characters");
     }
 }
@@ -184,7 +191,7 @@ fn query_rules_do_not_see_commits_lost_in_a_failover() {
         keyed_scenario(r#"standbys: 1, replication: Asynchronous, failover: After("500ms")"#);
     let scenario = scenario.replace("faults: []", faults);
     let plans = [always_rule(COUNTED), finally_rule(COUNTED), finally_rule(KEPT)]
-        .map(|it| plan(&scenario, &it));
+        .map(|rule| plan(&scenario, &rule));
     let mut runners = plans.each_ref().map(Plan::runner);
     for seed in (1..=amount(2, 10, 20)).map(Seed) {
         let verdicts = runners.each_mut().map(|runner| runner.judge(seed).1[0].verdict.word());
@@ -237,7 +244,9 @@ fn an_invalid_query_reports_one_error_at_its_position() {
         (finally_rule("SELECT 1"), "SELECT 1", "reads no table"),
         (selector("1 = 1 AND nod = 'db1'"), "nod", "did you mean `node`"),
     ] {
-        let Err(error) = try_load(&keyed_scenario(""), &rule) else { panic!("{rule} is accepted") };
+        let Err(error) = try_load(&keyed_scenario(""), &rule) else {
+            panic!("expected a load error for {rule}")
+        };
         let [only] = &error.mistakes[..] else { panic!("{:?}", error.mistakes) };
         assert_eq!(only.span.of(&error.text), token, "{only:?}");
         assert!(format!("{} {:?}", only.message, only.help).contains(message), "{only:?}");

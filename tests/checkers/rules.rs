@@ -33,7 +33,8 @@ fn result<'r>(results: &'r [CheckResult], property: &str) -> &'r CheckResult {
     results.iter().find(|result| result.property == property).expect("the property is checked")
 }
 
-/// Compares a property with a rule in a protocol's swarm, with and without the step that guards it.
+/// Asserts that the user-defined `rule` and the built-in `property` give the same verdict on every
+/// seed, both for the correct protocol and with its safety step `step` disabled.
 fn assert_equivalent(protocol: &str, check: &str, property: &str, step: &str, rule: &str) {
     let checks = format!(r#"[{check}, Rules({{"same": {rule}}})]"#);
     for ablate in ["[]".to_owned(), format!("[{step:?}]")] {
@@ -52,7 +53,11 @@ fn assert_equivalent(protocol: &str, check: &str, property: &str, step: &str, ru
                 runner.run(seed, Recording::Full); // Rechecks the witness.
             }
         }
-        assert_eq!(violations > 0, ablate != "[]", "{property} without {ablate}");
+        assert_eq!(
+            violations > 0,
+            ablate != "[]",
+            "{property} must be violated exactly when a step is disabled (disabled: {ablate})"
+        );
     }
 }
 
@@ -107,13 +112,17 @@ fn a_missed_deadline_witness_cites_the_order_and_both_timestamps() {
         panic!("{:?}", run.judgements);
     };
     let [paid, shipped] = &witness.citations[..] else { panic!("{witness:?}") };
-    let (order, _) = witness.sentence.split_once(':').expect("the key comes first");
+    let (order, _) =
+        witness.sentence.split_once(':').expect("the message starts with the key and a colon");
     for (citation, step) in [(paid, "payment"), (shipped, "shipping")] {
         assert!(citation.says.starts_with(&format!("step.completed ({order}, ")), "{citation:?}");
         let (_, rest) = witness.sentence.split_once(&format!("(step {step}) at ")).expect(step);
-        let time = rest.split([' ', ',']).next().expect("a time follows");
+        let time = rest.split([' ', ',']).next().expect("the message has a time");
         let rounded: splitbrain::base::time::Time = time.parse().expect(time);
-        assert!((citation.at - rounded).as_nanos() < 1_000_000, "{time} for {citation:?}");
+        assert!(
+            (citation.at - rounded).as_nanos() < 1_000_000,
+            "the printed time {time} must be within 1 ms of {citation:?}"
+        );
     }
     let without_crash = plan(scenario, &[("faults", "[]")]).runner().judge(Seed(1)).1;
     assert_eq!(result(&without_crash, "rules.shipped_or_refunded").verdict, Verdict::Holds);
@@ -162,7 +171,7 @@ fn a_misspelt_name_in_a_rule_reports_one_error_at_its_position() {
     ] {
         let checks = format!(r#"[Rules({{"shipped_or_refunded": Never(event: {event})}})]"#);
         let Err(error) = try_load("rules/a_paid_order_ships_late", &[("checks", &checks)]) else {
-            panic!("{event} is accepted");
+            panic!("expected a load error for {event}");
         };
         let [only] = &error.mistakes[..] else { panic!("{:?}", error.mistakes) };
         assert_eq!(only.span.of(&error.text), token);

@@ -26,11 +26,12 @@ const SEEDS_MAX: u64 = 400_000;
 /// A sortable effect: its saga, whether it is a compensation, and its step.
 type Line = (u64, bool, u16);
 
+/// Converts a saga's action to the tuple `(saga, is_compensation, step)`.
 fn to_line((saga, (kind, step)): (u64, Effect)) -> Line {
     (saga, kind == EffectKind::Undo, step)
 }
 
-/// A linear sequence of steps.
+/// Returns the RON list of `steps` saga steps that run in sequence, each with the fields `extra`.
 fn sequential_steps(steps: usize, extra: &str) -> String {
     let one = |k: usize| match k {
         0 => format!(r#"(name: "s0"{extra})"#),
@@ -39,7 +40,7 @@ fn sequential_steps(steps: usize, extra: &str) -> String {
     format!("[{}]", (0..steps).map(one).collect::<Vec<_>>().join(", "))
 }
 
-/// This many concurrent orders, with varying latencies and no loss.
+/// Loads a scenario in which `orders` sagas start at once, with random latency and no message loss.
 fn concurrent_orders(protocol: &str, orders: u64) -> Plan {
     let order =
         |n: u64| format!(r#"(at: "1ms", client: {n}, ask: Own(kind: 1, key: 0, value: 1))"#);
@@ -78,7 +79,7 @@ fn assert_exact_histories(plan: &Plan, expected: &BTreeSet<Vec<Line>>) {
     let mut seen = BTreeSet::new();
     for seed in 1..=SEEDS_MAX {
         let mut observer = SagaObserver::default();
-        let judged = runner.judged_before(Seed(seed), &mut observer);
+        let results = runner.judged_before(Seed(seed), &mut observer);
         let first = observer.ends.iter().map(|(saga, _)| *saga).min().expect("some saga ended");
         let history: Vec<Line> = observer
             .effects
@@ -87,7 +88,7 @@ fn assert_exact_histories(plan: &Plan, expected: &BTreeSet<Vec<Line>>) {
             .collect();
         assert!(
             expected.contains(&history),
-            "seed {seed} has the unexpected history {history:?}: {judged:?}"
+            "seed {seed} has the unexpected history {history:?}: {results:?}"
         );
         seen.insert(history);
         if seen.len() == expected.len() {
@@ -105,7 +106,7 @@ fn single_saga_histories(histories: &[Vec<Effect>]) -> BTreeSet<Vec<Line>> {
     histories.iter().map(lines).collect()
 }
 
-/// All interleavings of two of these histories, without the sagas' ends.
+/// Returns all interleavings of two sagas that each follow one of `histories`, omitting end events.
 fn two_saga_histories(histories: &[Vec<Effect>]) -> BTreeSet<Vec<Line>> {
     let mut all = BTreeSet::new();
     complete::two_interleaved(histories, |history| {
@@ -150,7 +151,8 @@ fn two_orchestrated_sagas_produce_every_valid_interleaving_and_no_other() {
     assert_exact_histories(&orchestration_plan(steps, 2), &expected);
 }
 
-/// The first step accepts the order and cannot fail, so the empty history does not occur.
+/// Returns the possible histories of a choreographed saga of `steps` sequential steps. The empty
+/// history is excluded, because the first step cannot fail.
 fn choreography_histories(steps: usize) -> Vec<Vec<Effect>> {
     complete::of_chain(steps).into_iter().filter(|history| !history.is_empty()).collect()
 }

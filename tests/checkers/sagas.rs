@@ -50,7 +50,7 @@ fn saga_checker() -> Box<dyn Checker> {
         .expect("the check needs no settings")
 }
 
-/// The facts of one effect, at the node of its step.
+/// Returns the events that a node emits when it executes, compensates or tombstones a saga step.
 fn facts_of((kind, step): Effect, saga: u64) -> Vec<(NodeId, Fact)> {
     let node = NodeId(step + 1);
     let (fact, sign) = match kind {
@@ -62,6 +62,7 @@ fn facts_of((kind, step): Effect, saga: u64) -> Vec<(NodeId, Fact)> {
     vec![(node, fact), (node, Fact::Moves { saga, account: step.into(), by })]
 }
 
+/// Returns the events in which node 0 declares each step of a saga and its dependencies.
 fn facts_of_plan(plan: &Plan, saga: u64) -> Vec<(NodeId, Fact)> {
     let steps = (0_u16..).zip(plan.after.iter().zip(plan.kinds));
     let fact = |(step, (&after, kind))| Fact::Planned { saga, step, after, kind };
@@ -110,6 +111,7 @@ fn each_sequence(alphabet: &[Effect], length_max: usize, mut visit: impl FnMut(&
     }
 }
 
+/// Returns four sagas of three steps: sequential or branching, with or without a pivot step.
 fn plans() -> [Plan; 4] {
     let (chain, diamond) = ([0b000, 0b001, 0b010], [0b000, 0b001, 0b001]);
     [
@@ -120,8 +122,8 @@ fn plans() -> [Plan; 4] {
     ]
 }
 
-/// Compares the checker with the naive definitions on every sequence of effects. Returns the number
-/// of violations of each property.
+/// Asserts that the saga checker agrees with the reference definitions on every sequence of up to
+/// `length_max` actions. Returns the number of violations of each property.
 fn compare_with_definitions(
     kinds: &[EffectKind],
     length_max: usize,
@@ -188,7 +190,10 @@ fn the_number_of_interleavings_of_two_sagas_is_a_sum_of_binomial_coefficients() 
         let closed_form: u64 = pairs.map(|(a, b)| complete::choose(a + b, a)).sum();
         let mut counted = 0;
         complete::two_interleaved(&histories, |_| counted += 1);
-        assert_eq!(counted, closed_form, "two sagas of {steps} steps");
+        assert_eq!(
+            counted, closed_form,
+            "the interleavings of two sagas of {steps} steps must match the closed-form count"
+        );
     }
 }
 

@@ -199,6 +199,7 @@ mod tests {
     use super::*;
     use crate::scenario::script::DeliverySpec;
 
+    /// Builds a lost `Publish` message from node `a` to node `b`, with this topic and text.
     fn sent_messages(topic: u64, text: &str) -> SentMessage<'_> {
         let [from, to, label] = ["a", "b", "Publish"].map(str::to_owned);
         SentMessage {

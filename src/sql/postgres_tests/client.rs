@@ -37,7 +37,7 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// `url` is `postgresql://USER:PASSWORD@127.0.0.1:PORT/DATABASE`.
+    /// Connects and logs in to `postgresql://USER:PASSWORD@127.0.0.1:PORT/DATABASE`.
     pub(super) fn connect(url: &str) -> Self {
         let parts: Vec<_> = url.split([':', '/', '@']).collect();
         let ["postgresql", "", "", user, password, host @ "127.0.0.1", port, database] = parts[..]
@@ -61,7 +61,8 @@ impl Client {
         self.write(b"Q", format!("{sql}\0").as_bytes());
     }
 
-    /// Sends each parameter as text, with the id of its type or 0, as drivers do.
+    /// Sends a statement with the extended query protocol. Each parameter is a type OID (0 if
+    /// unspecified) and a value in text format.
     pub(super) fn bind(&mut self, sql: &str, parameters: &[(u32, Option<String>)]) {
         let count = (parameters.len() as u16).to_be_bytes();
         let mut parse = [format!("\0{sql}\0").as_bytes(), &count].concat();
@@ -91,7 +92,8 @@ impl Client {
         std::iter::repeat_with(|| self.receive()).flatten().next().unwrap()
     }
 
-    /// Blocks for one message, and returns the reply if that ends the query.
+    /// Reads one message from the server. Returns the full reply if the message completes the
+    /// query.
     pub(super) fn receive(&mut self) -> Option<Reply> {
         let (kind, body) = self.read();
         match kind {
@@ -139,11 +141,12 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-/// A field of an error or a notice.
+/// Extracts the field with this type code from an `ErrorResponse` or `NoticeResponse` message.
 fn field(body: &[u8], code: u8) -> String {
     text(body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[code])).unwrap())
 }
 
+/// Parses the column names from a `RowDescription` message.
 fn column_names(body: &[u8]) -> Vec<String> {
     const BYTES_AFTER_NAME: usize = 19;
     let (mut names, mut rest) = (Vec::new(), &body[2..]);
@@ -154,6 +157,7 @@ fn column_names(body: &[u8]) -> Vec<String> {
     names
 }
 
+/// Parses the column values from a `DataRow` message.
 fn values(body: &[u8]) -> Vec<String> {
     let (mut values, mut rest) = (Vec::new(), &body[2..]);
     while let Some((length, tail)) = rest.split_first_chunk() {

@@ -38,7 +38,7 @@ impl Generator<'_> {
         *self.random.pick(&TYPES)
     }
 
-    /// The literal, or a parameter with its value.
+    /// Returns `literal`, or one time in three a placeholder for a new parameter with that value.
     pub(super) fn bind(&self, literal: &str) -> String {
         if !self.random.one_in(3) {
             return literal.into();
@@ -49,12 +49,12 @@ impl Generator<'_> {
         format!("{}p{}", self.random.choose("$|$|:"), parameters.len() - 1)
     }
 
-    /// A constant or a parameter, for a place that determines its type.
+    /// Generates a random literal or parameter, for a position where SQL can infer its type.
     pub(super) fn constant(&self, kind: Type) -> String {
         self.bind(if self.random.one_in(16) { "NULL" } else { kind.literal(self.random) })
     }
 
-    /// A column of that type if there is one, or else a typed literal.
+    /// Picks a random column of type `kind` from `scope`, or a typed literal if there is none.
     pub(super) fn column(&self, scope: &Scope, kind: Type) -> String {
         let mut names = Vec::new();
         for (alias, table) in scope {
@@ -75,6 +75,7 @@ impl Generator<'_> {
         }
     }
 
+    /// Generates a random SQL constant or expression of type `kind`.
     pub(super) fn operand(&self, scope: &Scope, kind: Type, depth: usize) -> String {
         if self.random.one_in(2) {
             self.constant(kind)
@@ -83,6 +84,7 @@ impl Generator<'_> {
         }
     }
 
+    /// Generates a random SQL expression of type `kind`, nested at most `depth` levels.
     pub(super) fn expression(&self, scope: &Scope, kind: Type, depth: usize) -> String {
         if depth == 0 || self.random.one_in(3) {
             return self.column(scope, kind);
@@ -110,6 +112,7 @@ impl Generator<'_> {
         }
     }
 
+    /// Generates a random SQL operator, cast or function call that yields type `kind`.
     fn operation(&self, scope: &Scope, kind: Type, depth: usize) -> String {
         let random = self.random;
         let of = |kind| self.expression(scope, kind, depth);
@@ -146,7 +149,7 @@ impl Generator<'_> {
         }
     }
 
-    /// An expression that fails for some rows.
+    /// Generates a SQL expression that raises an error for some rows, such as a division by zero.
     pub(super) fn fallible(&self, scope: &Scope) -> String {
         let (number, text) = (self.column(scope, Type::Int), self.column(scope, Type::Text));
         match self.random.below(8) {
@@ -161,6 +164,7 @@ impl Generator<'_> {
         }
     }
 
+    /// Generates a random SQL predicate over the tables in `scope`.
     pub(super) fn condition(&self, scope: &Scope, depth: usize) -> String {
         let (random, kind) = (self.random, self.any_type());
         let inner = depth.saturating_sub(1);
@@ -192,6 +196,7 @@ impl Generator<'_> {
         }
     }
 
+    /// Generates one of the less common predicates, such as a comparison with `now()`.
     fn rare_condition(&self, scope: &Scope) -> String {
         let (random, of) = (self.random, |kind| self.column(scope, kind));
         let comparison = random.choose(COMPARISONS);
@@ -207,13 +212,15 @@ impl Generator<'_> {
         }
     }
 
-    /// The `FROM` and `WHERE` of a subquery, which is often correlated.
+    /// Generates the `FROM` and `WHERE` clauses of a subquery, which is often correlated. Also
+    /// returns its alias and table.
     fn subquery_source(&self, scope: &Scope) -> ((&'static str, &Table), String) {
         let alias = ["q0", "q1", "q2", "q3", "q4", "q5"][scope.len()];
         let inner = (alias, self.random.pick(self.tables));
         // Inside the subquery, an outer column needs its table's name.
-        let outer =
-            scope.iter().map(|&(it, table)| (if it.is_empty() { table.name } else { it }, table));
+        let outer = scope
+            .iter()
+            .map(|&(name, table)| (if name.is_empty() { table.name } else { name }, table));
         let outer: Vec<_> = outer.collect();
         let (left, right) = (self.column(&[inner], Type::Int), self.column(&outer, Type::Int));
         let condition = match self.random.below(4) {
@@ -236,6 +243,7 @@ impl Generator<'_> {
         }
     }
 
+    /// Picks a random `ORDER BY` suffix, such as `DESC NULLS LAST`, or none.
     pub(super) fn direction(&self) -> &'static str {
         self.random.choose("||| ASC| DESC| DESC| NULLS FIRST| DESC NULLS LAST")
     }

@@ -167,7 +167,7 @@ const CASES: [(&str, Isolation, &str); 20] = [
         0 ROLLBACK"),
 ];
 
-/// Each case's name, schedule and expected lines.
+/// Returns the name, interleaved statements and expected results of each test case.
 pub(super) fn cases() -> impl Iterator<Item = (&'static str, Schedule, Vec<String>)> {
     CASES.into_iter().map(|(name, level, script)| {
         let (schedule, lines) = parse(level, TABLE, script);
@@ -175,7 +175,8 @@ pub(super) fn cases() -> impl Iterator<Item = (&'static str, Schedule, Vec<Strin
     })
 }
 
-/// Returns a script's schedule and expected lines.
+/// Parses a script of `SESSION STATEMENT => RESULTS` lines into its statements and the expected
+/// results.
 pub(super) fn parse(
     level: Isolation,
     [definitions, seed_rows]: [&str; 2],

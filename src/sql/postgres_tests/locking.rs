@@ -99,7 +99,7 @@ const CASES: [(&str, Isolation, &str); 14] = [
         2 COMMIT => 1: 1 id (2); 2: 0"),
 ];
 
-/// Each case's name, schedule and expected lines.
+/// Returns the name, interleaved statements and expected results of each test case.
 pub(super) fn cases() -> impl Iterator<Item = (&'static str, Schedule, Vec<String>)> {
     CASES.into_iter().map(|(name, level, script)| {
         let (schedule, lines) = parse(level, TABLES, script);

@@ -26,6 +26,7 @@ struct Call {
 }
 
 impl Call {
+    /// Formats the statement's result as text, for comparison with PostgreSQL's.
     fn answer(&self, outcome: &Outcome) -> String {
         let columns = self
             .statement
@@ -68,9 +69,12 @@ pub(super) struct Model {
 }
 
 impl Model {
+    /// Creates an engine with the schedule's tables. Bit n of `overtakes` decides whether the later
+    /// waiter runs first the nth time that two sessions are unblocked together.
     pub(super) fn new(schedule: &Schedule, overtakes: u32) -> Self {
         let text = format!("{} {}", schedule.definitions, schedule.seed_rows);
-        let parsed = Schema::parse(&text).unwrap_or_else(|it| panic!("{}: {text}", it.message));
+        let parsed =
+            Schema::parse(&text).unwrap_or_else(|error| panic!("{}: {text}", error.message));
         let schema = Arc::new(parsed.0);
         Self {
             engine: Engine::new(Arc::clone(&schema)),
@@ -85,15 +89,16 @@ impl Model {
         }
     }
 
-    /// Whether the committed transactions give the same answers in some serial order. The last
-    /// `fixed` of them read the final tables, and stay last.
+    /// Whether some serial order of the committed transactions reproduces their results. The last
+    /// `fixed` transactions read the final table contents and are not reordered.
     pub(super) fn has_serial_order(&self, fixed: usize) -> bool {
         let histories: Vec<_> = self.committed.iter().collect();
         search(&Engine::new(Arc::clone(&self.schema)), &histories, fixed, 1)
     }
 
     fn parse(&self, sql: &str) -> Statement {
-        Statement::parse(sql, &self.schema).unwrap_or_else(|it| panic!("{}: {sql}", it.message))
+        Statement::parse(sql, &self.schema)
+            .unwrap_or_else(|error| panic!("{}: {sql}", error.message))
     }
 
     /// Whether the server may visit the rows of a scan in another order than the engine.
@@ -103,6 +108,8 @@ impl Model {
         rows.iter().rev().skip(1).any(|row| scan.is_planned || self.moved.contains(row))
     }
 
+    /// Parses and executes a statement, and records in `effect` whether its result depends on the
+    /// order in which rows are scanned.
     fn start(&mut self, step: &Step, txn: TxnId, effect: &mut Effect) {
         let environment =
             Environment { fields: fields(step), now: self.now, entropy: self.now as u64 };
@@ -114,6 +121,8 @@ impl Model {
         effect.depends_on_row_order = scan.is_some_and(|scan| scan.changes_keys || !is_complete);
     }
 
+    /// Executes a statement or `COMMIT`. Stores the result in `effect`, or marks the session as
+    /// blocked on a lock.
     fn execute(&mut self, call: Rc<Call>, effect: &mut Effect) {
         let index = call.step.session;
         let txn = self.sessions[index].txn.unwrap();
@@ -137,7 +146,8 @@ impl Model {
         effect.answers[index] = Some(result.unwrap_or_else(|error| format!("!{}", error.code)));
     }
 
-    /// Returns the answer, also of a statement that has ended and waits in its commit.
+    /// Runs a statement and returns its formatted result. A statement that already ran and then
+    /// blocked in its commit is not run again.
     fn run_statement(&mut self, call: &Rc<Call>, txn: TxnId) -> Result<String, Interrupt> {
         let session = &mut self.sessions[call.step.session];
         let Some(statement) = &call.statement else { return Ok("0".into()) };
@@ -159,6 +169,7 @@ impl Model {
         Ok(answer)
     }
 
+    /// Commits or rolls back the transaction of a session.
     fn end(&mut self, session: usize, commits: bool) -> Result<(), Error> {
         let session = std::mem::take(&mut self.sessions[session]);
         let txn = session.txn.unwrap();
@@ -172,13 +183,15 @@ impl Model {
         Ok(())
     }
 
-    /// Continues the statements whose waits have ended.
+    /// Resumes the statements that are no longer blocked on a lock.
     fn resume(&mut self, effect: &mut Effect) {
         let mut ready: Vec<Rc<Call>> = Vec::new();
         loop {
             while let Some(txn) = self.engine.next_ready() {
                 let session = self.sessions.iter_mut().find(|own| own.txn == Some(txn)).unwrap();
-                ready.push(session.waiting.take().expect("only a waiter becomes ready"));
+                ready.push(
+                    session.waiting.take().expect("a resumed session has a blocked statement"),
+                );
             }
             if ready.len() > 1 {
                 effect.is_race |= ready.iter().any(|call| !call.step.takes_one_lock);
@@ -217,6 +230,7 @@ fn is_error(answer: &str) -> bool {
     answer.starts_with('!')
 }
 
+/// Converts a statement's parameters from SQL literals to the engine's named values.
 fn fields(step: &Step) -> Fields {
     let mut fields = Fields::default();
     for (index, literal) in step.parameters.iter().enumerate() {
@@ -233,6 +247,8 @@ fn fields(step: &Step) -> Fields {
     fields
 }
 
+/// Whether the transactions in `left` reproduce their recorded results in some serial order. The
+/// last `fixed` of them are not reordered.
 fn search(engine: &Engine, left: &[&History], fixed: usize, number: CommitNumber) -> bool {
     let tries = |index: usize| {
         let (mut engine, mut rest) = (engine.clone(), left.to_vec());

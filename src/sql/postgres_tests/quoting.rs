@@ -9,7 +9,8 @@ use super::{schedule::Schedule, tables::Random};
 /// Each needs its quotes, for a reserved word, a capital or a space.
 const RENAMED: [(&str, &str); 3] = [("k", "select"), ("s", "Order"), ("b", "Line Items")];
 
-/// `quotes_plain` decides for each use of a name that needs no quotes.
+/// Rewrites SQL with quoted identifiers. Names in `RENAMED` are replaced and always quoted; `a`,
+/// `id` and `n` are quoted whenever `quotes_plain` returns true.
 fn quoted(sql: &str, quotes_plain: &dyn Fn() -> bool) -> String {
     let is_in_word = |letter: char| letter.is_alphanumeric() || letter == '_';
     let (mut text, mut is_in_literal) = (String::new(), false);

@@ -16,6 +16,7 @@ pub(super) const TABLES: [&str; 3] = ["a", "b", "c"];
 pub(super) const SEED_ROWS: &str = "INSERT INTO a VALUES (1, 1, 0), (2, 2, 0), (3, 3, 0);
 INSERT INTO b VALUES (1, 1, 0), (2, 2, 0); INSERT INTO c VALUES (1, 1, 1);";
 
+/// Generates `CREATE TABLE` statements whose foreign keys have random actions and deferral.
 pub(super) fn definitions(random: &Random) -> String {
     let options = || {
         let action = || random.choose("NO ACTION|RESTRICT|CASCADE|CASCADE|SET NULL|SET DEFAULT");
@@ -38,6 +39,7 @@ pub(super) fn definitions(random: &Random) -> String {
 }
 
 impl Generator<'_> {
+    /// Generates a random statement on the tables that are linked by foreign keys.
     pub(super) fn referencing_statement(&self) -> Step {
         let random = self.random;
         let (table, id) = (random.choose("a|a|a|b|b|c"), random.choose("1|1|1|2|2|3|4"));

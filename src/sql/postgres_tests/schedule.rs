@@ -18,7 +18,7 @@ pub(super) fn level_name(level: Isolation) -> &'static str {
     }
 }
 
-/// The value of a text literal.
+/// Returns the content of a quoted SQL string literal, or `None` for any other literal.
 pub(super) fn unquoted(literal: &str) -> Option<String> {
     Some(literal.strip_prefix('\'')?.strip_suffix('\'')?.replace("''", "'"))
 }
@@ -62,7 +62,7 @@ pub(super) struct Scan {
 }
 
 impl Step {
-    /// The statement with literals for its parameters.
+    /// Returns the SQL with each placeholder replaced by its value.
     pub(super) fn with_values(&self) -> String {
         let values = self.parameters.iter().enumerate().rev();
         values.fold(self.sql.clone(), |sql, (index, value)| {
@@ -70,7 +70,7 @@ impl Step {
         })
     }
 
-    /// The text of a successful statement's answer.
+    /// Formats a successful result as text. Rows are sorted unless the query defines their order.
     pub(super) fn answer(&self, columns: &[String], rows: &[Vec<String>], count: u64) -> String {
         let mut rows: Vec<_> = rows.iter().map(|row| format!(" ({})", row.join(","))).collect();
         if !self.is_ordered {
@@ -114,19 +114,22 @@ pub(super) struct Transcript {
 }
 
 impl Transcript {
+    /// Returns the result lines before the first one that depends on row scan order.
     pub(super) fn comparable(&self) -> &[String] {
         &self.lines[..self.cut.unwrap_or(self.lines.len())]
     }
 }
 
 impl Schedule {
+    /// Runs the statements in order, postponing those of blocked sessions, and records the results.
     pub(super) fn run(&self, database: &mut dyn Database) -> Transcript {
         let mut transcript = Transcript::default();
         let mut left: Vec<_> = (0..self.steps.len()).collect();
         let mut is_waiting = [false; SESSIONS];
         while !left.is_empty() {
             let next = left.iter().position(|index| !is_waiting[self.steps[*index].session]);
-            let index = left.remove(next.expect("a deadlock is detected"));
+            let index =
+                left.remove(next.expect("some session with remaining steps is not blocked"));
             let step = &self.steps[index];
             let effect = database.step(step);
             is_waiting[step.session] = true;
@@ -145,7 +148,8 @@ impl Schedule {
         transcript
     }
 
-    /// Lists the steps with the engine's answers, up to the first that differs from `expected`.
+    /// Formats a failure report: each statement with the engine's result, up to the first result
+    /// that differs from `expected`.
     pub(super) fn describe(&self, ours: &Transcript, expected: &[String]) -> String {
         let mut text = format!("{}\n{}\n", self.definitions, self.seed_rows);
         for (number, (index, line)) in ours.order.iter().zip(&ours.lines).enumerate() {

@@ -65,6 +65,7 @@ impl Server {
         }
     }
 
+    /// Runs a schedule on PostgreSQL from its initial rows, and returns one result line per step.
     pub(super) fn run(&mut self, schedule: &Schedule) -> Vec<String> {
         self.reset(schedule);
         let lines = schedule.run(self).lines;
@@ -72,6 +73,7 @@ impl Server {
         lines
     }
 
+    /// Restores the schedule's initial rows, recreating the tables if the schema or level changed.
     fn reset(&mut self, schedule: &Schedule) {
         let tables = self.tables.join(", ");
         let empty = if self.definitions == schedule.definitions && self.level == schedule.level {
@@ -108,7 +110,7 @@ impl Server {
         }
     }
 
-    /// Returns a session whose statement is not known to wait.
+    /// Returns a session whose statement is in progress and not known to be blocked on a lock.
     fn running(&mut self) -> Option<usize> {
         let busy: Vec<usize> = (0..SESSIONS).filter(|n| self.sessions[*n].step.is_some()).collect();
         let unreported = busy.iter().find(|index| !self.sessions[**index].client.is_waiting);
@@ -142,7 +144,8 @@ impl Database for Server {
     }
 }
 
-/// Numbers the parameters that the statement uses. Texts and NULL are sent without a type.
+/// Rewrites a statement's placeholders as `$1`, `$2` and so on, and returns it with each
+/// parameter's type OID and value. Strings and NULL have no type.
 fn bound(step: &Step) -> (String, Vec<(u32, Option<String>)>) {
     const BOOL: u32 = 16;
     const INT4: u32 = 23;
@@ -163,6 +166,7 @@ fn bound(step: &Step) -> (String, Vec<(u32, Option<String>)>) {
     (sql, parameters)
 }
 
+/// Formats PostgreSQL's reply as text; an error becomes `!` and its SQLSTATE.
 fn answer(step: &Step, reply: Reply) -> String {
     if let Some((code, message)) = reply.error {
         assert!(!code.starts_with("42"), "invalid SQL: {message}: {}", step.with_values());

@@ -10,20 +10,24 @@ use super::{
     tables::{Column, Table, Type, list},
 };
 
+/// Wraps SQL in a step whose result rows may come in any order.
 pub(super) fn plain(sql: String) -> Step {
     Step { sql, ..Step::default() }
 }
 
+/// Wraps SQL in a step whose result rows are compared in order.
 pub(super) fn ordered(sql: String) -> Step {
     Step { is_ordered: true, ..plain(sql) }
 }
 
+/// Describes the rows of `table` that a statement with this `WHERE` clause writes or locks.
 fn scan(table: &Table, filter: &str, changes_keys: bool) -> Scan {
     let query = format!("SELECT * FROM {}{filter}", table.name);
     Scan { query, is_planned: filter.contains("SELECT"), changes_keys }
 }
 
 impl Generator<'_> {
+    /// Generates a random SQL statement, with expressions nested at most `depth` levels.
     pub(super) fn statement(&self, depth: usize) -> Step {
         let table =
             &self.tables[usize::from(self.random.one_in(if self.is_contended { 12 } else { 3 }))];
@@ -51,7 +55,7 @@ impl Generator<'_> {
         }
     }
 
-    /// A `WHERE` clause, most often on a key, or nothing.
+    /// Generates a random `WHERE` clause, usually on a key, or an empty string.
     pub(super) fn filter(&self, scope: &Scope, depth: usize) -> String {
         let equal = |name| {
             let value = self.bind(self.random.choose("1|1|1|2|2|3|4"));
@@ -74,6 +78,7 @@ impl Generator<'_> {
         }
     }
 
+    /// Generates a random output list for `SELECT` or `RETURNING`.
     fn outputs(&self, scope: &Scope, depth: usize) -> String {
         match (self.random.below(4), scope) {
             (0, [(_, table)]) if !table.has_generated_columns => "*".into(),
@@ -89,7 +94,7 @@ impl Generator<'_> {
         }
     }
 
-    /// An order in which only rows with equal values tie.
+    /// Generates an `ORDER BY` clause under which only identical rows tie.
     pub(super) fn order_by(&self, scope: &Scope) -> String {
         let mut keys = Vec::new();
         if self.random.one_in(2) {
@@ -101,8 +106,8 @@ impl Generator<'_> {
         }
         for (alias, table) in scope {
             let names = table.columns.iter().map(|column| column.0);
-            for name in
-                names.filter(|it| table.primary_key.is_empty() || table.primary_key.contains(it))
+            for name in names
+                .filter(|name| table.primary_key.is_empty() || table.primary_key.contains(name))
             {
                 let is_ambiguous = matches!(name, "p" | "d" | "j");
                 let alias = if alias.is_empty() { table.name } else { alias };
@@ -148,6 +153,7 @@ impl Generator<'_> {
         }
     }
 
+    /// Generates a `FROM` clause that joins two or three tables, and returns it with their aliases.
     fn join_source<'a>(
         &'a self,
         table: &'a Table,
@@ -193,7 +199,7 @@ impl Generator<'_> {
         }
     }
 
-    /// An expression whose equal values have the same text, unlike 1.0 and 1.00.
+    /// Generates a `GROUP BY` expression whose equal values print identically, unlike 1.0 and 1.00.
     pub(super) fn group_key(&self, scope: &Scope) -> String {
         match self.random.below(8) {
             0 => format!("{} % 2", self.column(scope, Type::Int)),
@@ -261,6 +267,7 @@ impl Generator<'_> {
         }
     }
 
+    /// Generates a random query that reads no table.
     fn without_table(&self, depth: usize) -> Step {
         plain(match self.random.below(5) {
             0 => format!("SELECT {}", self.fallible(&[])),
@@ -297,7 +304,8 @@ impl Generator<'_> {
         outputs.map(|outputs| format!(" RETURNING {outputs}")).unwrap_or_default()
     }
 
-    /// The assignments of a `SET`, and whether one may change a unique key.
+    /// Generates the assignments of a `SET` clause, and returns whether one may change a unique
+    /// key.
     fn assignments(&self, table: &Table, scope: &Scope, depth: usize) -> (String, bool) {
         let mut columns = vec![if self.random.one_in(2) {
             table.columns[2]
@@ -320,8 +328,9 @@ impl Generator<'_> {
             format!("{name} = {value}")
         };
         let is_key = |(name, _): &Column| {
-            let has =
-                |target: &&str| target.split(|c: char| !c.is_alphabetic()).any(|it| it == *name);
+            let has = |target: &&str| {
+                target.split(|c: char| !c.is_alphabetic()).any(|word| word == *name)
+            };
             table.targets.iter().any(has) || (*name == "id" && table.is_serial)
         };
         (list(columns.iter().map(assign)), columns.iter().any(is_key))

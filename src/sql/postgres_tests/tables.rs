@@ -34,7 +34,7 @@ impl Random {
         &items[self.below(items.len())]
     }
 
-    /// One of the alternatives that `|` separates.
+    /// Picks one of the `|`-separated alternatives at random.
     pub(super) fn choose<'a>(&self, alternatives: &'a str) -> &'a str {
         self.pick::<&str>(&alternatives.split('|').collect::<Vec<_>>())
     }
@@ -53,7 +53,7 @@ pub(super) enum Type {
 }
 
 impl Type {
-    /// A literal, which has no type of its own if it is quoted.
+    /// Picks a random SQL literal for this type. Quoted literals have no cast.
     pub(super) fn literal(self, random: &Random) -> &'static str {
         random.choose(match self {
             Self::Int => "0|1|1|2|2|3|3|4|5|7|-1",
@@ -102,6 +102,7 @@ const UNIQUE_INDEXES: [&str; 4] =
     ["(k)", "(k, s)", "(s) WHERE n > 1", "(k) WHERE s IS NOT NULL AND s <> 'c'"];
 
 impl Table {
+    /// Generates a table definition with random columns and constraints.
     pub(super) fn draw(random: &Random, name: &'static str, may_be_serial: bool) -> Self {
         let primary_key = *random.pick(&[&["id"][..], &["id"], &["id"], &["id", "k"], &[]]);
         let is_serial = may_be_serial && random.one_in(3);
@@ -154,7 +155,7 @@ impl Table {
         Self { name, columns, primary_key, is_serial, has_generated_columns, targets, definition }
     }
 
-    /// Inserts up to four rows that satisfy every constraint.
+    /// Generates SQL that inserts up to four initial rows, which satisfy every constraint.
     pub(super) fn seed_rows(&self, random: &Random) -> String {
         let Self { name, .. } = self;
         let count = *random.pick(&[0, 1, 2, 2, 3, 3, 3, 3, 4, 4]);

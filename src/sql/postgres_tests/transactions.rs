@@ -19,6 +19,7 @@ use std::cell::RefCell;
 const SEEDS_PER_SCHEMA: u64 = 10;
 const TABLES: [&str; 2] = ["a", "b"];
 
+/// Generates a test case from a seed: tables, initial rows and interleaved transactions.
 pub(super) fn draw_schedule(level: Isolation, seed: u64) -> Schedule {
     let is_serializable = level == Isolation::Serializable;
     let random = Random::new([level as u64, seed / SEEDS_PER_SCHEMA]);
@@ -75,6 +76,7 @@ pub(super) fn draw_schedule(level: Isolation, seed: u64) -> Schedule {
 }
 
 impl Generator<'_> {
+    /// Generates one autocommit statement, or a transaction that may use savepoints.
     fn transaction(&self, level: Isolation, statement: &dyn Fn() -> Step) -> Vec<Step> {
         let random = self.random;
         if random.one_in(if self.is_contended { 8 } else { 3 }) {

@@ -13,7 +13,8 @@ const TABLES: &str = r#"
     CREATE UNIQUE INDEX one_live ON t (n) WHERE live;
     INSERT INTO t VALUES (1, 5, '10', 'a', '2020-01-01', true, 'bob', 7);"#;
 
-/// Runs a program's statement. Its parameters are numbers, or texts after a quote.
+/// Executes a statement with positional parameters, and returns its result, or `refused` if it does
+/// not parse. `values` is comma-separated; a leading `'` marks a string.
 fn result(version: ModelVersion, sql: &str, values: &str) -> String {
     let schema = Arc::new(Schema::read(TABLES, version).0);
     let Ok(statement) = Statement::parse_positional(sql, &schema) else {

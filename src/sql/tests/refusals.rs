@@ -7,6 +7,8 @@
 use super::*;
 use crate::base::text::source::Span;
 
+/// Asserts that each `SQL => MESSAGE` line of `script` is rejected with that message, at the span
+/// marked by `«` and `»`.
 pub(super) fn check_refusals(script: &str, parse: impl Fn(&str) -> Option<Problem>) {
     let mut wrong = Vec::new();
     for line in script.trim().lines() {

@@ -147,7 +147,7 @@ fn random_history(mut engine: Engine, level: Isolation, seed: u64) -> History {
     history
 }
 
-/// Removes transactions that nothing must precede, until none is left or a cycle remains.
+/// Whether the dependency graph of the transactions is acyclic.
 fn is_serializable(mut history: History) -> bool {
     let precedes = |a: usize, b: usize, history: &History| {
         let ((a_number, a_accesses), (b_number, b_accesses)) = (&history[a], &history[b]);
@@ -175,7 +175,8 @@ fn only_serializable_prevents_cycles_when_commits_are_delayed() {
     assert!(!holds(RepeatableRead));
 }
 
-/// Queues writers for one row. Returns the order in which they get it, and how often they ran.
+/// Runs `count` transactions that contend for one row lock. Returns the order in which they acquire
+/// it, and the total number of statement executions.
 fn drain_queue(version: ModelVersion, count: usize, sql: &str) -> (Vec<TxnId>, usize) {
     let mut server = Server::of_version(SCHEMA, version);
     let statement = Statement::parse(sql, &server.schema).unwrap();

@@ -55,6 +55,7 @@ pub(crate) struct ExportedRun<'r> {
 type Parts = Vec<String>;
 
 impl<'r> ExportedRun<'r> {
+    /// Collects a run's client calls and node events, from which chart statistics are recomputed.
     pub(crate) fn of(run: &'r Run, history: &str) -> Self {
         let facts = run.signals.iter().filter_map(|signal| match signal.what {
             SignalKind::Stated(node, fact) => Some((signal.at.as_nanos(), node, fact)),
@@ -63,7 +64,8 @@ impl<'r> ExportedRun<'r> {
         Self { run, calls: parse_calls(history), facts: facts.collect() }
     }
 
-    /// The expected substrings of a chart's title; `None` if the trace does not determine them.
+    /// Recomputes a chart's statistics from the trace, and returns the substrings that its title
+    /// should contain, or `None` if the trace does not determine them.
     pub(crate) fn expected_title_parts(&self, chart: &str) -> Option<Parts> {
         let all = self.calls.len();
         let (ok, failed) = (self.count_outcomes("ok"), self.count_outcomes("fail"));
@@ -135,6 +137,8 @@ impl<'r> ExportedRun<'r> {
         self.facts.iter().filter(|(_, _, fact)| predicate(fact)).count()
     }
 
+    /// Returns the counts that the title of the message chart or the disk sync chart should
+    /// contain.
     fn message_or_sync_counts(&self, chart: &str) -> Parts {
         let of = |kinds: &[TraceKind]| {
             self.run.entries.iter().filter(|entry| kinds.contains(&entry.kind)).count()
@@ -151,9 +155,8 @@ impl<'r> ExportedRun<'r> {
         ]
     }
 
-    /// The expected title parts of the staleness chart. A read is stale by the writes that
-    /// completed before it and began after its value was known to exist, from a completed write or
-    /// read of it.
+    /// Returns the substrings that the staleness chart's title should contain. A read misses a
+    /// write that began after the value read was known to exist and completed before the read.
     fn staleness(&self) -> Parts {
         let (mut reads, mut stale, mut worst) = (0, 0, 0);
         // A key with any other operation is not a register.
@@ -198,7 +201,8 @@ impl<'r> ExportedRun<'r> {
         ]
     }
 
-    /// How long each commitment of a kind (such as a yes vote) blocked its node, in nanoseconds.
+    /// Returns how long nodes waited for a transaction's decision, in nanoseconds, after each event
+    /// that `commitment_of` selects (such as a yes vote).
     fn blocked_durations(&self, commitment_of: impl Fn(Fact) -> Option<(TxnId, u32)>) -> Vec<u64> {
         let signals = &self.run.signals;
         let mut by_commitment: BTreeMap<(NodeId, TxnId, u32), Vec<usize>> = BTreeMap::new();
@@ -227,15 +231,16 @@ impl<'r> ExportedRun<'r> {
         durations
     }
 
-    /// Whether `node` has learned the decision on `txn` between its last boot and signal `index`.
+    /// Whether `node` learned the outcome of `txn` between its last restart and the event at
+    /// `index`.
     fn is_decided(&self, node: NodeId, txn: TxnId, index: usize) -> bool {
         let before = self.run.signals[..index].iter().rev();
         let mut since = before.take_while(|signal| signal.what != SignalKind::Booted(node));
         since.any(|signal| is_decision(signal.what, node, txn))
     }
 
-    /// The signal index and time at which a blocked node is released: at a decision, at a boot that
-    /// lost its vote, or at the end of the run.
+    /// Returns the event index and time at which `node` stops waiting for `txn`: when it learns the
+    /// decision, when it restarts without its vote, or when the run ends.
     fn unblocked_at(
         &self,
         node: NodeId,
@@ -258,7 +263,8 @@ impl<'r> ExportedRun<'r> {
         (signals.len(), self.run.end.end)
     }
 
-    /// The expected title parts for events that are committed but not yet published.
+    /// Returns the substrings that the title of the outbox chart should contain. The chart shows
+    /// events that are committed but not yet published.
     fn outbox_backlog(&self) -> Parts {
         let first = |event_id: u64, event_of: fn(Fact) -> Option<u64>, from: u64| {
             let at = |&&(at, _, fact): &&(u64, NodeId, Fact)| {
@@ -284,6 +290,7 @@ impl<'r> ExportedRun<'r> {
         self.wait_summary(&waits, "event")
     }
 
+    /// Formats the peak concurrency, longest duration and number of `waits` as in a chart title.
     fn wait_summary(&self, waits: &[(u64, Option<u64>)], noun: &str) -> Parts {
         let (most, longest) = (max_concurrent(waits), self.longest_wait(waits));
         let waited =
@@ -298,7 +305,7 @@ impl<'r> ExportedRun<'r> {
         )
     }
 
-    /// The expected title parts for the lag of a replicated log or of replicated rows.
+    /// Returns the substrings that the title of the replication lag chart should contain.
     fn replication_lag(&self) -> Parts {
         if self.facts.iter().any(|(.., fact)| matches!(fact, Fact::Logged { .. })) {
             return vec![sample_size(self.count_facts(|fact| matches!(fact, Fact::Applied(_))))];
@@ -311,8 +318,9 @@ impl<'r> ExportedRun<'r> {
                 *fact == Fact::Lacks { key } && self.applied_commit_before(*later).is_none()
             });
             let at_copies = self.replicas_of(key).into_iter().filter_map(|copy| {
-                let own =
-                    |(index, _): &(usize, u64)| copy.is_none_or(|it| it == self.facts[*index].1);
+                let own = |(index, _): &(usize, u64)| {
+                    copy.is_none_or(|replica| replica == self.facts[*index].1)
+                };
                 let first =
                     self.reported_values(key).find(own).map_or(usize::MAX, |(index, _)| index);
                 let shown = self.reported_values(key).filter(own).find(shows);
@@ -329,7 +337,8 @@ impl<'r> ExportedRun<'r> {
         ]
     }
 
-    /// The full replicas, or the shard that stored `key`; `None` means any replica.
+    /// Returns the nodes that should store `key`: all full replicas, or else the shard that stored
+    /// it. `None` stands for any node.
     fn replicas_of(&self, key: u32) -> Vec<Option<NodeId>> {
         let catalog = &self.run.catalog;
         let roles = (0..).zip(&catalog.role_of);
@@ -341,8 +350,8 @@ impl<'r> ExportedRun<'r> {
         if full.is_empty() { vec![held.map(|(place, _)| self.facts[place].1)] } else { full }
     }
 
-    /// The index of each fact in which a replica reports its value of `key`, with the commit
-    /// number.
+    /// Yields the event index and the applied commit number each time a replica reports its value
+    /// of `key`.
     fn reported_values(&self, key: u32) -> impl Iterator<Item = (usize, u64)> {
         let of_key = move |fact: Fact| {
             fact == Fact::Lacks { key } || matches!(fact, Fact::Holds { key: of, .. } if of == key)
@@ -351,7 +360,7 @@ impl<'r> ExportedRun<'r> {
         places.filter_map(|place| Some((place, self.applied_commit_before(place)?)))
     }
 
-    /// The commit number in the fact directly before `index`, if that fact is `Applied`.
+    /// Returns the commit number of the event just before `index`, if that is a `Fact::Applied`.
     fn applied_commit_before(&self, index: usize) -> Option<u64> {
         match self.facts[index.checked_sub(1)?].2 {
             Fact::Applied(number) => Some(number),
@@ -359,6 +368,7 @@ impl<'r> ExportedRun<'r> {
         }
     }
 
+    /// Returns the saga counts that the title of `chart` should contain.
     fn saga_counts(&self, chart: &str) -> Parts {
         let planned = self.facts.iter().filter_map(|(.., fact)| match fact {
             Fact::Planned { saga, .. } => Some(*saga),
@@ -388,7 +398,7 @@ fn is_decision(signal: SignalKind, node: NodeId, txn: TxnId) -> bool {
         if at == node && of == txn)
 }
 
-/// The lines of a history, paired into calls by process.
+/// Parses a JSON Lines history, pairing each invocation with its process's next completion.
 fn parse_calls(history: &str) -> Vec<Call> {
     let (mut calls, mut open) = (Vec::<Call>::new(), BTreeMap::new());
     let mut turns: BTreeMap<u64, (u64, u32, bool)> = BTreeMap::new();
@@ -418,7 +428,7 @@ fn parse_calls(history: &str) -> Vec<Call> {
     calls
 }
 
-/// The maximum number of overlapping waits.
+/// Returns the maximum number of `(start, end)` intervals that overlap at any time.
 fn max_concurrent(waits: &[(u64, Option<u64>)]) -> usize {
     let open = |at: u64| {
         waits
@@ -440,7 +450,7 @@ fn plural(number: usize) -> &'static str {
     if number == 1 { "" } else { "s" }
 }
 
-/// Truncates to about two significant digits.
+/// Formats nanoseconds with a unit, truncated to one decimal below 10 and to an integer above.
 fn format_rounded(nanos: u64) -> String {
     let units = [("s", 1_000_000_000), ("ms", 1_000_000), ("us", 1_000)];
     match units.into_iter().find(|(_, size)| nanos >= *size) {

@@ -69,7 +69,7 @@ pub(super) struct Damaged {
     pub(super) waiting: Vec<(NodeId, String)>,
 }
 
-/// Returns the sites that can be corrupted: the effects and responses of a run, in order.
+/// Returns the places in a trace that can be corrupted: each node event and client response.
 pub(super) fn sites(run: &Run) -> Vec<Site> {
     let mut sites: Vec<Site> = Vec::new();
     for (index, signal) in run.signals.iter().enumerate() {
@@ -77,7 +77,7 @@ pub(super) fn sites(run: &Run) -> Vec<Site> {
             SignalKind::Stated(_, Fact::Own { kind: CONTINUATION, .. }) => {
                 sites
                     .last_mut()
-                    .expect("a continuation follows its value's first fact")
+                    .expect("a continuation entry follows the entry that it extends")
                     .range
                     .end = index + 1;
                 continue;
@@ -91,6 +91,7 @@ pub(super) fn sites(run: &Run) -> Vec<Site> {
     sites
 }
 
+/// Returns the name of an event's type: its enum variant, or the name of a custom event.
 fn label(fact: Fact, catalog: &Catalog) -> String {
     if let Fact::Own { kind, .. } = fact
         && let Some(info) = catalog.words.iter().find(|info| info.kind == kind)
@@ -116,7 +117,7 @@ impl Damage {
         Self::Stall,
     ];
 
-    /// Returns every way to apply this corruption at `site`.
+    /// Returns every corrupted trace that applying this mutation at `site` can produce.
     pub(super) fn apply(self, run: &Run, sites: &[Site], site: &Site) -> Vec<Damaged> {
         let Range { start, end } = site.range;
         let (all, effect) = (&run.signals[..], &run.signals[start..end]);
@@ -143,8 +144,9 @@ impl Damage {
                 vec![followed_by(&moved_to_node(effect, other))]
             }
             (Self::Reorder, _) => {
-                let later =
-                    sites.iter().filter(|it| it.label == site.label && it.range.start >= end);
+                let later = sites
+                    .iter()
+                    .filter(|other| other.label == site.label && other.range.start >= end);
                 later.take(4).map(|next| moved_later(all, &site.range, next.range.end)).collect()
             }
             (Self::Delay, Some(node)) => vec![with_node_delayed(run, node, effect[0].event)],
@@ -161,7 +163,8 @@ impl Damage {
     }
 }
 
-/// Turns the write answered at index `response` into a compare-and-set that expects a later value.
+/// Returns the trace with the write that completes at index `response` turned into a
+/// compare-and-set that expects a later value.
 fn with_write_as_cas(all: &[Signal], response: usize) -> Option<Vec<Signal>> {
     let SignalKind::Ended(op, _) = all[response].what else { return None };
     let is_request =
@@ -180,7 +183,7 @@ fn with_write_as_cas(all: &[Signal], response: usize) -> Option<Vec<Signal>> {
     Some(signals)
 }
 
-/// Removes every report of the key and value that `effect` stores.
+/// Returns the trace without any event that reports storing the same key and value as `effect`.
 fn without_stored_value(all: &[Signal], effect: &Signal) -> Option<Vec<Signal>> {
     let stored = |signal: &Signal| match signal.what {
         SignalKind::Stated(_, Fact::Holds { key, value, .. })
@@ -195,7 +198,7 @@ fn last_event(run: &Run) -> u32 {
     run.signals.iter().map(|signal| signal.event.0).max().unwrap_or(0)
 }
 
-/// Appends a fault directly after the last signal, and the end of faults if the run has none.
+/// Returns the trace with `fault` appended, followed by a `Healed` event if the run has none.
 fn with_final_fault(run: &Run, fault: &[SignalKind]) -> Vec<Signal> {
     let at = run.signals.last().map_or(Time::ZERO, |signal| signal.at);
     let event = EventId(last_event(run) + 1);
@@ -203,7 +206,8 @@ fn with_final_fault(run: &Run, fault: &[SignalKind]) -> Vec<Signal> {
     run.signals.iter().copied().chain(last.map(|what| Signal { at, event, what })).collect()
 }
 
-/// Moves a node's signals from `first` on to the last instant of the run.
+/// Returns the trace with all of `node`'s events from `first` onwards delayed to the end of the
+/// run.
 fn with_node_delayed(run: &Run, node: NodeId, first: EventId) -> Vec<Signal> {
     let is_late = |signal: &Signal| signal.event >= first && node_of(&signal.what) == Some(node);
     let (late, mut signals): (Vec<_>, Vec<_>) = run.signals.iter().copied().partition(is_late);
@@ -216,13 +220,15 @@ fn with_node_delayed(run: &Run, node: NodeId, first: EventId) -> Vec<Signal> {
     signals
 }
 
-/// Moves an effect into the event that ends before index `to`.
+/// Returns the trace with the entries in the range `effect` moved to just before index `to`. They
+/// take the time and event id of the entry that they now follow.
 fn moved_later(all: &[Signal], effect: &Range<usize>, to: usize) -> Vec<Signal> {
     let moved =
         all[effect.clone()].iter().map(|signal| Signal { what: signal.what, ..all[to - 1] });
     [&all[..effect.start], &all[effect.end..to], &moved.collect::<Vec<_>>(), &all[to..]].concat()
 }
 
+/// Returns a copy of these trace entries, attributed to `node`.
 fn moved_to_node(effect: &[Signal], node: NodeId) -> Vec<Signal> {
     let moved = effect.iter().map(|signal| match signal.what {
         SignalKind::Stated(_, fact) => Signal { what: SignalKind::Stated(node, fact), ..*signal },
@@ -231,7 +237,8 @@ fn moved_to_node(effect: &[Signal], node: NodeId) -> Vec<Signal> {
     moved.collect()
 }
 
-/// Returns the response at `index` with other outcomes, including earlier responses' values.
+/// Returns copies of the client response at `index` with other outcomes, including the values of
+/// earlier responses.
 fn other_outcomes(all: &[Signal], index: usize) -> Vec<Signal> {
     let SignalKind::Ended(op, outcome) = all[index].what else { return Vec::new() };
     let mut outcomes = vec![OpOutcome::Unknown, OpOutcome::NotDone, OpOutcome::Ok(None)];
@@ -247,7 +254,7 @@ fn other_outcomes(all: &[Signal], index: usize) -> Vec<Signal> {
     others.map(|other| Signal { what: SignalKind::Ended(op, other), ..all[index] }).collect()
 }
 
-/// Returns the copies of an effect that differ from it in one field.
+/// Returns the copies of these trace entries that differ from the original in one field.
 fn mutated_effects(effect: &[Signal]) -> Vec<Vec<Signal>> {
     let mut copies = Vec::new();
     for (index, signal) in effect.iter().enumerate() {
@@ -261,6 +268,7 @@ fn mutated_effects(effect: &[Signal]) -> Vec<Vec<Signal>> {
     copies
 }
 
+/// Returns the copies of an event that differ from it in one field and are still well-formed.
 fn mutated_facts(fact: Fact) -> Vec<Fact> {
     let keeps_encoding = |other: &Fact| match (fact, *other) {
         (Fact::Own { kind, key, .. }, Fact::Own { kind: its_kind, key: its_key, .. }) => {
@@ -268,7 +276,7 @@ fn mutated_facts(fact: Fact) -> Vec<Fact> {
         }
         _ => true,
     };
-    let values = mutated_values(&serde_json::to_value(fact).expect("facts are plain data"));
+    let values = mutated_values(&serde_json::to_value(fact).expect("the event serializes to JSON"));
     let facts = values.into_iter().filter_map(|value| serde_json::from_value(value).ok());
     // A continuation carries a signed number in its unsigned key.
     let negative = match fact {

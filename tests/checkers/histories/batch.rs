@@ -16,6 +16,7 @@ pub(super) struct Batch {
 }
 
 impl Batch {
+    /// Writes each history to its own file in a fresh temporary folder.
     pub(super) fn new(name: &str, histories: &[String]) -> Self {
         let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("batches").join(name);
         _ = fs::remove_dir_all(&folder);
@@ -27,7 +28,8 @@ impl Batch {
         Self { folder, count: histories.len() }
     }
 
-    /// Returns the JSON results of each history, one per property.
+    /// Runs `splitbrain judge` on the folder, and returns each history's JSON results, one per
+    /// property.
     pub(super) fn judge(&self, arguments: &[&str]) -> Vec<Vec<Json>> {
         let output = judge(
             &self.folder,

@@ -40,14 +40,16 @@ impl Enumeration {
         each_history(self.kind, shapes, ends, phases, &mut |all| self.check_history(all));
     }
 
+    /// Asserts that the checker agrees with the brute-force reference at every isolation level, and
+    /// counts the anomaly at the weakest violated level.
     fn check_history(&mut self, transactions: &[Transaction]) {
         self.histories += 1;
         let text = lines(self.kind, transactions);
         let log = read(&text, self.kind).expect("the history is valid");
         let mut weakest = None;
         for level in Level::ALL {
-            let ruling = check_isolation(&log, level).ruling;
-            let holds = match &ruling {
+            let verdict = check_isolation(&log, level).ruling;
+            let is_satisfied = match &verdict {
                 IsolationVerdict::Holds | IsolationVerdict::NotExercised => true,
                 IsolationVerdict::Violated(anomaly) => {
                     assert!(
@@ -60,9 +62,9 @@ impl Enumeration {
                 IsolationVerdict::Unknown(why) => panic!("{why}\n{text}"),
             };
             assert_eq!(
-                holds,
+                is_satisfied,
                 satisfies_level(self.kind, transactions, level),
-                "{level:?}: {ruling:#?}\n{text}"
+                "{level:?}: {verdict:#?}\n{text}"
             );
         }
         if let Some(broken) = weakest {
@@ -71,7 +73,8 @@ impl Enumeration {
     }
 }
 
-/// Visits the transactions of these shapes with every combination of read results.
+/// Calls `visit` with every history that has these read/write patterns (`shapes`), one per
+/// combination of read results. Transactions with the same phase are concurrent.
 pub(super) fn each_history(
     kind: ObjectKind,
     shapes: &[&Shape],
@@ -97,7 +100,7 @@ pub(super) fn each_history(
     enumerate_reads(visit, &mut all, (0, 0), &answers);
 }
 
-/// Enumerates the results of the reads from this index on.
+/// Calls `visit` for every assignment of results to the reads from `(txn, step_index)` onwards.
 fn enumerate_reads(
     visit: &mut dyn FnMut(&[Transaction]),
     transactions: &mut [Transaction],
@@ -117,7 +120,8 @@ fn enumerate_reads(
     }
 }
 
-/// The possible results of a read: any of these values in any order, or one for a register.
+/// Returns the possible results of a read: any subset of `values` in any order for a list, or at
+/// most one value for a register.
 fn possible_reads(kind: ObjectKind, values: &[u8]) -> Vec<Vec<u8>> {
     let mut answers: Vec<Vec<u8>> = permutations(values)
         .iter()
@@ -184,7 +188,7 @@ fn check_four_transactions(enumeration: &mut Enumeration) {
     }
 }
 
-/// Every level with the anomalies that it is the weakest to forbid.
+/// Formats, for each isolation level, the counts of the anomalies that no weaker level forbids.
 fn anomaly_table(enumeration: &Enumeration) -> String {
     let mut table = format!("{}: {} histories\n", enumeration.kind.name(), enumeration.histories);
     for level in Level::ALL {
@@ -217,23 +221,23 @@ fn verdicts_and_anomalies_match_the_definitions_on_every_small_history() {
     assert_eq!(actual, known, "the anomaly counts changed; SPLITBRAIN_BLESS=1 regenerates them");
 }
 
-/// Four serial transactions that read the current state; each is invoked up to two positions before
-/// it completes.
+/// Generates a strictly serializable history of four random transactions, which may overlap in
+/// time.
 fn legal_history(kind: ObjectKind, choices: &mut Choices) -> Vec<Transaction> {
     let (mut state, mut all) = (State::new(), Vec::new());
-    for who in 0..4_u32 {
+    for txn in 0..4_u32 {
         let step = |at: u32| {
             let key = choices.below(2) as u8;
             if choices.below(2) == 0 {
-                let value = (4 * who + at + 1) as u8;
+                let value = (4 * txn + at + 1) as u8;
                 apply_write(kind, &mut state, key, value);
                 return Step::Write(key, value);
             }
             Step::Read(key, state.get(&key).cloned().unwrap_or_default())
         };
         let steps: Vec<Step> = (0..3).map(step).collect();
-        let begun = (10 * who).saturating_sub(10 * choices.below(3) as u32) + who + 1;
-        all.push(Transaction { begun, ended: 10 * who + 9, end: End::Committed, steps });
+        let begun = (10 * txn).saturating_sub(10 * choices.below(3) as u32) + txn + 1;
+        all.push(Transaction { begun, ended: 10 * txn + 9, end: End::Committed, steps });
     }
     all
 }
@@ -250,8 +254,8 @@ fn verdicts_match_the_definitions_on_legal_histories_with_one_result_changed() {
             enumeration.check_history(&all);
             assert_eq!(enumeration.met, AnomalyCounts::new(), "{}", lines(kind, &all));
             let mut changed = all.clone();
-            for (who, at) in (0..4).flat_map(|who| (0..3).map(move |at| (who, at))) {
-                let Step::Read(key, seen) = &all[who].steps[at] else { continue };
+            for (txn, at) in (0..4).flat_map(|txn| (0..3).map(move |at| (txn, at))) {
+                let Step::Read(key, seen) = &all[txn].steps[at] else { continue };
                 let writes = all.iter().flat_map(|transaction| &transaction.steps);
                 let values = writes.filter_map(|step| match step {
                     Step::Write(to, value) if to == key => Some(*value),
@@ -267,10 +271,10 @@ fn verdicts_match_the_definitions_on_legal_histories_with_one_result_changed() {
                 };
                 answers.retain(|answer| answer != seen);
                 for answer in answers {
-                    changed[who].steps[at] = Step::Read(*key, answer);
+                    changed[txn].steps[at] = Step::Read(*key, answer);
                     enumeration.check_history(&changed);
                 }
-                changed[who].steps[at] = all[who].steps[at].clone();
+                changed[txn].steps[at] = all[txn].steps[at].clone();
             }
             broken += enumeration.met.values().sum::<u32>();
             enumeration.met.clear();
@@ -278,7 +282,7 @@ fn verdicts_match_the_definitions_on_legal_histories_with_one_result_changed() {
         let histories = enumeration.histories;
         assert!(
             broken > 500 && broken < histories,
-            "{broken} of {histories} histories are illegal"
+            "over 500, but not all, of {histories} histories must have an anomaly, got {broken}"
         );
     }
 }

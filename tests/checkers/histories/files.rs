@@ -14,7 +14,7 @@ use splitbrain::checkers::history::{
 };
 use std::{fs, path::PathBuf, process::Command};
 
-/// Lines with their own index and time: `(process, type, f, value)`.
+/// Formats `(process, type, f, value)` tuples as a JSON Lines history, adding indices and times.
 fn lines(events: &[(u32, &str, &str, &str)]) -> String {
     let line = |(index, (process, kind, f, value)): (usize, &(u32, &str, &str, &str))| {
         format!(
@@ -26,6 +26,7 @@ fn lines(events: &[(u32, &str, &str, &str)]) -> String {
     events.iter().enumerate().map(line).collect()
 }
 
+/// Parses the events as a history, and returns each call formatted as text.
 #[track_caller]
 fn formatted_actions(model: Model, events: &[(u32, &str, &str, &str)]) -> Vec<String> {
     let history = read(&lines(events), model, CasFail::Mismatch).unwrap();
@@ -57,8 +58,8 @@ fn every_operation_of_every_model_parses() {
         (Model::Mutex, pair("acquire", "null", "null"), "acquire"),
         (Model::Mutex, pair("release", "null", "null"), "release"),
     ];
-    for (model, events, wanted) in cases {
-        assert_eq!(formatted_actions(model, &events), [wanted]);
+    for (model, events, expected) in cases {
+        assert_eq!(formatted_actions(model, &events), [expected]);
     }
 }
 
@@ -93,8 +94,8 @@ fn a_parser_option_sets_the_meaning_of_a_failed_cas() {
     ];
     for (cas_fail, is_legal) in [(CasFail::Unknown, true), (CasFail::Mismatch, false)] {
         let history = read(&lines(&events), Model::CasRegister, cas_fail).unwrap();
-        let ruling = linearizable(&history, &ModelConfig::of(Model::CasRegister)).ruling;
-        assert_eq!(!matches!(ruling, HistoryVerdict::Violated(_)), is_legal, "{ruling:?}");
+        let verdict = linearizable(&history, &ModelConfig::of(Model::CasRegister)).ruling;
+        assert_eq!(!matches!(verdict, HistoryVerdict::Violated(_)), is_legal, "{verdict:?}");
     }
 }
 
@@ -150,8 +151,8 @@ fn values_of_the_wrong_type_are_rejected() {
         (Model::Queue, "enqueue", "null", "null", "enqueue needs a non-null `value`"),
     ] {
         let text = lines(&[(0, "invoke", f, asked), (0, "ok", f, answered)]);
-        let mistakes = read(&text, model, CasFail::Unknown).unwrap_err();
-        assert!(mistakes[0].message.contains(part), "{mistakes:?}");
+        let errors = read(&text, model, CasFail::Unknown).unwrap_err();
+        assert!(errors[0].message.contains(part), "{errors:?}");
     }
     let text = r#"{"index":0,"time":0,"process":-1,"type":"invoke","f":"read"}"#;
     assert_rejected(Model::Register, text, &[(1, "`process` must be a nonnegative integer")]);
@@ -217,11 +218,11 @@ fn kv_append_values_must_be_all_strings_or_all_lists() {
     assert_eq!(output, ["append 5", "read -> [5]"]);
     assert_eq!(formatted_actions(Model::KvAppend, &read("[]")), ["read -> []"]);
     let mixed = [&text[..], &read("\"bc\""), &number, &read("[\"b\"]")].concat();
-    let wanted = [
+    let expected = [
         (5, "append needs a string, as in the other calls, not 5"),
         (8, "read needs a string, as in the other calls, not"),
     ];
-    assert_rejected(Model::KvAppend, &lines(&mixed), &wanted);
+    assert_rejected(Model::KvAppend, &lines(&mixed), &expected);
     assert_rejected(
         Model::KvAppend,
         &lines(&read("7")),
@@ -254,6 +255,7 @@ pub(super) fn file(name: &str, text: &str) -> PathBuf {
     path
 }
 
+/// Runs `splitbrain judge` on the file or folder at `path`, and captures its exit code and output.
 pub(super) fn judge(path: &PathBuf, arguments: &[&str]) -> CommandOutput {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     let output = command.arg("judge").arg(path).args(arguments).output().unwrap();
@@ -345,9 +347,13 @@ fn a_missing_set_element_is_reported_with_a_two_call_witness() {
 
 #[test]
 fn the_judge_command_uses_the_same_exit_codes_as_the_other_commands() {
-    let held = ["--model", "register"];
+    let options = ["--model", "register"];
     let nothing = file("nothing.jsonl", "");
-    assert_eq!(judge(&nothing, &held).code, Some(3), "nothing was exercised");
+    assert_eq!(
+        judge(&nothing, &options).code,
+        Some(3),
+        "a history that tests no property must be inconclusive"
+    );
     let legal =
         file("legal.jsonl", &stale_read_history().replace("\"value\":1}\n{\"index\":6", ""));
     assert_eq!(judge(&legal, &["--model", "mutex"]).code, Some(2));
@@ -362,10 +368,10 @@ fn the_judge_command_uses_the_same_exit_codes_as_the_other_commands() {
         (1, "ok", "read", "7"),
     ]);
     let initial = file("initial.jsonl", &initial);
-    assert_eq!(judge(&initial, &held).code, Some(1));
-    assert_eq!(judge(&initial, &[&held[..], &["--initial", "7"]].concat()).code, Some(0));
-    assert_eq!(judge(&initial, &[&held[..], &["--initial", "[7]"]].concat()).code, Some(1));
-    assert_eq!(judge(&PathBuf::from("no_such_file.jsonl"), &held).code, Some(2));
+    assert_eq!(judge(&initial, &options).code, Some(1));
+    assert_eq!(judge(&initial, &[&options[..], &["--initial", "7"]].concat()).code, Some(0));
+    assert_eq!(judge(&initial, &[&options[..], &["--initial", "[7]"]].concat()).code, Some(1));
+    assert_eq!(judge(&PathBuf::from("no_such_file.jsonl"), &options).code, Some(2));
     let locks = lines(&[(0, "invoke", "release", "null"), (0, "ok", "release", "null")]);
     let locks = file("locks.jsonl", &locks);
     assert_eq!(judge(&locks, &["--model", "mutex"]).code, Some(1));

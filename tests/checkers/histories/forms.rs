@@ -10,6 +10,7 @@ use splitbrain::checkers::history::{
     parse::events::{CasFail, read},
 };
 
+/// Parses a history, and returns each call formatted as text.
 #[track_caller]
 fn formatted_actions(model: Model, text: &str) -> Vec<String> {
     let history = read(text, model, CasFail::Unknown).expect("the history is valid");
@@ -135,13 +136,13 @@ fn a_mutex_violation_after_1000_rounds_has_a_two_call_witness() {
     call(1, "acquire");
     call(2, "acquire");
     let history = read(&text, Model::Mutex, CasFail::Unknown).expect("the history is valid");
-    let HistoryVerdict::Violated(proof) =
+    let HistoryVerdict::Violated(witness) =
         linearizable(&history, &ModelConfig::of(Model::Mutex)).ruling
     else {
         panic!("expected a violation: two processes hold the lock")
     };
-    let processes: Vec<u32> = proof.calls.iter().map(|call| call.process).collect();
-    assert_eq!((processes, proof.context.len()), (vec![1, 2], 0));
+    let processes: Vec<u32> = witness.calls.iter().map(|call| call.process).collect();
+    assert_eq!((processes, witness.context.len()), (vec![1, 2], 0));
 }
 
 #[test]

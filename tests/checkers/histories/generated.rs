@@ -33,7 +33,7 @@ pub(crate) struct Load {
     pub(crate) unknown: u64,
 }
 
-/// A legal history: each call takes effect at a random point in its interval.
+/// Generates a linearizable history: each call takes effect at a random point in its interval.
 pub(crate) fn legal_history(load: &Load, rng: &mut Lcg) -> Vec<Op> {
     // First the intervals, then the effects in linearization order.
     let mut clocks = vec![0_u64; load.processes as usize];
@@ -67,6 +67,8 @@ pub(crate) fn legal_history(load: &Load, rng: &mut Lcg) -> Vec<Op> {
     ops.into_iter().map(|(_, op)| op).collect()
 }
 
+/// Applies the operation that `choice` selects to the model's state (`value` or `list`), and
+/// returns it with its result.
 fn apply_operation(
     model: Model,
     (choice, number): (u64, i64),
@@ -143,8 +145,8 @@ pub(crate) fn corrupt_result(ops: &mut [Op], rng: &mut Lcg) {
     }
 }
 
-/// Five clients read, write and compare-and-set a register with five values. One call in five times
-/// out, and its client is then replaced.
+/// Generates a history in which five clients read, write and compare-and-set a register with five
+/// values. One call in five times out, and its client is then replaced.
 pub(crate) fn history_with_timeouts(rng: &mut Lcg, calls: u64) -> Vec<Op> {
     let mut clients: Vec<(u32, u64)> = (0..5).map(|process| (process, 0)).collect();
     let mut effects = Vec::new();

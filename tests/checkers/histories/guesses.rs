@@ -9,7 +9,8 @@ use super::{
     recorded::{assert_judged, folder},
 };
 
-/// Formats calls that follow each other, each `step` seconds after the last and one second long.
+/// Formats one EDN record per `;`-separated entry of `fields`. The calls start at time `first`,
+/// `step` apart, and last one time unit.
 fn sequential_calls(fields: &str, first: u64, step: usize) -> String {
     let record =
         |(fields, start): (&str, u64)| format!("{{{fields} :start {start} :end {}}}\n", start + 1);
@@ -90,7 +91,8 @@ fn the_counter_check_keeps_program_order_at_equal_timestamps() {
     }
 }
 
-/// Formats two calls of different processes, from their operations and the fields of four events.
+/// Formats two sequential calls by different processes in EDN. `fields` has the extra fields of
+/// each invocation and completion.
 fn two_calls(functions: [&str; 2], fields: [&str; 4]) -> String {
     let record = |(index, fields): (usize, &str)| {
         let (process, kind) = (index / 2, ["invoke", "ok"][index % 2]);

@@ -41,11 +41,11 @@ pub(super) struct Transaction {
 pub(super) type State = BTreeMap<u8, Vec<u8>>;
 
 pub(super) fn apply_write(kind: ObjectKind, state: &mut State, key: u8, value: u8) {
-    let held = state.entry(key).or_default();
+    let values = state.entry(key).or_default();
     if kind == ObjectKind::RwRegister {
-        held.clear();
+        values.clear();
     }
-    held.push(value);
+    values.push(value);
 }
 
 /// Executes a transaction on `state`. Returns the new state, or `None` if a read does not match.
@@ -65,7 +65,8 @@ pub(super) fn run(kind: ObjectKind, transaction: &Transaction, state: &State) ->
     Some(state)
 }
 
-/// Searches for an order of all committed transactions and any indeterminate ones.
+/// Whether the committed transactions, plus any subset of the indeterminate ones, have a serial
+/// order that explains their reads.
 fn has_serial_order(
     kind: ObjectKind,
     remaining: &[Transaction],
@@ -92,8 +93,8 @@ pub(super) fn writes(transaction: &Transaction, key: u8) -> bool {
     transaction.steps.iter().any(|step| matches!(step, Step::Write(to, _) if *to == key))
 }
 
-/// Searches for an order of starts and commits. `open` has the started transactions, each with what
-/// has been overwritten since.
+/// Whether some order of transaction starts and commits satisfies snapshot isolation. `open` has
+/// the started transactions, each with the keys overwritten since its snapshot.
 fn is_snapshot_isolated(
     kind: ObjectKind,
     waiting: &[Transaction],
@@ -140,8 +141,8 @@ fn values_written(steps: &[Step], key: u8) -> Vec<u8> {
     steps.iter().filter_map(value).collect()
 }
 
-/// No transaction reads its own later writes. From read committed on, it reads its earlier ones,
-/// and lists have each transaction's appends in program order.
+/// Whether no transaction reads its own later writes. From read committed up, a transaction must
+/// also see its own earlier writes, and each writer's appends must appear in program order.
 fn respects_program_order(kind: ObjectKind, all: &[Transaction], level: Level) -> bool {
     all.iter().filter(|reader| reader.end == End::Committed).all(|reader| {
         reader.steps.iter().enumerate().all(|(at, step)| {
@@ -162,8 +163,8 @@ fn respects_program_order(kind: ObjectKind, all: &[Transaction], level: Level) -
     })
 }
 
-/// Some version order has no cycle of ww, or of ww and wr; and no aborted or intermediate value was
-/// read.
+/// Whether some version order satisfies Adya's definition of `level`: no write cycle (G0) and, for
+/// read committed, no aborted read, intermediate read or circular information flow (G1).
 fn satisfies_adya(kind: ObjectKind, all: &[Transaction], level: Level) -> bool {
     let mut versions: Vec<(u8, u8, usize)> = Vec::new();
     for (writer, transaction) in all.iter().enumerate() {
@@ -266,6 +267,7 @@ fn has_cycle(count: usize, edges: &[(usize, usize)]) -> bool {
     }
 }
 
+/// Decides by brute force whether the transactions satisfy an isolation level.
 pub(super) fn satisfies_level(kind: ObjectKind, all: &[Transaction], level: Level) -> bool {
     let nothing = State::new();
     match level {
@@ -324,7 +326,8 @@ impl Choices {
     }
 }
 
-/// Transactions of one to three steps on two objects; reads return values that may be written.
+/// Generates two or three random transactions of one to three steps on two keys, with arbitrary
+/// read results.
 fn random_history(kind: ObjectKind, choices: &mut Choices) -> Vec<Transaction> {
     let count = 2 + choices.below(2);
     let mut shapes: Vec<Vec<(bool, u8)>> = Vec::new();
@@ -386,9 +389,9 @@ fn every_isolation_level_check_agrees_with_its_definition() {
             let text = lines(kind, &all);
             let log = read(&text, kind).expect("the history is valid");
             for level in Level::ALL {
-                let wanted = satisfies_level(kind, &all, level);
-                let ruling = check_isolation(&log, level).ruling;
-                let held = match &ruling {
+                let expected = satisfies_level(kind, &all, level);
+                let verdict = check_isolation(&log, level).ruling;
+                let is_satisfied = match &verdict {
                     IsolationVerdict::Holds | IsolationVerdict::NotExercised => true,
                     IsolationVerdict::Violated(anomaly) => {
                         *broken.entry((level, anomaly.name)).or_insert(0) += 1;
@@ -397,8 +400,8 @@ fn every_isolation_level_check_agrees_with_its_definition() {
                     IsolationVerdict::Unknown(why) => panic!("{why}\n{text}"),
                 };
                 assert_eq!(
-                    held, wanted,
-                    "{kind:?} {level:?} in round {round}: {ruling:#?}\n{text}"
+                    is_satisfied, expected,
+                    "{kind:?} {level:?} in round {round}: {verdict:#?}\n{text}"
                 );
             }
         }
@@ -415,8 +418,8 @@ fn every_isolation_level_check_agrees_with_its_definition() {
 /// A transaction's access to a key: a write of a value, or a read.
 type Access = (usize, Option<usize>);
 
-/// Ten clients of a database with ten registers and serial commits. Each transaction reads as of
-/// its commit, or as of its start; in the latter case a concurrent update aborts it.
+/// Simulates ten clients of a database with ten registers, and returns the history's events.
+/// Transactions read at commit time or, with `reads_at_start`, under snapshot isolation.
 fn simulate_database(
     choices: &mut Choices,
     count: usize,
@@ -534,28 +537,28 @@ fn registers_may_have_initial_values() {
         )
     };
     let log = line(0, "[:r a 100] [:w a 90]") + &line(1, "[:r b 100]");
-    let ruling = |log: &str, initial: Option<&str>| {
+    let verdict = |log: &str, initial: Option<&str>| {
         let log =
             read_with_initial(log, ObjectKind::RwRegister, initial).expect("the history is valid");
         check_isolation(&log, Level::StrictSerializable).ruling
     };
-    assert!(matches!(ruling(&log, None), IsolationVerdict::Violated(_)));
+    assert!(matches!(verdict(&log, None), IsolationVerdict::Violated(_)));
     assert!(
-        matches!(ruling(&log, Some("{\"a\":100}")), IsolationVerdict::Violated(_)),
-        "b has no initial value"
+        matches!(verdict(&log, Some("{\"a\":100}")), IsolationVerdict::Violated(_)),
+        "reading 100 from b must be a violation, because b has no initial value"
     );
     for initial in ["100", "{\"a\":100,\"b\":100}"] {
-        assert_eq!(ruling(&log, Some(initial)), IsolationVerdict::Holds, "{initial}");
+        assert_eq!(verdict(&log, Some(initial)), IsolationVerdict::Holds, "{initial}");
         let stale = log.clone() + &line(2, "[:r a 100]");
         assert!(
-            matches!(ruling(&stale, Some(initial)), IsolationVerdict::Violated(_)),
+            matches!(verdict(&stale, Some(initial)), IsolationVerdict::Violated(_)),
             "{initial}"
         );
     }
     let again = log + &line(2, "[:w a 100]");
     assert!(
-        matches!(ruling(&again, Some("100")), IsolationVerdict::Unknown(_)),
-        "the read of 100 is ambiguous"
+        matches!(verdict(&again, Some("100")), IsolationVerdict::Unknown(_)),
+        "the verdict must be unknown, because the read of 100 is ambiguous"
     );
 }
 
@@ -563,18 +566,18 @@ fn registers_may_have_initial_values() {
 fn a_transaction_whose_invocation_and_completion_list_different_writes_is_an_error() {
     let text = "{:process 0 :type :invoke :value [[:append x 1]]}\n\
                 {:process 0 :type :ok :value [[:append x 11]]}";
-    let mistakes = read(text, ObjectKind::ListAppend).expect_err("the typo is rejected");
-    assert_eq!(mistakes[0].line, 2);
+    let errors = read(text, ObjectKind::ListAppend).expect_err("the typo is rejected");
+    assert_eq!(errors[0].line, 2);
     let message =
         "`value` has `append \"x\" 11`, but its invocation in line 1 has `append \"x\" 1`";
-    assert_eq!(mistakes[0].message, message);
+    assert_eq!(errors[0].message, message);
 }
 
 #[test]
 fn a_malformed_transaction_is_rejected_with_its_line() {
     let text = "{:process 0 :type :invoke :value [[:append x 1]]}\n{:process 1 :type :invoke :value 7}\n\
                 {:process 2 :type :invoke :value [[:put x 1]]}\n{:process 3 :type :ok :value []}";
-    let mistakes = read(text, ObjectKind::ListAppend).expect_err("the history has three errors");
-    let lines: Vec<usize> = mistakes.iter().map(|mistake| mistake.line).collect();
-    assert_eq!(lines, [2, 3, 4], "{mistakes:?}");
+    let errors = read(text, ObjectKind::ListAppend).expect_err("the history has three errors");
+    let lines: Vec<usize> = errors.iter().map(|error| error.line).collect();
+    assert_eq!(lines, [2, 3, 4], "{errors:?}");
 }

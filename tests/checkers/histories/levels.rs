@@ -38,6 +38,7 @@ fn apply_writes(kind: ObjectKind, steps: &[Step], state: &mut State) {
 }
 
 impl Case {
+    /// Formats the transactions as a JSON Lines history, with one process per session.
     fn text(&self) -> String {
         let text = |(transaction, session): (&Transaction, &usize)| {
             let alone = [Transaction { begun: 0, ended: 1, ..transaction.clone() }];
@@ -46,7 +47,8 @@ impl Case {
         self.all.iter().zip(&self.sessions).map(text).collect()
     }
 
-    /// Applies the writes of the transactions in `visible`, in commit order.
+    /// Returns the state after the writes of the transactions in the bit set `visible`, in commit
+    /// order.
     fn state(&self, execution: &Execution, visible: u32) -> State {
         let mut state = State::new();
         for (txn, _) in execution.iter().filter(|(txn, _)| visible >> txn & 1 == 1) {
@@ -55,7 +57,8 @@ impl Case {
         state
     }
 
-    /// Whether `level` lets `txn` commit next and see exactly `visible`.
+    /// Whether `level` allows `txn` to commit next while seeing exactly the transactions in the bit
+    /// set `visible`.
     fn may_see(&self, level: &str, execution: &Execution, txn: usize, visible: u32) -> bool {
         let sees = |other: usize| visible >> other & 1 == 1;
         let has_session = (0..txn).all(|other| {
@@ -91,7 +94,8 @@ impl Case {
             })
     }
 
-    /// Whether `execution` can be completed with all acknowledged and any indeterminate ones.
+    /// Whether the partial commit order `execution` can be extended, under `level`, to all
+    /// committed transactions and any subset of the indeterminate ones.
     fn satisfies(&self, level: &str, execution: &Execution) -> bool {
         let done: u32 = execution.iter().map(|(txn, _)| 1 << txn).sum();
         let left = || (0..self.all.len()).filter(|txn| done >> txn & 1 == 0);
@@ -110,7 +114,8 @@ impl Case {
     }
 }
 
-/// Compares every level with its definition, and returns the anomalies that were reported.
+/// Asserts that the checker agrees with the brute-force definition of each level on all `cases`,
+/// and returns the names of the reported anomalies.
 fn compare_with_definitions(name: &str, cases: &[Case]) -> BTreeSet<String> {
     let kind = cases[0].kind.name();
     let texts: Vec<String> = cases.iter().map(Case::text).collect();
@@ -136,8 +141,8 @@ fn compare_with_definitions(name: &str, cases: &[Case]) -> BTreeSet<String> {
     anomalies
 }
 
-/// Returns all histories of `count` transactions of these shapes, in every division into sessions.
-/// The first transaction ends in each of `first_ends`.
+/// Returns all histories of `count` transactions with these read/write patterns, in every
+/// assignment to sessions. The first transaction takes each outcome in `first_ends`.
 fn enumerate(kind: ObjectKind, shapes: &[Shape], count: usize, first_ends: &[End]) -> Vec<Case> {
     let mut divisions = selections(count, count, true);
     divisions.retain(|sessions| {
@@ -162,13 +167,13 @@ fn enumerate(kind: ObjectKind, shapes: &[Shape], count: usize, first_ends: &[End
     cases
 }
 
-/// Parses shapes such as `rx wy`.
+/// Parses read/write patterns such as `rx wy`, which means read x, then write y.
 fn shapes(texts: &[&str]) -> Vec<Shape> {
     let step = |step: &str| (step.starts_with('w'), u8::from(step.ends_with('y')));
     texts.iter().map(|text| text.split(' ').map(step).collect()).collect()
 }
 
-/// Returns all shapes of one or two steps on two objects.
+/// Returns all read/write patterns of one or two steps on two keys.
 fn short_shapes() -> Vec<Shape> {
     let single = shapes(&["wx", "rx", "wy", "ry"]);
     let double = single.iter().flat_map(|one| single.iter().map(|two| [&one[..], two].concat()));

@@ -15,7 +15,7 @@ use splitbrain::{
     },
 };
 
-/// A history in shorthand: `0: write 1 @0..10`.
+/// Parses calls such as `0: write 1 @0..10`: a process, an operation and a time interval.
 pub(crate) fn parse_history(lines: &[&str]) -> Vec<Op> {
     let op = |line: &&str| {
         let (process, rest) = line.split_once(": ").expect("the line has a process and a call");
@@ -55,7 +55,7 @@ pub(crate) fn parse_history(lines: &[&str]) -> Vec<Op> {
             other => panic!("{other}"),
         };
         let invoked = invoked.parse().expect("the time is a number");
-        let ended = (!ended.is_empty()).then(|| ended.parse().expect("the text is a valid moment"));
+        let ended = (!ended.is_empty()).then(|| ended.parse().expect("the end time is a number"));
         Op { process: process.parse().expect("the text is a valid number"), invoked, ended, what }
     };
     lines.iter().map(op).collect()
@@ -64,18 +64,18 @@ pub(crate) fn parse_history(lines: &[&str]) -> Vec<Op> {
 #[track_caller]
 fn assert_legal(model: Model, lines: &[&str]) {
     let ops = parse_history(lines);
-    assert!(is_linearizable(&ops), "the reference checker finds it not linearizable");
+    assert!(is_linearizable(&ops), "the reference checker must accept the history");
     check(model, &ops, true);
 }
 
-/// Asserts that a history is not linearizable, and returns the message of the witness.
+/// Asserts that a history is not linearizable, and returns the checker's explanation.
 #[track_caller]
 fn assert_illegal(model: Model, lines: &[&str]) -> String {
     let ops = parse_history(lines);
-    assert!(!is_linearizable(&ops), "the reference checker finds it linearizable");
+    assert!(!is_linearizable(&ops), "the reference checker must reject the history");
     check(model, &ops, false);
     match linearizable(&history(&ops), &rules(model)).ruling {
-        HistoryVerdict::Violated(proof) => proof.sentence,
+        HistoryVerdict::Violated(witness) => witness.sentence,
         other => panic!("{other:?}"),
     }
 }
@@ -158,11 +158,11 @@ fn reading_an_old_value_after_a_newer_read_completed_is_illegal() {
 fn events_with_equal_timestamps_are_concurrent_except_within_one_process() {
     assert_legal(Model::Register, &["0: write 1 @0..10", "1: read null @10..20"]);
     let own = parse_history(&["0: write 1 @0..10", "0: read null @10..20"]);
-    let ruling = linearizable(&history(&own), &rules(Model::Register)).ruling;
-    assert!(matches!(ruling, HistoryVerdict::Violated(_)), "{ruling:?}");
+    let verdict = linearizable(&history(&own), &rules(Model::Register)).ruling;
+    assert!(matches!(verdict, HistoryVerdict::Violated(_)), "{verdict:?}");
     let twice = parse_history(&["0: write 1 @5..10", "0: write 2 @10..10", "0: read 1 @10..10"]);
-    let ruling = linearizable(&history(&twice), &rules(Model::Register)).ruling;
-    assert!(matches!(ruling, HistoryVerdict::Violated(_)), "{ruling:?}");
+    let verdict = linearizable(&history(&twice), &rules(Model::Register)).ruling;
+    assert!(matches!(verdict, HistoryVerdict::Violated(_)), "{verdict:?}");
 }
 
 #[test]
@@ -288,6 +288,7 @@ fn a_new_old_inversion_violates_linearizability() {
     assert!(sentence.ends_with("linearizability allows read -> 1"), "{sentence}");
 }
 
+/// Asserts which of the four session guarantees a history violates, in the order of `SESSIONS`.
 #[track_caller]
 fn assert_session_guarantees(lines: &[&str], expected_violations: [bool; 4]) {
     let findings = sessions(&history(&parse_history(lines)), &rules(Model::CasRegister));
@@ -371,30 +372,30 @@ fn staleness_is_measured_in_versions_and_in_time() {
         "0: write 3 @40..50",
         "1: read 1 @60..70",
     ]);
-    let judged = |versions, nanos| {
+    let verdicts = |versions, nanos| {
         let bounds =
             StalenessBounds { versions: Some(versions), time: Some(Duration::from_nanos(nanos)) };
         let findings = staleness(&history(&ops), &rules(Model::Register), bounds);
         findings.into_iter().map(|finding| finding.ruling).collect::<Vec<_>>()
     };
-    assert_eq!(judged(3, 30), [HistoryVerdict::Holds, HistoryVerdict::Holds]);
-    let HistoryVerdict::Violated(proof) = &judged(2, 29)[0] else {
+    assert_eq!(verdicts(3, 30), [HistoryVerdict::Holds, HistoryVerdict::Holds]);
+    let HistoryVerdict::Violated(witness) = &verdicts(2, 29)[0] else {
         panic!("expected a violation: the read is 2 versions behind")
     };
     assert_eq!(
-        proof.sentence,
+        witness.sentence,
         "process 1 got `read -> 1` on the object at 70ns, 2 versions behind; that value was \
          overwritten at 30ns, 30ns before the call began (limit: k = 2)"
     );
-    assert_eq!(proof.legal, ["read -> 3"]);
-    assert!(matches!(judged(3, 29)[1], HistoryVerdict::Violated(_)));
+    assert_eq!(witness.legal, ["read -> 3"]);
+    assert!(matches!(verdicts(3, 29)[1], HistoryVerdict::Violated(_)));
 }
 
 #[test]
 fn a_trivial_history_is_reported_as_not_exercised() {
     for lines in [&[][..], &["0: write 1 @0..10"], &["0: read null @0..10"]] {
-        let ruling = linearizable(&history(&parse_history(lines)), &rules(Model::Register)).ruling;
-        assert_eq!(ruling, HistoryVerdict::NotExercised);
+        let verdict = linearizable(&history(&parse_history(lines)), &rules(Model::Register)).ruling;
+        assert_eq!(verdict, HistoryVerdict::NotExercised);
         for finding in sessions(&history(&parse_history(lines)), &rules(Model::Register)) {
             assert_eq!(finding.ruling, HistoryVerdict::NotExercised);
         }

@@ -79,6 +79,7 @@ impl Database {
         lines
     }
 
+    /// Generates one to four reads (`None`) or writes of `value`, on distinct random keys.
     fn random_steps(&mut self, value: u64) -> Vec<(usize, Option<u64>)> {
         let (numbers, keys) = (&mut self.numbers, self.versions.len() as u64);
         let mut steps: Vec<_> = (0..=numbers.below(4))
@@ -104,7 +105,8 @@ impl Database {
     }
 }
 
-/// The anomaly and the size of its proof; none if the level holds.
+/// Returns the name and transaction count of the anomaly found at `level`, or `None` if the history
+/// satisfies the level.
 fn anomaly(lines: &[String], level: Level) -> Option<(&'static str, usize)> {
     let log = read(&lines.concat(), ObjectKind::RwRegister).expect("the history is valid");
     match check_isolation(&log, level).ruling {
@@ -150,10 +152,11 @@ fn a_stale_read_has_a_two_call_witness_despite_repeated_values_and_an_open_write
         Op { process: 6, invoked: end + 1, ended: Some(end + 2), what: OpKind::Write(1) },
         Op { process: 7, invoked: end + 3, ended: Some(end + 4), what: OpKind::Read(Some(2)) },
     ]);
-    let calls::HistoryVerdict::Violated(proof) = linearizable(&history(&ops), &rules(model)).ruling
+    let calls::HistoryVerdict::Violated(witness) =
+        linearizable(&history(&ops), &rules(model)).ruling
     else {
         panic!("expected a violation: 2 was overwritten")
     };
-    let processes: Vec<u32> = proof.calls.iter().map(|call| call.process).collect();
-    assert_eq!((processes, proof.context.len()), (vec![6, 7], 0));
+    let processes: Vec<u32> = witness.calls.iter().map(|call| call.process).collect();
+    assert_eq!((processes, witness.context.len()), (vec![6, 7], 0));
 }

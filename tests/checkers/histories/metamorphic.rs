@@ -18,19 +18,19 @@ use super::{
 use proptest::prelude::*;
 use splitbrain::checkers::history::{HistoryVerdict, Model, calls::History, linearizable};
 
-/// Histories of up to nine calls on one object of a model, with unique times.
+/// Generates histories of up to eight calls on one object, with distinct timestamps.
 fn history_strategy(model: Model) -> impl Strategy<Value = Vec<Op>> {
     prop::collection::vec((0..6_u8, 0..3_i64, any::<u16>(), 0..10_u8), 1..9)
         .prop_map(move |script| history_from_script(model, &script))
 }
 
-/// Each call takes effect atomically on a correct object, at a distinct time. Its invocation is
-/// then placed before that time, and its completion after it.
+/// Builds a history from one tuple of random numbers per call, by running the calls in order on a
+/// correct object and giving each an interval. Some results are then corrupted.
 fn history_from_script(model: Model, script: &[(u8, i64, u16, u8)]) -> Vec<Op> {
     let mut value: Option<i64> = None;
     let mut list: Vec<i64> = Vec::new();
     let mut ops = Vec::new();
-    for (place, &(choice, number, spread, luck)) in script.iter().enumerate() {
+    for (place, &(choice, number, spread, corruption_roll)) in script.iter().enumerate() {
         let what = match model {
             Model::Register | Model::CasRegister if choice < 3 => OpKind::Read(value),
             Model::CasRegister if choice == 5 => {
@@ -79,11 +79,11 @@ fn history_from_script(model: Model, script: &[(u8, i64, u16, u8)]) -> Vec<Op> {
         };
         let moment = 100 * (place as u64 + 10);
         let [before, after] = [u64::from(spread & 0xff), u64::from(spread >> 8)].map(|s| s * 2);
-        let what = if luck == 0 { with_other_result(what) } else { what };
+        let what = if corruption_roll == 0 { with_other_result(what) } else { what };
         // The last digits hold the index, which makes times unique.
         let invoked = (moment - before) * 100 + place as u64;
         let ended = (moment + after) * 100 + 50 + place as u64;
-        let ended = (luck > 1).then_some(ended);
+        let ended = (corruption_roll > 1).then_some(ended);
         let what = if ended.is_some() { what } else { what.indeterminate() };
         ops.push(Op { process: place as u32, invoked, ended, what });
     }
@@ -122,7 +122,8 @@ fn any_history() -> impl Strategy<Value = (Model, Vec<Op>)> {
     any_model().prop_flat_map(|model| history_strategy(model).prop_map(move |ops| (model, ops)))
 }
 
-/// Histories that can be combined. Models with lists are excluded: lists are stored per history.
+/// Generates histories that can be merged. Models that return lists are excluded, because each
+/// history interns its own lists.
 fn history_without_lists() -> impl Strategy<Value = (Model, Vec<Op>)> {
     let models =
         [Model::Register, Model::CasRegister, Model::Queue, Model::Stack, Model::Mutex].to_vec();
@@ -154,7 +155,7 @@ fn renumbered(kind: &OpKind, renumber: impl Fn(i64) -> i64) -> OpKind {
     }
 }
 
-/// A call whose effect no other call can have observed.
+/// Returns an operation whose effect no call in a generated history can have observed.
 fn unobserved_call(model: Model) -> OpKind {
     match model {
         Model::Register | Model::CasRegister => OpKind::Write(99),

@@ -80,7 +80,8 @@ struct State {
     list: Vec<i64>,
 }
 
-/// The state after a call, if its result is legal.
+/// Applies a call to the sequential model. Returns the new state, or `None` if the call's recorded
+/// result is impossible.
 fn step(state: &State, kind: &OpKind) -> Option<State> {
     let mut next = state.clone();
     let right = match kind {
@@ -131,7 +132,8 @@ fn step(state: &State, kind: &OpKind) -> Option<State> {
     right.then_some(next)
 }
 
-/// Is there a legal order of all completed and some other calls that respects real time?
+/// Decides linearizability by brute force, trying every order of the completed calls and any subset
+/// of the pending ones that respects real time.
 pub(crate) fn is_linearizable(ops: &[Op]) -> bool {
     has_legal_completion(&State { value: None, list: Vec::new() }, ops, &mut vec![false; ops.len()])
 }
@@ -160,12 +162,12 @@ fn has_legal_completion(state: &State, ops: &[Op], placed: &mut [bool]) -> bool 
     false
 }
 
-/// The configuration of an initially empty model.
+/// Returns the checker configuration for an initially empty object of this model.
 pub(crate) fn rules(model: Model) -> ModelConfig {
     ModelConfig::of(model)
 }
 
-/// The input of the checkers. Open calls have no result.
+/// Converts test operations to the checkers' `History`. Pending calls get an unknown result.
 pub(crate) fn history(ops: &[Op]) -> History {
     let mut history = History::default();
     for op in ops {
@@ -216,18 +218,17 @@ fn to_action(history: &mut History, kind: &OpKind) -> Action {
     }
 }
 
-/// The op for a call in a proof; calls are identified by their invocation times.
+/// Finds the test operation that corresponds to a checker's `call`, by its invocation time.
 pub(crate) fn op_of<'o>(ops: &'o [Op], call: &Call) -> &'o Op {
     ops.iter().find(|op| op.invoked == call.invoked.event).expect("the call is in the history")
 }
 
 // Sessions.
 
-/// Does some version order satisfy the guarantee? Guarantees are 0 to 3, in the checkers' order.
+/// Whether some version order satisfies the session guarantee `SESSIONS[guarantee]`.
 ///
-/// Versions that a session saw alternate have no order. The last two guarantees use only monotonic
-/// observations as evidence, so one of them is violated only if two calls that it relates are part
-/// of the cycle.
+/// For monotonic writes and writes-follow-reads, non-monotonic reads are ignored: the guarantee is
+/// violated only if an ordering that it requires lies on a cycle.
 pub(crate) fn satisfies_guarantee(ops: &[Op], guarantee: usize) -> bool {
     let mut versions: Vec<Option<i64>> = Vec::new();
     for op in ops {
@@ -240,17 +241,18 @@ pub(crate) fn satisfies_guarantee(ops: &[Op], guarantee: usize) -> bool {
     if guarantee >= 2 {
         return !is_part_of_a_cycle(ops, guarantee, &versions);
     }
-    let mut keeps = false;
+    let mut is_satisfied = false;
     permute(&mut versions, 0, &mut |order| {
-        keeps = keeps || order_satisfies(ops, guarantee, order);
+        is_satisfied = is_satisfied || order_satisfies(ops, guarantee, order);
     });
-    keeps
+    is_satisfied
 }
 
 /// A version, and one that is newer.
 type Step = (Option<i64>, Option<i64>);
 
-/// Is there a path from the second version of a required pair to the first?
+/// Whether an ordering of two versions that the session guarantee requires lies on a cycle in the
+/// graph of known orderings.
 fn is_part_of_a_cycle(ops: &[Op], guarantee: usize, versions: &[Option<i64>]) -> bool {
     let mut known: BTreeSet<Step> = versions.iter().map(|version| (None, *version)).collect();
     for op in ops {
@@ -303,7 +305,7 @@ fn permute(items: &mut Vec<Option<i64>>, from: usize, visit: &mut impl FnMut(&[O
     }
 }
 
-/// What a call observed; a call without a result observed nothing.
+/// Returns the register value that a completed read or compare-and-set observed.
 fn observed(op: &Op) -> Option<Option<i64>> {
     match op.what {
         OpKind::Read(seen) if op.ended.is_some() => Some(seen),
@@ -319,6 +321,7 @@ fn written_value(op: &Op) -> Option<Option<i64>> {
     }
 }
 
+/// Whether the version order `order` satisfies the session guarantee `SESSIONS[guarantee]`.
 fn order_satisfies(ops: &[Op], guarantee: usize, order: &[Option<i64>]) -> bool {
     // The initial version comes before all others.
     let place = |version: Option<i64>| order.iter().position(|known| *known == version);
@@ -347,7 +350,8 @@ fn order_satisfies(ops: &[Op], guarantee: usize, order: &[Option<i64>]) -> bool 
     right
 }
 
-/// Does the history of a list satisfy the guarantee, by its literal definition?
+/// Whether a list-append history satisfies the session guarantee `SESSIONS[guarantee]`, checked
+/// directly against its definition.
 pub(crate) fn list_satisfies_guarantee(ops: &[Op], guarantee: usize) -> bool {
     let read = |op: &Op| match &op.what {
         OpKind::ReadList(list) if op.ended.is_some() => Some(list.clone()),
@@ -380,7 +384,7 @@ pub(crate) fn list_satisfies_guarantee(ops: &[Op], guarantee: usize) -> bool {
 
 // Staleness.
 
-/// Whether a read ended before the write of its value began; unique values only.
+/// Whether some read completed before the write of its value began. Written values must be unique.
 pub(crate) fn reads_the_future(ops: &[Op]) -> bool {
     ops.iter().any(|read| {
         let (Some(seen), Some(ended)) = (observed(read), read.ended) else { return false };
@@ -388,7 +392,8 @@ pub(crate) fn reads_the_future(ops: &[Op]) -> bool {
     })
 }
 
-/// By how many versions and for how long the worst read was behind; unique values only.
+/// Returns the maximum staleness of any read, in versions and in time. Written values must be
+/// unique.
 pub(crate) fn worst_lag(ops: &[Op]) -> (u64, u64) {
     let mut worst = (0, 0);
     for read in ops {

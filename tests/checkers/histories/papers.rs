@@ -19,7 +19,8 @@ use splitbrain::checkers::history::isolation::{
 };
 use std::{collections::BTreeSet, fmt::Write};
 
-/// One transaction per line, all concurrent, except that those before an empty line have completed.
+/// Converts one transaction per line to an EDN history. Adjacent lines run concurrently, and an
+/// empty line completes all the transactions above it.
 fn format_history(transactions: &str) -> String {
     let (mut text, mut open) = (String::new(), Vec::new());
     for (process, line) in transactions.lines().map(str::trim).chain([""]).enumerate() {
@@ -157,8 +158,8 @@ fn published_anomalies_are_reported_by_name_with_a_minimal_witness() {
             for level in Level::ALL {
                 let found = anomaly(kind, transactions, level);
                 let found = found.map(|anomaly| (anomaly.name, anomaly.members.len()));
-                let wanted = (level >= weakest).then_some((name, members));
-                assert_eq!(found, wanted, "{kind:?} {level:?}: {transactions}");
+                let expected = (level >= weakest).then_some((name, members));
+                assert_eq!(found, expected, "{kind:?} {level:?}: {transactions}");
             }
         }
         let forbidding: BTreeSet<Level> = printed.iter().map(|printed| printed.2).collect();
@@ -166,7 +167,7 @@ fn published_anomalies_are_reported_by_name_with_a_minimal_witness() {
         assert_eq!(
             forbidding.len(),
             Level::ALL.len() - 1,
-            "{kind:?}: each level forbids something"
+            "{kind:?}: all levels but one must be the weakest to forbid some anomaly"
         );
     }
 }

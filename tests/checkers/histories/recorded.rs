@@ -9,7 +9,7 @@
 use super::files::{file, judge};
 use std::path::{Path, PathBuf};
 
-/// Asserts that `judge` exits with `code` and prints `substring`.
+/// Asserts that `splitbrain judge` on `path` exits with `code` and prints `substring`.
 #[track_caller]
 pub(super) fn assert_judged(path: &PathBuf, options: &str, code: i32, substring: &str) {
     let output = judge(path, &options.split_whitespace().collect::<Vec<_>>());
@@ -21,7 +21,7 @@ pub(super) fn assert_judged(path: &PathBuf, options: &str, code: i32, substring:
     );
 }
 
-/// Writes the files of a folder, and returns it.
+/// Writes each text to a numbered file in the temporary folder `name`, and returns the folder.
 pub(super) fn folder(name: &str, texts: &[&str]) -> PathBuf {
     let write = |(index, text): (usize, &&str)| file(&format!("{name}/{index}.log"), text);
     let paths: Vec<PathBuf> = texts.iter().enumerate().map(write).collect();

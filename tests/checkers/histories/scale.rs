@@ -35,8 +35,8 @@ fn a_register_history_of_100_000_calls_with_unique_values_is_checked_without_sea
         println!("100,000 calls, {name}: {:?}", start.elapsed());
         match finding.ruling {
             HistoryVerdict::Holds => assert!(is_legal),
-            HistoryVerdict::Violated(proof) => {
-                assert!(!is_legal && proof.calls.len() <= 6, "{proof:#?}");
+            HistoryVerdict::Violated(witness) => {
+                assert!(!is_legal && witness.calls.len() <= 6, "{witness:#?}");
             }
             other => panic!("{other:?}"),
         }
@@ -58,17 +58,17 @@ fn histories_with_many_timeouts_are_checked_within_a_small_search_bound() {
     }
     let rules = rules(Model::CasRegister);
     let start = Instant::now();
-    let rulings: Vec<_> = all.iter().map(|one| linearizable(one, &rules).ruling).collect();
+    let verdicts: Vec<_> = all.iter().map(|one| linearizable(one, &rules).ruling).collect();
     let took = start.elapsed();
     let illegal =
-        rulings.iter().filter(|ruling| matches!(ruling, HistoryVerdict::Violated(_))).count();
+        verdicts.iter().filter(|verdict| matches!(verdict, HistoryVerdict::Violated(_))).count();
     let worst = all.iter().map(|one| smallest_limit(one, Model::CasRegister).unwrap_or(LIMIT));
     let worst = worst.max().expect("there is at least one history");
     println!("{COUNT} histories with timeouts, {illegal} illegal: {took:?}, worst {worst}");
-    for (seed, ruling) in rulings.iter().enumerate() {
-        assert!(!matches!(ruling, HistoryVerdict::Unknown(_)), "{seed}");
+    for (seed, verdict) in verdicts.iter().enumerate() {
+        assert!(!matches!(verdict, HistoryVerdict::Unknown(_)), "{seed}");
         assert!(
-            seed % 2 == 1 || matches!(ruling, HistoryVerdict::Holds),
+            seed % 2 == 1 || matches!(verdict, HistoryVerdict::Holds),
             "{seed}: the unmodified history is legal"
         );
     }
@@ -122,7 +122,8 @@ fn highly_concurrent_histories_are_checked_within_the_search_bound() {
 
 const LIMIT: u64 = 1 << 20;
 
-/// The least power of two that is enough for a verdict.
+/// Returns the smallest state limit, among powers of two, at which the linearizability search
+/// reaches a verdict.
 fn smallest_limit(
     history: &splitbrain::checkers::history::calls::History,
     model: Model,

@@ -20,8 +20,8 @@ use splitbrain::{
     },
 };
 
-/// All ways in which `n` calls can overlap, in invocation order: the time of each invocation, and
-/// of its completion, if any.
+/// Returns every way in which `n` calls can overlap, as lists of invocation and completion times. A
+/// call that never completes has `None`.
 pub(crate) fn overlaps(n: usize) -> Vec<Vec<(u64, Option<u64>)>> {
     fn extend_overlaps(
         n: usize,
@@ -70,7 +70,8 @@ fn each_sequence(alphabet: &[OpKind], length: usize, visit: &mut impl FnMut(&[Op
     }
 }
 
-/// Checks every history of this many calls. Returns the total and the number of illegal ones.
+/// Compares the checker with brute force on every history of `calls` calls. Returns the number of
+/// histories, and how many are not linearizable.
 fn check_all_histories(model: Model, alphabet: &[OpKind], calls: usize) -> (u64, u64) {
     let overlaps = overlaps(calls);
     let (mut count, mut illegal) = (0, 0);
@@ -92,7 +93,8 @@ fn check_all_histories(model: Model, alphabet: &[OpKind], calls: usize) -> (u64,
     (count, illegal)
 }
 
-/// Asserts that the checker agrees, and that its proof is valid.
+/// Asserts that the linearizability checker's verdict matches `is_legal`, and that any
+/// counterexample is minimal.
 #[track_caller]
 pub(crate) fn check(model: Model, ops: &[Op], is_legal: bool) {
     let (history, rules) = (history(ops), rules(model));
@@ -102,23 +104,26 @@ pub(crate) fn check(model: Model, ops: &[Op], is_legal: bool) {
         HistoryVerdict::Holds | HistoryVerdict::NotExercised => {
             assert!(is_legal, "an illegal history was accepted: {ops:#?}");
         }
-        HistoryVerdict::Violated(proof) => {
+        HistoryVerdict::Violated(witness) => {
             assert!(!is_legal, "a legal history was rejected: {ops:#?}");
-            assert_minimal_proof(ops, &proof);
+            assert_minimal_witness(ops, &witness);
         }
         HistoryVerdict::Unknown(why) => panic!("{why}: {ops:#?}"),
     }
 }
 
-/// Asserts that the calls of a proof are illegal together, and legal if any one is removed.
-fn assert_minimal_proof(ops: &[Op], proof: &Proof) {
-    let mut part: Vec<Op> = proof.calls.iter().map(|call| op_of(ops, call).clone()).collect();
+/// Asserts that a counterexample's calls are not linearizable, but become so if any one is removed.
+fn assert_minimal_witness(ops: &[Op], witness: &Proof) {
+    let mut part: Vec<Op> = witness.calls.iter().map(|call| op_of(ops, call).clone()).collect();
     let kept = part.len();
-    for call in &proof.context {
+    for call in &witness.context {
         let op = op_of(ops, call);
         part.push(Op { ended: None, what: op.what.indeterminate(), ..op.clone() });
     }
-    assert!(!is_linearizable(&part), "the proof's calls are linearizable: {proof:#?} of {ops:#?}");
+    assert!(
+        !is_linearizable(&part),
+        "the counterexample must not be linearizable: {witness:#?} of {ops:#?}"
+    );
     for spared in 0..kept {
         let mut less = part.clone();
         if less[spared].what.is_observer() {
@@ -129,13 +134,17 @@ fn assert_minimal_proof(ops: &[Op], proof: &Proof) {
         }
         assert!(
             is_linearizable(&less),
-            "the proof is not minimal, call {spared} is redundant: {proof:#?} of {ops:#?}"
+            "the witness must be minimal, but call {spared} is redundant: {witness:#?} of {ops:#?}"
         );
     }
-    let last = proof.calls.iter().max_by_key(|call| call.end_rank()).expect("a proof has calls");
+    let last = witness
+        .calls
+        .iter()
+        .max_by_key(|call| call.end_rank())
+        .expect("a counterexample has calls");
     let last = op_of(ops, last);
     let end = last.ended.expect("the last call has ended");
-    for legal in &proof.legal {
+    for legal in &witness.legal {
         let Some(seen) =
             legal.strip_prefix("read -> ").filter(|_| matches!(last.what, OpKind::Read(_)))
         else {
@@ -153,7 +162,10 @@ fn assert_minimal_proof(ops: &[Op], proof: &Proof) {
             })
             .filter(|op| op.ended.is_some() || !op.what.is_observer())
             .collect();
-        assert!(is_linearizable(&begun), "{legal} is not legal: {proof:#?} of {ops:#?}");
+        assert!(
+            is_linearizable(&begun),
+            "the suggested result {legal} must be linearizable: {witness:#?} of {ops:#?}"
+        );
     }
 }
 
@@ -268,7 +280,8 @@ fn the_mutex_checker_matches_the_definition_on_all_small_histories() {
     }
 }
 
-/// All histories of two processes, without open calls from four calls on; the nth write writes n.
+/// Calls `visit` with every history of `calls` calls by two processes, where the nth write writes
+/// n. Pending calls are included only in histories of up to three calls.
 fn each_two_process_history(alphabet: &[OpKind], calls: usize, visit: &mut impl FnMut(&[Op])) {
     let mut overlaps = overlaps(calls);
     if calls > 3 {
@@ -310,24 +323,33 @@ fn each_two_process_history(alphabet: &[OpKind], calls: usize, visit: &mut impl 
     });
 }
 
-/// Whether a guarantee is violated. Asserts that the checker and its proof match the definition.
+/// Returns whether the checker reports a session guarantee as violated, after asserting that its
+/// verdict and counterexample agree with the brute-force definition.
 fn is_violated(ops: &[Op], guarantee: usize, finding: &PropertyResult) -> bool {
-    let keeps = satisfies_guarantee(ops, guarantee);
+    let is_satisfied = satisfies_guarantee(ops, guarantee);
     match &finding.ruling {
         HistoryVerdict::Holds | HistoryVerdict::NotExercised => {
-            assert!(keeps, "{} is violated by {ops:#?}", finding.property);
+            assert!(
+                is_satisfied,
+                "the checker missed a violation of {} in {ops:#?}",
+                finding.property
+            );
         }
-        HistoryVerdict::Violated(proof) => {
-            assert!(!keeps, "{} is satisfied by {ops:#?}", finding.property);
-            let part: Vec<Op> = proof.calls.iter().map(|call| op_of(ops, call).clone()).collect();
+        HistoryVerdict::Violated(witness) => {
+            assert!(
+                !is_satisfied,
+                "the checker wrongly reports a violation of {} in {ops:#?}",
+                finding.property
+            );
+            let part: Vec<Op> = witness.calls.iter().map(|call| op_of(ops, call).clone()).collect();
             assert!(
                 !satisfies_guarantee(&part, guarantee),
-                "the proof shows no violation: {proof:#?} of {ops:#?}"
+                "the counterexample must violate the guarantee: {witness:#?} of {ops:#?}"
             );
         }
         HistoryVerdict::Unknown(why) => panic!("{why}: {ops:#?}"),
     }
-    !keeps
+    !is_satisfied
 }
 
 #[test]
@@ -384,10 +406,14 @@ fn session_guarantees_of_lists_agree_with_the_definition() {
         each_two_process_history(&alphabet, calls, &mut |ops| {
             let findings = sessions(&history(ops), &rules(Model::KvAppend));
             for (guarantee, finding) in findings.iter().enumerate() {
-                let keeps = list_satisfies_guarantee(ops, guarantee);
-                broken[guarantee] += u64::from(!keeps);
+                let is_satisfied = list_satisfies_guarantee(ops, guarantee);
+                broken[guarantee] += u64::from(!is_satisfied);
                 let is_broken = matches!(finding.ruling, HistoryVerdict::Violated(_));
-                assert_eq!(is_broken, !keeps, "wrong verdict on {} for {ops:#?}", finding.property);
+                assert_eq!(
+                    is_broken, !is_satisfied,
+                    "wrong verdict on {} for {ops:#?}",
+                    finding.property
+                );
             }
         });
     }
@@ -412,7 +438,7 @@ fn the_staleness_checker_matches_the_definition_on_all_small_histories() {
             compared += 1;
             stale += u64::from(versions > 0);
             let history = history(ops);
-            let judged = |k: u64, t: u64| {
+            let verdicts = |k: u64, t: u64| {
                 let bounds =
                     StalenessBounds { versions: Some(k), time: Some(Duration::from_nanos(t)) };
                 let findings = staleness(&history, &rules(Model::Register), bounds);
@@ -422,14 +448,17 @@ fn the_staleness_checker_matches_the_definition_on_all_small_histories() {
             };
             if reads_the_future(ops) {
                 future += 1;
-                assert_eq!(judged(u64::MAX, u64::MAX), (true, true), "{ops:#?}");
+                assert_eq!(verdicts(u64::MAX, u64::MAX), (true, true), "{ops:#?}");
                 return;
             }
-            assert_eq!(judged(versions + 1, time), (false, false), "{ops:#?}");
+            assert_eq!(verdicts(versions + 1, time), (false, false), "{ops:#?}");
             let expected = (versions > 0, time > 0);
-            assert_eq!(judged(versions.max(1), time.saturating_sub(1)), expected, "{ops:#?}");
+            assert_eq!(verdicts(versions.max(1), time.saturating_sub(1)), expected, "{ops:#?}");
         });
     }
     assert!(future > 100, "only {future} histories read a future write");
-    assert!(stale > 1_000 && compared > 2 * stale, "{stale} of {compared} histories are stale");
+    assert!(
+        stale > 1_000 && compared > 2 * stale,
+        "over 1,000 but under half of {compared} histories must have a stale read, got {stale}"
+    );
 }

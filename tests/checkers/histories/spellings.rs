@@ -28,8 +28,8 @@ struct Call {
     times: [u64; 2],
 }
 
-/// Draws calls that take effect atomically on two registers, except that `stale_tenths` of ten
-/// reads are stale.
+/// Generates random calls that take effect atomically on two registers, except that a read is stale
+/// with probability `stale_tenths` / 10.
 fn random_calls(rng: &mut Lcg, is_transactional: bool, stale_tenths: u64) -> Vec<Call> {
     let (mut calls, mut versions) = (Vec::new(), [vec![Json::Null], vec![Json::Null]]);
     let mut idle_from = [0; PROCESSES as usize];
@@ -54,7 +54,7 @@ fn random_calls(rng: &mut Lcg, is_transactional: bool, stale_tenths: u64) -> Vec
         };
         let (key, times) = (json!(["x", "y"][key]), [start + step, end + 50 + step]);
         calls.push(if is_transactional {
-            let [asked, answered] = [asked, answered].map(|it| json!([[&f[..1], key, it]]));
+            let [asked, answered] = [asked, answered].map(|value| json!([[&f[..1], key, value]]));
             Call { process, f: "txn", key: Json::Null, asked, answered, outcome, times }
         } else {
             Call { process, f, key, asked, answered, outcome, times }
@@ -63,7 +63,7 @@ fn random_calls(rng: &mut Lcg, is_transactional: bool, stale_tenths: u64) -> Vec
     calls
 }
 
-/// The events of `calls`, each call's two together, with times in milliseconds.
+/// Returns each call's invocation followed by its completion, as JSON with times in milliseconds.
 fn events(calls: &[Call]) -> Vec<Json> {
     let both = |call: &Call| {
         let Call { process, f, key, times, .. } = call;
@@ -110,14 +110,16 @@ fn csv(records: &[Json], delimiter: &str) -> String {
         Json::Number(number) => number.to_string(),
         other => format!("\"{}\"", other.to_string().replace('"', "\"\"")),
     };
-    let row = |record: &Json| names.iter().map(|it| cell(&record[it])).collect::<Vec<_>>();
-    let rows: String = records.iter().map(|it| row(it).join(delimiter) + "\r\n").collect();
+    let row = |record: &Json| names.iter().map(|name| cell(&record[name])).collect::<Vec<_>>();
+    let rows: String = records.iter().map(|record| row(record).join(delimiter) + "\r\n").collect();
     format!("{}\r\n{rows}", names.join(delimiter))
 }
 
 /// A format's name, its files and the options that it needs.
 type Format = (&'static str, Vec<String>, &'static [&'static str]);
 
+/// Rewrites an event in another logging convention, with fields such as `@timestamp` and
+/// `clientId`.
 fn use_other_field_names(event: &mut Json, _: usize) {
     let time = remove_field(event, "time_ms").as_u64().unwrap();
     event["@timestamp"] =
@@ -130,7 +132,7 @@ fn use_other_field_names(event: &mut Json, _: usize) {
     event["event"] = json!(remove_field(event, "type").as_str().unwrap().replace("invoke", "call"));
 }
 
-/// Replaces each written number with an object, whose fields are in either order in the text.
+/// Formats the events with each value wrapped in a JSON object, whose field order varies.
 fn with_objects(events: &[Json]) -> String {
     let wrapped = edited(events, |event, _| {
         let value =
@@ -159,11 +161,12 @@ fn formats(calls: &[Call], rng: &mut Lcg) -> Vec<Format> {
     let in_order = sorted(events(calls), "time_ms");
     let untimed = edited(&in_order, |event, _| _ = remove_field(event, "time_ms"));
     let indexed = edited(&untimed, |event, index| event["index"] = json!(index));
-    let of =
-        |process: u64| in_order.iter().filter(|it| it["process"] == process).cloned().collect();
+    let of = |process: u64| {
+        in_order.iter().filter(|event| event["process"] == process).cloned().collect()
+    };
     let clients: Vec<Vec<Json>> = (0..PROCESSES).map(of).collect();
     let each = |edit: fn(&mut Json, usize)| {
-        clients.iter().map(|it| lines(&edited(it, edit))).collect::<Vec<_>>()
+        clients.iter().map(|client| lines(&edited(client, edit))).collect::<Vec<_>>()
     };
     let unix = edited(&on_return, |event, _| {
         let time = EPOCH_MS + remove_field(event, "time_ms").as_u64().unwrap();
@@ -185,11 +188,11 @@ fn formats(calls: &[Call], rng: &mut Lcg) -> Vec<Format> {
     let whole = shuffled(calls.iter().map(whole).collect(), rng);
     let noisy = on_return
         .iter()
-        .map(|it| format!("[INFO] tick\n{{\"msg\":\"up\",\"pid\":7}}\napp | {it}\n"));
+        .map(|line| format!("[INFO] tick\n{{\"msg\":\"up\",\"pid\":7}}\napp | {line}\n"));
     let edn = lines(&on_return).replace("\":", " ").replace("{\"", "{:").replace("null", "nil");
     let edn = ["key", "process", "time_ms", "type", "value"]
         .iter()
-        .fold(edn, |edn, it| edn.replace(&format!("\"{it} "), &format!(":{it} ")));
+        .fold(edn, |edn, name| edn.replace(&format!("\"{name} "), &format!(":{name} ")));
     let one = |name, text: String| (name, vec![text], &[][..]);
     vec![
         one("by line", lines(&untimed)),
@@ -220,7 +223,7 @@ fn formats(calls: &[Call], rng: &mut Lcg) -> Vec<Format> {
     ]
 }
 
-/// Returns the exit code of `judge`, and everything that it printed.
+/// Writes `texts` to files, runs `splitbrain judge` on them, and returns the exit code and output.
 fn judge_output(folder: &str, texts: &[String], options: &[&str]) -> (i32, String) {
     let paths: Vec<_> = (0..)
         .zip(texts)

@@ -44,7 +44,7 @@ fn format_calls(calls: &[Call<'_>]) -> String {
     events.into_iter().map(|(_, line)| line).collect()
 }
 
-/// Returns every sequence of operations with every given schedule of intervals.
+/// Returns every history that assigns one of `operations` to each time interval of a schedule.
 fn histories<'o>(
     operations: &'o [Operation],
     schedules: &[&[(usize, usize)]],
@@ -62,7 +62,8 @@ fn histories<'o>(
     all
 }
 
-/// Compares the verdict on each property with `violations`, and requires both verdicts to occur.
+/// Asserts that the checker's verdicts match the reference function `violations` on all histories,
+/// and that each property both passes and fails at least once.
 fn assert_verdicts_match<const N: usize>(
     arguments: &[&str],
     histories: &[Vec<Call<'_>>],
@@ -144,7 +145,10 @@ fn the_bank_checker_matches_a_brute_force_check_of_totals_and_overdrafts() {
                 calls.iter().filter_map(|call| call.result_of("read")).map(balances).collect();
             let totals: Vec<i64> =
                 reads.iter().map(|read| read.iter().sum()).chain(initial).collect();
-            [totals.iter().min() != totals.iter().max(), reads.concat().iter().any(|it| *it < 0)]
+            [
+                totals.iter().min() != totals.iter().max(),
+                reads.concat().iter().any(|balance| *balance < 0),
+            ]
         });
     }
 }

@@ -14,15 +14,15 @@ pub(crate) enum Event {
     End(SagaOutcome),
 }
 
-/// All complete histories of one saga, without their ends. `dependencies` has a bit mask per step.
-/// Histories that differ only in which step failed are distinct.
+/// Returns every sequence of steps and compensations that one saga can run to completion, once per
+/// step that can fail there. `dependencies` has a bit mask of prerequisites per step.
 pub(crate) fn histories(dependencies: &[u32]) -> Vec<Vec<Effect>> {
     let mut all = Vec::new();
     extend_forward(dependencies, 0, &mut Vec::new(), &mut all);
     all
 }
 
-/// The histories of this many sequential steps.
+/// Returns every complete history of a saga with `steps` sequential steps.
 pub(crate) fn of_chain(steps: usize) -> Vec<Vec<Effect>> {
     let after: Vec<u32> =
         (0..steps).map(|step| if step == 0 { 0 } else { 1 << (step - 1) }).collect();
@@ -74,12 +74,13 @@ fn extend_compensating(
     }
 }
 
-/// Visits every interleaving, with ends, of sagas 0 and 1 that each follow one of these histories.
+/// Calls `visit` with every interleaving of two sagas that each follow one of `histories` and then
+/// emit an end event.
 pub(crate) fn two_interleaved(histories: &[Vec<Effect>], mut visit: impl FnMut(&[(u64, Event)])) {
     let with_end = |history: &Vec<Effect>| -> Vec<Event> {
-        let is_back =
-            history.is_empty() || history.iter().any(|(deed, _)| *deed == EffectKind::Undo);
-        let end = if is_back { SagaOutcome::Compensated } else { SagaOutcome::Done };
+        let is_compensated =
+            history.is_empty() || history.iter().any(|(kind, _)| *kind == EffectKind::Undo);
+        let end = if is_compensated { SagaOutcome::Compensated } else { SagaOutcome::Done };
         history.iter().map(|&effect| Event::Effect(effect)).chain([Event::End(end)]).collect()
     };
     let ended: Vec<Vec<Event>> = histories.iter().map(with_end).collect();

@@ -147,6 +147,7 @@ pub(super) fn compare(
 mod tests {
     use super::*;
 
+    /// Builds the totals of 100 runs, from the number of runs that violate each property.
     fn totals(violations: &[(&str, u64)], completed: u64) -> Totals {
         let mut totals = Totals { seeds: 100, occasions: 100, completed, ..Totals::default() };
         for (property, seeds) in violations {
