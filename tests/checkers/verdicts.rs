@@ -24,7 +24,7 @@ use splitbrain::{
     },
 };
 
-/// Runs a scenario, which rechecks its witnesses.
+/// Runs one seed with full tracing, which also validates each counterexample against the trace.
 fn run(text: &str, seed: u64) -> (Plan, Run) {
     let plan = load(&Registry::built_in(), "case", &EditedText::new(text.to_owned()));
     let plan = plan.unwrap_or_else(|errors| panic!("{errors:?}"));
@@ -32,6 +32,8 @@ fn run(text: &str, seed: u64) -> (Plan, Run) {
     (plan, run)
 }
 
+/// Runs one seed, asserts that the results match the scenario's `expect` field, and returns the
+/// run.
 #[track_caller]
 fn assert_as_expected(text: &str, seed: u64) -> Run {
     let (plan, run) = run(text, seed);
@@ -39,11 +41,12 @@ fn assert_as_expected(text: &str, seed: u64) -> Run {
     run
 }
 
+/// Returns the violation message of `property`. Panics if the property was not violated.
 fn message<'r>(run: &'r Run, property: &str) -> &'r str {
     let result = run.judgements.iter().find(|result| result.property == property);
     match &result.expect("the property is checked").verdict {
         Verdict::Violated(witness) => &witness.sentence,
-        other => panic!("{property} is {other:?}"),
+        other => panic!("expected {property} to be violated, got {other:?}"),
     }
 }
 
@@ -180,10 +183,15 @@ const LATE_DECISION: &str = r#"{"time":1000000,"node":"shop","states":{"Voted":[
 {"time":60000000000,"node":"bank","states":{"Decided":[7,"Commit"]}}
 {"time":90000000000,"event":"ended"}"#;
 
+/// Runs the checker `check` on an event log, and returns its verdict on the termination property.
 fn termination_verdict(log: &str, check: &str) -> &'static str {
     let log = facts::read(log).expect("the log is valid");
     let mut checker = Registry::built_in().check(check, &log.catalog).expect("the check is valid");
-    log.judged(checker.as_mut()).pop().expect("termination is last").verdict.word()
+    log.judged(checker.as_mut())
+        .pop()
+        .expect("the last result is the termination property")
+        .verdict
+        .word()
 }
 
 #[test]
@@ -308,8 +316,9 @@ fn rewording_trace_and_witness_text_does_not_change_the_violation_chart() {
         assert!(before.contains(expected), "{name}: {before}");
         // Numbers become letters, and different texts stay different.
         let reword = |text: &mut String| {
-            let letter = |it: char| it.to_digit(10).and_then(|digit| char::from_u32(0x3b1 + digit));
-            *text = text.chars().map(|it| letter(it).unwrap_or(it)).collect();
+            let letter =
+                |symbol: char| symbol.to_digit(10).and_then(|digit| char::from_u32(0x3b1 + digit));
+            *text = text.chars().map(|symbol| letter(symbol).unwrap_or(symbol)).collect();
         };
         run.entries.iter_mut().for_each(|entry| reword(&mut entry.text));
         for result in &mut run.judgements {

@@ -122,7 +122,8 @@ fn program_with_an_unfinished_protocol() {
     std::process::exit(i32::from(splitbrain::cli::call(&registry, arguments) as u8));
 }
 
-/// Runs a command of that program on a scenario with these protocol settings.
+/// Runs a CLI command in a subprocess, on a scenario that uses the `Unfinished` test protocol with
+/// `settings`. `FILE` in the command stands for the scenario's path.
 fn run_command(name: &str, settings: &str, command: &str) -> Output {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let text = format!(
@@ -172,5 +173,9 @@ fn a_custom_protocol_failure_shrinks_to_one_lost_message_without_message_topics(
     let (printed, scenario) = (text(&output.stderr), text(&output.stdout));
     assert_eq!(output.status.code(), Some(0), "{printed}");
     assert!(scenario.contains("fate: Lost"), "{scenario}{printed}");
-    assert_eq!(scenario.matches("(from: ").count(), 1, "one message is enough: {scenario}");
+    assert_eq!(
+        scenario.matches("(from: ").count(),
+        1,
+        "the shrunk scenario must script exactly one message: {scenario}"
+    );
 }

@@ -9,8 +9,8 @@ use std::{fs, path::Path, process::Command};
 const SERIES: &str = "generate_series(1, 90000) AS i";
 const HOLDS: &str = "SELECT 1 FROM teams WHERE seats < 0";
 
-/// Runs a command on a system that performs the actions for about 200 requests, one at a time.
-/// Returns its exit code and its output.
+/// Runs `command` on a scenario whose service executes `actions` for about 200 sequential requests,
+/// with the invariant that `query` returns no rows. Returns the exit code and the output.
 fn call(command: &str, name: &str, actions: &str, query: &str) -> (i32, String) {
     let text = format!(
         r#"Scenario(title: "Bounds",

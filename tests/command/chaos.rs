@@ -36,7 +36,10 @@ fn a_violation_found_with_chaos_is_reproduced_explained_and_shrunk() {
     let sweep = folder.expect(1, &["sweep", "s.ron", "--chaos", "-n", "300"]);
     let run = printed_command(&sweep, "run s.ron");
     let [_, _, "--seed", seed, "--chaos"] = run[..] else { panic!("{run:?}") };
-    assert!(!folder.expect(1, &run).contains("fired 0"), "unused rules are not listed");
+    assert!(
+        !folder.expect(1, &run).contains("fired 0"),
+        "fault rules that never fired must not be listed"
+    );
     folder.expect(0, &run[..4]);
 
     let address = format!("s.ron@{seed}");

@@ -14,13 +14,14 @@ use std::{fs, path::Path, process::Command};
 const SHORT: &str = r#"Scenario(title: "TITLE", protocol: Raft(), workload: Registers(until: "10ms"),
     checks: [RaftSafety], run: (for: "20ms"))"#;
 
-/// Returns the messages of the failed and undecided cases in `report.xml`.
+/// Returns the messages of the `<failure>` and `<error>` elements in the JUnit file `report.xml`.
 pub(super) fn failures(home: &Path) -> Vec<String> {
     let text = fs::read_to_string(home.join("report.xml")).unwrap();
     let report = Document::parse(&text).unwrap();
-    let failed =
-        report.descendants().filter(|it| it.has_tag_name("failure") || it.has_tag_name("error"));
-    failed.map(|it| it.attribute("message").unwrap().to_owned()).collect()
+    let failed = report
+        .descendants()
+        .filter(|node| node.has_tag_name("failure") || node.has_tag_name("error"));
+    failed.map(|node| node.attribute("message").unwrap().to_owned()).collect()
 }
 
 #[test]
@@ -156,5 +157,5 @@ fn a_shrunk_scenario_with_control_characters_in_its_values_loads() {
     call(&home, 0, "shrink text.ron@1 -o small.ron");
     assert_contains(&call(&home, 0, "run small.ron"), &["a violation of"]);
     let text = fs::read_to_string(home.join("small.ron")).unwrap();
-    assert!(!text.contains(|it: char| it.is_control() && it != '\n'), "{text:?}");
+    assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text:?}");
 }

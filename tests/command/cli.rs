@@ -52,11 +52,11 @@ fn splitbrain(arguments: &[&str]) -> CommandOutput {
     command(arguments).output().unwrap().into()
 }
 
-/// Runs a command that must succeed.
+/// Runs a command, asserts that it succeeds, and returns its stdout.
 fn succeeds(arguments: &[&str]) -> String {
     let output = splitbrain(arguments);
     assert_eq!(output.code, Some(0), "{arguments:?}: {}{}", output.stdout, output.stderr);
-    assert!(!output.stdout.is_empty(), "{arguments:?} prints nothing");
+    assert!(!output.stdout.is_empty(), "{arguments:?} must print something");
     output.stdout
 }
 
@@ -102,7 +102,10 @@ fn help_lists_the_options_of_a_command_and_all_exit_codes() {
 #[test]
 fn help_lists_every_command_in_exactly_one_group() {
     let help = succeeds(&["--help"]);
-    assert!(!help.contains("Other commands:"), "add it to `cli::support::help`:\n{help}");
+    assert!(
+        !help.contains("Other commands:"),
+        "every command needs a group in `cli::support::help`:\n{help}"
+    );
     // The completion script is generated from the same commands, without the groups.
     let script = succeeds(&["completions", "bash"]);
     let cases = script.lines().filter_map(|line| line.trim().strip_prefix("splitbrain,"));
@@ -118,8 +121,8 @@ fn help_lists_every_command_in_exactly_one_group() {
 #[test]
 fn an_expected_result_exits_with_0_even_if_it_is_a_violation() {
     assert!(succeeds(&["run", HAPPY]).contains("seed 1"));
-    let screen = succeeds(&["run", WINDOW]);
-    assert!(screen.contains("as the scenario specifies"), "{screen}");
+    let stdout = succeeds(&["run", WINDOW]);
+    assert!(stdout.contains("as the scenario specifies"), "{stdout}");
 }
 
 #[test]
@@ -142,7 +145,11 @@ fn a_run_that_exercises_no_check_exits_with_3() {
     let output = run("[Durability]");
     assert_eq!(output.code, Some(3), "{}", output.stdout);
     assert!(output.stdout.contains("but nothing was exercised"), "{}", output.stdout);
-    assert_eq!(run("[Durability, Conservation]").code, Some(0), "one exercised check is enough");
+    assert_eq!(
+        run("[Durability, Conservation]").code,
+        Some(0),
+        "the run must pass if at least one check was exercised"
+    );
     assert_eq!(run("[]").code, Some(0), "a scenario without checks passes");
 }
 
@@ -311,10 +318,10 @@ fn json_output_preserves_a_64_bit_seed() {
 fn the_set_flag_overrides_a_scenario_setting() {
     let lossy = succeeds(&["run", HAPPY, "--set", "network.loss=5%", "-f", "jsonl"]);
     assert_ne!(lossy, succeeds(&["run", HAPPY, "-f", "jsonl"]));
-    let screen = succeeds(&["run", HAPPY, "--set", "network.loss=5%"]);
+    let stdout = succeeds(&["run", HAPPY, "--set", "network.loss=5%"]);
     assert!(
-        screen.contains("--set 'network.loss=5%'"),
-        "the reproduction command omits the override:\n{screen}"
+        stdout.contains("--set 'network.loss=5%'"),
+        "the reproduction command must include the override:\n{stdout}"
     );
 }
 
@@ -342,7 +349,7 @@ fn the_until_flag_stops_a_run_early() {
     };
     let all = events(&["run", HAPPY, "-f", "jsonl"]);
     let part = events(&["run", HAPPY, "-f", "jsonl", "--until", "1s"]);
-    assert!(0 < part && part < all, "expected {part} to be a proper part of {all}");
+    assert!(0 < part && part < all, "expected 0 < {part} < {all}");
     assert!(succeeds(&["run", HAPPY, "--until", "1s"]).contains("--until 1s"));
 }
 
@@ -350,9 +357,9 @@ fn the_until_flag_stops_a_run_early() {
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn reports_are_written_to_the_requested_location() {
     let out = folder("reports");
-    let screen = succeeds(&["run", HAPPY, "--report", "--out", out.to_str().unwrap()]);
+    let stdout = succeeds(&["run", HAPPY, "--report", "--out", out.to_str().unwrap()]);
     let picture = out.join("happy_path/1/space_time.svg");
-    assert!(picture.exists() && screen.contains("space_time.svg"), "{screen}");
+    assert!(picture.exists() && stdout.contains("space_time.svg"), "{stdout}");
 }
 
 // Lists.
@@ -393,7 +400,7 @@ fn listing_a_folder_without_scenarios_exits_with_4() {
 
 // Starters.
 
-/// The protocols that run without a program.
+/// Returns the names of the built-in protocols, except `Process`, which needs an external program.
 fn protocols() -> Vec<String> {
     let lines = succeeds(&["list", "protocols", "-f", "jsonl"]);
     let names = lines.lines().map(|line| {
@@ -607,7 +614,11 @@ fn a_closed_pipe_changes_neither_the_exit_code_nor_the_saved_files() {
     let sweep = [&["sweep", swarm, "-n", "300"][..], &broken, &places].concat();
     let (line, output) = head(&sweep);
     assert!(line.contains("header"), "{line}");
-    assert_eq!((output.code, output.stderr.as_str()), (Some(1), ""), "some seeds fail");
+    assert_eq!(
+        (output.code, output.stderr.as_str()),
+        (Some(1), ""),
+        "expected exit code 1 for the failing seeds, and an empty stderr"
+    );
     assert!(artifacts.exists() && out.join("failed.json").exists());
 }
 

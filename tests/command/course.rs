@@ -30,7 +30,7 @@ use std::{
 };
 
 fn course() -> Course {
-    Course::read(&built_in()).map_err(|wrong| wrong.file).unwrap()
+    Course::read(&built_in()).map_err(|error| error.file).unwrap()
 }
 
 /// A new and empty folder for one test.
@@ -49,7 +49,7 @@ fn command(folder: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-/// Calls `splitbrain exercise`: exit code, stdout, stderr.
+/// Runs `splitbrain exercise` in `folder`, and returns the exit code, stdout and stderr.
 fn call(folder: &Path, arguments: &[&str]) -> (Option<i32>, String, String) {
     let output = command(folder, arguments).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
@@ -141,8 +141,8 @@ fn audit_detects_a_failing_solution_and_a_passing_starter_or_wrong_answer() {
 
 #[test]
 fn exercise_list_shows_available_and_planned_exercises() {
-    let desk = course_folder("list");
-    let (code, stdout, _) = call(&desk, &["list"]);
+    let course_dir = course_folder("list");
+    let (code, stdout, _) = call(&course_dir, &["list"]);
     assert_eq!(code, Some(0));
     let (there, to_come) = stdout.split_once("\nplanned\n").unwrap_or((&stdout, ""));
     assert_eq!(course().to_come.is_empty(), to_come.is_empty(), "{stdout}");
@@ -151,60 +151,60 @@ fn exercise_list_shows_available_and_planned_exercises() {
     }
     for planned in &course().to_come {
         assert!(to_come.contains(&planned.id) && to_come.contains(&planned.needs), "{stdout}");
-        let (code, _, stderr) = call(&desk, &["verify", &planned.id]);
+        let (code, _, stderr) = call(&course_dir, &["verify", &planned.id]);
         assert_eq!(code, Some(2));
         assert!(stderr.contains("not available yet"), "{stderr}");
     }
-    let (_, json, _) = call(&desk, &["list", "--format", "json"]);
+    let (_, json, _) = call(&course_dir, &["list", "--format", "json"]);
     let json: Value = serde_json::from_str(&json).unwrap();
     assert_eq!(json["exercises"].as_array().unwrap().len(), course().exercises.len());
 }
 
 #[test]
 fn the_first_exercise_can_be_solved_by_following_its_instructions() {
-    let desk = course_folder("first");
-    let (code, stdout, _) = call(&desk, &["verify"]);
+    let course_dir = course_folder("first");
+    let (code, stdout, _) = call(&course_dir, &["verify"]);
     assert_eq!(code, Some(1));
     assert!(stdout.contains("not answered yet"), "{stdout}");
     // Follows the task: sweep, and take the seed that the sweep names.
     let sweep = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
-        .current_dir(&desk)
+        .current_dir(&course_dir)
         .args(["sweep", "00_hello_drop/first.ron", "-n", "50"])
         .output()
         .unwrap();
     let output = String::from_utf8(sweep.stdout).unwrap();
     let seed = output.split("smallest seed ").nth(1).unwrap().split(':').next().unwrap();
-    let answers = desk.join("00_hello_drop/answers.ron");
+    let answers = course_dir.join("00_hello_drop/answers.ron");
     replace(&answers, "silent: \"?\"", &format!("silent: {seed}"));
     replace(&answers, "knows: \"?\"", "knows: No");
-    replace(&desk.join("00_hello_drop/scenario.ron"), "loss: \"0%\"", "loss: \"3%\"");
-    let (code, stdout, stderr) = call(&desk, &["verify"]);
+    replace(&course_dir.join("00_hello_drop/scenario.ron"), "loss: \"0%\"", "loss: \"3%\"");
+    let (code, stdout, stderr) = call(&course_dir, &["verify"]);
     assert_eq!(code, Some(0), "{stdout}{stderr}");
     assert!(stdout.contains("solved") && stdout.contains("next  01_two_phase_blocking/task.md"));
-    assert!(call(&desk, &["list"]).1.contains("✔ solved   0  hello_drop"));
+    assert!(call(&course_dir, &["list"]).1.contains("✔ solved   0  hello_drop"));
 }
 
 #[test]
 fn verify_rejects_edits_outside_the_editable_paths_and_reset_restores_the_file() {
-    let desk = course_folder("fence");
-    let scenario = desk.join("01_two_phase_blocking/scenario.ron");
+    let course_dir = course_folder("fence");
+    let scenario = course_dir.join("01_two_phase_blocking/scenario.ron");
     replace(&scenario, "down: \"5s\"", "down: \"9s\"");
-    let (code, stdout, _) = call(&desk, &["verify", "1"]);
+    let (code, stdout, _) = call(&course_dir, &["verify", "1"]);
     assert_eq!(code, Some(2));
-    let says = "line 8: you changed faults.window.do.down, which was \"5s\"";
-    assert!(stdout.contains(says), "{stdout}");
-    let (_, stdout, _) = call(&desk, &["reset", "two_phase_blocking"]);
+    let message = "line 8: you changed faults.window.do.down, which was \"5s\"";
+    assert!(stdout.contains(message), "{stdout}");
+    let (_, stdout, _) = call(&course_dir, &["reset", "two_phase_blocking"]);
     assert!(stdout.contains("scenario.ron.bak"), "{stdout}");
     assert!(!fs::read_to_string(&scenario).unwrap().contains("9s"));
-    let kept = desk.join("01_two_phase_blocking/scenario.ron.bak");
+    let kept = course_dir.join("01_two_phase_blocking/scenario.ron.bak");
     assert!(fs::read_to_string(kept).unwrap().contains("9s"));
 }
 
 #[test]
 fn verify_reports_a_scenario_error_with_its_line_number() {
-    let desk = course_folder("mistake");
-    replace(&desk.join("01_two_phase_blocking/scenario.ron"), "At(\"1s\")", "Bfore(\"1s\")");
-    let (code, stdout, stderr) = call(&desk, &["verify", "1"]);
+    let course_dir = course_folder("mistake");
+    replace(&course_dir.join("01_two_phase_blocking/scenario.ron"), "At(\"1s\")", "Bfore(\"1s\")");
+    let (code, stdout, stderr) = call(&course_dir, &["verify", "1"]);
     assert_eq!(code, Some(2));
     assert!(stdout.contains("refused"), "{stdout}");
     assert!(stderr.contains("01_two_phase_blocking/scenario.ron:8:"), "{stderr}");
@@ -214,15 +214,19 @@ fn verify_reports_a_scenario_error_with_its_line_number() {
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn verify_prints_a_violation_and_a_reproduce_command_for_a_wrong_answer() {
-    let desk = course_folder("story");
-    replace(&desk.join("12_quorum/availability.ron"), "r: One, w: One", "r: Quorum, w: Quorum");
-    let (code, stdout, _) = call(&desk, &["verify", "quorum"]);
+    let course_dir = course_folder("story");
+    replace(
+        &course_dir.join("12_quorum/availability.ron"),
+        "r: One, w: One",
+        "r: Quorum, w: Quorum",
+    );
+    let (code, stdout, _) = call(&course_dir, &["verify", "quorum"]);
     assert_eq!(code, Some(1));
     assert!(stdout.contains("linearizable is violated in"), "{stdout}");
     let look = stdout.lines().find(|line| line.contains("reproduce: ")).unwrap();
     let words: Vec<&str> = look.split_whitespace().skip(2).collect();
     let ran = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
-        .current_dir(&desk)
+        .current_dir(&course_dir)
         .args(&words)
         .output()
         .unwrap();
@@ -232,27 +236,27 @@ fn verify_prints_a_violation_and_a_reproduce_command_for_a_wrong_answer() {
 
 #[test]
 fn exercise_hint_reveals_three_hints_one_at_a_time() {
-    let desk = course_folder("hints");
+    let course_dir = course_folder("hints");
     for shown in 1..=3 {
-        let (_, stdout, _) = call(&desk, &["hint", "quorum"]);
+        let (_, stdout, _) = call(&course_dir, &["hint", "quorum"]);
         assert_eq!(stdout.matches("hint ").count(), shown, "{stdout}");
     }
-    let (_, stdout, _) = call(&desk, &["hint", "quorum"]);
+    let (_, stdout, _) = call(&course_dir, &["hint", "quorum"]);
     assert!(stdout.contains("there are no more hints"), "{stdout}");
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn exercise_watch_verifies_on_save_and_exits_when_all_exercises_are_solved() {
-    let desk = course_folder("watch");
+    let course_dir = course_folder("watch");
     let mut ids: Vec<String> = course().exercises.into_iter().map(|one| one.id).collect();
     let last = ids.pop().unwrap();
     let solved = serde_json::json!({ "solved": ids, "hints": {} });
-    fs::write(desk.join("progress.json"), solved.to_string()).unwrap();
-    let mut child = command(&desk, &["watch"]).stdout(Stdio::piped()).spawn().unwrap();
+    fs::write(course_dir.join("progress.json"), solved.to_string()).unwrap();
+    let mut child = command(&course_dir, &["watch"]).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
     assert!(lines.any(|line| line.starts_with("watching")));
-    write_solution(&desk, &last);
+    write_solution(&course_dir, &last);
     assert!(lines.any(|line| line == "All exercises are solved."));
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
@@ -260,15 +264,15 @@ fn exercise_watch_verifies_on_save_and_exits_when_all_exercises_are_solved() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
 fn grade_awards_points_per_part_and_gives_the_same_result_for_the_same_salt() {
-    let desk = course_folder("grade");
-    write_solution(&desk, "two_phase_blocking");
-    let scenario = desk.join("00_hello_drop/scenario.ron");
+    let course_dir = course_folder("grade");
+    write_solution(&course_dir, "two_phase_blocking");
+    let scenario = course_dir.join("00_hello_drop/scenario.ron");
     replace(&scenario, "loss: \"0%\"", "loss: \"4%\"");
     let arguments = ["grade", "--salt", "autumn-7391", "--seeds", "50", "--json", "g.json"];
     let files = ["--junit", "g.xml", "--gradescope", "results.json"];
-    let (code, stdout, stderr) = call(&desk, &[&arguments[..], &files].concat());
+    let (code, stdout, stderr) = call(&course_dir, &[&arguments[..], &files].concat());
     assert_eq!(code, Some(0), "{stderr}");
-    let read = |name: &str| fs::read_to_string(desk.join(name)).unwrap();
+    let read = |name: &str| fs::read_to_string(course_dir.join(name)).unwrap();
     let json: Value = serde_json::from_str(&read("g.json")).unwrap();
     let all: u32 = course().exercises.iter().map(Exercise::points).sum();
     assert_eq!((&json["score"], &json["max_score"]), (&15.into(), &all.into()), "{stdout}");
@@ -285,27 +289,27 @@ fn grade_awards_points_per_part_and_gives_the_same_result_for_the_same_salt() {
     let failed = document.descendants().filter(|node| node.has_tag_name("failure")).count();
     let parts: usize = course().exercises.iter().map(|one| one.file.parts().count()).sum();
     assert_eq!((cases.count(), failed), (parts, parts - 2));
-    let again = call(&desk, &arguments).1;
+    let again = call(&course_dir, &arguments).1;
     assert_eq!(again, stdout);
     // A grade does not rely on the saved record of solved exercises.
     let ids: Vec<String> = course().exercises.into_iter().map(|one| one.id).collect();
     let note = serde_json::json!({ "solved": ids, "hints": {} });
-    fs::write(desk.join("progress.json"), note.to_string()).unwrap();
-    assert_eq!(call(&desk, &arguments).1, stdout);
+    fs::write(course_dir.join("progress.json"), note.to_string()).unwrap();
+    assert_eq!(call(&course_dir, &arguments).1, stdout);
 }
 
 #[cfg(unix)]
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn an_interrupted_grade_keeps_finished_parts_and_marks_the_rest_not_graded() {
-    let desk = course_folder("interrupted");
-    write_solution(&desk, "two_phase_blocking");
+    let course_dir = course_folder("interrupted");
+    write_solution(&course_dir, "two_phase_blocking");
     // The second exercise has too many seeds to finish.
     let exercises = ["grade", "hello_drop", "two_phase_blocking", "--seeds", "1000000000"];
     let files = ["--json", "g.json", "--junit", "g.xml", "--gradescope", "results.json"];
-    let mut grading = command(&desk, &[&exercises[..], &files].concat());
+    let mut grading = command(&course_dir, &[&exercises[..], &files].concat());
     let mut child = grading.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let read = |name: &str| fs::read_to_string(desk.join(name)).unwrap_or_default();
+    let read = |name: &str| fs::read_to_string(course_dir.join(name)).unwrap_or_default();
     // Gradescope's file exists at all times, because a killed process cannot write it.
     let parts = |id| course().find(id).unwrap().file.parts().count();
     let (done, open) = (parts("hello_drop"), parts("two_phase_blocking"));
@@ -358,7 +362,7 @@ fn an_answer_that_passes_only_the_visible_seeds_gets_no_points() {
     assert_eq!(
         verified,
         Some(Some(1)),
-        "a fixed time can hit the window in seed 1, but in few others"
+        "a crash time that causes blocking in seed 1 must still fail `verify` on other seeds"
     );
     let (_, stdout, _) = call(&root, &["--course", "own", "grade", "--seeds", "50"]);
     assert!(stdout.contains("0 of 10 points"), "{stdout}");

@@ -24,7 +24,7 @@ fn folder(name: &str) -> PathBuf {
     folder
 }
 
-/// The exit code and the output: stdout first, then stderr.
+/// Runs a command line in `home`, and returns the exit code, stdout and stderr.
 fn call(home: &Path, line: &str) -> (i32, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     let output = command.current_dir(home).args(line.split(' ')).output().unwrap();
@@ -73,7 +73,7 @@ fn built_in_scenarios_and_studies_work_in_an_empty_folder() {
         let output = call(&home, "study own.ron -n 400");
         assert_eq!(
             output.0, code,
-            "a study with its own expected value, {number}: {}{}",
+            "wrong exit code for a study that expects {number}: {}{}",
             output.1, output.2
         );
     }

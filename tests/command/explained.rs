@@ -30,7 +30,7 @@ fn call(arguments: &[&str]) -> (i32, String, String) {
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
-/// Runs a command that must succeed.
+/// Runs a command, asserts that it succeeds, and returns its stdout.
 fn succeeds(arguments: &[&str]) -> String {
     let (code, stdout, stderr) = call(arguments);
     assert_eq!(code, 0, "{arguments:?}: {stdout}{stderr}");
@@ -45,23 +45,23 @@ fn usage_error(arguments: &[&str]) -> String {
 }
 
 /// Returns the labels in the left margin of the output: lowercase words before two spaces.
-fn labels(screen: &str) -> Vec<String> {
+fn labels(output: &str) -> Vec<String> {
     let is_label = |word: &&str| {
         word.starts_with(|c: char| c.is_ascii_lowercase())
             && word.chars().all(|c| c.is_ascii_lowercase() || c == ' ')
     };
-    let labels = screen.lines().filter_map(|line| line.split_once("  ")).map(|(word, _)| word);
+    let labels = output.lines().filter_map(|line| line.split_once("  ")).map(|(word, _)| word);
     labels.filter(is_label).map(str::to_owned).collect()
 }
 
-/// Returns the words in capitals, such as verdicts.
-fn uppercase_words(screen: &str) -> Vec<String> {
-    let words = screen.split(|c: char| !c.is_ascii_alphabetic());
-    let is_loud = |word: &&str| 5 < word.len() && word.chars().all(|c| c.is_ascii_uppercase());
-    words.filter(is_loud).map(str::to_owned).collect()
+/// Returns the uppercase words of more than five letters, such as `VIOLATED`.
+fn uppercase_words(output: &str) -> Vec<String> {
+    let words = output.split(|c: char| !c.is_ascii_alphabetic());
+    let is_uppercase = |word: &&str| 5 < word.len() && word.chars().all(|c| c.is_ascii_uppercase());
+    words.filter(is_uppercase).map(str::to_owned).collect()
 }
 
-/// The first column of a table, or all cells of its first row; two spaces separate cells.
+/// Splits a table row into its cells, which are separated by two or more spaces.
 fn cells(line: &str) -> impl Iterator<Item = String> {
     line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).map(str::to_owned)
 }
@@ -88,7 +88,7 @@ fn explain_has_a_page_for_every_term_in_ablate_and_matrix_tables() {
 fn explain_has_a_page_with_an_example_for_every_output_label() {
     let window = "two_phase_commit/coordinator_dies_in_the_window";
     let happy = "two_phase_commit/happy_path";
-    let screens = [
+    let commands = [
         &["run", window][..],
         &["run", "kafka_3"],
         &["run", window, happy, "--set", "expect=Holds"],
@@ -101,7 +101,7 @@ fn explain_has_a_page_with_an_example_for_every_output_label() {
         &["shrink", &format!("{window}@1"), "-o", "target/tmp/explained.ron"],
         &["replay", &format!("{window}@1")],
     ];
-    let mut labels: Vec<String> = screens.iter().flat_map(|line| labels(&call(line).1)).collect();
+    let mut labels: Vec<String> = commands.iter().flat_map(|line| labels(&call(line).1)).collect();
     labels.sort();
     labels.dedup();
     assert!(25 <= labels.len(), "{labels:?}");
@@ -145,7 +145,7 @@ fn explain_accepts_several_spellings_of_an_exit_code_query() {
     }
 }
 
-/// The terms that `explain` lists, by kind.
+/// Returns the terms that `explain --all` lists, grouped by category.
 fn topics() -> Vec<(String, Vec<String>)> {
     let printed = succeeds(&["explain", "--all"]);
     let mut topics: Vec<(String, Vec<String>)> = Vec::new();
@@ -188,7 +188,7 @@ fn every_term_that_explain_lists_has_a_page() {
     ];
     assert_eq!(kinds, expected);
     for (kind, words) in &topics {
-        assert!(!words.is_empty(), "there are no {kind}");
+        assert!(!words.is_empty(), "expected at least one term under {kind}");
         for word in words {
             let page = succeeds(&["explain", word]);
             assert!(page.len() > 40 && page.ends_with('\n'), "{word}: {page}");
@@ -196,23 +196,25 @@ fn every_term_that_explain_lists_has_a_page() {
     }
 }
 
-/// Asserts that a page documents each setting and choice of a schema, including nested ones.
-fn assert_documented(page: &str, form: SettingsSchema, seen: &mut Vec<&'static str>) {
-    let mut tell = |name: &str, meaning: &'static str, inner: &dyn Fn() -> SettingsSchema| {
-        if seen.contains(&meaning) {
-            return;
-        }
-        seen.push(meaning);
-        let meaning = meaning.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(page.contains(&meaning) && page.contains(name), "{name}: {meaning}\n{page}");
-        assert_documented(page, inner(), seen);
-    };
-    match form {
+/// Asserts that a help page documents every field and enum variant of a settings schema,
+/// recursively.
+fn assert_documented(page: &str, schema: SettingsSchema, seen: &mut Vec<&'static str>) {
+    let mut assert_entry =
+        |name: &str, meaning: &'static str, inner: &dyn Fn() -> SettingsSchema| {
+            if seen.contains(&meaning) {
+                return;
+            }
+            seen.push(meaning);
+            let meaning = meaning.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(page.contains(&meaning) && page.contains(name), "{name}: {meaning}\n{page}");
+            assert_documented(page, inner(), seen);
+        };
+    match schema {
         SettingsSchema::Fields(settings) => {
-            settings.iter().for_each(|one| tell(one.name, one.meaning, &one.form));
+            settings.iter().for_each(|one| assert_entry(one.name, one.meaning, &one.form));
         }
         SettingsSchema::Choices(choices) => {
-            choices.iter().for_each(|one| tell(one.name, one.meaning, &|| one.holds));
+            choices.iter().for_each(|one| assert_entry(one.name, one.meaning, &|| one.holds));
         }
         SettingsSchema::Tuple(values) => {
             values.iter().for_each(|value| assert_documented(page, value(), seen));
@@ -242,7 +244,11 @@ fn explain_prints_the_meaning_of_every_setting() {
         pages.extend(choices.iter().map(|one| (one.name, one.holds)));
     }
     for entry in registry.workloads() {
-        assert!(pages.iter().any(|page| page.0 == entry.name), "{} has no settings", entry.name);
+        assert!(
+            pages.iter().any(|page| page.0 == entry.name),
+            "expected a settings page for {}",
+            entry.name
+        );
     }
     for (name, form) in pages {
         let page = succeeds(&["explain", name]);

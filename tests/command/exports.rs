@@ -77,7 +77,7 @@ fn parse_log(log: &str) -> Vec<LogEvent> {
 fn the_shiviz_export_parses_and_has_valid_vector_clocks() {
     for (path, run) in runs() {
         let events = parse_log(&export::shiviz(&run));
-        assert!(events.len() > 20, "{path}: {} events", events.len());
+        assert!(events.len() > 20, "{path}: expected over 20 events, got {}", events.len());
         let mut latest: BTreeMap<&str, &BTreeMap<String, u64>> = BTreeMap::new();
         for LogEvent { host, clock } in &events {
             let before = latest.insert(host, clock);
@@ -91,7 +91,10 @@ fn the_shiviz_export_parses_and_has_valid_vector_clocks() {
             }
             for (other, ticks) in clock {
                 let known = latest.get(other.as_str()).map_or(0, |clock| clock[other]);
-                assert!(*ticks <= known, "{path}: {host} is not ahead of the clock of {other}");
+                assert!(
+                    *ticks <= known,
+                    "{path}: {host} must not see more ticks of {other} than occurred"
+                );
             }
         }
     }
@@ -188,12 +191,15 @@ fn the_perfetto_export_has_the_required_fields_for_every_event_type() {
         assert_eq!(placed.len(), 1 + run.catalog.nodes.len() + usize::from(run.clients), "{path}");
         let starts: BTreeSet<u64> = arrows.iter().filter(|one| one.0).map(|one| one.1).collect();
         for (is_start, id, at) in &arrows {
-            assert!(slices.contains(at), "{path}: arrow {id} has a slice at its end");
-            assert!(*is_start || starts.contains(id), "{path}: arrow {id} has a start");
+            assert!(slices.contains(at), "{path}: flow event {id} must lie on a slice");
+            assert!(*is_start || starts.contains(id), "{path}: flow {id} must have a start event");
         }
         let delivered =
             run.entries.iter().filter(|one| one.kind == TraceKind::Deliver && one.who != one.peer);
         let ends = arrows.iter().filter(|one| !one.0).count();
-        assert!(ends >= delivered.count(), "{path}: every message that arrived is an arrow");
+        assert!(
+            ends >= delivered.count(),
+            "{path}: every delivered message must have a flow event"
+        );
     }
 }

@@ -85,7 +85,7 @@ fn input_files(home: &Path) -> Vec<Kind> {
     let tested = ["--set", "checks=[Conservation, Progress]"];
     let slice = ["sweep", "happy.ron", "-n", "20", "--partition", "slice:1/1", "-f", "jsonl"];
     let part = call(home, &[&slice[..], &tested].concat()).1;
-    let course = Course::read(&built_in()).map_err(|wrong| wrong.file).unwrap();
+    let course = Course::read(&built_in()).map_err(|error| error.file).unwrap();
     let exercise = course.find("two_phase_blocking").unwrap();
     let answer = exercise.file.parts().next().unwrap();
     let solved = apply_edits(exercise.start(answer.file()), answer.solution()).unwrap();
@@ -139,7 +139,8 @@ const EQUIVALENT_ENCODINGS: [Encoding; 9] = [
     }),
 ];
 
-/// The same text with a space before each unit, except where a study prints it verbatim.
+/// Inserts a space before each unit (`"5ms"` becomes `"5 ms"`), except on `values:` lines, which
+/// are echoed in the output.
 fn with_spaced_units(text: &str) -> Vec<u8> {
     let lines = text.split_inclusive('\n');
     lines
@@ -179,7 +180,11 @@ fn input_files_give_the_same_result_for_any_encoding_and_line_ending() {
             EQUIVALENT_ENCODINGS.into_iter().chain(typed.into_iter().filter(|_| is_ron))
         {
             fs::write(&path, save(&text)).unwrap();
-            assert_eq!(call(&home, &command), clean, "{file} with {form}");
+            assert_eq!(
+                call(&home, &command),
+                clean,
+                "{file} must give the same output with {form}"
+            );
         }
     }
 }
@@ -377,7 +382,7 @@ fn unreadable_exercise_and_progress_files_are_backed_up_before_replacement() {
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn grade_writes_gradescope_results_even_for_invalid_submissions() {
     let home = folder("gradescope");
-    let course = Course::read(&built_in()).map_err(|wrong| wrong.file).unwrap();
+    let course = Course::read(&built_in()).map_err(|error| error.file).unwrap();
     let exercise = course.find("two_phase_blocking").unwrap();
     let part = exercise.file.parts().next().unwrap();
     let solved = apply_edits(exercise.start(part.file()), part.solution()).unwrap();

@@ -98,7 +98,7 @@ const DISRUPTIVE_TOKENS: [&str; 24] = [
     "\n",
 ];
 
-/// A sample with a few deletions, duplications or insertions, at any character.
+/// Returns `sample` after one to five random deletions, duplications or token insertions.
 fn mutate(random: &mut ChaCha8Rng, sample: &str) -> String {
     let mut text = sample.to_owned();
     for _ in 0..random.random_range(1..6) {
@@ -121,7 +121,7 @@ fn mutate(random: &mut ChaCha8Rng, sample: &str) -> String {
     text
 }
 
-/// Aborts all tests and prints the input on which a parser hangs.
+/// Prints the latest input and exits the process if no new one arrives within `PARSE_TIMEOUT`.
 fn watchdog(inputs: &Receiver<String>) {
     let mut latest = String::new();
     loop {
@@ -141,13 +141,16 @@ fn watchdog(inputs: &Receiver<String>) {
 /// text; the number selects the kind of object.
 type Parser<'a> = (&'a str, Vec<String>, Box<dyn Fn(&str, usize) -> bool + 'a>);
 
-/// Passes a text to every quantity parser, and returns whether it is an invalid duration.
+/// Feeds `text` to the parsers of times, rates and other quantities, which must not panic. Returns
+/// whether the duration parser rejects it.
 fn rejects_quantity(text: &str) -> bool {
     _ = (text.parse::<Time>(), text.parse::<Probability>(), text.parse::<Rate>());
     _ = (text.parse::<Offset>(), text.parse::<PartsPerMillion>(), text.parse::<Exponent>());
     text.parse::<Duration>().is_err()
 }
 
+/// Returns each parser to fuzz: its name, valid sample inputs, and a function that returns whether
+/// it rejects an input.
 fn parsers(registry: &Registry) -> Vec<Parser<'_>> {
     let home = Path::new(env!("CARGO_MANIFEST_DIR"));
     let sample = |path: &str| fs::read_to_string(home.join(path)).unwrap();
@@ -191,6 +194,7 @@ fn parsers(registry: &Registry) -> Vec<Parser<'_>> {
     ]
 }
 
+/// Feeds `count` mutated inputs to the parsers. Asserts that each accepts some and rejects some.
 fn fuzz_parsers(count: usize) {
     let registry = Registry::built_in();
     let parsers = parsers(&registry);
@@ -215,8 +219,11 @@ fn fuzz_parsers(count: usize) {
         }
     });
     for ((name, ..), refused) in parsers.iter().zip(refused) {
-        let met = count / parsers.len();
-        assert!(0 < refused && refused < met, "{name}: {refused} of {met} inputs are rejected");
+        let total = count / parsers.len();
+        assert!(
+            0 < refused && refused < total,
+            "{name}: expected some but not all inputs to be rejected, got {refused} of {total}"
+        );
     }
 }
 

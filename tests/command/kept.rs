@@ -36,7 +36,7 @@ fn folder(name: &str) -> PathBuf {
     folder
 }
 
-/// The files of a folder, except for the one that lists them.
+/// Returns the file names in a folder, except for the manifest `files.txt`.
 fn files(folder: &Path) -> BTreeSet<String> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name());
     entries.map(|name| name.into_string().unwrap()).filter(|name| name != "files.txt").collect()
@@ -58,7 +58,7 @@ fn scenarios_with_the_same_name_get_separate_output_folders() {
     );
 }
 
-/// How many histories there are below a folder.
+/// Counts the `history.jsonl` files below a folder, recursively.
 fn histories(folder: &Path) -> usize {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let counts = entries.map(|path| {
@@ -90,7 +90,7 @@ fn a_new_run_replaces_old_report_files_and_keeps_user_files() {
     assert_eq!(run(&out, &[HAPPY, "--report"]), with(other.clone(), &["notes.md"]));
     let more = run(&out, &[&format!("./{HAPPY}"), "--export", "history,shiviz"]);
     let exports = ["notes.md", "history.jsonl", "shiviz.log"];
-    assert_eq!(more, with(other, &exports), "the same run's page is not removed");
+    assert_eq!(more, with(other, &exports), "the HTML report of the same run must be retained");
     let changed = run(&out, &[HAPPY, "--export", "shiviz", "--set", "network.loss=1%"]);
     assert_eq!(changed, with(BTreeSet::new(), &["notes.md", "shiviz.log"]));
 }
@@ -151,8 +151,9 @@ fn a_quarantine_file_from_the_first_release_still_matches_its_failures() {
     ];
     let output = call(&arguments).1;
     let sweeps: Value = serde_json::from_str(output.lines().next().unwrap()).unwrap();
-    let set_aside = include_str!("../released/quarantine.ron");
-    let is_older = |sweep: &&Value| set_aside.contains(sweep["head"]["scenario"].as_str().unwrap());
+    let quarantine = include_str!("../released/quarantine.ron");
+    let is_older =
+        |sweep: &&Value| quarantine.contains(sweep["head"]["scenario"].as_str().unwrap());
     let mut known = 0;
     for sweep in sweeps.as_array().unwrap().iter().filter(is_older) {
         for failure in sweep["failures"].as_array().unwrap() {
@@ -165,5 +166,5 @@ fn a_quarantine_file_from_the_first_release_still_matches_its_failures() {
             known += 1;
         }
     }
-    assert!(80 < known, "only {known} failures");
+    assert!(80 < known, "expected over 80 quarantined failures, got {known}");
 }

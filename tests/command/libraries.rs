@@ -246,7 +246,7 @@ fn global_state_in_a_library_is_reported_as_nondeterminism() {
     assert_eq!(error.failures()[0].property(), "nondeterminism");
 }
 
-/// Returns the distinct values that the nodes draw at boot.
+/// Runs one seed, and returns the distinct random numbers that the nodes generate at boot.
 fn draws(scenario: &str, seed: u64) -> BTreeSet<String> {
     let text = splitbrain::base::text::source::EditedText::new(scenario);
     let plan = splitbrain::scenario::load::load(&registry(), "x", &text).unwrap();
@@ -261,7 +261,11 @@ fn random_number_generators_differ_by_seed_node_and_call() {
     assert_eq!(draws(&seeded, 1).union(&draws(&seeded, 2)).count(), 8);
     let scripted = seeded.replace("checks:", "script: (otherwise: Calm), checks:");
     assert_eq!(draws(&scripted, 1), draws(&scripted, 2));
-    assert_eq!(draws(&scripted, 1).len(), 4, "a script without lines still has distinct streams");
+    assert_eq!(
+        draws(&scripted, 1).len(),
+        4,
+        "the four random numbers must differ even under an empty fault script"
+    );
 }
 
 #[test]

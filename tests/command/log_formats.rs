@@ -63,7 +63,8 @@ fn serilog((at, name, order): Event) -> String {
         .to_string()
 }
 
-/// Every line has other optional columns, and a field that resembles a time.
+/// Formats an event as a console line of Go's zap logger. The optional columns vary by event, and a
+/// decoy `timestamp` field is included.
 fn zap((at, name, order): Event) -> String {
     let columns = [
         "INFO",
@@ -83,7 +84,8 @@ fn docker(at: u64, stream: &str, text: &str) -> String {
     json!({"log": text, "stream": stream, "time": timestamp(at)}).to_string()
 }
 
-/// Docker splits the long line, and a line of the other stream arrives between its parts.
+/// Formats an event as a long line that Docker splits into two stdout records, with a stderr record
+/// between them.
 fn docker_split(event @ (at, ..): Event) -> String {
     let text =
         json_line(event).replacen('{', &format!("{{\"pad\":\"{}\",", "x".repeat(17_000)), 1) + "\n";
@@ -93,6 +95,7 @@ fn docker_split(event @ (at, ..): Event) -> String {
         .join("\n")
 }
 
+/// Formats the events as an OpenTelemetry (OTLP) JSON log export.
 fn otlp(events: &[Event]) -> Value {
     let pair = |key: &str, kind: &str, value: &str| json!({"key": key, "value": {kind: value}});
     let record = |&(at, name, order): &Event| {
@@ -110,33 +113,41 @@ fn otlp(events: &[Event]) -> Value {
     }]})
 }
 
-/// Returns a log of the events in each format, and how `judge` describes that format.
+/// Returns the events in each supported log format, paired with the description that
+/// `splitbrain judge` prints for that format.
 fn formats(events: &[Event]) -> Vec<(String, &'static str)> {
     let lines = |line| format_log(events, line);
     vec![
         (lines(json_line), "JSON: time in `ts`, name in `event`"),
         (lines(logfmt), "logfmt: time in `time`, name in `msg`"),
-        (lines(|it| format!("web-1  | {}\r", logfmt(it))), "logfmt: time in `time`, name in `msg`"),
+        (
+            lines(|event| format!("web-1  | {}\r", logfmt(event))),
+            "logfmt: time in `time`, name in `msg`",
+        ),
         (lines(serilog), "JSON: time in `@t`, name in `@mt`"),
         (lines(serilog).replace("@mt", "@m"), "JSON: time in `@t`, name in `@m`"),
         (lines(zap), "zap console: time in `ts`, name in `msg`"),
         (
-            lines(|it| {
-                zap(it).replace(
-                    &timestamp(it.0).replace('Z', "+0000"),
-                    &format!("1.{}25e+09", START + it.0 - 1_000_000_000),
+            lines(|event| {
+                zap(event).replace(
+                    &timestamp(event.0).replace('Z', "+0000"),
+                    &format!("1.{}25e+09", START + event.0 - 1_000_000_000),
                 )
             }),
             "zap console: time in `ts`, name in `msg`",
         ),
         (
-            lines(|it| docker(999, "stdout", &(json_line(it) + "\n"))),
+            lines(|event| docker(999, "stdout", &(json_line(event) + "\n"))),
             "Docker json-file and JSON: time in `ts`, name in `event`",
         ),
         (lines(docker_split), "Docker json-file and JSON: time in `ts`, name in `event`"),
         (
-            lines(|it| {
-                docker(it.0, "stderr", &format!("msg={} order_id={} note={NOTE:?}", it.1, it.2))
+            lines(|event| {
+                docker(
+                    event.0,
+                    "stderr",
+                    &format!("msg={} order_id={} note={NOTE:?}", event.1, event.2),
+                )
             }),
             "Docker json-file and logfmt: time in `time`, name in `msg`",
         ),
@@ -154,7 +165,8 @@ fn folder_with_rules(name: &str) -> PathBuf {
     home
 }
 
-/// Returns the JSON results for a log, and their verdicts separated by spaces.
+/// Checks a log against `rules.ron` with `splitbrain judge`. Returns the JSON results, and their
+/// verdicts separated by spaces.
 fn judge(home: &Path, log: &str, options: &[&str]) -> (Vec<Value>, String) {
     fs::write(home.join("app.log"), log).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
@@ -162,7 +174,7 @@ fn judge(home: &Path, log: &str, options: &[&str]) -> (Vec<Value>, String) {
     let results: Vec<Value> =
         serde_json::from_slice(&command.args(options).output().unwrap().stdout).unwrap();
     let verdicts: Vec<&str> =
-        results.iter().map(|it| it["verdict"].as_str().unwrap_or("error")).collect();
+        results.iter().map(|result| result["verdict"].as_str().unwrap_or("error")).collect();
     let verdicts = verdicts.join(" ");
     (results, verdicts)
 }
@@ -340,15 +352,19 @@ fn a_newest_first_log_is_read_in_reverse_including_events_with_equal_timestamps(
     assert_eq!(
         paid(&events[2..]),
         "unknown",
-        "one decrease of the time does not show that the log is newest first"
+        "one out-of-order timestamp must not make the log count as newest-first"
     );
     events.swap(2, 3);
-    assert_eq!(paid(&events), "unknown", "a descending sort may keep the order of equal times");
+    assert_eq!(
+        paid(&events),
+        "unknown",
+        "the order of equal timestamps must be ambiguous in a newest-first log"
+    );
     events[2].0 = 6;
     assert_eq!(paid(&events), "violated");
 }
 
-/// Writes the pairs of each line as logfmt, JSON, EDN and CSV. All lines have the same keys.
+/// Serializes rows of key-value pairs as logfmt, JSON, EDN and CSV. All rows have the same keys.
 fn in_each_syntax(rows: &[Vec<(&str, String)>]) -> [String; 4] {
     let write = |pair: fn(&str, &str) -> String, separator: &str, [open, close]: [&str; 2]| {
         let line = |row: &Vec<(&str, String)>| {

@@ -110,18 +110,21 @@ impl Editor {
         }
     }
 
-    /// Replaces the text, and returns its diagnostics.
+    /// Replaces the open document's text, and returns the diagnostics that the server publishes.
     fn diagnostics(&mut self, text: &str) -> Vec<Value> {
         self.change(text);
         let version = self.version;
         let mut messages = std::iter::repeat_with(|| self.receive());
-        let published = messages.find(|it| it["params"]["version"] == version).unwrap();
+        let published = messages.find(|message| message["params"]["version"] == version).unwrap();
         published["params"]["diagnostics"].as_array().unwrap().clone()
     }
 
     /// Returns the text that each diagnostic underlines.
     fn underlined(&mut self, text: &str) -> Vec<String> {
-        self.diagnostics(text).iter().map(|it| text_in_range(text, &it["range"])).collect()
+        self.diagnostics(text)
+            .iter()
+            .map(|diagnostic| text_in_range(text, &diagnostic["range"]))
+            .collect()
     }
 
     /// Sends a request for the position at the end of `before`, a prefix of the current text.
@@ -130,7 +133,7 @@ impl Editor {
         let position = json!({ "line": before.matches('\n').count(), "character": character });
         let params = json!({ "textDocument": { "uri": self.uri }, "position": position });
         let mut response = self.request(&format!("textDocument/{feature}"), &params);
-        assert!(response["error"].is_null(), "{response} after {before}");
+        assert!(response["error"].is_null(), "expected no error, got {response} after {before}");
         response["result"].take()
     }
 
@@ -196,7 +199,11 @@ fn the_server_follows_the_lsp_lifecycle() {
 
     let mut editor = Editor::new();
     editor.notify("exit", &Value::Null);
-    assert_eq!(editor.child.wait().unwrap().code(), Some(1), "no shutdown was requested");
+    assert_eq!(
+        editor.child.wait().unwrap().code(),
+        Some(1),
+        "`exit` without `shutdown` must give exit code 1"
+    );
 }
 
 #[test]
@@ -288,9 +295,12 @@ fn completion_offers_context_specific_items_in_an_incomplete_file() {
         {
             let Some(text) = text else { continue };
             let found = labels(&editor.request_at_cursor("completion", &text));
-            assert!(found.iter().any(|it| it == offered), "{offered} is not in {found:?}: {text}");
             assert!(
-                found.iter().all(|it| it != absent),
+                found.iter().any(|label| label == offered),
+                "{offered} is not in {found:?}: {text}"
+            );
+            assert!(
+                found.iter().all(|label| label != absent),
                 "{absent} must not be in {found:?}: {text}"
             );
         }

@@ -50,7 +50,7 @@ fn is_blessing() -> bool {
     std::env::var("SPLITBRAIN_BLESS").is_ok_and(|value| value == "1")
 }
 
-/// The positions that the carets of a file mark: line and column of tokens, from 1.
+/// Returns the 1-based line and column that each `// ^ here` comment points at.
 fn marked_positions(content: &str) -> BTreeSet<(usize, usize)> {
     let lines: Vec<&str> = content.lines().collect();
     let is_mark = |line: &str| line.starts_with("//") && line.ends_with("^ here");
@@ -63,7 +63,7 @@ fn marked_positions(content: &str) -> BTreeSet<(usize, usize)> {
     marks.map(place).collect()
 }
 
-/// The positions in the errors on the terminal.
+/// Returns the line and column of each error that `stderr` reports for `path`.
 fn reported_positions(stderr: &str, path: &str) -> BTreeSet<(usize, usize)> {
     let arrow = format!("--> {path}:");
     let places = stderr.lines().filter_map(|line| line.trim_start().strip_prefix(&arrow));
@@ -88,7 +88,7 @@ fn check_file(path: &Path) -> Result<(), String> {
         fs::write(&golden, &stderr).unwrap();
     }
     let expected = fs::read_to_string(&golden).unwrap_or_default();
-    let demands = [
+    let conditions = [
         (output.status.code() == Some(2), format!("exits with {:?}", output.status.code())),
         (output.stdout.is_empty(), format!("prints {}", text(&output.stdout))),
         (!out.exists(), "writes files".to_owned()),
@@ -101,7 +101,7 @@ fn check_file(path: &Path) -> Result<(), String> {
         ),
         (stderr == expected, format!("says\n{stderr}\ninstead of\n{expected}")),
     ];
-    match demands.into_iter().find(|(met, _)| !met) {
+    match conditions.into_iter().find(|(met, _)| !met) {
         Some((_, how)) => Err(format!("{name} {how}")),
         None => Ok(()),
     }
@@ -111,7 +111,7 @@ fn check_file(path: &Path) -> Result<(), String> {
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_malformed_scenario_is_rejected_with_errors_at_the_marked_tokens() {
     let files = files();
-    assert!(files.len() >= 20, "only {} files", files.len());
+    assert!(files.len() >= 20, "expected at least 20 files, got {}", files.len());
     let wrong: Vec<String> = files.iter().filter_map(|path| check_file(path).err()).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

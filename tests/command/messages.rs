@@ -13,7 +13,8 @@ const TABLE: &str = "CREATE TABLE t (id int PRIMARY KEY, note text);";
 const INSERT: &str = r#"Sql("INSERT INTO t (id) VALUES ($id)")"#;
 const RULE: &str = r#"Sometimes(event: "response")"#;
 
-/// Writes `s.ron`, in which the schema starts on line 2.
+/// Writes the scenario `s.ron` with one database, one request handler and one rule to check. The
+/// SQL schema starts on line 2.
 fn write_system(home: &Path, schema: &str, actions: &str, rule: &str) {
     let text = format!(
         r#"Scenario(title: "A table", protocol: System(
@@ -26,7 +27,7 @@ fn write_system(home: &Path, schema: &str, actions: &str, rule: &str) {
     fs::write(home.join("s.ron"), text).unwrap();
 }
 
-/// Returns the lines of the errors that `check` reports for `s.ron`.
+/// Returns the line numbers of the errors that `check` reports for `s.ron`.
 fn error_lines(home: &Path) -> Vec<u64> {
     let errors: Vec<serde_json::Value> =
         serde_json::from_str(&call(home, 2, "check s.ron -f json")).unwrap();

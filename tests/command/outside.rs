@@ -57,7 +57,7 @@ fn new_protocol(path: &Path) -> CommandOutput {
     capture(command.args(["new", "protocol"]).arg(path).arg("--source").arg(root()))
 }
 
-/// Generates the crate in a new folder, and returns its path.
+/// Generates a protocol crate with `splitbrain new protocol`, and returns its path.
 fn generate_crate(name: &str) -> PathBuf {
     let home = folder(name).join("box_office");
     let written = new_protocol(&home);
@@ -97,26 +97,26 @@ fn the_generated_crate_builds_standalone_without_warnings() {
     assert!(!printed.contains("warning"), "{printed}");
 }
 
-/// Runs the crate's program in the crate's folder.
+/// Runs the generated crate's binary in that crate's folder.
 fn call(arguments: &[&str]) -> CommandOutput {
     let (home, program) = crate_and_binary();
     capture(Command::new(program).current_dir(home).args(arguments))
 }
 
-/// Runs a command that must succeed.
+/// Runs a command, asserts that it succeeds, and returns its stdout.
 fn succeeds(arguments: &[&str]) -> String {
     let output = call(arguments);
     assert_eq!(output.code, Some(0), "{arguments:?}: {}{}", output.stdout, output.stderr);
     output.stdout
 }
 
-/// The smallest seed that shows the planted bug, by a sweep.
+/// Runs 1,000 seeds, and returns the smallest that triggers the example's deliberate bug.
 fn planted_bug_seed() -> String {
     let output = call(&["sweep", PLANTED, "-n", "1000", "-f", "json"]);
     assert_eq!(output.code, Some(1), "{}", output.stderr);
     let json: Value = serde_json::from_str(&output.stdout).unwrap();
     let failures = json[0]["failures"].as_array().unwrap();
-    assert_eq!(failures.len(), 1, "one bug has one fingerprint: {failures:?}");
+    assert_eq!(failures.len(), 1, "all failing seeds must share one fingerprint: {failures:?}");
     assert!(failures[0]["fingerprint"].as_str().unwrap().starts_with("seats.refused_unsold/"));
     failures[0]["smallest_seed"].as_str().unwrap().to_owned()
 }

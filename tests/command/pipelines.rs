@@ -53,7 +53,7 @@ fn folder(name: &str) -> PathBuf {
     folder
 }
 
-/// Calls `splitbrain` with these variables of a CI service and no others.
+/// Runs `splitbrain` with all CI environment variables cleared, then `variables` set.
 fn call_with(variables: &[(&str, &str)], home: &Path, arguments: &[&str]) -> CommandOutput {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.current_dir(env!("CARGO_MANIFEST_DIR")).args(arguments);
@@ -78,7 +78,7 @@ fn path(home: &Path, name: &str) -> String {
     home.join(name).to_str().unwrap().to_owned()
 }
 
-/// The outcome of a test case, with its message: `failure`, `error`, `skipped` or `passed`.
+/// Returns a JUnit test case's outcome (`failure`, `error`, `skipped` or `passed`) and its message.
 fn outcome<'a>(case: &Node<'a, 'a>) -> (&'a str, &'a str) {
     let bad = case
         .children()
@@ -141,12 +141,12 @@ fn a_violation_is_a_junit_failure_with_a_trace_and_a_reproduce_command() {
         let name = case.attribute("name").unwrap();
         assert!(output.stdout.contains(name), "the output does not mention {name}");
         let failure = case.children().find(|child| child.has_tag_name("failure")).unwrap();
-        let story = failure.text().unwrap();
+        let trace = failure.text().unwrap();
         let property = name.split('/').next().unwrap();
         let shown = |line: &&str| line.contains(property) && line.contains("VIOLATED");
-        assert!(story.lines().any(|line| shown(&line)), "{name} has no trace:\n{story}");
+        assert!(trace.lines().any(|line| shown(&line)), "{name} has no trace:\n{trace}");
         let command = format!("splitbrain run {SWARM} --seed ");
-        let again = story.lines().find(|line| line.starts_with(&command)).unwrap();
+        let again = trace.lines().find(|line| line.starts_with(&command)).unwrap();
         let seed = again[command.len()..].split(' ').next().unwrap();
         let run = ["run", SWARM, "--seed", seed, BROKEN[0], BROKEN[1]];
         let shown_again = call(&home, &run);
@@ -156,7 +156,10 @@ fn a_violation_is_a_junit_failure_with_a_trace_and_a_reproduce_command() {
         assert!(words(&shown_again.stdout).contains(&words(sentence)), "{sentence}");
         let line: usize = case.attribute("line").unwrap().parse().unwrap();
         let source = fs::read_to_string(SWARM).unwrap();
-        assert!(source.lines().nth(line - 1).unwrap().contains("AtomicCommit"), "line {line}");
+        assert!(
+            source.lines().nth(line - 1).unwrap().contains("AtomicCommit"),
+            "line {line} must name the violated check"
+        );
     }
     let passed = cases.iter().filter(|case| outcome(case).0 == "passed");
     assert!(passed.count() > 0, "the other properties still pass");
@@ -242,8 +245,8 @@ fn the_junit_failure_of_a_run_includes_its_terminal_output() {
     let case = find_case(&cases(&report), "no_blocking");
     assert!(outcome(&case).1.contains("in doubt about t15"), "{text}");
     let failure = case.children().find(|child| child.has_tag_name("failure")).unwrap();
-    let story = failure.text().unwrap();
-    assert!(story.contains("c crashed") && story.contains("splitbrain run"), "{story}");
+    let trace = failure.text().unwrap();
+    assert!(trace.contains("c crashed") && trace.contains("splitbrain run"), "{trace}");
 }
 
 // GitHub.
@@ -417,7 +420,7 @@ fn a_profile_supplies_the_options_that_the_command_line_omits() {
     assert_ne!(night("abc"), night("abd"));
     assert_ne!(night("abc"), change);
     let by_hand = sweep(&["--profile", "night", "--rotate", "abc"], &[]).stdout;
-    assert_eq!(by_hand, night("abc"), "an explicit commit gives the same seeds");
+    assert_eq!(by_hand, night("abc"), "passing the commit explicitly must select the same seeds");
     let nowhere = sweep(&["--profile", "night"], &[]);
     assert_eq!(nowhere.code, Some(2));
     assert!(nowhere.stderr.contains("GITHUB_SHA"), "{}", nowhere.stderr);

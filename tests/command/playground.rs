@@ -63,7 +63,7 @@ impl Server {
         stream
     }
 
-    /// Returns the status, the head and the body of the response.
+    /// Sends a raw HTTP request, and returns the response's status, headers and body.
     fn exchange(&self, http: &str) -> (u16, String, String) {
         let mut response = String::new();
         self.connect(http).read_to_string(&mut response).unwrap();
@@ -71,13 +71,15 @@ impl Server {
         (head.split(' ').nth(1).unwrap().parse().unwrap(), head.to_owned(), body.to_owned())
     }
 
-    /// Returns the progress lines, followed by the response.
+    /// Sends an API request, and returns the JSON lines of the reply: progress updates, then the
+    /// result.
     fn lines(&self, request: &Value) -> Vec<Value> {
         let (status, _, body) = self.exchange(&self.post(request));
         assert_eq!(status, 200, "{body}");
         body.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 
+    /// Sends an API request that must succeed, and returns its result.
     #[track_caller]
     pub(crate) fn call(&self, request: Value) -> Value {
         let response = self.lines(&request).pop().unwrap();
@@ -85,16 +87,19 @@ impl Server {
         response
     }
 
+    /// Sends an API request that must fail, and returns its error message.
     #[track_caller]
     fn error(&self, request: Value) -> String {
         let response = self.lines(&request).pop().unwrap();
         response["error"].as_str().expect("the request fails").to_owned()
     }
 
+    /// Returns the text of the bundled scenario `name`.
     fn open(&self, name: &str) -> String {
         string(&self.call(json!({ "type": "open", "name": name }))["text"])
     }
 
+    /// Applies an edit action to a scenario's text, and returns the new text.
     #[track_caller]
     fn edit(&self, text: &str, action: Value) -> String {
         string(&self.call(json!({ "type": "edit", "text": text, "action": action }))["text"])
@@ -108,7 +113,7 @@ impl Server {
         response["run"].take()
     }
 
-    /// Runs the scenario that the command line named.
+    /// Runs the scenario that was passed to `play` on the command line.
     pub(crate) fn run_initial(&self) -> Value {
         let mut request = self.call(json!({ "type": "list" }))["initial"].take();
         request["type"] = "run".into();

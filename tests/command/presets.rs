@@ -50,7 +50,11 @@ fn sqs_deletes_unread_messages_after_four_days() {
             &format!("faults.away.do.down={down}"),
         ];
         let (found, text) = run("kafka_3_offsets_expire", &sets);
-        assert_eq!(found, Some(code), "the scenario expects a loss; {down}: {text}");
+        assert_eq!(
+            found,
+            Some(code),
+            "messages must be lost only after four days of downtime; down for {down}: {text}"
+        );
     }
 }
 
@@ -61,7 +65,11 @@ fn run_and_explain_list_the_behaviour_that_a_preset_does_not_model() {
         ("kafka_3_offsets_expire", "kafka_3", "Offset expiry is not modelled"),
     ] {
         let (code, text) = run(name, &[]);
-        assert_eq!(code, Some(1), "{preset} models this now, so remove the statement: {text}");
+        assert_eq!(
+            code,
+            Some(1),
+            "expected exit code 1; if {preset} now models this, remove its disclaimer: {text}"
+        );
         assert!(text.contains(statement), "{text}");
         assert!(call(&["explain", preset]).1.contains(statement), "{preset}");
     }

@@ -77,6 +77,7 @@ impl Folder {
         text
     }
 
+    /// Like `expect`, with the folder's shell script as the node program.
     #[track_caller]
     fn expect_with_script(&self, code: i32, arguments: &[&str]) -> String {
         self.expect(code, &[arguments, &PROGRAM].concat())
@@ -269,8 +270,8 @@ fn a_short_sweep_uses_all_threads_and_its_output_is_independent_of_their_count()
     assert_eq!(folder.expect(0, &["merge", "1", "2"]), whole);
 }
 
-/// Runs a sweep whose program ignores signals and starts a process of its own, and returns what it
-/// printed. Asserts that all of these processes end with it.
+/// Runs `sweep` with a node program that ignores signals and spawns a child. Asserts that no
+/// process outlives the command, and returns its stderr.
 fn assert_no_orphan_processes(
     name: &str,
     on_request: &str,
@@ -295,7 +296,10 @@ fn assert_no_orphan_processes(
     drop(writer);
     let (done, ended) = channel();
     std::thread::spawn(move || done.send(reader.read_to_end(&mut Vec::new())));
-    assert!(ended.recv_timeout(Duration::from_secs(20)).is_ok(), "{name}: a process survived");
+    assert!(
+        ended.recv_timeout(Duration::from_secs(20)).is_ok(),
+        "{name}: all child processes must exit"
+    );
     errors
 }
 

@@ -27,6 +27,7 @@ struct Project {
 }
 
 impl Project {
+    /// Creates a Python project with `splitbrain new node`. Returns `None` without Python 3.10+.
     fn new(name: &str, options: &[&str]) -> Option<Self> {
         let required = std::env::var_os("SPLITBRAIN_PYTHON");
         // The interpreter's own path starts faster than a version manager's wrapper.
@@ -44,7 +45,7 @@ impl Project {
         Some(Self { folder, program: format!("{python} node.py") })
     }
 
-    /// Creates a project with the node that misbehaves as `fault` says.
+    /// Creates a project whose Python node has the bug named `fault`.
     fn faulty(fault: &str) -> Option<Self> {
         let project = Self::new(fault, &[])?;
         project.folder.write("node.py", &fixture("nodes/faulty.py"));
@@ -71,6 +72,7 @@ fn fixture(path: &str) -> String {
         .unwrap()
 }
 
+/// Returns the seed of the first reproduction command in the output of `sweep`.
 fn smallest_seed(sweep: &str) -> &str {
     sweep.split_once("--seed ").unwrap().1.split(' ').next().unwrap()
 }
@@ -118,7 +120,7 @@ fn an_exception_is_reported_with_its_seed_and_traceback_and_can_be_shrunk() {
     project.expect(0, "report s.ron@1 -o page.html");
     let page = project.folder.read("page.html");
     assert!(page.contains("in misbehave") && page.contains("prints: request"));
-    assert!(!page.contains("<b>1</b>"), "printed text stays text");
+    assert!(!page.contains("<b>1</b>"), "the node's output must be HTML-escaped");
     assert_contains(&project.expect(0, "shrink s.ron@1 -o small.ron"), &[", 3 requests"]);
 }
 
@@ -227,8 +229,8 @@ fn the_requests_of_every_workload_map_to_python_handlers() {
     project.expect(0, &format!("check {}.ron", workloads.join(".ron ")));
 }
 
-/// Checks that a lab's skeleton fails a scenario, that its solution passes them all, and that the
-/// scenarios catch the solution without each of its steps.
+/// Asserts that a lab exercise's starter code fails a scenario, that its solution passes all of
+/// them, and that omitting any protocol step from the solution causes a violation.
 fn check_lab(lab: &str, skeleton_fails: &str, ablation: &str) -> Option<Project> {
     let project = Project::new(lab, &["--lab", lab])?;
     assert_contains(&project.expect(1, &format!("sweep {skeleton_fails} -n 2")), &["VIOLATED"]);

@@ -15,7 +15,8 @@ use splitbrain::{
 };
 use std::collections::BTreeMap;
 
-/// Runs a study. Returns the measures of each cell, keyed by its labels.
+/// Runs a parameter study, and returns the measured values for each combination of parameters,
+/// keyed by their comma-separated labels.
 fn measure(text: &str, seeds: u64) -> BTreeMap<String, Vec<f64>> {
     let study = load(text).expect("the study is valid");
     let cells = cells(&scripted_raft::registry(), &study, "study", None)
@@ -40,7 +41,10 @@ fn measure(text: &str, seeds: u64) -> BTreeMap<String, Vec<f64>> {
         &mut |cell, result| {
             let points = study.axes.iter().zip(&cells[cell].points);
             let labels: Vec<_> = points.map(|(axis, nth)| &*axis.points[*nth].label).collect();
-            let values = result.estimates.iter().map(|it| it.value.expect("a leader crashed"));
+            let values = result
+                .estimates
+                .iter()
+                .map(|estimate| estimate.value.expect("the downtime was measured"));
             results.insert(labels.join(", "), values.collect());
         },
         &mut || {},
@@ -70,16 +74,22 @@ fn the_downtime_study_reproduces_figure_16_of_the_raft_paper() {
     for disk in ["15 ms per sync", "15 ms per election", "fitted"] {
         let median = |timeout: &str| results[&format!("{disk}, {timeout}")][0];
         let longest = |timeout: &str| results[&format!("{disk}, {timeout}")][2];
-        assert!(median("150-150") >= 10_000.0, "{disk}: split votes never end without randomness");
+        assert!(
+            median("150-150") >= 10_000.0,
+            "{disk}: split votes must persist without randomized timeouts"
+        );
         assert!(
             median("150-155") < median("150-150") / 2.0,
-            "{disk}: 5 ms of randomness halve the median"
+            "{disk}: 5 ms of timeout jitter must halve the median downtime"
         );
         assert!(
             longest("150-200") < longest("150-155"),
-            "{disk}: more randomness shortens the worst case"
+            "{disk}: more timeout jitter must shorten the longest downtime"
         );
-        assert!((75.0..300.0).contains(&median("150-300")), "{disk}: one round is typical");
+        assert!(
+            (75.0..300.0).contains(&median("150-300")),
+            "{disk}: the median downtime must be about one election timeout"
+        );
         assert!(median("50-100") < median("100-200") && median("100-200") < median("150-300"));
     }
     // A candidate cannot win if an election takes longer than its timeout.

@@ -22,7 +22,7 @@ use std::{
 const QUICK: &str = "scenarios/two_phase_commit/coordinator_dies_in_the_window.ron";
 const SWARM: &str = "scenarios/two_phase_commit/swarm.ron";
 
-/// A new folder for one test, with one swarm in it.
+/// Creates an empty folder for one test, and copies the fast scenario `QUICK` to `SWARM` in it.
 fn folder(name: &str) -> PathBuf {
     let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("recipes").join(name);
     if folder.exists() {
@@ -38,7 +38,7 @@ fn recipe(name: &str) -> String {
     fs::read_to_string(folder.join(name)).unwrap()
 }
 
-/// A command in a folder, with `splitbrain` and the contents of `tools` on its path.
+/// Returns a command that runs in `folder`, with `splitbrain` and `folder/tools` on its `PATH`.
 fn command(program: &str, folder: &Path) -> Command {
     let built = Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap();
     let tools = folder.join("tools");
@@ -52,7 +52,7 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
 }
 
-/// The report of a single machine for the same seeds.
+/// Runs all 1,024 seeds in one process, and returns the JUnit report.
 fn unsharded_report(folder: &Path) -> String {
     let sweep = ["sweep", SWARM, "-n", "1024", "--junit", "whole.xml"];
     let output = command("splitbrain", folder).args(sweep).output().unwrap();
@@ -105,7 +105,11 @@ fn the_slurm_recipe_merges_the_partial_results_of_killed_tasks() {
     let sweep = slurm.env("FOLDER", "parts").env("PARTS", "3").env("SEEDS", "100000000");
     let output = sweep.output().unwrap();
     let message = text(&output);
-    assert_eq!(output.status.code(), Some(3), "no seed failed, but many are missing: {message}");
+    assert_eq!(
+        output.status.code(),
+        Some(3),
+        "missing seeds without a failure must give exit code 3: {message}"
+    );
     for printed in ["1.jsonl was stopped after", "2.jsonl was stopped after", "slice:3/3 is in no"]
     {
         assert!(message.contains(printed), "{printed}: {message}");
@@ -125,7 +129,10 @@ fn the_kubernetes_recipe_writes_the_same_report_as_a_single_machine() {
         fs::write(home.join(format!("parts/1/{part}.jsonl")), "").unwrap();
     }
     let recipe = recipe("kubernetes.yml");
-    assert!(recipe.contains("sed \"s/RUN/$run/\" kubernetes.yml"), "each run has a name");
+    assert!(
+        recipe.contains("sed \"s/RUN/$run/\" kubernetes.yml"),
+        "the recipe must substitute the run's name into the manifest"
+    );
     let recipe = recipe.replace("RUN", "2");
     let jobs: Vec<Yaml> =
         Deserializer::from_str(&recipe).map(|job| Yaml::deserialize(job).unwrap()).collect();
@@ -178,11 +185,15 @@ fn the_kubernetes_recipe_forwards_sigterm_to_the_sweep() {
         std::thread::sleep(std::time::Duration::from_millis(20));
     }
     assert!(Command::new("kill").arg(shell.id().to_string()).status().unwrap().success());
-    assert_eq!(shell.wait().unwrap().code(), Some(1), "a terminated shard is retried");
+    assert_eq!(
+        shell.wait().unwrap().code(),
+        Some(1),
+        "a terminated shard must exit with 1, so that it is retried"
+    );
     assert!(lines().lines().last().unwrap().contains("\"type\":\"end\""));
 }
 
-/// The splitbrain commands of a recipe, with the services' variables substituted.
+/// Returns the `splitbrain` commands in a CI configuration, with sample values for CI variables.
 fn commands(recipe: &str) -> Vec<String> {
     let lines = recipe.lines().filter_map(|line| {
         let line = line.trim().trim_start_matches("- ").trim_start_matches("run: ");
@@ -214,7 +225,11 @@ fn the_github_and_gitlab_recipes_use_only_valid_commands_and_options() {
         let recipe = recipe(name);
         let yaml: Yaml = serde_yaml_ng::from_str(&recipe).unwrap();
         assert!(yaml.as_mapping().is_some(), "{name}");
-        assert_eq!(recipe.matches("cargo install").count(), 1, "{name} installs once");
+        assert_eq!(
+            recipe.matches("cargo install").count(),
+            1,
+            "{name} must run `cargo install` exactly once"
+        );
         let commands = commands(&recipe);
         assert_eq!(commands.len(), 4, "{name}: {commands:?}");
         for command in commands {

@@ -15,6 +15,7 @@ use std::{
 /// The number of recordings, and of shrunk scenarios.
 const CASES: usize = 10;
 
+/// Returns the path of a fixture that an earlier release wrote.
 fn released_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/runs").join(name)
 }
@@ -55,7 +56,7 @@ impl Folder {
         (stdout, stderr)
     }
 
-    /// Shrinks a run, and returns the version that the result states.
+    /// Minimizes a failing run with `shrink`, and returns the `version` field of the result.
     fn version_after_shrinking(&self, run: &str) -> String {
         let (text, _) = self.call(0, &["shrink", run, "--budget", "20", "-o", "-"]);
         let line = text.lines().find_map(|line| line.strip_prefix("    version: "));

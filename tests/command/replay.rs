@@ -132,6 +132,7 @@ fn collect_scenarios(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
+/// Loads the scenario at `path`, with the overrides `sets`.
 fn plan(path: &str, sets: &[(&str, &str)]) -> Plan {
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap();
     let sets: Vec<(String, String)> =
@@ -144,18 +145,18 @@ fn run(plan: &Plan, seed: u64) -> Run {
     plan.runner().run(Seed(seed), Recording::Full)
 }
 
-/// The first entries in which two runs differ, field by field, ignoring step marks.
+/// Returns the event ids at which two traces first differ, ignoring `TraceKind::Step` entries.
 fn first_difference(one: &Run, other: &Run) -> (EventId, EventId) {
-    let plain = |run: &Run| -> Vec<TraceEntry> {
+    let without_steps = |run: &Run| -> Vec<TraceEntry> {
         run.entries.iter().filter(|entry| entry.kind != TraceKind::Step).cloned().collect()
     };
-    let (one, other) = (plain(one), plain(other));
+    let (one, other) = (without_steps(one), without_steps(other));
     let same = |x: &TraceEntry, y: &TraceEntry| {
         (x.at, x.kind, x.who, x.peer, x.label, &x.text)
             == (y.at, y.kind, y.who, y.peer, y.label, &y.text)
     };
-    let place = one.iter().zip(&other).position(|(x, y)| !same(x, y)).expect("the runs differ");
-    (one[place].event, other[place].event)
+    let index = one.iter().zip(&other).position(|(x, y)| !same(x, y)).expect("the runs differ");
+    (one[index].event, other[index].event)
 }
 
 fn verdict(run: &Run, property: &str) -> &'static str {
@@ -215,7 +216,11 @@ fn the_command_suggested_by_replay_reproduces_the_same_run() {
     assert_eq!(words[0], "replay");
     assert_eq!(splitbrain(&words).code, Some(0), "{next}");
     let without: Vec<&str> = words[..2].to_vec();
-    assert_eq!(splitbrain(&without).code, Some(5), "the run differs without its edits");
+    assert_eq!(
+        splitbrain(&without).code,
+        Some(5),
+        "the replay must diverge without the recorded overrides"
+    );
 }
 
 // Diverging replays.
@@ -275,12 +280,12 @@ fn replay_reports_a_different_engine_epoch_or_verdict() {
     let (code, output) = replay_json(&epoch);
     assert_eq!(code, Some(5));
     assert!(output["reasons"].to_string().contains("recorded under epoch 1"), "{output}");
-    let judged = tampered_copy(&file, "judged.run", |value| {
+    let changed_verdict = tampered_copy(&file, "judged.run", |value| {
         let verdicts = value["verdicts"].as_array_mut().unwrap();
         let blocking = verdicts.iter_mut().find(|one| one[0] == "no_blocking").unwrap();
         blocking[1] = "holds".into();
     });
-    let (code, output) = replay_json(&judged);
+    let (code, output) = replay_json(&changed_verdict);
     assert_eq!(
         (code, &output["says"]),
         (Some(5), &Value::from("identical trace, different verdicts"))
@@ -404,7 +409,7 @@ fn printed_node_states_use_node_names_instead_of_indices() {
 
 // Branches.
 
-/// Returns the event in which c sends `Decide` to p1, just before c crashes.
+/// Returns the event in which the coordinator sends its commit decision to participant `p1`.
 fn decide_event(run: &Run) -> EventId {
     let to = |entry: &&TraceEntry| {
         entry.kind == TraceKind::Send
@@ -429,7 +434,7 @@ fn dropping_a_message_during_replay_changes_the_verdict_and_can_be_saved_as_a_sc
     assert_eq!(
         again.code,
         Some(0),
-        "the saved scenario expects its own violations: {}",
+        "the saved scenario must list its violations as expected: {}",
         again.stderr
     );
     let value: Value = serde_json::from_str(&again.stdout).unwrap();
@@ -491,7 +496,7 @@ fn a_branch_diverges_from_the_original_run_only_after_the_changed_event() {
             made += 1;
         }
     }
-    assert!(made > 20, "only {made} branches were checked");
+    assert!(made > 20, "expected over 20 branched runs, got {made}");
 }
 
 #[test]
@@ -536,7 +541,7 @@ fn a_branch_can_make_an_in_flight_message_the_next_delivery() {
         assert_eq!((first.kind, first.cause), (TraceKind::Deliver, send.event), "{}", branch.says);
         made += 1;
     }
-    assert!(made > 5, "only {made} messages were delivered first");
+    assert!(made > 5, "expected over 5 runs with a reordered delivery, got {made}");
 }
 
 #[test]

@@ -58,13 +58,17 @@ impl Folder {
         self.write("rules.ron", rules);
         self.write("log.jsonl", log);
         let results = self.json(&format!("judge log.jsonl --rules rules.ron {options}"));
-        results.iter().map(|it| it["verdict"].as_str().unwrap()).collect::<Vec<_>>().join(" ")
+        results
+            .iter()
+            .map(|result| result["verdict"].as_str().unwrap())
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 }
 
-/// Returns the arguments of the command that a screen suggests.
-fn next_command(screen: &str) -> &str {
-    let line = screen.lines().find(|line| line.trim_start().starts_with("next")).unwrap();
+/// Returns the arguments of the command that the output suggests on its `next` line.
+fn next_command(output: &str) -> &str {
+    let line = output.lines().find(|line| line.trim_start().starts_with("next")).unwrap();
     line.split_once("splitbrain ").unwrap().1
 }
 
@@ -75,12 +79,13 @@ fn every_listed_event_occurs_in_a_shipped_scenario_of_its_protocol() {
     let general = ["request", "response", "node.crashed", "node.booted", "faults.ended"];
     // `Relay` has no swarm, and the events of `System` depend on the scenario.
     let groups =
-        fs::read_dir(Path::new(ROOT).join("scenarios")).unwrap().map(|it| it.unwrap().path());
-    let groups = groups.filter(|it| it.join("swarm.ron").exists() && !it.ends_with("system"));
+        fs::read_dir(Path::new(ROOT).join("scenarios")).unwrap().map(|entry| entry.unwrap().path());
+    let groups =
+        groups.filter(|entry| entry.join("swarm.ron").exists() && !entry.ends_with("system"));
     let mut missing = Vec::new();
     for group in groups {
         let mut files: Vec<_> =
-            fs::read_dir(&group).unwrap().map(|it| it.unwrap().path()).collect();
+            fs::read_dir(&group).unwrap().map(|entry| entry.unwrap().path()).collect();
         files.sort_by_key(|file| (!file.ends_with("swarm.ron"), file.clone()));
         let mut unseen: Option<BTreeSet<String>> = None;
         for file in files {
@@ -123,21 +128,24 @@ fn the_judge_command_gives_exported_events_the_same_verdicts_as_the_run() {
         let run =
             format!("run every_kind_of_rule -s {seed} --set {set} --export events --out {seed}");
         let (run, mut path) = (folder.json(&run).remove(0), folder.0.join(seed.to_string()));
-        while let Some(inner) =
-            fs::read_dir(&path).unwrap().map(|it| it.unwrap().path()).find(|it| it.is_dir())
+        while let Some(inner) = fs::read_dir(&path)
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+            .find(|entry| entry.is_dir())
         {
             path = inner;
         }
         fs::copy(path.join("events.jsonl"), folder.0.join("events.jsonl")).unwrap();
         let summary = |results: &[Value]| -> Vec<[String; 3]> {
-            let row = |it: &Value| {
-                [&it["verdict"], &it["exercised"], &it["witness"]["sentence"]].map(Value::to_string)
+            let row = |check: &Value| {
+                [&check["verdict"], &check["exercised"], &check["witness"]["sentence"]]
+                    .map(Value::to_string)
             };
             results.iter().map(row).collect()
         };
-        let judged = summary(&folder.json("judge . --rules rules.ron"));
-        assert_eq!(summary(run["checks"].as_array().unwrap()), judged, "seed {seed}");
-        seen.extend(judged.into_iter().map(|[verdict, ..]| verdict));
+        let from_log = summary(&folder.json("judge . --rules rules.ron"));
+        assert_eq!(summary(run["checks"].as_array().unwrap()), from_log, "seed {seed}");
+        seen.extend(from_log.into_iter().map(|[verdict, ..]| verdict));
     }
     assert!(seen.len() >= 3, "{seen:?}");
 }
@@ -178,8 +186,8 @@ fn a_sweep_is_inconclusive_unless_some_seed_reaches_a_sometimes_rule() {
         "ci.ron",
         r#"{"r": Sometimes(event: (name: "node.crashed", where: {"node": Is("broker")}))}"#,
     );
-    let screen = folder.expect(3, sweep).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(screen.contains("rules.r was exercised in 0 of 4"), "{screen}");
+    let output = folder.expect(3, sweep).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(output.contains("rules.r was exercised in 0 of 4"), "{output}");
     folder.write("ci.ron", r#"{"r": Sometimes(event: "node.crashed")}"#);
     folder.expect(0, sweep);
 }
@@ -279,8 +287,8 @@ fn a_rule_with_a_misspelt_event_or_field_is_inconclusive_on_a_log() {
     ] {
         let rules = format!(r#"{{"fine": Sometimes(event: "charged"), "r": {rule}}}"#);
         folder.verdicts(&rules, SHOP_LOG, "");
-        let screen = folder.expect(3, "judge log.jsonl --rules rules.ron");
-        assert!(screen.contains(note), "{screen}");
+        let output = folder.expect(3, "judge log.jsonl --rules rules.ron");
+        assert!(output.contains(note), "{output}");
     }
     let trusting = r#"{"r": Never(event: "panic", trust_names: true)}"#;
     assert_eq!(folder.verdicts(trusting, SHOP_LOG, ""), "holds");

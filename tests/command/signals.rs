@@ -65,7 +65,7 @@ fn a_repeated_signal_terminates_a_blocked_command() {
         let mut child = start_blocked();
         let began = Instant::now();
         while child.try_wait().unwrap().is_none() {
-            assert!(began.elapsed() < EXIT_TIMEOUT, "{signal} is ignored");
+            assert!(began.elapsed() < EXIT_TIMEOUT, "{signal} must stop the command promptly");
             send_signal(signal, &child);
             std::thread::sleep(Duration::from_millis(100));
         }
@@ -73,25 +73,29 @@ fn a_repeated_signal_terminates_a_blocked_command() {
     }
 }
 
-/// Starts a command, signals it after a while, and returns its exit code and output. On a machine
-/// so fast that the command has already ended, it starts again with a shorter wait.
+/// Starts a command, sends it `signal` after the delay `after`, and returns its exit code and
+/// output. Retries with a shorter delay if the command has already exited.
 fn run_and_interrupt(after: Duration, signal: &str, arguments: &[&str]) -> (Option<i32>, String) {
     let mut child = start(arguments);
     std::thread::sleep(after);
     if child.try_wait().unwrap().is_some() {
         assert!(
             after > Duration::from_millis(100),
-            "{arguments:?} ends before it can be signalled"
+            "{arguments:?} must run long enough to be signalled"
         );
         return run_and_interrupt(after / 3, signal, arguments);
     }
     send_signal(signal, &child);
-    let asked = Instant::now();
+    let signalled_at = Instant::now();
     let mut printed = String::new();
     child.stdout.take().unwrap().read_to_string(&mut printed).unwrap();
     child.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
     let code = child.wait().unwrap().code();
-    assert!(asked.elapsed() < EXIT_TIMEOUT, "{arguments:?} took {:?}", asked.elapsed());
+    assert!(
+        signalled_at.elapsed() < EXIT_TIMEOUT,
+        "{arguments:?} must exit promptly after the signal, but took {:?}",
+        signalled_at.elapsed()
+    );
     (code, printed)
 }
 

@@ -76,13 +76,14 @@ fn run_scenario_text(code: i32, name: &str, text: &str) -> String {
     call(code, &format!("run ../story_{name}.ron"))
 }
 
-/// Returns the lines from the violation to the checks.
-fn story_of(screen: &str) -> String {
-    let lines = screen.lines().skip_while(|line| !line.starts_with("VIOLATED"));
+/// Returns the output's explanation of a violation: from the `VIOLATED` line up to `checks`.
+fn story_of(output: &str) -> String {
+    let lines = output.lines().skip_while(|line| !line.starts_with("VIOLATED"));
     lines.take_while(|line| !line.starts_with("checks")).collect::<Vec<_>>().join("\n")
 }
 
-/// Asserts that a shipped scenario's story has these texts, in this order.
+/// Runs a bundled scenario, and asserts that the explanation of its violation has at most 12 lines
+/// and contains `texts` in order.
 fn assert_story_contains(scenario: &str, texts: &[&str]) {
     let story = story_of(&call(0, &format!("run {scenario}")));
     assert!(story.lines().filter(|line| !line.is_empty()).count() <= 12, "{story}");
@@ -153,9 +154,9 @@ fn the_summary_names_a_choice_of_the_seed_and_its_remedy() {
     );
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("story_row_order.ron");
     fs::write(&path, text).unwrap();
-    let screen = call(1, "sweep ../story_row_order.ron -n 20");
-    let screen = screen.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(screen.contains("another order") && screen.contains("add ORDER BY"), "{screen}");
+    let output = call(1, "sweep ../story_row_order.ron -n 20");
+    let output = output.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(output.contains("another order") && output.contains("add ORDER BY"), "{output}");
 }
 
 #[test]
@@ -294,8 +295,8 @@ fn the_summary_omits_unrelated_faults_unless_verbose() {
         ("system/tutorial_5", "shop1 crashed"),
         ("two_phase_commit/coordinator_dies_in_the_window", "partition"),
     ] {
-        let screen = call(0, &format!("run {scenario}"));
-        assert!(!story_of(&screen).contains(fault), "{screen}");
+        let output = call(0, &format!("run {scenario}"));
+        assert!(!story_of(&output).contains(fault), "{output}");
         assert!(call(0, &format!("run {scenario} --verbose")).contains(fault));
     }
 }
@@ -311,9 +312,9 @@ fn the_summary_collapses_repeated_refusals_into_one_step_with_a_count() {
 fn the_violation_is_printed_first_and_passing_checks_only_with_verbose() {
     for command in ["run system/dual_write", "sweep system/dual_write -n 2"] {
         let (brief, full) = (call(0, command), call(0, &format!("{command} --verbose")));
-        for screen in [&brief, &full] {
-            assert!(screen.lines().next().unwrap().contains("A dual write loses"), "{screen}");
-            assert!(screen.lines().take(5).any(|line| line.starts_with("VIOLATED")), "{screen}");
+        for output in [&brief, &full] {
+            assert!(output.lines().next().unwrap().contains("A dual write loses"), "{output}");
+            assert!(output.lines().take(5).any(|line| line.starts_with("VIOLATED")), "{output}");
         }
         assert!(brief.contains("never published") && full.contains("never published"));
         assert!(!brief.contains("writes_kept") && full.contains("writes_kept"), "{brief}");
@@ -328,8 +329,8 @@ fn a_run_without_faults_prints_no_fault_repair_message() {
 
 #[test]
 fn the_suggested_follow_command_lists_only_the_events_of_its_key() {
-    let screen = call(0, "run system/tutorial_1");
-    let command = screen.lines().find_map(|line| line.strip_prefix("follow    splitbrain "));
+    let output = call(0, "run system/tutorial_1");
+    let command = output.lines().find_map(|line| line.strip_prefix("follow    splitbrain "));
     let followed = call(0, &command.unwrap().replace('\'', ""));
     assert_eq!(followed.matches("carried out psp.charge (order 2,").count(), 2, "{followed}");
     assert!(!followed.contains("order 3"), "{followed}");
@@ -361,14 +362,14 @@ fn follow_with_an_unknown_field_or_value_lists_the_valid_ones() {
 
 #[test]
 fn aimed_chaos_warns_that_deadlines_count_from_the_end_of_faults() {
-    let screen = call(0, "check system/opposite_transfers_repaired --chaos=aimed");
-    assert!(screen.contains("`within` counts from the end of faults"), "{screen}");
+    let output = call(0, "check system/opposite_transfers_repaired --chaos=aimed");
+    assert!(output.contains("`within` counts from the end of faults"), "{output}");
 }
 
 #[test]
 fn a_sql_statement_over_the_step_limit_makes_the_run_inconclusive() {
-    let screen = run_scenario_text(3, "costly", COSTLY_SQL);
-    assert!(screen.contains("takes more than 2000000 steps"), "{screen}");
+    let output = run_scenario_text(3, "costly", COSTLY_SQL);
+    assert!(output.contains("takes more than 2000000 steps"), "{output}");
 }
 
 #[test]

@@ -107,7 +107,11 @@ fn sweep_output_is_identical_for_one_two_and_seven_threads() {
         assert_eq!(one.code, Some(1), "{}", one.stderr);
         assert!(one.stdout.contains("atomic_commit.agreement"), "{}", one.stdout);
         for threads in ["2", "7"] {
-            assert_eq!(with(threads).stdout, one.stdout, "{format}, {threads} threads");
+            assert_eq!(
+                with(threads).stdout,
+                one.stdout,
+                "{format} output must be the same with {threads} threads"
+            );
         }
     }
 }
@@ -209,13 +213,13 @@ fn merge_rejects_shards_of_different_sweeps() {
     assert_eq!(
         call("strangers", &["merge", &one, &whole]).code,
         Some(3),
-        "these two can be merged"
+        "compatible shards must merge, with exit code 3 for missing seeds"
     );
     let epoch = format!("\"epoch\":{}", splitbrain::engine::observe::trace::ENGINE_EPOCH);
     let old = altered("epoch", &epoch, "\"epoch\":999");
     assert!(
         usage_error(&["merge", &old, &whole]).contains("epochs"),
-        "a different epoch is rejected"
+        "results from another simulator epoch must be rejected"
     );
     let version = format!("\"version\":\"{}\"", env!("CARGO_PKG_VERSION"));
     let old = altered("version", &version, "\"version\":\"0.0.0\"");
@@ -297,7 +301,7 @@ fn merge_rejects_a_corrupted_shard_and_names_the_line() {
     assert!(output.stderr.contains("of the 25 seeds"), "{}", output.stderr);
 }
 
-/// The numbers in a line, with their positions.
+/// Returns every unsigned integer in a JSON value, including quoted ones, with its JSON Pointer.
 fn numbers(value: &Value, path: String) -> Vec<(String, u64)> {
     match value {
         Value::Number(number) => number.as_u64().map(|number| (path, number)).into_iter().collect(),
@@ -310,7 +314,7 @@ fn numbers(value: &Value, path: String) -> Vec<(String, u64)> {
         }
         Value::Array(list) => {
             let inner = list.iter().enumerate();
-            inner.flat_map(|(place, value)| numbers(value, format!("{path}/{place}"))).collect()
+            inner.flat_map(|(index, value)| numbers(value, format!("{path}/{index}"))).collect()
         }
         _ => Vec::new(),
     }
@@ -408,7 +412,7 @@ fn sweep_failed_reruns_the_saved_failing_seeds() {
     );
 }
 
-/// The scenarios that were saved below a folder, sorted.
+/// Returns the sorted paths of all `scenario.ron` files below a folder.
 fn saved_scenarios(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).unwrap() {
@@ -447,7 +451,7 @@ fn a_sweep_over_several_settings_saves_a_scenario_that_reproduces_each_failure()
         assert_eq!(
             run.code,
             Some(0),
-            "the saved scenario expects its own violations: {}{}",
+            "the saved scenario must list its violations as expected: {}{}",
             run.stdout,
             run.stderr
         );
@@ -548,7 +552,7 @@ fn an_interrupted_sweep_prints_completed_results_and_exits_with_130() {
     let output = begun[1..].iter().chain(&rest).map(|line| serde_json::from_str(line).unwrap());
     let output: Vec<Value> = output.filter(|line: &Value| line["type"] == "block").collect();
     let seeds: u64 = output.iter().map(|block| block["counts"]["seeds"].as_u64().unwrap()).sum();
-    assert!(256 <= seeds, "the first block was complete");
+    assert!(256 <= seeds, "the first block of 256 seeds must have completed");
     assert_eq!(
         (end["blocks"].as_u64(), end["counts"]["seeds"].as_u64()),
         (Some(output.len() as u64), Some(seeds))
@@ -557,6 +561,8 @@ fn an_interrupted_sweep_prints_completed_results_and_exits_with_130() {
 
 // Faulty protocols that panic or leak state, and the limit on failures.
 
+/// Loads a short scenario for `protocol`, which may be one of the deliberately buggy test
+/// protocols.
 fn plan(protocol: &str) -> Plan {
     let text = format!(
         r#"Scenario(title: "planted", protocol: {protocol}, workload: Appends(rate: "20/s", until: "1s"),
@@ -574,9 +580,9 @@ fn run_sweep(plan: &Plan, seeds: &Seeds, failures_max: Option<u64>) -> SweepResu
             payload.downcast_ref::<String>().cloned().unwrap_or_else(|| "panicked".to_owned())
         })
     };
-    let order =
+    let params =
         SweepParams { plan, seeds, slice: Slice::WHOLE, failures_max, known: &[], catch: &catch };
-    sweep(&order, &SequentialExecutor, &mut |_, _| {})
+    sweep(&params, &SequentialExecutor, &mut |_, _| {})
 }
 
 #[test]

@@ -58,7 +58,7 @@ pub(super) fn assert_contains(text: &str, parts: &[&str]) {
     }
 }
 
-/// Writes a run's page to `page.html`, and returns its architecture section.
+/// Writes a run's HTML report to `page.html`, and returns its architecture section.
 fn architecture(home: &Path, run: &str) -> String {
     call(home, 0, &format!("report {run} -o page.html"));
     let page = fs::read_to_string(home.join("page.html")).unwrap();

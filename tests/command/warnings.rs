@@ -118,7 +118,8 @@ fn load_with(text: &str, sets: &[(&str, &str)]) -> Plan {
     load(&Registry::built_in(), "t", &edited).unwrap()
 }
 
-/// Returns the texts of all shipped swarms, which cover every protocol.
+/// Returns the texts of the bundled `swarm*.ron` scenarios, which inject random faults into each
+/// protocol.
 fn swarms() -> Vec<String> {
     let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
     let folders = entries(&Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"));

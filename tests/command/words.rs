@@ -202,6 +202,7 @@ const REQUESTS: &str = r#"Requests([
     (at: "30ms", node: "odd", ask: Put(key: 1, value: 70, seen: [4, 5])),
 ])"#;
 
+/// Loads a scenario that runs `workload` on the `Shelf` test protocol and expects a violation.
 fn plan(workload: &str) -> Plan {
     let text = format!(
         "Scenario(title: \"words\", protocol: Shelf, network: (latency: Fixed(\"1ms\")), \

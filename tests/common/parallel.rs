@@ -4,7 +4,7 @@
 
 use std::{panic::resume_unwind, thread};
 
-/// Maps the cases with `check`. The results are in no particular order.
+/// Applies `check` to each case on two threads, and returns the results in no particular order.
 pub(crate) fn map_in_parallel<C: Sync, R: Send>(
     cases: &[C],
     check: impl Fn(&C) -> R + Sync,

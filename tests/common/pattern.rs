@@ -82,12 +82,13 @@ pub(crate) struct Coverage {
     pub(crate) during_force: u64,
 }
 
-/// Runs `seeds` seeds. Panics at the first one in which a property is violated or unknown.
+/// Runs seeds `1..=seeds` and returns coverage counts. Panics if a property is violated or its
+/// check is inconclusive.
 pub(crate) fn check_seeds(plan: &Plan, seeds: u64) -> Coverage {
     check_seeds_except(&[], plan, seeds, &mut ())
 }
 
-/// Like `check_seeds`, and passes every signal of every run to `sink`.
+/// Like `check_seeds`, and also passes the events that the checkers observe to `sink`.
 pub(crate) fn check_seeds_with_sink(
     sink: &mut dyn SignalSink,
     plan: &Plan,
@@ -128,7 +129,8 @@ fn check_seeds_except(
 }
 
 impl Coverage {
-    /// Asserts the number of properties, and that each is exercised in over `seeds_above` seeds.
+    /// Asserts that `properties` properties were checked, each non-vacuously in more than
+    /// `seeds_above` seeds (in at least one, unless `CHECKS_RATES` is set).
     pub(crate) fn assert_exercised(&self, properties: usize, seeds_above: u64) -> &Self {
         println!("exercised {:?}", self.exercised);
         assert_eq!(self.exercised.len(), properties, "{:?}", self.exercised);
@@ -136,13 +138,14 @@ impl Coverage {
         let enough = self.exercised.values().all(|seeds| *seeds > seeds_above);
         assert!(
             enough,
-            "some property is exercised in at most {seeds_above} seeds: {:?}",
+            "every property must be exercised in more than {seeds_above} seeds: {:?}",
             self.exercised
         );
         self
     }
 
-    /// Asserts the number of fault rules, and that each has an effect in over `seeds_above` seeds.
+    /// Asserts that there are `rules` fault rules, and that each injected a fault in more than
+    /// `seeds_above` seeds. Without `CHECKS_RATES`, most rules must inject at least one.
     pub(crate) fn assert_effective(&self, rules: usize, seeds_above: u64) -> &Self {
         println!("effective {:?}", self.effective);
         assert_eq!(self.effective.len(), rules, "{:?}", self.effective);
@@ -152,21 +155,25 @@ impl Coverage {
         };
         assert!(
             enough,
-            "some fault has an effect in at most {seeds_above} seeds: {:?}",
+            "every fault rule must have an effect in more than {seeds_above} seeds: {:?}",
             self.effective
         );
         self
     }
 
-    /// Asserts lower bounds on the number of crashes inside a handler and during a forced write.
+    /// Asserts lower bounds on the number of crashes in the middle of a handler and during an
+    /// fsync.
     pub(crate) fn assert_crashes_inside(&self, handlers_above: u64, forces_above: u64) -> &Self {
         let Self { cut_handlers, during_force, .. } = self;
         println!("{cut_handlers} crashes between two effects, {during_force} during a force");
         let handlers_above = if CHECKS_RATES { handlers_above } else { 0 };
-        assert!(*cut_handlers > handlers_above, "only {cut_handlers} crashes between two effects");
+        assert!(
+            *cut_handlers > handlers_above,
+            "expected over {handlers_above} crashes inside a handler, got {cut_handlers}"
+        );
         assert!(
             !CHECKS_RATES || *during_force > forces_above,
-            "only {during_force} crashes during a forced write"
+            "expected over {forces_above} crashes during an fsync, got {during_force}"
         );
         self
     }
@@ -181,54 +188,72 @@ pub(crate) struct Pattern {
 }
 
 impl Pattern {
-    /// Loads one of the pattern's scenarios, and overrides some of its values.
+    /// Loads the scenario `name` from this protocol's folder, and overrides some of its values.
     pub(crate) fn scenario(&self, name: &str, overrides: &[(&str, &str)]) -> Plan {
         scenario(&format!("{}/{name}", self.folder), overrides)
     }
 
-    /// Omits each step in the scenario that `stage` names, where no other mechanism masks the
-    /// omission, and asserts that the step's property is violated. The control run, with every
-    /// step, must hold for as many seeds.
-    pub(crate) fn assert_every_step_is_necessary(&self, stage: impl Fn(&str) -> &'static str) {
+    /// Disables each protocol step in turn, and asserts that the property it protects is then
+    /// violated, but holds with the step enabled. `scenario_for` maps a step's name to the scenario
+    /// to run.
+    pub(crate) fn assert_every_step_is_necessary(
+        &self,
+        scenario_for: impl Fn(&str) -> &'static str,
+    ) {
         let registry = Registry::built_in();
         let protocol = registry.protocols().find(|protocol| protocol.name() == self.protocol);
         let mut missed = Vec::new();
         for step in
             protocol.expect("the protocol is built in").steps().iter().take(OMITTED_STEPS_MAX)
         {
-            let stage = stage(step.name);
-            let Some(seed) = self.first_violating_seed(stage, step) else {
+            let scenario_name = scenario_for(step.name);
+            let Some(seed) = self.first_violating_seed(scenario_name, step) else {
                 missed.push(step.name);
                 continue;
             };
-            println!("{:26} {:32} is first violated at {stage}@{seed}", step.name, step.guards);
-            self.assert_control_holds(stage, step, seed.max(CONTROL_SEEDS_MIN));
+            println!(
+                "{:26} {:32} is first violated at {scenario_name}@{seed}",
+                step.name, step.guards
+            );
+            self.assert_control_holds(scenario_name, step, seed.max(CONTROL_SEEDS_MIN));
         }
-        assert!(missed.is_empty(), "omitting these steps causes no violation: {missed:?}");
+        assert!(
+            missed.is_empty(),
+            "disabling each of these steps must cause a violation: {missed:?}"
+        );
     }
 
-    /// Returns the first seed in which omitting the step violates its property.
-    pub(crate) fn first_violating_seed(&self, stage: &str, step: &StepInfo) -> Option<u64> {
-        let plan = self.scenario(stage, &[("ablate", &format!("[\"{}\"]", step.name))]);
+    /// Returns the first seed that violates the property protected by `step` when it is disabled.
+    pub(crate) fn first_violating_seed(&self, scenario_name: &str, step: &StepInfo) -> Option<u64> {
+        let plan = self.scenario(scenario_name, &[("ablate", &format!("[\"{}\"]", step.name))]);
         let mut runner = plan.runner();
         (1..=ABLATED_SEEDS_MAX).find(|seed| violates(step.guards, &runner.judge(Seed(*seed)).1))
     }
 
-    /// With every step in place, the scenario violates only what it expects, and never the step's
-    /// property. If it omits a step itself, its control run must violate nothing.
-    fn assert_control_holds(&self, stage: &str, step: &StepInfo, seeds: u64) {
-        let whole = self.scenario(stage, &[]);
-        let is_whole = whole.setup.ablated == 0;
-        let broken = if is_whole { whole.expect.violations() } else { Vec::new() };
+    /// Asserts that, with no protocol step disabled, the scenario never violates the property that
+    /// `step` protects. Other violations are allowed only if the unmodified scenario disables no
+    /// step and expects them.
+    fn assert_control_holds(&self, scenario_name: &str, step: &StepInfo, seeds: u64) {
+        let unmodified = self.scenario(scenario_name, &[]);
+        let has_all_steps = unmodified.setup.ablated == 0;
+        let expected_violations =
+            if has_all_steps { unmodified.expect.violations() } else { Vec::new() };
         assert!(
-            !broken.contains(&step.guards),
-            "{stage} violates {} even with every step",
+            !expected_violations.contains(&step.guards),
+            "{scenario_name} must not expect a violation of {} with all steps enabled",
             step.guards
         );
-        check_seeds_except(&broken, &self.scenario(stage, &[("ablate", "[]")]), seeds, &mut ());
+        check_seeds_except(
+            &expected_violations,
+            &self.scenario(scenario_name, &[("ablate", "[]")]),
+            seeds,
+            &mut (),
+        );
     }
 
-    /// Runs `seeds` seeds of every scenario except the swarms, which have their own tests.
+    /// Asserts that each scenario in the folder violates only the properties that it expects to.
+    /// Skips the `swarm*` scenarios, which have their own tests, and those that allow any
+    /// violation.
     pub(crate) fn assert_scenarios_violate_only_expected(&self, seeds: u64) {
         for name in self.scenario_names().iter().filter(|name| !name.starts_with("swarm")) {
             let plan = self.scenario(name, &[]);
@@ -238,7 +263,7 @@ impl Pattern {
         }
     }
 
-    /// Returns the sorted names of the pattern's scenarios.
+    /// Returns the sorted names of the scenarios in this protocol's folder.
     fn scenario_names(&self) -> Vec<String> {
         let folder = format!("{}/scenarios/{}", env!("CARGO_MANIFEST_DIR"), self.folder);
         let files = fs::read_dir(folder).expect("the folder is readable").map(|entry| {

@@ -206,8 +206,8 @@ impl Protocol for Probe {
     }
 }
 
-/// Builds a scenario's text from settings, fault rules and further fields. Links and forced writes
-/// take a millisecond unless the fields override that.
+/// Returns the text of a scenario for the `Probe` test protocol. Messages and fsyncs take 1 ms
+/// unless `fields`, which holds extra scenario fields, overrides that.
 pub(crate) fn text(settings: &str, faults: &str, fields: &str) -> String {
     let network = "network: (latency: Fixed(\"1ms\")),";
     let network = if fields.contains("network:") { "" } else { network };
@@ -237,7 +237,7 @@ pub(crate) fn plan(settings: &str, faults: &str, fields: &str) -> Plan {
     try_plan(settings, faults, fields).unwrap_or_else(|error| panic!("{:#?}", error.mistakes))
 }
 
-/// True time in milliseconds.
+/// Returns the global simulated time of a trace entry in milliseconds, unaffected by clock skew.
 pub(crate) fn millis(entry: &TraceEntry) -> f64 {
     entry.at.as_nanos() as f64 / 1e6
 }
@@ -247,7 +247,8 @@ pub(crate) fn name(run: &Run, endpoint: Endpoint) -> String {
     run.catalog.endpoint(endpoint)
 }
 
-/// Formats a run's trace as one line per entry, such as `11 a>p1 got Ask(1)`. Omits step marks.
+/// Formats a run's trace as one line per entry, such as `11 a>p1 got Ask(1)` for a delivery from
+/// `a` to `p1` at 11 ms. Skips the kinds of entry that `format_entry` does not format.
 pub(crate) fn trace_lines(run: &Run) -> Vec<String> {
     run.entries.iter().filter_map(|entry| format_entry(run, entry)).collect()
 }

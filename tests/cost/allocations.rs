@@ -23,7 +23,8 @@ use splitbrain::{
 };
 use std::sync::Arc;
 
-/// Loss, duplicates, timers and fsyncs: everything but crashes and clients.
+/// Builds a simulation of the `Echo` protocol with `balls` circulating messages. It has message
+/// loss, duplication, timers and fsyncs, but no crashes or clients.
 fn world(balls: u32) -> World<Echo> {
     let mut setup = RunSetup::fault_free(Arc::new(()));
     let distribution = Distribution::Uniform(Duration::from_millis(1), Duration::from_millis(9));
@@ -49,8 +50,8 @@ fn a_warmed_up_simulation_does_not_allocate() {
     }
     for seed in 1..=8 {
         let (allocations, events) = allocations_and_events(&mut world, seed);
-        assert!(events > 20_000, "the run is too short: {events} events");
-        assert_eq!(allocations, 0, "seed {seed}, {events} events");
+        assert!(events > 20_000, "expected over 20,000 events, got {events}");
+        assert_eq!(allocations, 0, "seed {seed}: {events} events must not allocate");
     }
 }
 
@@ -66,6 +67,8 @@ const HIGHER_LIMITS: [(&str, u64); 5] = [
     ("saga_orchestration", 56),
 ];
 
+/// Returns the heap allocations per 100 events in a protocol's `swarm.ron`, after five warm-up
+/// seeds.
 fn allocations_per_hundred_events(pattern: &str) -> u64 {
     let plan = crate::pattern::scenario(&format!("{pattern}/swarm"), &[]);
     let mut runner = plan.runner();
@@ -99,6 +102,6 @@ fn no_swarm_scenario_exceeds_its_allocation_limit() {
         .expect("the swarm runs");
         worse.extend((found > most).then_some((pattern, found)));
     }
-    assert!(swarms >= 19, "only {swarms} swarms");
+    assert!(swarms >= 19, "expected at least 19 swarm scenarios, got {swarms}");
     assert!(worse.is_empty(), "{worse:?}");
 }

@@ -22,25 +22,30 @@ use std::fmt::Write;
 /// The number of allocations, and the peak bytes in use.
 type Cost = [u64; 2];
 
+/// Returns the number of allocations that `work` makes, and its peak heap use in bytes.
 fn cost_of(work: impl FnOnce()) -> Cost {
     let before = allocations();
     let (peak, ()) = peak_of(work);
     [allocations() - before, peak]
 }
 
-/// The cost of loading and running a scenario with these overrides.
+/// Returns the allocations and peak heap bytes of loading and running a scenario with overrides.
 fn scenario_cost(overrides: &[(&str, &str)]) -> Cost {
     cost_of(|| {
         let plan = scenario("two_phase_commit/happy_path", overrides);
         let run = plan.runner().run(Seed(1), Recording::Full);
-        assert!(run.counters.events > 100, "the run has too few events");
+        assert!(run.counters.events > 100, "the run must have over 100 events");
     })
 }
 
+/// Asserts that ten times the input needs at most twelve times the allocations and memory.
 fn assert_linear_growth(label: &str, once: Cost, ten_times: Cost) {
     println!("{label}: {once:?} allocations and bytes, ten times as many {ten_times:?}");
     for (one, ten) in once.into_iter().zip(ten_times) {
-        assert!(ten <= one * 12, "{label}: {one} grew to {ten}");
+        assert!(
+            ten <= one * 12,
+            "{label}: expected at most 12-fold growth, but {one} grew to {ten}"
+        );
     }
 }
 

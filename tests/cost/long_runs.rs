@@ -51,7 +51,7 @@ fn a_pruned_trace_gives_the_same_output_as_a_full_recording() {
             assert_eq!(plain.stdout, full.stdout, "{scenario}@{seed}");
             crashes += plain.stdout.matches(" crashed after step ").count();
         }
-        assert!(crashes > 0, "{scenario} shows no interrupted work");
+        assert!(crashes > 0, "{scenario} must report a crash in the middle of a handler");
     }
 }
 

@@ -18,14 +18,14 @@ use splitbrain::{
     },
 };
 
-/// The peak memory of a sweep of this many seeds, and its result.
+/// Runs `seeds` seeds starting at `first`, and returns the peak heap use in bytes and the result.
 fn sweep_peak_memory(plan: &Plan, first: u64, seeds: u64) -> (u64, SweepResult) {
     let seeds = Seeds::range(first, seeds).expect("the range is not empty");
     let catch = |run: &mut dyn FnMut()| {
         run();
         Ok(())
     };
-    let order = SweepParams {
+    let params = SweepParams {
         plan,
         seeds: &seeds,
         slice: Slice::WHOLE,
@@ -33,7 +33,7 @@ fn sweep_peak_memory(plan: &Plan, first: u64, seeds: u64) -> (u64, SweepResult) 
         known: &[],
         catch: &catch,
     };
-    peak_of(|| sweep(&order, &SequentialExecutor, &mut |_, _| {}))
+    peak_of(|| sweep(&params, &SequentialExecutor, &mut |_, _| {}))
 }
 
 fn assert_memory_independent_of_seed_count() {
@@ -45,7 +45,10 @@ fn assert_memory_independent_of_seed_count() {
     println!("1,024 seeds hold {all} bytes at most, the worst 64 of them {worst}");
     assert_eq!(swept.tally.seeds, 1_024);
     // Each buffer of the simulation retains the largest capacity that any seed needed.
-    assert!(all < worst * 5 / 4, "{all} bytes for 1,024 seeds, {worst} for the worst 64");
+    assert!(
+        all < worst * 5 / 4,
+        "memory must not grow with seeds: {all} bytes for 1,024, {worst} for the worst 64"
+    );
 }
 
 fn assert_memory_independent_of_run_length() {
@@ -63,7 +66,10 @@ fn assert_memory_independent_of_run_length() {
         (sweep_peak_memory(&short, 1, 64), sweep_peak_memory(&long, 1, 64));
     println!("runs of {} events hold {first} bytes, of {} {second}", events(&short), events(&long));
     assert!(events(&long) > 4 * events(&short));
-    assert!(second < first * 11 / 10, "{first} bytes for 4 s, {second} for 80 s");
+    assert!(
+        second < first * 11 / 10,
+        "memory must not grow with run length: {first} bytes for 4 s, {second} for 80 s"
+    );
 }
 
 #[test]

@@ -104,7 +104,8 @@ impl Protocol for Counter {
     fn facts(_: &Tick, _: &mut Facts) {}
 }
 
-/// Returns the work of judging one seed of an hour, in which the clients stop before they send.
+/// Simulates one hour in which the clients send nothing, and returns how often each protocol
+/// handler was called.
 fn work_of(polls: bool, checks: &str) -> Work {
     let text = format!(
         r#"Scenario(

@@ -39,6 +39,6 @@ fn a_run_of_200_messages_costs_tens_of_microseconds() {
     println!("median {median} ns for {} events", world.counters().events);
     assert!(world.counters().events >= 200);
     if !cfg!(debug_assertions) {
-        assert!(median < 300_000, "a run of 200 messages took {median} ns");
+        assert!(median < 300_000, "200 messages must take under 300,000 ns, but took {median} ns");
     }
 }

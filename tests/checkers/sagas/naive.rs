@@ -36,7 +36,7 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// Does a step depend on another, directly or through one in between?
+    /// Returns whether `step` depends on `other`, directly or through one intermediate step.
     fn depends_on(&self, step: u16, other: u16) -> bool {
         let directly = |step: u16, other: u16| self.after[usize::from(step)] >> other & 1 == 1;
         directly(step, other) || (0..3).any(|mid| directly(step, mid) && directly(mid, other))
@@ -47,10 +47,10 @@ impl Plan {
     }
 }
 
-/// Is a step done and not undone after that?
+/// Returns whether the step was executed and not compensated afterwards.
 fn is_in_effect(sequence: &[Effect], step: u16) -> bool {
-    let mut turns = sequence.iter().filter(|(deed, of)| *of == step && *deed != Bar);
-    turns.next_back() == Some(&(Do, step))
+    let mut step_effects = sequence.iter().filter(|(kind, of)| *of == step && *kind != Bar);
+    step_effects.next_back() == Some(&(Do, step))
 }
 
 fn has(sequence: &[Effect], effect: Effect) -> bool {
@@ -61,57 +61,66 @@ fn occurrences(sequence: &[Effect], effect: Effect) -> usize {
     sequence.iter().filter(|&&one| one == effect).count()
 }
 
-/// The names of the properties that a saga violates.
+/// Returns the names of the saga properties that this sequence of effects and its outcome violate.
 pub(crate) fn violated(
     plan: &Plan,
     sequence: &[Effect],
     end: Option<SagaOutcome>,
     balance_changes: [i64; 3],
 ) -> Vec<&'static str> {
-    let broken = [
+    let violations = [
         violates_termination(plan, sequence, end),
         violates_reverse_order(plan, sequence),
-        sequence.iter().any(|&(deed, step)| deed != Bar && 1 < occurrences(sequence, (deed, step))),
+        sequence.iter().any(|&(kind, step)| kind != Bar && 1 < occurrences(sequence, (kind, step))),
         has_orphan_effect(sequence),
         skips_compensation(plan, sequence, end),
         violates_forward_recovery(plan, sequence, end),
         is_unbalanced(sequence, end, balance_changes),
     ];
-    PROPERTIES.into_iter().zip(broken).filter(|(_, broken)| *broken).map(|(name, _)| name).collect()
+    PROPERTIES
+        .into_iter()
+        .zip(violations)
+        .filter(|(_, is_violated)| *is_violated)
+        .map(|(name, _)| name)
+        .collect()
 }
 
+/// Returns whether the saga never ended, or its outcome contradicts which steps are in effect.
 fn violates_termination(plan: &Plan, sequence: &[Effect], end: Option<SagaOutcome>) -> bool {
-    let misfit = |step: u16| {
-        let (stands, undone) = (is_in_effect(sequence, step), has(sequence, (Undo, step)));
+    let contradicts_outcome = |step: u16| {
+        let (in_effect, undone) = (is_in_effect(sequence, step), has(sequence, (Undo, step)));
         match end {
             None => true,
             Some(Parked) => false,
-            Some(Done) => !stands || undone,
-            Some(Partial) if plan.kind(step) == Kept => undone && !stands,
-            Some(Compensated | Partial) => stands,
+            Some(Done) => !in_effect || undone,
+            Some(Partial) if plan.kind(step) == Kept => undone && !in_effect,
+            Some(Compensated | Partial) => in_effect,
         }
     };
-    (0..3).any(misfit)
+    (0..3).any(contradicts_outcome)
 }
 
+/// Returns whether a step was compensated while a step that depends on it was still in effect.
 fn violates_reverse_order(plan: &Plan, sequence: &[Effect]) -> bool {
-    let undone_too_early = |place: usize| {
-        let (before, (deed, under)) = (&sequence[..place], sequence[place]);
-        let above = |step: &u16| plan.depends_on(*step, under) && is_in_effect(before, *step);
-        deed == Undo
-            && (0..3).filter(above).any(|above| {
-                let rest = &sequence[place..];
-                let next = rest.iter().find(|(deed, step)| *step == above && *deed != Bar);
-                plan.kind(above) != Kept || next == Some(&(Undo, above))
+    let undone_too_early = |index: usize| {
+        let (before, (kind, dependency)) = (&sequence[..index], sequence[index]);
+        let dependent =
+            |step: &u16| plan.depends_on(*step, dependency) && is_in_effect(before, *step);
+        kind == Undo
+            && (0..3).filter(dependent).any(|dependent| {
+                let rest = &sequence[index..];
+                let next = rest.iter().find(|(kind, step)| *step == dependent && *kind != Bar);
+                plan.kind(dependent) != Kept || next == Some(&(Undo, dependent))
             })
     };
     (0..sequence.len()).any(undone_too_early)
 }
 
+/// Returns whether a step was compensated before it ran, or ran after it was barred from running.
 fn has_orphan_effect(sequence: &[Effect]) -> bool {
-    (0..sequence.len()).any(|place| {
-        let before = &sequence[..place];
-        match sequence[place] {
+    (0..sequence.len()).any(|index| {
+        let before = &sequence[..index];
+        match sequence[index] {
             (Undo, step) => !has(before, (Do, step)),
             (Do, step) => has(before, (Bar, step)),
             (Bar, _) => false,
@@ -119,32 +128,39 @@ fn has_orphan_effect(sequence: &[Effect]) -> bool {
     })
 }
 
+/// Returns whether a rolled-back saga left a step in effect that it had to compensate.
 fn skips_compensation(plan: &Plan, sequence: &[Effect], end: Option<SagaOutcome>) -> bool {
-    let must_go = |step: &u16| match end {
+    let needs_compensation = |step: &u16| match end {
         Some(Compensated) => matches!(plan.kind(*step), Compensable | Kept),
         Some(Partial) => plan.kind(*step) == Compensable,
         None | Some(Done | Parked) => false,
     };
-    (0..3).filter(must_go).any(|step| is_in_effect(sequence, step))
+    (0..3).filter(needs_compensation).any(|step| is_in_effect(sequence, step))
 }
 
+/// Returns whether the saga compensated a step after its pivot (the point of no return), or kept
+/// executing forward after it had begun to compensate.
 fn violates_forward_recovery(plan: &Plan, sequence: &[Effect], end: Option<SagaOutcome>) -> bool {
-    let breaks = |place: usize| {
-        let before = &sequence[..place];
-        let has_begun = before.iter().any(|(deed, _)| *deed == Undo);
-        match sequence[place] {
+    let breaks = |index: usize| {
+        let before = &sequence[..index];
+        let is_compensating = before.iter().any(|(kind, _)| *kind == Undo);
+        match sequence[index] {
             (Undo, _) => (0..3).any(|step| plan.kind(step) == Pivot && is_in_effect(before, step)),
-            (Do, step) if has_begun => {
-                let is_gone = |under| has(before, (Undo, under)) && !is_in_effect(before, under);
-                let on_undone = (0..3).any(|under| plan.depends_on(step, under) && is_gone(under));
-                let stays_for_good = !has(&sequence[place + 1..], (Do, step))
+            (Do, step) if is_compensating => {
+                let is_compensated = |dependency| {
+                    has(before, (Undo, dependency)) && !is_in_effect(before, dependency)
+                };
+                let on_undone = (0..3).any(|dependency| {
+                    plan.depends_on(step, dependency) && is_compensated(dependency)
+                });
+                let stays_in_effect = !has(&sequence[index + 1..], (Do, step))
                     && is_in_effect(sequence, step)
                     && match end {
                         None | Some(Parked) => false,
                         Some(Done | Compensated) => true,
                         Some(Partial) => plan.kind(step) != Kept,
                     };
-                on_undone || matches!(plan.kind(step), Pivot | Retriable) || stays_for_good
+                on_undone || matches!(plan.kind(step), Pivot | Retriable) || stays_in_effect
             }
             _ => false,
         }
@@ -152,6 +168,8 @@ fn violates_forward_recovery(plan: &Plan, sequence: &[Effect], end: Option<SagaO
     (0..sequence.len()).any(breaks)
 }
 
+/// Returns whether the balance changes of a completed saga do not sum to zero, or a fully
+/// compensated saga left a balance changed.
 fn is_unbalanced(sequence: &[Effect], end: Option<SagaOutcome>, balance_changes: [i64; 3]) -> bool {
     let moved = [0, 1, 2].map(|step: u16| {
         let net =

@@ -25,6 +25,7 @@ use std::{fs, path::Path};
 /// The last exercise in `tests/released/course`.
 const LAST_RELEASED: u16 = 17;
 
+/// Returns `count` distinct values for `--salt`, which determines the seeds used for grading.
 fn salts(count: usize) -> impl Iterator<Item = String> {
     ('a'..='t').take(count).map(String::from)
 }
@@ -35,14 +36,16 @@ fn grade_json(folder: &Path, arguments: &[&str]) -> Value {
     serde_json::from_str(&stdout).unwrap()
 }
 
-/// Returns the solved file of a release, if that release had the exercise.
+/// Applies the current solution to the starter file of the previous release. Returns `None` if that
+/// release lacks the file.
 fn released_solution(exercise: &Exercise, part: Part<'_>) -> Option<String> {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/course");
     let starter = fs::read_to_string(released.join(&exercise.folder).join(part.file())).ok()?;
     Some(apply_edits(&starter, part.solution()).unwrap())
 }
 
-/// Writes one submission with the solutions, and one per index into the lists of wrong answers.
+/// Writes student submissions into `class`: a correct one named `solution`, and `wrong_N` for each
+/// of the exercise's known wrong answers.
 fn write_class(class: &Path, exercise: &Exercise) {
     for part in exercise.file.parts() {
         let wrong = part.wrong().iter().enumerate();
@@ -61,27 +64,32 @@ fn write_class(class: &Path, exercise: &Exercise) {
     }
 }
 
-/// Runs the command of a failed part in `folder`, and requires that it shows the reported failure.
+/// Runs the reproduction command from one failed entry of a grade report, and asserts that it shows
+/// the reported failure.
 fn assert_reproduces(folder: &Path, part: &Value) {
-    let (command, says) = (part["reproduce"].as_str().unwrap(), part["says"].as_str().unwrap());
+    let (command, message) = (part["reproduce"].as_str().unwrap(), part["says"].as_str().unwrap());
     if command.starts_with("splitbrain exercise verify ") {
         let (code, stdout, _) = shell(folder, command);
-        let reason = says.split(" (with ").next().unwrap();
-        assert!(code != Some(0) && stdout.contains(reason), "{command}: {says}\n{stdout}");
-        assert!(!says.contains(" is violated in "), "a violation has a seed: {says}");
+        let reason = message.split(" (with ").next().unwrap();
+        assert!(code != Some(0) && stdout.contains(reason), "{command}: {message}\n{stdout}");
+        assert!(
+            !message.contains(" is violated in "),
+            "a violation must come with a `--seed` command: {message}"
+        );
         return;
     }
     assert!(command.contains(" --seed "), "{command}");
     let (_, stdout, stderr) = shell(folder, &format!("{command} -f json"));
     let run: Value = serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{stderr}"));
-    if let Some((property, _)) = says.split_once(" is violated in ") {
+    if let Some((property, _)) = message.split_once(" is violated in ") {
         let checks = run[0]["checks"].as_array().unwrap();
         let check = checks.iter().find(|check| check["name"] == property).unwrap();
-        let must_violate = says.contains("; required: ");
-        assert_eq!(check["verdict"] == "violated", !must_violate, "{command}: {says}");
+        let must_violate = message.contains("; required: ");
+        assert_eq!(check["verdict"] == "violated", !must_violate, "{command}: {message}");
     }
 }
 
+/// Asserts that the solution gets full marks and each wrong answer zero, for every grading salt.
 fn assert_scores_for_each_salt(name: &str, exercise: &Exercise, salt_count: usize) {
     let class = folder(&format!("{name}_{}", exercise.id));
     write_class(&class, exercise);
@@ -119,20 +127,20 @@ fn every_solution_passes_and_every_wrong_answer_fails_under_every_salt() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
 fn a_rarely_failing_answer_fails_in_verify_and_under_every_salt() {
-    let desk = course_folder("marginal");
-    write_solution(&desk, "retry_storm");
+    let course_dir = course_folder("marginal");
+    write_solution(&course_dir, "retry_storm");
     // With this timeout, about one seed in 300 does not recover.
-    replace(&desk.join("17_retry_storm/scenario.ron"), "\"230ms\"", "\"150ms\"");
-    let (code, stdout, _) = call(&desk, &["verify", "17"]);
+    replace(&course_dir.join("17_retry_storm/scenario.ron"), "\"230ms\"", "\"150ms\"");
+    let (code, stdout, _) = call(&course_dir, &["verify", "17"]);
     assert_eq!(code, Some(1), "{stdout}");
     assert!(stdout.contains("✔ goodput.recovers holds in 50 seeds"), "{stdout}");
     let command = stdout.lines().find_map(|line| line.trim().strip_prefix("reproduce: ")).unwrap();
-    assert_eq!(shell(&desk, command).0, Some(1), "{command}");
-    let mut grades = salts(20).map(|salt| grade_json(&desk, &["17", "--salt", &salt]));
+    assert_eq!(shell(&course_dir, command).0, Some(1), "{command}");
+    let mut grades = salts(20).map(|salt| grade_json(&course_dir, &["17", "--salt", &salt]));
     let first = grades.next().unwrap();
     let part = &first["exercises"][0]["parts"][1];
     assert_eq!((&part["score"], &part["outcome"]), (&0.into(), &"failed".into()));
-    assert_reproduces(&desk, part);
+    assert_reproduces(&course_dir, part);
     grades.for_each(|grade| assert_eq!(grade, first));
 }
 
@@ -155,7 +163,7 @@ fn verify_accepts_solved_exercise_files_from_earlier_releases() {
     }
 }
 
-/// Requires that the solved files of a release pass `verify`.
+/// Asserts that the previous release's starter files, once solved, still pass `exercise verify`.
 fn assert_released_folder_passes(name: &str, exercise: &Exercise) {
     let root = folder(name);
     write(&root.join(&exercise.folder).join("task.md"), "");
@@ -181,7 +189,8 @@ fn every_solved_exercise_from_earlier_releases_passes_verify() {
     }
 }
 
-/// Creates a class with a solution, a syntax error, an empty folder and an archive.
+/// Creates a folder of student submissions: one correct, one with a syntax error, one without the
+/// exercise, and one zip archive.
 fn class_with_broken_submissions(name: &str) -> std::path::PathBuf {
     let (root, course) = (folder(name), course());
     let exercise = course.find("1").unwrap();
@@ -232,7 +241,7 @@ fn grade_writes_one_row_per_submission_in_every_format() {
         assert_eq!(grades["submissions"][index]["error"].is_null(), error.is_empty());
         assert_eq!(suites[index].attribute("name").unwrap(), format!("{name}/two_phase_blocking"));
     }
-    assert_eq!(scope["score"], 0, "the points of several folders do not add up");
+    assert_eq!(scope["score"], 0, "scores of different submissions must not be summed");
     assert_eq!(call(&root, &["grade", "1", "--in", "class", "-f", "jsonl"]).1.lines().count(), 4);
 }
 

@@ -16,7 +16,11 @@ use std::{fs, path::Path};
 fn commands(text: &str) -> Vec<&str> {
     let all = text.lines().flat_map(|line| line.split('`'));
     let found: Vec<&str> = all.filter(|code| code.starts_with("splitbrain ")).collect();
-    assert_eq!(found.len(), text.matches("splitbrain ").count(), "an unmarked command in {text}");
+    assert_eq!(
+        found.len(),
+        text.matches("splitbrain ").count(),
+        "each command must start a line or code span: {text}"
+    );
     found.into_iter().map(|command| command.trim_end_matches(" | less")).collect()
 }
 
@@ -37,12 +41,12 @@ fn contains_file(folder: &Path, name: &str) -> bool {
 fn commands_in_exercise_instructions_and_hints_run_and_the_files_they_name_exist() {
     let mut failures = Vec::new();
     for exercise in &course().exercises {
-        let desk = course_folder(&format!("commands_{}", exercise.id));
+        let course_dir = course_folder(&format!("commands_{}", exercise.id));
         let (task, hints) = (exercise.start("task.md"), exercise.file.hints.join("\n"));
         let mut seed = None;
         for command in commands(task).into_iter().chain(commands(&hints)) {
             let line = command.replace("SEED", seed.as_deref().unwrap_or("SEED"));
-            let (code, stdout, stderr) = shell(&desk, &line);
+            let (code, stdout, stderr) = shell(&course_dir, &line);
             let verb = line.split(' ').nth(1).unwrap();
             let must_fail = command.contains("--seed SEED")
                 || (verb == "run" && hints.contains(command) && command.contains("--seed"));
@@ -59,11 +63,11 @@ fn commands_in_exercise_instructions_and_hints_run_and_the_files_they_name_exist
             }
         }
         // Paths in a task are relative to its exercise; those in a hint, to the course folder.
-        let own = desk.join(&exercise.folder);
-        for (text, home) in [(task, &own), (&hints, &desk)] {
+        let own = course_dir.join(&exercise.folder);
+        for (text, home) in [(task, &own), (&hints, &course_dir)] {
             for file in cited_files(text) {
-                let is_chart = file.contains(".svg") && contains_file(&desk, file);
-                let exists = home.join(file).is_file() || desk.join(file).is_file();
+                let is_chart = file.contains(".svg") && contains_file(&course_dir, file);
+                let exists = home.join(file).is_file() || course_dir.join(file).is_file();
                 assert!(exists || is_chart, "{}: {file}", exercise.id);
             }
         }
@@ -74,16 +78,16 @@ fn commands_in_exercise_instructions_and_hints_run_and_the_files_they_name_exist
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_scenarios_of_solved_exercises_give_their_expected_results_in_run_and_sweep() {
-    let (desk, mut failures) = (course_folder("solved"), Vec::new());
+    let (course_dir, mut failures) = (course_folder("solved"), Vec::new());
     for exercise in &course().exercises {
-        write_solution(&desk, &exercise.id);
+        write_solution(&course_dir, &exercise.id);
         let scenarios = exercise.files.iter().filter(|(_, text)| text.contains("\nScenario("));
         let runs = scenarios.map(|(file, _)| format!("run {}/{file}", exercise.folder));
         let sweeps = exercise.file.scenarios.iter();
         let sweeps =
             sweeps.map(|part| format!("sweep {}/{} -n {}", exercise.folder, part.file, part.seeds));
         for command in runs.chain(sweeps) {
-            let (code, stdout, stderr) = shell(&desk, &format!("splitbrain {command}"));
+            let (code, stdout, stderr) = shell(&course_dir, &format!("splitbrain {command}"));
             let is_announced = exercise.start("task.md").contains(&format!(
                 "Once `{}` is solved, its sweep is inconclusive (exit code 3)",
                 command.split(['/', ' ']).nth(2).unwrap()
@@ -116,21 +120,22 @@ const ALTERNATIVES: [(&str, &str, &str, &str, &[&str]); 8] = [
     ("15", "scenario.ron", "exceed the two seconds", "protocol.key_life", &["2100ms"]),
 ];
 
-/// Requires that the exercise's text has `phrase`, and that its solution passes with each edit list.
+/// Asserts that the exercise's task or hints contain `phrase`, and that each variant (a list of
+/// edits to the reference solution) passes `exercise verify`.
 fn assert_passes(id: &str, file: &str, phrase: &str, variants: &[Vec<(&str, &str)>]) {
     let course = course();
     let exercise = course.find(id).unwrap();
     let text = exercise.start("task.md").to_owned() + &exercise.file.hints.concat();
     assert!(text.contains(phrase), "{id}: {phrase}");
-    let desk = course_folder(&format!("alternatives_{id}"));
-    write_solution(&desk, id);
-    let path = desk.join(&exercise.folder).join(file);
+    let course_dir = course_folder(&format!("alternatives_{id}"));
+    write_solution(&course_dir, id);
+    let path = course_dir.join(&exercise.folder).join(file);
     let solved = fs::read_to_string(&path).unwrap();
     for edits in variants {
         let edits: Vec<_> =
             edits.iter().map(|&(path, value)| (path.into(), value.into())).collect();
         write(&path, &apply_edits(&solved, &edits).unwrap());
-        let (code, stdout, stderr) = call(&desk, &["verify", id]);
+        let (code, stdout, stderr) = call(&course_dir, &["verify", id]);
         assert_eq!(code, Some(0), "{edits:?}\n{stdout}{stderr}");
     }
 }

@@ -61,6 +61,7 @@ struct RenderedChart {
     axis_end: u64,
 }
 
+/// Runs seed 1 of the scenario at `path`, and returns the chart `name` with its parsed CSV rows.
 fn render_chart(path: &str, name: &str) -> RenderedChart {
     let full = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     let text = std::fs::read_to_string(full).expect("the file is readable");
@@ -95,6 +96,7 @@ fn number(cell: &str) -> u64 {
 struct Shape<'a>(&'a str);
 
 impl<'a> Shape<'a> {
+    /// Returns the value of this SVG element's attribute `key`.
     fn text(&self, key: &str) -> &'a str {
         let from = self
             .0
@@ -121,25 +123,25 @@ impl<'a> Shape<'a> {
 }
 
 impl RenderedChart {
-    /// The shapes of a kind in a colour.
+    /// Returns the SVG elements with the tag `kind` that use `colour`.
     fn shapes(&self, kind: &str, colour: &str) -> Vec<Shape<'_>> {
         let body = self.chart.svg.split_once("</style>").expect("the SVG has a style sheet").1;
         let shapes = body.split('<').filter(|shape| shape.starts_with(&format!("{kind} ")));
         shapes.map(Shape).filter(|shape| shape.0.contains(&format!("\"{colour}\""))).collect()
     }
 
-    /// The x coordinate of an instant, in a picture with this left margin.
+    /// Returns the x pixel coordinate of a time, in a chart with the left margin `left`.
     fn x(&self, nanos: u64, left: f64) -> f64 {
         let share = nanos as f64 / (self.axis_end as f64 * 1.02);
         MARGIN + left + share * (WIDTH - 2.0 * MARGIN - left - 1.0)
     }
 
-    /// The left margin of a picture of rows, where the names end.
+    /// Returns the width in pixels of the left margin that fits these row labels.
     fn left_margin<'a>(names: impl Iterator<Item = &'a str>) -> f64 {
         names.map(|name| 24.0 + 7.0 * name.len().min(22) as f64).fold(64.0, f64::max)
     }
 
-    /// Whether a line in a colour passes through a point, within a pixel and a half.
+    /// Returns whether a polyline of this colour passes within 1.5 pixels of the point.
     fn line_covers(&self, colour: &str, (x, y): (f64, f64)) -> bool {
         const NEAR: f64 = 1.5;
         let near =
@@ -157,7 +159,8 @@ impl RenderedChart {
         })
     }
 
-    /// The y coordinate of a value in one of several panels whose axis starts at zero.
+    /// Returns the y pixel coordinate of `value` in one of `panels` stacked plots, whose y axis
+    /// starts at zero.
     fn y(panel: usize, panels: usize, value: f64, max_value: f64) -> f64 {
         let panel_height = if panels == 1 { 340.0 - HEADER_HEIGHT } else { 210.0 };
         let (top, bottom) = (
@@ -205,7 +208,7 @@ fn every_chart_has_a_sample_size_a_csv_table_and_shaded_fault_periods() {
                 "{path}: {}",
                 chart.title
             );
-            assert!(chart.csv.lines().count() > 1, "{path}: {name} has a table");
+            assert!(chart.csv.lines().count() > 1, "{path}: the CSV of {name} must have data rows");
             let bands = chart.svg.matches("opacity=\"0.08\" fill=\"#B3261E\"").count();
             let partitions = chart.svg.matches("opacity=\"0.12\" fill=\"#5B6472\"").count();
             let panels = if ["backlog", "lag"].contains(name) { 2 } else { 1 };
@@ -218,7 +221,7 @@ fn every_chart_has_a_sample_size_a_csv_table_and_shaded_fault_periods() {
         assert_eq!(charts, charts::all(&run, &plan), "{path}: the charts are deterministic");
     }
     let missing: Vec<&&str> = over_time.iter().filter(|name| !seen.contains(**name)).collect();
-    assert!(missing.is_empty(), "no run has the charts {missing:?}");
+    assert!(missing.is_empty(), "some run must produce each of the charts {missing:?}");
 }
 
 #[test]
@@ -242,7 +245,7 @@ fn the_tail_latency_chart_counts_requests_unanswered_at_each_latency() {
             let alike = waited.iter().filter(|one| **one == span).count();
             assert!(
                 longer <= left && left < longer + alike,
-                "{path}: wrong count {left} after {span}ns"
+                "{path}: {left} must be the number of requests still waiting after {span}ns"
             );
             if place + 1 == tail.rows.len() {
                 assert_eq!(left, never, "{path}");
@@ -260,7 +263,7 @@ fn the_tail_latency_chart_counts_requests_unanswered_at_each_latency() {
             let reached = line.windows(2).any(|pair| {
                 pair[0].1.min(pair[1].1) - 1.5 <= wanted && wanted <= pair[0].1.max(pair[1].1) + 1.5
             });
-            assert!(reached, "{path}: {row:?} is not drawn at {wanted}");
+            assert!(reached, "{path}: {row:?} must be drawn at {wanted}");
         }
         assert_eq!(tail.shapes("line", RED).len(), if never == 0 { 0 } else { 2 }, "{path}");
     }
@@ -324,7 +327,7 @@ fn the_lock_chart_shows_locks_from_prepare_to_decision_and_their_conflicts() {
     let actual: BTreeSet<Vec<String>> = locks.rows.iter().cloned().collect();
     assert_eq!(actual, expected);
     let met = expected.iter().filter(|row| row[2] == "met").count();
-    assert!(met > 0, "no vote conflicted with a lock: {}", locks.chart.title);
+    assert!(met > 0, "expected at least one lock conflict: {}", locks.chart.title);
     // The hottest keys have a row each, hottest first, and a window is dark if the key was held.
     let mut hot: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for row in locks.rows.iter().filter(|row| row[2] == "held") {
@@ -467,7 +470,7 @@ fn the_circuit_breaker_chart_shows_open_periods_in_which_no_call_is_sent() {
         .filter(|one| !is_band(one))
         .map(|one| one.number("x"))
         .collect();
-    assert_eq!(bars.len(), open.len(), "each open period has one bar");
+    assert_eq!(bars.len(), open.len(), "each period with an open breaker must have one bar");
     for (since, ..) in &open {
         let x = strips.x(*since, left);
         assert!(
@@ -549,11 +552,11 @@ fn the_inbox_chart_matches_the_message_queue_length_of_each_node() {
             let mut known =
                 inboxes.rows.iter().filter(|row| row[0] == *name && number(&row[1]) <= at);
             let actual = known.next_back().map_or(0, |row| number(&row[2]));
-            assert_eq!(actual, waiting, "{name} after #{latest}");
+            assert_eq!(actual, waiting, "wrong queue length of {name} after event #{latest}");
             most = most.max(waiting);
         }
     }
-    assert!(most > 1, "the slow coordinator has a queue");
+    assert!(most > 1, "messages must queue up at the slow coordinator");
 }
 
 #[test]
@@ -583,7 +586,7 @@ fn the_replica_lag_chart_counts_records_logged_but_not_yet_applied() {
         (number(&row[2]), row[3].parse::<u64>().ok())
     };
     for (at, expected) in &expected {
-        assert_eq!(actual(*at), *expected, "at {at}");
+        assert_eq!(actual(*at), *expected, "wrong replication lag at {at}");
     }
     let deepest =
         lag.rows.iter().map(|row| number(&row[2])).max().expect("the chart has rows") as f64;
@@ -617,7 +620,12 @@ fn the_fsync_chart_counts_every_fsync_in_its_time_window() {
                 of(&[TraceKind::Durable, TraceKind::Synced]),
                 of(&[TraceKind::SyncFailed]),
             ];
-            assert_eq!(row[1..], expected, "{path}: the window from {}", from[place]);
+            assert_eq!(
+                row[1..],
+                expected,
+                "{path}: wrong counts in the time window from {}",
+                from[place]
+            );
             most = most.max(number(&row[1])).max(number(&row[2]));
         }
         for (place, row) in syncs.rows.iter().enumerate() {

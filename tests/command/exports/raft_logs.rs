@@ -12,6 +12,7 @@ use splitbrain::{
     scenario::load::load,
 };
 
+/// Runs one seed, and returns its chart of the Raft logs, if it has one.
 fn chart(scenario: &str, seed: u64) -> Option<Chart> {
     let text = EditedText::new(scenario.to_owned());
     let plan = load(&scripted_raft::registry(), "run", &text).expect("the scenario is valid");
@@ -24,10 +25,11 @@ fn rows(chart: &Chart) -> impl Iterator<Item = Vec<&str>> {
     chart.csv.lines().skip(1).map(|line| line.split(',').collect())
 }
 
-/// Returns the term of each entry in a node's log at a moment.
-fn log(chart: &Chart, moment: &str, node: &str) -> Vec<u64> {
+/// Returns the term of each entry in a node's log, in the chart's snapshot labelled `snapshot`.
+fn log(chart: &Chart, snapshot: &str, node: &str) -> Vec<u64> {
     let mut terms = Vec::new();
-    for row in rows(chart).filter(|row| row[1] == node && row[5] == moment && !row[2].is_empty()) {
+    for row in rows(chart).filter(|row| row[1] == node && row[5] == snapshot && !row[2].is_empty())
+    {
         let [term, first, last] =
             [2, 8, 9].map(|cell| row[cell].parse().expect("the text is a valid number"));
         assert_eq!(first, terms.len() as u64 + 1, "the rows of a log are contiguous");
@@ -36,23 +38,23 @@ fn log(chart: &Chart, moment: &str, node: &str) -> Vec<u64> {
     terms
 }
 
-/// Returns a node's role and commit index at a moment.
-fn status(chart: &Chart, moment: &str, node: &str) -> String {
+/// Returns a node's role and commit index, such as `leader 2`, in one snapshot of the chart.
+fn status(chart: &Chart, snapshot: &str, node: &str) -> String {
     let row = rows(chart)
-        .find(|row| row[1] == node && row[5] == moment)
+        .find(|row| row[1] == node && row[5] == snapshot)
         .expect("the node has a row at this time");
     format!("{} {}", row[6], row[7])
 }
 
-/// Returns the texts of the picture in drawing order, separated by `|`.
+/// Returns the SVG's text labels in drawing order, separated by `|`.
 fn labels(chart: &Chart) -> String {
     let document = roxmltree::Document::parse(&chart.svg).expect("the SVG is well-formed");
     let texts = document.descendants().filter(|node| node.has_tag_name("text"));
     texts.filter_map(|node| node.text()).map(str::trim).collect::<Vec<_>>().join("|")
 }
 
-/// Returns the rows of the log table, moment by moment: the name at the height of the row, and its
-/// texts. A leader has the term of the cells in its colour.
+/// Returns each Raft log drawn in the SVG as a line such as `n0: 1 1 3 leader of term 3`. A
+/// leader's term is read from the log entries that have the colour of its label.
 fn table_rows(chart: &Chart) -> Vec<String> {
     let document = roxmltree::Document::parse(&chart.svg).expect("the SVG is well-formed");
     let all = || document.descendants().filter(roxmltree::Node::is_element);
@@ -71,7 +73,7 @@ fn table_rows(chart: &Chart) -> Vec<String> {
         });
         format!(
             "leader of term {}",
-            cell.and_then(|own| own.text()).expect("a cell has its colour")
+            cell.and_then(|own| own.text()).expect("a log entry has the leader's colour")
         )
     };
     let rows = logs().filter_map(|row| {
@@ -92,7 +94,7 @@ fn the_raft_log_chart_of_figure_8_shows_the_committed_entry_being_overwritten() 
         rows(&chart).filter(|row| row[0] == "leader").map(|row| row[1..3].join(" ")).collect();
     assert_eq!(leaders, ["n0 1", "n4 2", "n0 3", "n4 4"]);
 
-    let logs = |moment| ["n0", "n1", "n2", "n3", "n4"].map(|node| log(&chart, moment, node));
+    let logs = |snapshot| ["n0", "n1", "n2", "n3", "n4"].map(|node| log(&chart, snapshot, node));
     assert_eq!(logs("c"), [&[1, 1, 3][..], &[1, 1, 3], &[1, 1], &[1], &[1, 2]]);
     assert_eq!(logs("e"), [&[1, 1, 3], &[1, 2, 4], &[1, 2, 4], &[1, 2, 4], &[1, 2, 4]]);
     assert_eq!([status(&chart, "c", "n0"), status(&chart, "e", "n0")], ["leader 2", "down 2"]);
@@ -103,13 +105,17 @@ fn the_raft_log_chart_of_figure_8_shows_the_committed_entry_being_overwritten() 
         "(a) 0.132s n4 is elected in term 2 (b)",
         "(c) 0.243s n0 commits entry 2 (term 1), during a partition (d)",
     ] {
-        assert!(captions.contains(caption), "{caption} in {captions}");
+        assert!(captions.contains(caption), "expected `{caption}` in {captions}");
     }
     let table = table_rows(&chart);
     let at_commit = ["n0: 1 1 3 leader of term 3", "n1: 1 1 3", "n2: 1 1", "n3: 1", "n4: 1 2"];
     assert_eq!(table[10..15], at_commit);
     assert_eq!([&table[15], &table[19]], ["n0: 1 1 3 down", "n4: 1 2 leader of term 4"]);
-    assert_eq!(chart.svg.matches("class=\"outline red\"").count(), 5, "each moment frames index 2");
+    assert_eq!(
+        chart.svg.matches("class=\"outline red\"").count(),
+        5,
+        "log index 2 must be outlined in each of the five snapshots"
+    );
 }
 
 #[test]
@@ -118,7 +124,11 @@ fn the_raft_log_chart_supports_custom_protocols_and_collapses_long_prefixes() {
     assert_eq!(chart.title, "Raft logs: committed up to index 102 by term 2 (n = 2 elections)");
     assert_eq!(log(&chart, "b", "b"), [vec![1; 100], vec![2; 2]].concat());
     assert_eq!([status(&chart, "a", "a"), status(&chart, "a", "b")], ["down 100", "leader 100"]);
-    assert_eq!(status(&chart, "b", "c"), "follower 0", "a server without events has a row");
+    assert_eq!(
+        status(&chart, "b", "c"),
+        "follower 0",
+        "a server that emitted no events must still be shown"
+    );
     assert!(!chart.csv.contains("proxy"));
     let labels = labels(&chart);
     assert!(labels.contains("|end of the run|a|b|c|"), "{labels}");
@@ -141,7 +151,7 @@ fn charted_committed_prefixes_agree_in_runs_with_snapshots_and_crashes() {
         assert!(longest.is_sorted() && !longest.contains(&0), "seed {seed}: {longest:?}");
         compared += longest.len();
     }
-    assert!(compared > 100, "only {compared} entries were committed");
+    assert!(compared > 100, "expected over 100 committed entries, got {compared}");
 }
 
 #[test]

@@ -38,6 +38,7 @@ fn record_run(scenario: &str, seed: u64) -> (Run, Plan) {
     (plan.runner().run(Seed(seed), Recording::Full), plan)
 }
 
+/// Runs one seed, and returns the chart that illustrates its violation, if it has one.
 fn chart_of(scenario: &str, seed: u64) -> Option<RenderedChart> {
     let (run, plan) = record_run(scenario, seed);
     let (_, chart) = charts::all(&run, &plan).into_iter().find(|(name, _)| *name == "violation")?;
@@ -60,6 +61,7 @@ fn render_chart(scenario: &str) -> RenderedChart {
 }
 
 impl RenderedChart {
+    /// Returns the CSV rows of the chart's swimlane `name`, which must exist.
     fn lane(&self, name: &str) -> Vec<&Row> {
         let rows: Vec<&Row> = self.rows.iter().filter(|row| row.lane == name).collect();
         assert!(!rows.is_empty(), "no lane {name} in {:?}", self.rows);
@@ -75,7 +77,7 @@ impl RenderedChart {
         row.unwrap_or_else(|| panic!("no `{value}` in {:?}", self.values(lane)))
     }
 
-    /// Returns the position of a text in the picture.
+    /// Returns the x and y coordinates of a text label in the SVG.
     fn position(&self, text: &str) -> Option<[f64; 2]> {
         let document = roxmltree::Document::parse(&self.svg).expect("the SVG is well-formed");
         let mut texts = document.descendants().filter(|node| node.has_tag_name("text"));
@@ -87,7 +89,7 @@ impl RenderedChart {
         self.position(text).is_some()
     }
 
-    /// Returns the values of a curve from an instant on.
+    /// Returns the values of the time series `name`, from the time `since` on.
     fn curve(&self, name: &str, since: u64) -> Vec<u64> {
         let points = self.lane(name).into_iter().filter(|row| row.since >= since);
         points.map(|row| row.value.parse().expect("the text is a valid count")).collect()
@@ -173,7 +175,10 @@ fn the_data_sync_chart_has_one_lag_curve_per_copy() {
     let chart = render_chart("data_sync/each_at_its_own_pace");
     let peak = |copy| chart.curve(copy, 0).into_iter().max().expect("the curve has points");
     assert!(peak("analytics") > 3 * peak("search").max(peak("feed")));
-    assert!(chart.curve("analytics", 700 * MS).contains(&0), "the copy catches up");
+    assert!(
+        chart.curve("analytics", 700 * MS).contains(&0),
+        "the lag of `analytics` must return to zero"
+    );
     assert!(chart.shows("copy_lag violated (the limit of 20ms is exceeded)"));
 }
 
@@ -238,7 +243,7 @@ fn chart_rows_and_stacked_labels_are_ordered_top_down_by_time() {
     assert!(starts.len() == 5 && starts.is_sorted(), "{starts:?}");
     let outbox = render_chart("outbox/dual_write_database_first");
     let [first, second] = ["committed at orders", "published at broker"]
-        .map(|it| outbox.position(it).expect("the chart has the label"));
+        .map(|label| outbox.position(label).expect("the chart has the label"));
     assert!(first[0] < second[0] && first[1] < second[1]);
     assert!(outbox.svg.contains("0.128s is the time of the replay after a restart"));
 }
@@ -277,10 +282,10 @@ fn the_restore_chart_marks_the_end_of_the_backup_and_its_axis_covers_the_data() 
 fn the_dirty_read_chart_shows_two_stock_decrements_and_one_increment() {
     let chart = render_chart("saga_orchestration/dirty_read");
     let points = chart.lane("free stock of item 0");
-    let change = |it: &[&Row]| {
-        let [before, after] =
-            [it[0], it[1]].map(|row| row.value.parse::<i64>().expect("the text is a valid level"));
-        (55 * MS..68 * MS).contains(&it[1].since).then_some(after - before)
+    let change = |pair: &[&Row]| {
+        let [before, after] = [pair[0], pair[1]]
+            .map(|row| row.value.parse::<i64>().expect("the text is a valid level"));
+        (55 * MS..68 * MS).contains(&pair[1].since).then_some(after - before)
     };
     assert_eq!(points.windows(2).filter_map(change).collect::<Vec<_>>(), [-1, -1, 1]);
 }
@@ -301,7 +306,11 @@ fn a_deadlock_is_drawn_as_its_cycle_and_a_mere_wait_is_not() {
     );
     let system = cycle("system/opposite_transfers").expect("the transfers deadlock");
     assert!(system.csv.contains("WHERE id = 2, and waited for a lock of #2"), "{}", system.csv);
-    assert_eq!(system.svg.matches("failed: 40P01").count(), 1, "one transaction is the victim");
+    assert_eq!(
+        system.svg.matches("failed: 40P01").count(),
+        1,
+        "exactly one transaction must be the deadlock victim"
+    );
     assert_eq!(cycle("system/opposite_transfers_repaired"), None);
     assert_eq!(cycle("locking/locks_in_no_order_repaired"), None);
 }

@@ -37,7 +37,7 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> Vec<&'a str> {
         .collect()
 }
 
-/// Returns the request and the period of each mark of a waterfall whose row mentions `text`.
+/// Returns `(request, start, end)` for each CSV row of a waterfall chart that contains `text`.
 fn marks(chart: &Chart, text: &str) -> Vec<(String, u64, u64)> {
     let mark = |line: &str| {
         let cells: Vec<&str> = line.split(',').collect();

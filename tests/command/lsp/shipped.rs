@@ -20,7 +20,8 @@ const REFERENCES: &str = "Read Lock Insert Update Upsert Delete Outbox Publish E
 const FRAGMENTS: [&str; 16] =
     ["\"", "(", ")", "[", "]", "{", "}", ",", ":", "\\", "/*", "r#\"", "'", "$", "é😀", "\r\n"];
 
-/// Returns the checkout and a sample of the other scenarios, of which half are systems.
+/// Returns the text of `system/checkout.ron` and of `count` random bundled scenarios, half of which
+/// use the `System` protocol.
 fn sample(random: &mut ChaCha8Rng, count: usize) -> Vec<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
     let list = |folder: &Path| {

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-/// Sends `list` with one part of the HTTP request replaced, and returns the status.
+/// Sends a `list` API request with `old` replaced by `new` in the raw HTTP, and returns the status.
 fn status_with(server: &Server, old: &str, new: &str) -> u16 {
     let valid = server.post(&json!({ "type": "list" }));
     assert!(valid.contains(old), "{old}");

@@ -20,7 +20,7 @@ fn find_by_field<'a>(list: &'a Value, field: &str, name: &str) -> &'a Value {
     array(list).iter().find(|item| item[field] == name).expect(name)
 }
 
-/// Returns the number of each event of this kind.
+/// Returns the 1-based numbers of the run's events whose kind starts with `code`.
 fn events(run: &Value, code: &str) -> Vec<usize> {
     let events = &run["page"]["events"];
     let code_of = |kind: &Value| string(&events["kinds"][kind.as_u64().unwrap() as usize]["code"]);
@@ -28,7 +28,7 @@ fn events(run: &Value, code: &str) -> Vec<usize> {
     kinds.filter(|(kind, _)| code_of(kind).starts_with(code)).map(|(_, event)| event).collect()
 }
 
-/// Returns the hash that `splitbrain run` prints for a downloaded file.
+/// Saves a scenario to a file, and returns the trace hash that `splitbrain run` prints for it.
 fn command_line_hash(name: &str, text: &str, seed: &str) -> Value {
     let path = format!("{}/play_{name}.ron", env!("CARGO_TARGET_TMPDIR"));
     std::fs::write(&path, text).unwrap();

@@ -29,20 +29,21 @@ fn stdout_of(arguments: &[&str]) -> String {
     String::from_utf8(splitbrain(arguments).output().unwrap().stdout).unwrap()
 }
 
-/// Asserts that a screen has each step, with its time in whole milliseconds.
+/// Asserts that the output has a line for each step, with its time and the start of its text.
 #[track_caller]
-fn assert_prints(screen: &str, steps: &Value) {
+fn assert_prints(output: &str, steps: &Value) {
     assert!(2 < array(steps).len(), "{steps}");
     for step in array(steps) {
         let millis = step["at"].as_u64().unwrap() / MILLISECOND;
         let time = format!("{}.{:03}s", millis / 1000, millis % 1000);
         let start: String = string(&step["text"]).chars().take(40).collect();
         let is_step = |line: &str| line.contains(&time) && line.contains(&start);
-        assert!(screen.lines().any(is_step), "{time} {start}\n{screen}");
+        assert!(output.lines().any(is_step), "{time} {start}\n{output}");
     }
 }
 
-/// Returns the cells of a node's card as `STRIP | CAPTION | TEXT`.
+/// Returns the node state that the playground shows at `event`, as one line per value in the form
+/// `group | caption | text`.
 fn cells(server: &Server, text: &str, event: &Value, node: usize) -> Vec<String> {
     let cards = server.call(json!({ "type": "cards", "text": text, "event": event }));
     let mut lines = Vec::new();
@@ -54,9 +55,11 @@ fn cells(server: &Server, text: &str, event: &Value, node: usize) -> Vec<String>
     lines
 }
 
+/// Returns the index of the first node of the named component.
 fn first_node(run: &Value, component: &str) -> usize {
     let mut components = array(&run["architecture"]["components"]).iter();
-    components.find(|it| it["name"] == component).unwrap()["nodes"][0].as_u64().unwrap() as usize
+    components.find(|entry| entry["name"] == component).unwrap()["nodes"][0].as_u64().unwrap()
+        as usize
 }
 
 #[test]
@@ -78,11 +81,11 @@ fn follow_returns_the_requests_on_a_key_near_the_given_time() {
     let text = server.open(LOST_DEPOSIT);
     assert_eq!(server.run(&text)["failure"]["keys"], json!(["account=1"]));
     let request = |key, at| json!({ "type": "follow", "text": text, "key": key, "at": at });
-    let screen = stdout_of(&["run", LOST_DEPOSIT, "--follow", "account=1"]);
+    let output = stdout_of(&["run", LOST_DEPOSIT, "--follow", "account=1"]);
     for (at, near, far) in [(0, 1, 12), (200 * MILLISECOND, 12, 1)] {
         let followed = server.call(request("account=1", at));
         let steps = array(&followed["steps"]);
-        assert_prints(&screen, &followed["steps"]);
+        assert_prints(&output, &followed["steps"]);
         assert!(steps.len() < followed["total"].as_u64().unwrap() as usize);
         let has = |number| steps.iter().any(|step| step["request"] == number);
         assert!(has(near) && !has(far), "{steps:?}");
@@ -111,7 +114,8 @@ fn an_added_fault_keeps_its_duration_by_extending_the_run_if_needed() {
             let edited = edit(text, kind, at, "2s");
             assert!(string(&edited["note"]).contains("`run.for` is now"), "{edited}");
             let run = server.run(&string(&edited["text"]));
-            let span = array(&run["page"]["background"][spans]).iter().find(|it| it["since"] == at);
+            let span =
+                array(&run["page"]["background"][spans]).iter().find(|entry| entry["since"] == at);
             assert_eq!(span.unwrap()["until"], at + 2000 * MILLISECOND, "{kind}: {edited}");
         }
         assert_eq!(edit(text, "cut", at, "120ms")["note"], Value::Null);
@@ -121,7 +125,7 @@ fn an_added_fault_keeps_its_duration_by_extending_the_run_if_needed() {
     );
     assert!(string(&edit(&with_tail, "cut", 1, "forever")["note"]).contains("at 3s"));
     assert_eq!(
-        [&calm, &chaotic].map(|it| server.run(it)["has_random_faults"].take()),
+        [&calm, &chaotic].map(|scenario| server.run(scenario)["has_random_faults"].take()),
         [false, true]
     );
 }
@@ -154,7 +158,7 @@ fn the_cards_of_a_lost_update_show_the_row_its_lock_and_both_handlers() {
     let (bank, db) = (first_node(&run, "bank"), first_node(&run, "db"));
     let steps = array(&run["failure"]["steps"]);
     let stale_write =
-        steps.iter().find(|it| string(&it["text"]).contains("balance = 322")).unwrap();
+        steps.iter().find(|entry| string(&entry["text"]).contains("balance = 322")).unwrap();
     let database = cells(&server, &text, &stale_write["event"], db);
     for cell in [
         "accounts, 1 row | id=1 | balance 302",
@@ -162,19 +166,20 @@ fn the_cards_of_a_lost_update_show_the_row_its_lock_and_both_handlers() {
     ] {
         assert!(database.contains(&cell.to_owned()), "{cell}: {database:#?}");
     }
-    let holds = |it: &String| it.contains("| request=10 |") && it.contains("accounts id=1");
+    let holds =
+        |entry: &String| entry.contains("| request=10 |") && entry.contains("accounts id=1");
     assert!(database.iter().any(holds), "{database:#?}");
     let handlers = cells(&server, &text, &stale_write["event"], bank).join("\n");
     assert!(handlers.contains("balance 319") && handlers.contains("balance 322"), "{handlers}");
 
     let waits = |event: u64| {
         let database = cells(&server, &text, &json!(event), db);
-        database.iter().any(|it| it.contains("| bank1 waits for a lock of request"))
+        database.iter().any(|entry| entry.contains("| bank1 waits for a lock of request"))
     };
     assert!((1..200).step_by(4).any(waits));
     let end = cells(&server, &text, &run["page"]["about"]["total"], db);
     assert_eq!(end[0], "accounts, 1 row | id=1 | balance 322");
-    assert!(end[1..].iter().all(|it| it.starts_with("deposits, 12 rows")), "{end:#?}");
+    assert!(end[1..].iter().all(|entry| entry.starts_with("deposits, 12 rows")), "{end:#?}");
 }
 
 #[test]
@@ -183,7 +188,7 @@ fn the_database_card_shows_an_outbox_backlog_until_it_is_drained() {
     let text = server.open("system/dual_write_repaired");
     let run = server.run(&text);
     let components = array(&run["architecture"]["components"]);
-    let database = components.iter().find(|it| it["kind"] == "database").unwrap();
+    let database = components.iter().find(|entry| entry["kind"] == "database").unwrap();
     let node = first_node(&run, &string(&database["name"]));
     let has_backlog = |event: u64| {
         let cards = server.call(json!({ "type": "cards", "text": text, "event": event }));

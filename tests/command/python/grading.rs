@@ -19,12 +19,12 @@ impl Project {
         self.folder.write(&format!("{path}/node.py"), program);
     }
 
-    /// Returns the screen and the JSON of a grade.
+    /// Grades a lab exercise, checks the exit code, and returns the output and the JSON report.
     #[track_caller]
     fn grade(&self, code: i32, lab: &str, options: &str) -> (String, Value) {
-        let screen =
+        let output =
             self.expect(code, &format!("exercise grade --lab {lab} --json g.json {options}"));
-        (screen, serde_json::from_str(&self.folder.read("g.json")).unwrap())
+        (output, serde_json::from_str(&self.folder.read("g.json")).unwrap())
     }
 }
 
@@ -32,6 +32,7 @@ fn solution(lab: &str) -> String {
     fixture(&format!("solutions/{}.py", lab.replace('-', "_")))
 }
 
+/// Returns the graded parts of the first exercise in a JSON grade report.
 fn parts(grade: &Value) -> &[Value] {
     grade["exercises"][0]["parts"].as_array().unwrap()
 }
@@ -42,8 +43,8 @@ fn the_lab_solutions_get_full_marks() {
     for (lab, points) in [(CONSUMER, 50), ("quorum-register", 60), ("two-phase-commit", 50)] {
         let Some(project) = Project::new(&format!("grade-{lab}"), &["--lab", lab]) else { return };
         project.folder.write("node.py", &solution(lab));
-        let (screen, _) = project.grade(0, lab, amount("--seeds 3", "--seeds 3", "--seeds 50"));
-        assert_contains(&screen, &[&format!("{points} of {points} points")]);
+        let (output, _) = project.grade(0, lab, amount("--seeds 3", "--seeds 3", "--seeds 50"));
+        assert_contains(&output, &[&format!("{points} of {points} points")]);
     }
 }
 
@@ -54,10 +55,10 @@ fn each_typical_mistake_loses_the_points_of_its_scenario() {
         let Some(project) = Project::new(&format!("wrong-{lab}"), &["--lab", lab]) else { return };
         for mistake in mistakes(lab) {
             project.folder.write("node.py", &mistake.program);
-            let (screen, grade) = project.grade(0, lab, &format!("--seeds {}", mistake.seed));
+            let (output, grade) = project.grade(0, lab, &format!("--seeds {}", mistake.seed));
             let part = parts(&grade).iter().find(|part| part["file"] == mistake.scenario).unwrap();
             let result = (&part["outcome"], &part["score"]);
-            assert_eq!(result, (&json!("failed"), &json!(0)), "{}\n{screen}", mistake.description);
+            assert_eq!(result, (&json!("failed"), &json!(0)), "{}\n{output}", mistake.description);
         }
     }
 }
@@ -69,9 +70,9 @@ fn grade_gives_a_wrong_program_partial_marks_and_a_command_to_reproduce_its_fail
     // The grader uses its own scenarios.
     fs::copy(project.folder.0.join("1_no_faults.ron"), project.folder.0.join("3_crashes.ron"))
         .unwrap();
-    let (screen, grade) = project.grade(0, CONSUMER, "--seeds 3");
+    let (output, grade) = project.grade(0, CONSUMER, "--seeds 3");
     let scores: Vec<&Value> = parts(&grade).iter().map(|part| &part["score"]).collect();
-    assert_eq!(json!(scores), json!([10, 0, 0, 0, 0]), "{screen}");
+    assert_eq!(json!(scores), json!([10, 0, 0, 0, 0]), "{output}");
     let command = parts(&grade)[1]["reproduce"].as_str().unwrap();
     let (run, _) = command.strip_prefix("splitbrain ").unwrap().split_once(" --program ").unwrap();
     assert_contains(&project.expect(1, run), &["VIOLATED rules.credited_once"]);
@@ -93,17 +94,17 @@ fn a_timed_out_submission_is_marked_not_graded_and_grading_continues() {
     project.submit("zoe", &correct);
     let files = "--csv g.csv --junit g.xml --gradescope results.json";
     let options = format!("--in class --seeds 1 --program-timeout 2s -j 4 {files}");
-    let (screen, grades) = project.grade(3, CONSUMER, &options);
+    let (output, grades) = project.grade(3, CONSUMER, &options);
     let [ada, bob, eve, zoe] = &grades["submissions"].as_array().unwrap()[..] else {
         panic!("{grades}")
     };
     let scores = [ada, bob, eve, zoe].map(|one| one["score"].clone());
-    assert_eq!(scores, [10, 10, 0, 50], "{screen}");
+    assert_eq!(scores, [10, 10, 0, 50], "{output}");
     let graded = [ada, bob, eve].map(|one| parts(one)[1]["graded"].clone());
     assert_eq!(graded, [false, true, true]);
-    assert_contains(&screen, &["4 of 20 parts are not graded", "KeyError", "SyntaxError"]);
+    assert_contains(&output, &["4 of 20 parts are not graded", "KeyError", "SyntaxError"]);
     let reason = "not graded: the program did not reply within 2s, on consumer1";
-    assert_contains(&screen, &[reason]);
+    assert_contains(&output, &[reason]);
     for file in ["g.json", "g.csv", "g.xml", "results.json"] {
         assert_contains(&project.folder.read(file), &[reason]);
     }
@@ -117,9 +118,9 @@ fn a_missing_or_killed_interpreter_marks_the_submission_not_graded() {
     for (program, reason) in
         [("./no-python node.py", "was not found"), ("sh -c 'kill -s KILL $$'", "SIGKILL")]
     {
-        let screen = project.folder.expect(3, &[&grade[..], &[program]].concat());
+        let output = project.folder.expect(3, &[&grade[..], &[program]].concat());
         assert_contains(
-            &screen,
+            &output,
             &["not graded: the program", reason, "5 of 5 parts are not graded"],
         );
     }
@@ -136,8 +137,8 @@ fn a_timeout_during_program_startup_is_inconclusive() {
         "import os, time\nif os.path.exists('started'): time.sleep(60)\nopen('started', 'w')\n";
     project.folder.write("node.py", &format!("{slow}{}", solution(CONSUMER)));
     assert_contains(&project.expect(3, "sweep 1_no_faults.ron -n 200 -j 2"), &["while starting"]);
-    let (screen, _) = project.grade(3, CONSUMER, "-j 5");
-    assert_contains(&screen, &["did not reply within 10s while starting", "5 of 5 parts"]);
+    let (output, _) = project.grade(3, CONSUMER, "-j 5");
+    assert_contains(&output, &["did not reply within 10s while starting", "5 of 5 parts"]);
 }
 
 #[test]
@@ -153,6 +154,6 @@ fn grade_refuses_to_guess_which_folders_are_submissions() {
     project.folder.write("class/node.py", "");
     assert_contains(&project.expect(2, &grade), &["it and its subfolders have the program"]);
 
-    let screen = project.expect(0, &format!("{grade} --each"));
-    assert_contains(&screen, &["ann", "ben", "have the program: remove one"]);
+    let output = project.expect(0, &format!("{grade} --each"));
+    assert_contains(&output, &["ann", "ben", "have the program: remove one"]);
 }

@@ -23,7 +23,8 @@ pub(super) struct Mistake {
     property: String,
 }
 
-/// Returns the faulty variants of a lab's solution, each with the run that must fail.
+/// Returns buggy variants of a lab exercise's solution, each with the scenario and seed that expose
+/// the bug and the property that it violates.
 pub(super) fn mistakes(lab: &str) -> Vec<Mistake> {
     let name = lab.replace('-', "_");
     let solution = fixture(&format!("solutions/{name}.py"));
@@ -44,6 +45,7 @@ pub(super) fn mistakes(lab: &str) -> Vec<Mistake> {
     fixture(&format!("mistakes/{name}.txt")).trim_end().split("\n\n").map(parse).collect()
 }
 
+/// Asserts that buggy variants of a lab exercise's solution violate the expected properties.
 fn assert_mistakes_fail(lab: &str) {
     let Some(project) = Project::new(&format!("mistakes-{lab}"), &["--lab", lab]) else { return };
     for Mistake { description, program, scenario, seed, property } in mistakes(lab) {

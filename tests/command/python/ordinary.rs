@@ -35,7 +35,7 @@ const SERVICE: &str = r#"Scenario(
 
 const IMPORTS: &str = "import asyncio, datetime, logging, threading, time, uuid";
 
-/// Creates a node that gets a request before and after a crash.
+/// Creates a project whose Python node runs `body` for a request before a crash and one after it.
 fn node(name: &str, body: &str) -> Option<Project> {
     let project = Project::new(name, &[])?;
     let body = body.replace('\n', "\n        ");
@@ -49,7 +49,7 @@ fn node(name: &str, body: &str) -> Option<Project> {
     Some(project)
 }
 
-/// Creates a service that gets one request, two seconds after its boot.
+/// Creates a project whose Python service runs `body` for one request, two seconds after boot.
 fn service(name: &str, body: &str) -> Option<Project> {
     let project = Project::new(name, &[])?;
     let body = body.replace('\n', "\n    ");

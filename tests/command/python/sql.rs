@@ -54,7 +54,7 @@ fn write_handler(project: &Project, body: &str) {
         .write("node.py", &format!("{head}\n    {body}\n    ctx.emit('checked')\nmain()"));
 }
 
-/// Calls one handler of `statements.py`, which must reach its end.
+/// Runs one request handler of `statements.py`, and asserts that it runs to completion.
 fn check(handler: &str) {
     let Some(project) = project(&format!("sql_{handler}"), "statements") else { return };
     let call = format!(r#"to: "bank.{handler}", operations_max: 1,"#);

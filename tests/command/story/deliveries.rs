@@ -7,7 +7,8 @@ use super::{run_scenario_text, story_of};
 const WORK: &str = r#"Emit("done"), Compute(Fixed("2s"))"#;
 const ENQUEUE: &str = r#"Enqueue(queue: "jobs", job: "Work")"#;
 
-/// Returns the story of one request whose job emits `done` more than once, on one line.
+/// Runs a scenario in which a queued job executes more than once, and returns the printed
+/// explanation of that violation on one line.
 fn story(name: &str, queue: &str, [enqueue, work]: [&str; 2], fault: &str) -> String {
     let text = format!(
         r#"Scenario(
@@ -75,7 +76,10 @@ fn each_redelivery_has_its_own_cause() {
         let story = story(&cause.replace(' ', "_"), queue, [ENQUEUE, work], &fault);
         let requeue = format!("{cause}, so jobs1 requeued Work (id 1)");
         assert_in_order(&story, &["received the job (id 1)", &requeue, "received the job again"]);
-        assert!(!story.contains("returned the"), "the queue's event is told too:\n{story}");
+        assert!(
+            !story.contains("returned the"),
+            "the explanation must not also list the queue's own event:\n{story}"
+        );
         assert_eq!(story.contains("visibility"), cause.contains("visibility"), "{story}");
     }
 }

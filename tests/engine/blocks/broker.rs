@@ -116,14 +116,14 @@ fn final_state(world: &World<Bus>, config: &Config) -> FinalState {
 }
 
 impl FinalState {
-    /// The violated property, if any.
+    /// Returns the name of the first delivery guarantee that the final state violates, if any.
     fn violated_property(&self) -> Option<&'static str> {
-        let mut took: BTreeMap<u32, u32> = BTreeMap::new();
+        let mut times_handled: BTreeMap<u32, u32> = BTreeMap::new();
         let dead = self.dead.iter().map(|(_, item)| item);
         let items = self.effects.iter().flatten().map(|(_, item)| item).chain(dead);
-        items.for_each(|item| *took.entry(item.id).or_default() += 1);
+        items.for_each(|item| *times_handled.entry(item.id).or_default() += 1);
         let accepted = || self.accepted.iter().flatten();
-        let missing = accepted().any(|item| !took.contains_key(&item.id));
+        let missing = accepted().any(|item| !times_handled.contains_key(&item.id));
         let lost = self.answered.iter().any(|id| accepted().all(|item| item.id != *id));
         if missing || lost {
             return Some("at_least_once");
@@ -135,7 +135,9 @@ impl FinalState {
             ids.sort_unstable();
             ids.windows(2).any(|pair| pair[0] == pair[1])
         };
-        if self.effects.iter().any(twice) || (!several && took.values().any(|&times| times > 1)) {
+        if self.effects.iter().any(twice)
+            || (!several && times_handled.values().any(|&times| times > 1))
+        {
             return Some("at_most_once");
         }
         let special = |item: &Item| [POISON, CRASHING].contains(&item.value);
@@ -148,17 +150,17 @@ impl FinalState {
     /// Each log preserves each producer's order, and each consumer preserves each log's order.
     fn in_order(&self) -> bool {
         let by_producer = |partition: &Partition, accepted: &Vec<Item>| {
-            let mine = accepted
+            let in_partition = accepted
                 .iter()
                 .filter(|item| item.key % self.log.len() as u32 == u32::from(partition.number));
-            let ids: Vec<u32> = mine.map(|item| item.id).collect();
+            let ids: Vec<u32> = in_partition.map(|item| item.id).collect();
             let logged = self.log[partition].iter().map(|(_, item)| item.id);
             let logged: Vec<u32> = logged.filter(|id| ids.contains(id)).collect();
             logged == ids
         };
         let logs = self.log.keys();
         let mut orders = logs.flat_map(|p| self.accepted.iter().map(move |a| by_producer(p, a)));
-        let rising = |effects: &Vec<(Position, Item)>| {
+        let offsets_increase = |effects: &Vec<(Position, Item)>| {
             let of = |partition: &Partition| {
                 let here = effects.iter().filter(|(at, _)| at.partition == *partition);
                 let places: Vec<Offset> = here.map(|(at, _)| at.offset).collect();
@@ -166,7 +168,7 @@ impl FinalState {
             };
             self.log.keys().all(of)
         };
-        orders.all(|kept| kept) && self.effects.iter().all(rising)
+        orders.all(|kept| kept) && self.effects.iter().all(offsets_increase)
     }
 }
 
@@ -211,7 +213,10 @@ fn the_broker_applies_every_event_once_and_in_order_despite_crashes() {
     for setup in [fault_free(Appends::default()), lossy(fault_free(Appends::default()))] {
         let setup = crashing(setup, 80, &[]);
         let [items, crashes, ..] = assert_guarantees_hold(&Config::default(), setup, 200);
-        assert!(items > 4_000 && crashes > 1_000, "{items} items, {crashes} crashes");
+        assert!(
+            items > 4_000 && crashes > 1_000,
+            "expected over 4,000 items and 1,000 crashes, got {items} and {crashes}"
+        );
     }
 }
 
@@ -300,7 +305,7 @@ fn partitions_are_rebalanced_when_a_consumer_leaves_and_when_it_returns() {
     let shares = |world: &World<Bus>, nodes: &[u16]| {
         let share = |node: &u16| match world.state(NodeId(*node)) {
             Bus::Consumer { consumer, .. } => consumer.assigned().len(),
-            _ => panic!("not a consumer"),
+            _ => panic!("expected a consumer"),
         };
         nodes.iter().map(share).collect::<Vec<_>>()
     };
@@ -361,7 +366,7 @@ fn a_returning_consumer_reads_everything_or_is_notified_of_the_gap() {
     }
 }
 
-/// The consumer is down from 100 to 400 ms.
+/// Adds a fault that crashes the consumer at 100 ms and restarts it at 400 ms.
 fn with_consumer_down(mut setup: RunSetup) -> RunSetup {
     let what = FaultAction::Crash {
         node: FaultTarget::OneOf(vec![NodeId(3)]),
@@ -447,7 +452,7 @@ fn broker_runs_are_deterministic() {
     }
 }
 
-/// Some items of one client crash the consumer that handles them, on every attempt.
+/// Returns a setup in which some items crash the consumer on every attempt to handle them.
 fn with_crashing_items(special_every: u64) -> RunSetup {
     let label = Some(message_label_index("Struck") as u16);
     let mut setup = fault_free(Appends { special_every, special: CRASHING, ..Appends::default() });
@@ -477,12 +482,16 @@ fn only_the_event_that_crashes_its_consumer_becomes_a_dead_letter() {
             assert_eq!(state.dead.len(), killers.count(), "seed {seed}");
             let crashes = world.counters().nodes.crashes;
             // Two attempts per crashing item, and at most one crash in a batch with other events.
-            assert!((6..=9).contains(&crashes), "seed {seed}: {crashes} crashes");
+            assert!(
+                (6..=9).contains(&crashes),
+                "seed {seed}: expected 6 to 9 crashes, got {crashes}"
+            );
         }
     }
 }
 
-/// These faults make every step necessary but one, which needs crashing items and no other crashes.
+/// Returns a configuration and faults under which disabling the protocol step `step` causes a
+/// violation. `SingleOut` needs items that crash the consumer, and no other crashes.
 fn ablation_setup(step: &str) -> (Config, RunSetup) {
     let config = config(|config| {
         config.broker.retention = Retention::Events(3);
@@ -518,14 +527,15 @@ fn omitting_any_broker_step_violates_the_property_it_guards() {
         let violated: Vec<_> = violated.collect();
         assert!(
             violated.contains(&info.guards),
-            "omitting {} does not violate its property: {violated:?}",
+            "omitting {} must violate the property it protects: {violated:?}",
             info.name
         );
     }
 }
 
 impl FinalState {
-    /// The order of events that retention dropped cannot be checked.
+    /// Like `violated_property`, but ignores ordering, which cannot be checked once retention has
+    /// deleted events.
     fn violation_except_order(&self) -> Option<&'static str> {
         self.violated_property().filter(|property| *property != "order")
     }

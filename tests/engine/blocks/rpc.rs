@@ -42,6 +42,7 @@ pub(crate) fn config(change: impl FnOnce(&mut Config)) -> Config {
     config
 }
 
+/// Builds a simulation of RPC callers and servers, which the test protocol `Desk` implements.
 pub(crate) fn world(config: Config, setup: RunSetup) -> World<Desk> {
     TypedProtocol::new(config).world(Arc::new(setup))
 }
@@ -68,6 +69,7 @@ pub(crate) struct FinalState {
     clients: Vec<(CallId, OpOutcome)>,
 }
 
+/// Collects the accepted calls, their outcomes and their server-side effects after a run.
 pub(crate) fn final_state(world: &World<Desk>, config: &Config) -> FinalState {
     let mut state = FinalState::default();
     for node in 0..config.callers + config.servers {
@@ -90,7 +92,7 @@ pub(crate) fn final_state(world: &World<Desk>, config: &Config) -> FinalState {
 }
 
 impl FinalState {
-    /// The violated property, if any.
+    /// Returns the name of the first RPC guarantee that the final state violates, if any.
     pub(crate) fn violated_property(&self) -> Option<&'static str> {
         let effect = |id: &CallId| self.effects.get(id).map_or(0, Vec::len);
         if self.effects.keys().any(|id| !self.accepted.contains(id)) {
@@ -111,11 +113,11 @@ impl FinalState {
             How::Answered(answer) => agree(id, *answer),
             How::NeverSent => true,
         };
-        let heard = |(id, ending): &(CallId, OpOutcome)| match ending {
+        let client_agrees = |(id, ending): &(CallId, OpOutcome)| match ending {
             OpOutcome::Ok(answer) => agree(id, answer.expect("a response carries the sum")),
             OpOutcome::NotDone | OpOutcome::Unknown => true,
         };
-        if !self.ended.iter().all(agrees) || !self.clients.iter().all(heard) {
+        if !self.ended.iter().all(agrees) || !self.clients.iter().all(client_agrees) {
             return Some("durable");
         }
         let is_over = |id: &CallId| answered(id) || self.ended.contains_key(id);
@@ -123,7 +125,8 @@ impl FinalState {
     }
 }
 
-/// Calls give up early, become dead letters and are redriven; breakers open.
+/// Returns a configuration with a circuit breaker, in which a call is dead-lettered after three
+/// attempts and resubmitted later.
 fn redriving_config() -> Config {
     config(|config| {
         (config.callers, config.servers) = (2, 2);
@@ -182,7 +185,10 @@ fn no_call_has_two_effects_or_two_responses_under_loss_duplication_and_crashes()
         accepted > 10_000 && refused > 300 && crashes > 3_000,
         "{accepted} {refused} {crashes}"
     );
-    assert!(requests > accepted * 3 / 2, "only {requests} requests for {accepted} calls");
+    assert!(
+        requests > accepted * 3 / 2,
+        "expected over 1.5 requests per call, got {requests} for {accepted} calls"
+    );
 }
 
 #[test]
@@ -198,8 +204,8 @@ fn hedged_requests_to_the_same_server_take_effect_once() {
     }
 }
 
-/// These faults make every step but one necessary. Redriving dead letters makes up for missing
-/// retries, so retries are tested without dead letters.
+/// Returns a configuration in which disabling the protocol step `step` causes a violation. For
+/// `Retry` it turns off the resubmission of dead letters, which would mask the missing retries.
 fn ablation_config(step: &str) -> Config {
     let mut config = redriving_config();
     if step == "Retry" {
@@ -230,7 +236,7 @@ fn omitting_any_rpc_step_violates_the_property_it_guards() {
         let violated: Vec<_> = violated.collect();
         assert!(
             violated.contains(&info.guards),
-            "omitting {} does not violate its property: {violated:?}",
+            "omitting {} must violate the property it protects: {violated:?}",
             info.name
         );
     }
@@ -260,7 +266,10 @@ fn a_duplicate_takes_effect_again_only_after_the_deduplication_window() {
             let effects = final_state(&world, &config).effects;
             assert!(!effects.is_empty());
             let as_expected = effects.values().all(|answers| answers.len() == expected);
-            assert!(as_expected, "{window:?}, {attempts_max} attempts: {effects:?}");
+            assert!(
+                as_expected,
+                "{window:?}, {attempts_max} attempts: expected {expected} executions: {effects:?}"
+            );
             assert!(attempts_max != 2 || (expected == 2) == (every > window));
         }
     }
@@ -314,12 +323,12 @@ fn rpc_send_delivery_and_timeout_counts_under_message_loss_match_their_expected_
         let arrive = mean * (1.0 - a);
         assert!(
             (deliveries / calls - arrive).abs() <= 4.0 * error,
-            "{deliveries} of {calls} calls were delivered"
+            "{deliveries} of {calls} calls were delivered, expected a share of {arrive}"
         );
         let error = (fails * (1.0 - fails) / calls).sqrt();
         assert!(
             (unknown / calls - fails).abs() <= 4.0 * error,
-            "{unknown} of {calls} calls are unknown, expected a share of {fails}"
+            "{unknown} of {calls} outcomes are unknown, expected a share of {fails}"
         );
     }
 }
