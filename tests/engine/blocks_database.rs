@@ -194,7 +194,7 @@ impl Protocol for Host {
     }
 
     fn apply(&mut self, record: Logged<Record>) {
-        self.database.apply(record.narrow().expect("there are no other records"));
+        self.database.apply(record.narrow().expect("the log contains only database records"));
     }
 
     fn facts(_: &Record, _: &mut Facts) {}
@@ -243,7 +243,7 @@ impl Host {
         assert_eq!(
             self.database.locks().held(txn, row(account)),
             Some(Mode::Exclusive),
-            "a transfer resumes only with its lock"
+            "a transfer must hold its row lock when it resumes"
         );
         let mut this = self.database.resume(std::mem::take(&mut work.draft));
         let amount = if pays { -order.amount } else { order.amount };
@@ -280,7 +280,8 @@ impl Host {
         }
     }
 
-    /// Responds, and resumes the transfers that waited for its locks, in request order.
+    /// Replies to the client, releases the transfer's locks, and resumes the transfers that were
+    /// waiting for them.
     fn finish_transfer(&mut self, txn: TxnId, answer: Answer, ctx: &mut Ctx<'_>) {
         self.open.remove(&txn);
         self.asked.values_mut().for_each(|queue| queue.retain(|&waiting| waiting != txn));
@@ -320,7 +321,7 @@ impl Host {
 }
 
 impl Work {
-    /// The account that it has locked or is waiting for.
+    /// Returns the account that this transfer must lock next: the source, then the destination.
     fn account(&self) -> u32 {
         if self.locked == 0 { self.order.from } else { self.order.to }
     }
@@ -393,7 +394,7 @@ fn fault_free() -> RunSetup {
     setup
 }
 
-/// Occasional crashes at any effect of any handler; links that lose and duplicate messages.
+/// Returns a setup with random node crashes, 10 % message loss and 10 % duplication.
 fn crashing() -> RunSetup {
     let mut setup = fault_free();
     let one_in_ten = Probability::from_ratio(1, 10);
@@ -410,6 +411,8 @@ fn crashing() -> RunSetup {
     setup
 }
 
+/// Returns six configurations: with and without group commit, for three combinations of change
+/// retention and checkpoint interval.
 fn config_variants() -> Vec<Config> {
     let all = |forces| {
         [(Retention::UntilTruncated, 0), (Retention::UntilTruncated, 5), (Retention::Last(3), 5)]
@@ -427,7 +430,8 @@ fn run(world: &mut World<Host>, seed: u64) {
     world.run(&mut ());
 }
 
-/// The violations at the end of a run.
+/// Describes the first broken invariant at the end of a run, such as a lost acknowledged transfer,
+/// a wrong balance or a diverged replica.
 fn violations(world: &World<Host>) -> Option<String> {
     let (bank, replica) = (&world.state(BANK).database, &world.state(REPLICA).database);
     for entry in world.history() {
@@ -516,7 +520,10 @@ fn a_reader_that_is_too_far_behind_starts_from_a_snapshot() {
     let mut world = world(config, fault_free());
     run(&mut world, 1);
     assert_eq!(violations(&world), None);
-    assert!(world.state(BANK).late > 0, "the replica never fell behind the retention");
+    assert!(
+        world.state(BANK).late > 0,
+        "the replica must request changes that the bank has already discarded"
+    );
 }
 
 #[test]
@@ -567,7 +574,7 @@ fn database_runs_are_deterministic() {
 
 // Long logs.
 
-/// The records of a long-running database.
+/// Returns a write-ahead log with `commits` committed transactions of three rows each.
 fn long_log(commits: u64) -> Vec<Record> {
     let mut database: Database<Row> = Database::new(Retention::Last(1000));
     let commit = |nth: u64| {
@@ -584,6 +591,7 @@ fn long_log(commits: u64) -> Vec<Record> {
     (1..=commits).map(commit).collect()
 }
 
+/// Returns a test harness whose bank node has replayed `log`.
 fn replay(log: &[Record]) -> Bench<Host> {
     let mut bench = Bench::new(Config { retention: Retention::Last(1000), ..Config::default() });
     bench.apply("bank", log.iter().cloned());

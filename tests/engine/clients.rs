@@ -80,9 +80,9 @@ impl Protocol for Slots {
 
     fn on_boot(&mut self, _: &mut context::Ctx<'_, Self>) {}
 
-    fn on_request(&mut self, op: OpId, asked: Operation, ctx: &mut context::Ctx<'_, Self>) {
+    fn on_request(&mut self, op: OpId, operation: Operation, ctx: &mut context::Ctx<'_, Self>) {
         let leads = leader(ctx.now());
-        match asked {
+        match operation {
             _ if leads != ctx.me() => ctx.redirect(op, leads),
             Operation::Cas { expected, value, .. } => {
                 ctx.send(STORE, Stored::Get(op, expected, value));
@@ -153,8 +153,8 @@ impl Protocol for Graves {
         ctx.set_timer(Duration::from_millis(10), ());
     }
 
-    fn on_request(&mut self, op: OpId, asked: Operation, ctx: &mut context::Ctx<'_, Self>) {
-        match asked {
+    fn on_request(&mut self, op: OpId, operation: Operation, ctx: &mut context::Ctx<'_, Self>) {
+        match operation {
             Operation::Write { value, .. } => {
                 (self.value, self.written) = (value, ctx.now());
                 ctx.reply_seen(op, Answer::Done, self.written.as_nanos());
@@ -192,8 +192,8 @@ fn run(text: &str, seed: u64) -> Run {
 }
 
 fn violates(run: &Run, property: &str) -> bool {
-    let judged = run.judgements.iter().find(|one| one.property == property);
-    matches!(judged.expect("the property is checked").verdict, Verdict::Violated(_))
+    let result = run.judgements.iter().find(|check| check.property == property);
+    matches!(result.expect("the property is checked").verdict, Verdict::Violated(_))
 }
 
 fn outcomes(run: &Run) -> Vec<Option<OpOutcome>> {
@@ -221,7 +221,7 @@ fn a_paused_lease_holder_writes_after_its_lease_has_expired() {
     let pause = r#"(id: "gc", when: Before(event: Send("Put"), node: "n1"), do: Pause(node: Actor, for: "200ms"))"#;
     assert!(
         violates(&run(&scenario(pause), 1), "linearizable"),
-        "both compare-and-sets compared with 0"
+        "the pause must let both compare-and-sets succeed, which violates linearizability"
     );
     assert!(!violates(&run(&scenario(""), 1), "linearizable"));
 }
@@ -330,8 +330,16 @@ fn a_replica_that_honours_session_tokens_never_serves_a_client_older_data() {
         );
         outcomes(&run(&text, 1))[1]
     };
-    assert_eq!(read(false), Some(OpOutcome::Ok(Some(0))), "r2 has not received the write");
-    assert_eq!(read(true), Some(OpOutcome::Ok(Some(7))), "r1 has the write");
+    assert_eq!(
+        read(false),
+        Some(OpOutcome::Ok(Some(0))),
+        "without session tokens, the read must return the stale value of r2"
+    );
+    assert_eq!(
+        read(true),
+        Some(OpOutcome::Ok(Some(7))),
+        "with session tokens, the read must be redirected to r1, which has the write"
+    );
 }
 
 #[test]
@@ -385,5 +393,5 @@ fn allowing_more_retries_does_not_change_the_events_of_the_first_attempt() {
         );
         differ += usize::from(lost(&few) != lost(&many));
     }
-    assert!(differ > 0, "further requests were made");
+    assert!(differ > 0, "the extra requests must change the number of lost messages in some seed");
 }

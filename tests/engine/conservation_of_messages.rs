@@ -31,7 +31,8 @@ use std::collections::BTreeMap;
 
 const SEEDS: u64 = 50;
 
-/// The two-phase commit swarm, plus the faults that it does not have.
+/// Loads the randomized two-phase commit scenario, and adds message corruption, partitions that
+/// delay messages, and bounded queues.
 fn swarm() -> Plan {
     let path = "scenarios/two_phase_commit/swarm.ron";
     let mut text = std::fs::read_to_string(path).expect("the file is readable");
@@ -49,7 +50,8 @@ fn swarm() -> Plan {
     load(&Registry::built_in(), "swarm", &EditedText::new(text)).expect("the scenario is valid")
 }
 
-/// For each role and label, the message counts and the number of messages in flight.
+/// Returns the counters and the number of messages in flight, for each pair of node role and
+/// message type.
 fn message_counts(plan: &Plan, simulation: &dyn Simulation) -> Vec<(String, MessageCounts, u64)> {
     let mut accounts = Vec::new();
     for (role, name) in plan.catalog.roles.iter().enumerate() {
@@ -117,7 +119,7 @@ fn nothing_is_in_flight_once_the_run_is_quiescent() {
     let mut runner = plan.runner();
     for seed in 1..=SEEDS {
         let run = runner.run(Seed(seed), Recording::HashOnly);
-        assert!(run.end.quiet_at < run.end.end, "the event queue ran empty");
+        assert!(run.end.quiet_at < run.end.end, "the event queue must drain before the time limit");
         for (what, counts, in_flight) in message_counts(&plan, runner.simulation()) {
             assert_eq!(in_flight, 0, "{what}");
             assert_eq!(
@@ -150,24 +152,24 @@ fn buffered_queued_and_unfinished_messages_count_as_in_flight_at_the_end() {
     assert_eq!(in_flight(late), 2);
 }
 
-/// Whether an entry is an action of a node.
+/// Returns whether this kind of trace entry can only come from a running node.
 fn is_node_action(kind: TraceKind) -> bool {
     use TraceKind::{Deliver, Durable, Force, Reply, Send, Step, Timer, Write};
     matches!(kind, Deliver | Durable | Force | Reply | Send | Step | Timer | Write)
 }
 
-/// Scans a recording for entries that must never occur.
+/// Asserts that the trace is in causal and time order, and that crashed or paused nodes do nothing.
 fn assert_no_impossible_entries(run: &Run) {
     let nodes = run.catalog.nodes.len();
     let (mut down, mut paused) = (vec![true; nodes], vec![false; nodes]);
-    for (place, entry) in run.entries.iter().enumerate() {
-        let before = place.checked_sub(1).map(|before| &run.entries[before]);
+    for (index, entry) in run.entries.iter().enumerate() {
+        let before = index.checked_sub(1).map(|before| &run.entries[before]);
         assert!(before.is_none_or(|before| before.at <= entry.at), "time decreases at {entry:?}");
         assert!(
             before.is_none_or(|before| before.event < entry.event),
             "event ids do not increase at {entry:?}"
         );
-        assert!(entry.cause < entry.event, "the cause comes first: {entry:?}");
+        assert!(entry.cause < entry.event, "an event must come after its cause: {entry:?}");
         let Some(who) = Some(usize::from(entry.who.0)).filter(|&who| who < nodes) else { continue };
         match entry.kind {
             TraceKind::Crash => {
@@ -204,10 +206,14 @@ fn time_is_monotonic_and_no_handler_runs_on_a_crashed_or_paused_node() {
         crashes += run.entries.iter().filter(|entry| entry.kind == TraceKind::Crash).count();
         pauses += run.entries.iter().filter(|entry| entry.kind == TraceKind::Pause).count();
     }
-    assert!(crashes > 50 && pauses > 10, "{crashes} crashes and {pauses} pauses");
+    assert!(
+        crashes > 50 && pauses > 10,
+        "expected over 50 crashes and over 10 pauses, got {crashes} and {pauses}"
+    );
 }
 
-/// Ping-pong at about the period of the retry timer, with pauses during which timers expire.
+/// Loads an echo scenario whose round trip takes about as long as its retry timeout, with random
+/// pauses and crashes.
 fn ping_pong() -> Plan {
     let text = r#"Scenario(
         title: "echo",
@@ -226,7 +232,7 @@ fn ping_pong() -> Plan {
     load(&registry, "echo", &EditedText::new(text)).expect("the scenario is valid")
 }
 
-/// The number in `Ball(7)` or `Again(7)`.
+/// Parses the number in a trace message such as `Ball(7)`.
 fn number(text: &str) -> u32 {
     let digits = text.trim_matches(|letter: char| !letter.is_ascii_digit());
     digits.parse().expect("the text is a valid number")

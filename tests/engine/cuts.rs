@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The role and the handled event.
 type Handler = (String, String);
 
+/// Loads a two-phase commit scenario with one transfer and the given faults.
 fn plan(faults: &str) -> Plan {
     let text = format!(
         r#"Scenario(
@@ -35,11 +36,12 @@ fn plan(faults: &str) -> Plan {
     load(&Registry::built_in(), "cuts", &EditedText::new(text)).expect("the scenario is valid")
 }
 
+/// Returns whether a trace entry is a side effect of a handler: a send, a disk write or a reply.
 fn is_effect(entry: &TraceEntry) -> bool {
     matches!(entry.kind, TraceKind::Send | TraceKind::Force | TraceKind::Write | TraceKind::Reply)
 }
 
-/// The name of the handler that an event started.
+/// Identifies the handler that processes `event`, by the node's role and the message or timer name.
 fn handler(run: &Run, event: &TraceEntry) -> Handler {
     let catalog = &run.catalog;
     let role = catalog.roles[usize::from(catalog.role_of[usize::from(event.who.0)])];
@@ -49,14 +51,18 @@ fn handler(run: &Run, event: &TraceEntry) -> Handler {
         TraceKind::Timer => catalog.timers.name(event.label).to_owned(),
         TraceKind::Durable => {
             let begun = run.entries.iter().find(|entry| entry.event == event.cause);
-            format!("{} after its force", handler(run, begun.expect("a force has a handler")).1)
+            format!(
+                "{} after its force",
+                handler(run, begun.expect("the trace has the event that started the fsync")).1
+            )
         }
         other => format!("{other:?}"),
     };
     (role.to_owned(), what)
 }
 
-/// The number of effects of each handler of a run, and the points at which crashes occurred.
+/// Returns the largest number of side effects of each handler in a run, and each crash as a handler
+/// and the number of side effects that it had completed.
 fn effect_counts_and_crash_points(
     run: &Run,
 ) -> (BTreeMap<Handler, usize>, BTreeSet<(Handler, usize)>) {
@@ -91,7 +97,7 @@ fn random_crashes_reach_every_crash_point_of_two_phase_commit() {
         .into_iter()
         .flat_map(|(handler, effects)| (0..effects).map(move |k| (handler.clone(), k)))
         .collect();
-    assert!(required.len() >= 8, "too few crash points in a commit: {required:?}");
+    assert!(required.len() >= 8, "a commit must have at least 8 crash points: {required:?}");
     let crashing = plan(
         r#"(id: "cut", when: EachEffect(chance: "10%"), do: Crash(node: Actor, down: "20ms"))"#,
     );

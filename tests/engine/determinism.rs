@@ -28,7 +28,8 @@ use std::{fmt::Write as _, path::Path};
 
 const GOLDEN: &str = "tests/golden/hashes.txt";
 
-/// The scenarios to run, with their names: `two_phase_commit/swarm`.
+/// Loads a sample of the bundled scenarios (all of them in longer test runs), each with its name,
+/// such as `two_phase_commit/swarm`.
 fn scenarios() -> Vec<(String, Plan)> {
     every_nth_scenario(amount(25, 1, 1))
 }
@@ -66,21 +67,23 @@ fn plan(name: &str) -> Plan {
     plan.unwrap_or_else(|error| panic!("{name}: {:?}", error.mistakes))
 }
 
-/// Formats check results without a pattern's custom events, which only a recorded run decodes.
+/// Formats check results for comparison. Clears the text of the events that a counterexample cites,
+/// because only fully traced runs fill it in.
 fn format_results(mut results: Vec<CheckResult>) -> String {
-    for judgement in &mut results {
-        if let Verdict::Violated(witness) = &mut judgement.verdict {
+    for result in &mut results {
+        if let Verdict::Violated(witness) = &mut result.verdict {
             witness.citations.iter_mut().for_each(|citation| citation.says.clear());
         }
     }
     format!("{results:?}")
 }
 
-/// The hash, the full check results and the final digest of a seed in a fresh simulation.
+/// Runs a seed in a new simulator, and returns the trace hash, the formatted check results and the
+/// digest of the final state.
 fn run_in_fresh_simulation(plan: &Plan, seed: u64) -> (u128, String, u128) {
     let mut runner = plan.runner();
-    let (hash, judgements) = runner.judge(Seed(seed));
-    (hash, format_results(judgements), runner.simulation().digest())
+    let (hash, results) = runner.judge(Seed(seed));
+    (hash, format_results(results), runner.simulation().digest())
 }
 
 #[test]
@@ -89,16 +92,19 @@ fn a_seed_gives_the_same_run_in_a_reused_fresh_or_recording_simulator() {
         let expected = run_in_fresh_simulation(&plan, 1);
         let mut runner = plan.runner();
         for round in 1..=2 {
-            let (hash, judgements) = runner.judge(Seed(1));
-            let seen = (hash, format_results(judgements), runner.simulation().digest());
-            assert_eq!(seen, expected, "{name}, round {round}");
+            let (hash, results) = runner.judge(Seed(1));
+            let seen = (hash, format_results(results), runner.simulation().digest());
+            assert_eq!(
+                seen, expected,
+                "{name}: run {round} of a reused simulator must match a fresh one"
+            );
         }
         let run = runner.run(Seed(1), Recording::Full);
         let seen = (run.hash, format_results(run.judgements.clone()), runner.simulation().digest());
-        assert_eq!(seen, expected, "{name}, recorded");
+        assert_eq!(seen, expected, "{name}: full tracing must not change the run");
         assert!(!run.entries.is_empty() && !run.signals.is_empty());
         let hashed = runner.run(Seed(1), Recording::HashOnly);
-        assert_eq!(hashed.hash, expected.0, "{name}, hashed");
+        assert_eq!(hashed.hash, expected.0, "{name}: hash-only tracing must give the same hash");
         assert!(hashed.entries.is_empty());
     }
 }
@@ -147,7 +153,7 @@ fn trace_hashes_match_the_golden_file() {
     let moved: Vec<&str> = hashes.lines().filter(|line| !golden.contains(line)).collect();
     assert!(
         golden == hashes,
-        "these runs are not those of {GOLDEN}; if that is intended, bless them with \
+        "these hashes differ from {GOLDEN}; if that is intended, update it with \
          SPLITBRAIN_BLESS=1:\n{}",
         moved.join("\n")
     );
@@ -163,7 +169,8 @@ impl SignalSink for SignalLog {
     }
 }
 
-/// The settings of the swarm, whose fault rules fire in every state of a simulation.
+/// Returns a two-phase commit protocol with three participants, and the scenario that injects
+/// random faults into it.
 fn swarm() -> (TypedProtocol<TwoPhaseCommit>, Plan) {
     let plan = plan("two_phase_commit/swarm");
     let config: Config = ron::from_str(
@@ -187,7 +194,11 @@ fn a_simulation_cloned_mid_run_ends_in_the_same_state_as_the_original() {
             let (mut clone, mut remembered) = (world.clone(), memory.clone());
             assert_eq!(clone.digest(), world.digest());
             let end = world.run(&mut memory);
-            assert_eq!(clone.run(&mut remembered), end, "seed {seed}, cloned at {at} ms");
+            assert_eq!(
+                clone.run(&mut remembered),
+                end,
+                "seed {seed}: a clone made at {at} ms must end like the original"
+            );
             assert_eq!(clone.trace().hash(), world.trace().hash());
             assert_eq!(clone.digest(), world.digest());
             assert_eq!(remembered, memory);

@@ -37,7 +37,8 @@ fn message_key(draws: &Draws, from: &str, to: &str, label: &str, topic: u64) -> 
 /// The name of a series, and its values by index.
 type Family = (&'static str, Box<dyn Fn(u64) -> u64>);
 
-/// Series of random draws whose keys differ in one part only.
+/// Returns named random sequences. Each varies one input of the keyed generator, such as the sender
+/// or the seed, and keeps the others fixed.
 fn families() -> Vec<Family> {
     let (d, k) = (draws(), message_key(&draws(), "c", "p2", "Prepare", 3));
     let topics = |d: Draws, attempt, index| -> Box<dyn Fn(u64) -> u64> {
@@ -89,8 +90,7 @@ fn to_unit_interval(bits: u64) -> f64 {
     (bits >> 11) as f64 / (1_u64 << 53) as f64
 }
 
-/// The normal score of a chi-square (Wilson and Hilferty): positive when uneven, negative when
-/// more even than chance would be.
+/// Converts a chi-square statistic to a z-score, with the Wilson-Hilferty approximation.
 fn z_score(chi_square: f64, degrees_of_freedom: f64) -> f64 {
     let spread = 2.0 / (9.0 * degrees_of_freedom);
     ((chi_square / degrees_of_freedom).cbrt() - (1.0 - spread)) / spread.sqrt()
@@ -127,7 +127,7 @@ impl Report {
     }
 }
 
-/// Applies a test to every family.
+/// Runs a statistical test on each random sequence of `families`, and asserts that none fails.
 fn every_family(test: impl Fn(&mut Report, &str, &[u64])) {
     let mut report = Report(Vec::new());
     for (family, word) in families() {
@@ -253,18 +253,25 @@ fn the_statistical_tests_reject_a_weak_multiplicative_generator() {
     words.chunks_exact(2).for_each(|pair| {
         counts[usize::from(pair[1].wrapping_sub(pair[0]).to_le_bytes()[7])] += 1;
     });
-    assert!(uniformity_score(&counts) > 100.0, "consecutive values differ by a constant");
+    assert!(
+        uniformity_score(&counts) > 100.0,
+        "the uniformity test must reject values that differ by a constant"
+    );
     let ones = words.iter().filter(|&&word| word >> 63 == 1).count() as u64;
     let score = uniformity_score(&[ones, LENGTH - ones]);
-    assert!(score < SIGMAS, "the top bit alone would pass: {score}");
+    assert!(score < SIGMAS, "a test of the top bit alone must miss the defect: {score}");
     let pairs = words.iter().copied().zip(words[1..].iter().copied());
-    assert!(correlation_score(pairs).abs() > SIGMAS, "consecutive values are correlated");
+    assert!(
+        correlation_score(pairs).abs() > SIGMAS,
+        "the correlation test must reject the weak generator"
+    );
 }
 
 /// A description, the name without its topic, the purpose, the seed, the attempt and the index.
 type Sibling = (&'static str, [u64; 4], Purpose, u64, u32, u32);
 
-/// The parameters of series over consecutive topics, whose keys differ in one part.
+/// Returns the generator inputs for one message, and variants that each change one input, such as
+/// the receiver or the seed.
 fn siblings() -> Vec<Sibling> {
     let name =
         |from: &str, to: &str, label: &str| [name_hash(from), name_hash(to), name_hash(label), 0];
@@ -282,6 +289,7 @@ fn siblings() -> Vec<Sibling> {
     ]
 }
 
+/// Returns `LENGTH` random values for these generator inputs, counting up the key's last component.
 fn draws_by_topic(sibling: &Sibling) -> Vec<u64> {
     let &(_, [from, to, label, _], purpose, seed, attempt, index) = sibling;
     let draws = Draws::new(Seed(seed));
@@ -392,13 +400,16 @@ fn random_values_derived_from_similar_keys_collide_no_more_often_than_chance() {
         }
     }
     words.sort_unstable();
-    assert!(words.windows(2).all(|pair| pair[0] != pair[1]), "two of 2^18 values are equal");
+    assert!(
+        words.windows(2).all(|pair| pair[0] != pair[1]),
+        "all 2^18 random values must be distinct"
+    );
     for (what, shift) in [("high", 32), ("low", 0)] {
         let mut halves: Vec<u32> = words.iter().map(|word| (word >> shift) as u32).collect();
         halves.sort_unstable();
         let equal = halves.windows(2).filter(|pair| pair[0] == pair[1]).count();
         // Poisson with mean 8: more than 26 has a chance below one in a million.
-        assert!(equal <= 26, "{equal} equal {what} halves, 8 expected");
+        assert!(equal <= 26, "expected about 8 collisions in the {what} 32 bits, got {equal}");
     }
 }
 

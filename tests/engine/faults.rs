@@ -24,19 +24,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const FORCE: &str = "force: true";
 
-/// Runs seed 1 of the probe.
+/// Runs seed 1 of the test protocol with these settings and faults, with full tracing.
 fn run(settings: &str, faults: &str) -> Run {
     plan(settings, faults, "").runner().run(Seed(1), Recording::Full)
 }
 
-/// Runs many seeds.
+/// Runs seeds 1 to `seeds` of the test protocol with full tracing. `fields` is extra scenario text.
 fn runs(settings: &str, faults: &str, fields: &str, seeds: u64) -> Vec<Run> {
     let plan = plan(settings, faults, fields);
     let mut runner = plan.runner();
     (1..=seeds).map(|seed| runner.run(Seed(seed), Recording::Full)).collect()
 }
 
-/// The counts of the fault rule at `index`.
+/// Returns the counters of the fault rule at `index`, such as how often it fired.
 fn rule_counts(run: &Run, index: usize) -> RuleCounts {
     run.rules[index].counts
 }
@@ -158,7 +158,8 @@ fn a_crash_can_be_triggered_before_or_after_a_delivery_timer_or_boot() {
     assert_eq!(lines[..3], ["0 p1 boot", "0 p1 crash", "5 p1 boot"]);
 }
 
-/// The four outcomes of a random crash at 15 ms for a peer that fsyncs and replies.
+/// Crashes `p1` at 15 ms in each of 300 seeds, and counts how often each distinct trace of `p1`
+/// around the crash occurs.
 fn random_crash_outcomes(extra_fields: &str) -> BTreeMap<Vec<String>, u32> {
     let faults = format!(
         r#"(id: "x", when: Times(count: (1, 1), within: ("15ms", "15ms")), do: Crash(node: Node("p1"), down: "4ms"{extra_fields}))"#
@@ -297,7 +298,9 @@ fn a_trigger_that_only_crashes_is_named_in_the_error() {
         let faults = format!(
             r#"(id: "x", when: {trigger}({arguments}), do: Pause(node: Actor, for: "1ms"))"#
         );
-        let Err(error) = try_plan("", &faults, "") else { panic!("{faults} loads") };
+        let Err(error) = try_plan("", &faults, "") else {
+            panic!("the scenario must be rejected: {faults}")
+        };
         let message = format!("`{trigger}` allows only `Crash(node: Actor)`");
         assert_eq!(error.mistakes[0].message, message);
     }
@@ -383,7 +386,7 @@ fn fsyncs_complete_only_after_a_disk_stall_ends() {
             .filter(|e| name(&run, e.who) == "p1")
             .map(millis)
             .collect();
-        assert_eq!(durable, [18.0, 22.0, 32.0], "stalled at {at}");
+        assert_eq!(durable, [18.0, 22.0, 32.0], "a disk stall at {at} must delay the fsync");
         assert_eq!(fired_and_effects(&run), (1, 1));
     }
 }
@@ -398,19 +401,24 @@ fn a_failed_fsync_crashes_the_node_and_it_restarts() {
         assert_eq!(lines[..4], expected);
         survived.insert(lines.len() > 4);
         assert_eq!(fired_and_effects(&run), (1, 1));
-        assert_eq!(run.counters.nodes.crashes, 1, "only the next force fails");
+        assert_eq!(run.counters.nodes.crashes, 1, "only the next fsync must fail");
     }
-    assert_eq!(survived.len(), 2, "the record of a failed force may survive or not");
+    assert_eq!(
+        survived.len(),
+        2,
+        "after a failed fsync, the record must survive in some seeds and be lost in others"
+    );
 }
 
 // Links.
 
-/// The sender, receiver and content of each lost message between `a`, `p1` and `p2`.
+/// Returns each lost message as `time sender>receiver`.
 fn undelivered(run: &Run) -> Vec<String> {
     let lost = run.entries.iter().filter(|entry| matches!(entry.kind, TraceKind::Lose(_)));
     lost.map(|e| format!("{} {}>{}", millis(e), name(run, e.who), name(run, e.peer))).collect()
 }
 
+/// Runs seed 1 with a network partition between `groups` from 15 to 25 ms.
 fn run_with_partition(groups: &str, extra_fields: &str) -> Run {
     let faults = format!(
         r#"(id: "x", when: At("15ms"), do: Cut(groups: [{groups}], for: "10ms"{extra_fields}))"#
@@ -423,7 +431,10 @@ fn no_message_crosses_an_active_partition() {
     let run = run_with_partition(r#"Nodes(["p1"]), Rest"#, "");
     assert_eq!(undelivered(&run), ["21 a>p1", "22 p2>p1"]);
     assert_eq!(fired_and_effects(&run), (1, 2));
-    assert!(trace_lines(&run).contains(&"31 a>p1 got Ask(3)".to_owned()), "deliveries resume");
+    assert!(
+        trace_lines(&run).contains(&"31 a>p1 got Ask(3)".to_owned()),
+        "messages must be delivered again after the partition heals"
+    );
     assert!(
         trace_lines(&run).contains(&"21 a>p2 got Ask(2)".to_owned()),
         "other nodes are not affected"
@@ -506,7 +517,10 @@ fn a_slow_link_multiplies_latency_by_its_factor() {
     for line in ["25 a>p1 got Ask(2)", "21 a>p2 got Ask(2)", "26 p1>a got Answer(2, 25)"] {
         assert!(arrivals.contains(&line.to_owned()), "{line} is not in {arrivals:#?}");
     }
-    assert!(arrivals.contains(&"31 a>p1 got Ask(3)".to_owned()), "the fault ends");
+    assert!(
+        arrivals.contains(&"31 a>p1 got Ask(3)".to_owned()),
+        "latency must return to normal after the fault"
+    );
     assert_eq!(fired_and_effects(&run), (1, 1));
 }
 
@@ -544,7 +558,7 @@ fn a_clock_that_is_set_far_back_keeps_running_at_a_constant_offset() {
 
 // Single messages.
 
-/// The arrivals of requests at `p1`.
+/// Returns the times, in milliseconds, at which `p1` received a request.
 fn request_arrivals_at_p1(run: &Run) -> Vec<f64> {
     let label = run.catalog.messages.find("Ask").expect("the message label exists");
     let arrivals = entries_of_kind(run, TraceKind::Deliver);
@@ -648,7 +662,10 @@ fn the_poisson_trigger_injects_faults_at_its_mean_interval_within_its_window() {
     assert!((sum - mean).abs() < 5.0 * mean.sqrt(), "{sum} injections, expected {mean}");
     let variance = strikes.iter().map(|&x| (x as f64 - sum / n).powi(2)).sum::<f64>() / (n - 1.0);
     // The variance of the sample variance of n Poisson values is about 2·mean²/n.
-    assert!((variance - 700.0).abs() < 5.0 * 700.0 * (2.0 / n).sqrt(), "variance {variance}");
+    assert!(
+        (variance - 700.0).abs() < 5.0 * 700.0 * (2.0 / n).sqrt(),
+        "expected a variance near 700, got {variance}"
+    );
     let mut instants =
         runs.iter().flat_map(|run| entries_of_kind(run, TraceKind::Disturb).map(millis));
     assert!(instants.all(|at| (20.0..=90.0).contains(&at)));
@@ -799,7 +816,10 @@ fn swarm_testing_enables_subsets_of_fault_classes_with_the_expected_frequencies(
     for seed in 1..=SEEDS {
         let run = runner.run(Seed(seed), Recording::HashOnly);
         let fired: Vec<u64> = run.rules.iter().map(|rule| rule.counts.fired).collect();
-        assert_eq!(fired[0], fired[1], "rules of one class are turned on and off together");
+        assert_eq!(
+            fired[0], fired[1],
+            "fault rules of the same kind must be enabled or disabled together"
+        );
         assert_eq!(fired[6], 1, "swarm testing does not disable scheduled rules");
         on.iter_mut().zip(&fired[1..6]).for_each(|(class, &fired)| class.push(fired == 1));
         calm += u64::from(fired[..6].iter().all(|&fired| fired == 0));
@@ -867,7 +887,11 @@ fn no_fault_is_injected_in_the_quiet_tail_and_the_repaired_nodes_respond() {
             assert_eq!(answers(peer), core(peer), "seed {}: {}: {peer}", run.seed.0, heal.text);
         }
     }
-    assert_eq!(cores.len(), 3, "the core has either peer, or all nodes: {cores:?}");
+    assert_eq!(
+        cores.len(),
+        3,
+        "healing must repair only p1, only p2, and both, each in some seed: {cores:?}"
+    );
 }
 
 // Independence: a random decision depends only on its key.
@@ -889,7 +913,8 @@ fn latencies(run: &Run) -> BTreeMap<(String, String, String), u64> {
 
 const RANDOM_LATENCY: &str = r#"network: (latency: Uniform("1ms", "8ms")),"#;
 
-/// A seed's latencies in two scenarios, for the messages delivered in both, except heartbeats.
+/// Runs one seed of two scenarios, and returns both latencies of each message that is delivered in
+/// both. Ignores heartbeats.
 fn paired_latencies(
     seed: u64,
     [settings, other_settings]: [&str; 2],
@@ -903,6 +928,8 @@ fn paired_latencies(
     both.filter(|(key, ..)| key.2 != "Beat").collect()
 }
 
+/// Asserts that each message has the same latency in both scenarios, unless `except_node` sends or
+/// receives it.
 fn assert_latencies_unchanged(
     settings: [&str; 2],
     faults: [&str; 2],
@@ -918,7 +945,10 @@ fn assert_latencies_unchanged(
         );
         for ((from, to, content), x, y) in compared {
             if from != except_node && to != except_node {
-                assert_eq!(x, y, "seed {seed}: {content} from {from} to {to}");
+                assert_eq!(
+                    x, y,
+                    "seed {seed}: the latency of {content} from {from} to {to} must not change"
+                );
             }
         }
     }
@@ -997,7 +1027,7 @@ fn a_randomly_timed_partition_blocks_all_messages_until_it_heals() {
         assert_eq!(inside, 0);
         assert!(
             stopped > 5 && afterwards > 5,
-            "{stopped} messages were blocked, and {afterwards} arrived afterwards"
+            "expected over 5 blocked messages and over 5 later ones: {stopped}, {afterwards}"
         );
     }
 }

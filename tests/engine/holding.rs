@@ -21,18 +21,19 @@ fn run(settings: &str, faults: &str, fields: &str) -> Run {
     plan(settings, faults, fields).runner().run(Seed(1), Recording::Full)
 }
 
-/// The trace of `p1` from 20 to 37 ms, when a rule with the trigger `when` pauses it for 15 ms.
+/// Pauses `p1` for 15 ms when the trigger `when` fires, and returns its trace lines from 20 to 37
+/// ms.
 fn trace_while_paused(settings: &str, when: &str) -> Vec<String> {
     let faults = format!(r#"(id: "x", when: {when}, do: Pause(node: Actor, for: "15ms"))"#);
     let run = run(settings, &faults, "");
-    assert_eq!(run.rules[0].counts.fired, 1, "{when} fires once");
-    assert!(run.rules[0].counts.effects > 0, "{when} has an effect");
+    assert_eq!(run.rules[0].counts.fired, 1, "the trigger {when} must fire exactly once");
+    assert!(run.rules[0].counts.effects > 0, "the trigger {when} must pause the node");
     let at = |line: &String| line.split(' ').next().and_then(|at| at.parse::<f64>().ok());
     let lines = trace_lines_of(&run, "p1").into_iter();
     lines.filter(|line| at(line).is_some_and(|at| (20.0..37.0).contains(&at))).collect()
 }
 
-/// Runs a scenario of a shipped protocol.
+/// Loads a scenario that uses a built-in protocol, and runs one seed with full tracing.
 fn run_built_in(text: &str, seed: u64) -> Run {
     let plan = load(&Registry::built_in(), "shipped", &EditedText::new(text));
     let plan = plan.unwrap_or_else(|error| panic!("{:#?}", error.mistakes));
@@ -179,7 +180,7 @@ fn a_full_queue_rejects_client_requests() {
     let ok = run.history.iter().filter(|entry| is_ok(entry.ending)).count();
     // Ten requests arrive within one service time, and one of them is queued.
     assert_eq!(run.history.len(), 100);
-    assert!((2..=20).contains(&ok), "{ok} requests were served");
+    assert!((2..=20).contains(&ok), "expected 2 to 20 successful requests, got {ok}");
 }
 
 // Processes and machines.
@@ -204,7 +205,7 @@ fn a_record_replayed_after_a_process_crash_survives_a_power_failure() {
     assert!(lines.contains(&"16 p1 boot".to_owned()), "{lines:#?}");
     assert!(
         !lines.iter().any(|line| line.starts_with("16 p1>a")),
-        "the record is lost: {lines:#?}"
+        "p1 must lose the record, and so send nothing after it restarts: {lines:#?}"
     );
 }
 
@@ -242,7 +243,7 @@ fn a_permanently_failed_node_is_not_restarted_in_the_quiet_tail() {
         assert!(!actual.iter().any(|line| line.ends_with("p1 boot") && !line.starts_with("0 ")));
         back += u32::from(actual.contains(&"50 p2 boot".to_owned()));
     }
-    assert!(back > 0, "other nodes restart");
+    assert!(back > 0, "p2, whose crash is not permanent, must restart in some seed");
 }
 
 #[test]
@@ -265,11 +266,15 @@ fn the_remaining_nodes_are_checked_after_a_permanent_failure() {
         let found = run.judgements.iter().find(|one| one.property == "publication.no_loss");
         found.expect("the property is checked").verdict.clone()
     };
-    let judged = verdict(&run_built_in(&scenario(""), 1));
-    assert!(matches!(judged, Verdict::Violated(_)), "{judged:?}");
+    let outcome = verdict(&run_built_in(&scenario(""), 1));
+    assert!(matches!(outcome, Verdict::Violated(_)), "{outcome:?}");
     let goes_on = r#", (id: "loss", when: EachMessage(chance: "1%"), do: Lose)"#;
-    let judged = verdict(&run_built_in(&scenario(goes_on), 1));
-    assert_eq!(judged, Verdict::NotExercised, "the faults never end");
+    let outcome = verdict(&run_built_in(&scenario(goes_on), 1));
+    assert_eq!(
+        outcome,
+        Verdict::NotExercised,
+        "the property must not be checked while faults continue"
+    );
 }
 
 #[test]

@@ -16,7 +16,8 @@ use splitbrain::{
     scenario::{load::load, registry::Registry},
 };
 
-/// The tokens at which a scenario gets warnings.
+/// Loads a scenario with this protocol and these extra fields, and returns the source text that
+/// each warning points at.
 fn warning_tokens(protocol: &str, fields: &str) -> Vec<String> {
     let registry = Registry::built_in();
     let name = protocol.split('(').next().expect("the protocol has a name");

@@ -11,7 +11,8 @@ use splitbrain::{
     scenario::{load::load, registry::Registry},
 };
 
-/// Asserts that no check is violated in the first seeds, and that every fault has an effect in one.
+/// Runs seeds 1 to `seeds`. Asserts that none violates a property, and that in at least one of them
+/// every fault takes effect.
 fn assert_holds(scenario: &str, seeds: u64) {
     let plan = load(&Registry::built_in(), "process_crash", &EditedText::new(scenario));
     let plan = plan.unwrap_or_else(|error| panic!("{:#?}", error.mistakes));
@@ -24,7 +25,7 @@ fn assert_holds(scenario: &str, seeds: u64) {
             assert!(!matches!(check.verdict, Verdict::Violated(_)), "seed {seed}: {check:?}");
         }
     }
-    assert!(has_all_faults, "some fault never has an effect");
+    assert!(has_all_faults, "all faults must take effect together in some seed");
 }
 
 #[test]

@@ -27,7 +27,8 @@ use splitbrain::{
 };
 use std::collections::BTreeSet;
 
-/// Loads a scenario from its settings, requests, faults and disk.
+/// Loads a scenario for the file-writing test protocol, with the given settings, client requests,
+/// faults and disk model.
 fn plan(settings: &str, requests: &str, faults: &str, disk: &str) -> Plan {
     let text = format!(
         r#"Scenario(
@@ -46,7 +47,7 @@ fn plan(settings: &str, requests: &str, faults: &str, disk: &str) -> Plan {
         .unwrap_or_else(|error| panic!("{:#?}", error.mistakes))
 }
 
-/// Runs one seed of the scenario that `plan` loads.
+/// Builds a scenario from these parts, and runs one seed with full tracing.
 fn run_seed(settings: &str, requests: &str, faults: &str, disk: &str, seed: u64) -> Run {
     plan(settings, requests, faults, disk).runner().run(Seed(seed), Recording::Full)
 }
@@ -74,7 +75,8 @@ fn read_results(run: &Run) -> Vec<Option<i64>> {
     value.collect()
 }
 
-/// The node's events, with their times in milliseconds.
+/// Returns the file operations, replies, crashes and boots of a run, as lines such as `40 boot`
+/// (the time is in milliseconds).
 fn trace_lines(run: &Run) -> Vec<String> {
     let word = |kind| match kind {
         TraceKind::FileWrite => Some("writes"),
@@ -319,33 +321,35 @@ fn a_disk_corruption_counts_as_having_an_effect_only_if_the_node_encounters_it()
 
 // The untimed model.
 
-/// The node in the untimed model, and its operations.
+/// Returns a driver that steps the node one input at a time, as the model checker does, and the ids
+/// of the client requests.
 fn untimed_driver(settings: &str, requests: &str) -> (Box<dyn UntimedDriver>, Vec<OpId>) {
     let plan = plan(settings, requests, "", "");
-    let asked = first_operations(&plan.setup, &plan.catalog, Seed(1), 99);
-    let operations: Vec<_> = asked.iter().map(|asked| asked.entry).collect();
+    let planned = first_operations(&plan.setup, &plan.catalog, Seed(1), 99);
+    let operations: Vec<_> = planned.iter().map(|planned| planned.entry).collect();
     let ops = operations.iter().map(|entry| entry.op).collect();
     let options = UntimedOptions { timers: TimerOrder::Async, operations };
     (plan.configured.untimed(&plan.setup, options), ops)
 }
 
-/// Returns every outcome of a stimulus.
+/// Returns every transition that the node can take from `state` on this input.
 fn all_outcomes(
     nodes: &mut dyn UntimedDriver,
     state: LocalStateId,
-    stimulus: NodeInput,
+    input: NodeInput,
 ) -> Vec<NodeTransition> {
-    let ids = nodes.outcomes(state, stimulus).expect("the node can be explored");
+    let ids = nodes.outcomes(state, input).expect("the node can be explored");
     ids.map(|id| nodes.outcome(TransitionId(id)).clone()).collect()
 }
 
-/// Follows the only outcome until the disk is idle. Also returns the responses.
+/// Gives the node one input, then completes its pending disk operations. Returns the final state
+/// and the node's replies, and panics if a step is nondeterministic.
 fn run_until_idle(
     nodes: &mut dyn UntimedDriver,
     state: LocalStateId,
-    stimulus: NodeInput,
+    input: NodeInput,
 ) -> (LocalStateId, Vec<Answer>) {
-    let [only] = &all_outcomes(nodes, state, stimulus)[..] else {
+    let [only] = &all_outcomes(nodes, state, input)[..] else {
         panic!("expected exactly one outcome")
     };
     let mut answers: Vec<_> = only.answers.iter().map(|(_, answer)| *answer).collect();
@@ -383,7 +387,11 @@ fn the_explorer_reaches_exactly_the_possible_post_crash_disk_states() {
                 let (next, answers) =
                     run_until_idle(nodes, at, NodeInput::Request(ops[1 + sector as usize]));
                 let wanted = if kept >> sector & 1 == 1 { 7 } else { 0 };
-                assert_eq!(answers, [Answer::Value(wanted)], "sector {sector} of {kept:b}");
+                assert_eq!(
+                    answers,
+                    [Answer::Value(wanted)],
+                    "sector {sector} must have the new value only if its bit is set in {kept:b}"
+                );
                 at = next;
             }
         }

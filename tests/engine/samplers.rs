@@ -48,7 +48,7 @@ fn random_u64s(seed: u8) -> impl Iterator<Item = u64> {
     std::iter::repeat_with(move || rng.next_u64())
 }
 
-/// Draws in milliseconds.
+/// Parses a distribution and returns `DRAWS` samples of it, in milliseconds.
 fn draws(text: &str, seed: u8) -> Vec<f64> {
     let sampler = sampler(text);
     random_u64s(seed).take(DRAWS).map(|word| millis(sampler.sample(word))).collect()
@@ -146,7 +146,7 @@ fn mixture_samples_match_their_distribution_far_into_the_tail() {
 #[test]
 fn a_mixture_is_monotonic_within_each_component() {
     let sampler = sampler(MIXTURE);
-    let split = "38%".parse::<Probability>().expect("the text is a valid share").as_word();
+    let split = "38%".parse::<Probability>().expect("the text is a valid percentage").as_word();
     for pair in random_u64s(10).take(1000).collect::<Vec<_>>().windows(2) {
         let (low, high) = (pair[0].min(pair[1]), pair[0].max(pair[1]));
         if (low < split) == (high < split) {
@@ -187,7 +187,7 @@ fn a_probability_of_one_percent_is_sampled_at_that_rate() {
     assert!(hits.abs_diff(DRAWS / 100) <= 157, "{hits}");
 }
 
-/// Equal within two parts per million, or within one nanosecond.
+/// Asserts that `found` equals `expected` within two parts per million plus one nanosecond.
 fn assert_nearly(distribution: &str, found: Duration, expected: &str) {
     let expected: Duration = expected.parse().expect(expected);
     let gap = found.as_nanos().abs_diff(expected.as_nanos());
@@ -358,7 +358,8 @@ fn any_quantiles() -> impl Strategy<Value = Distribution> {
     })
 }
 
-/// A lookup table could be non-monotonic between adjacent inputs, so those are drawn often.
+/// Generates ordered pairs of `u64` that are often close together, to test that sampling is
+/// monotonic.
 fn near_pair() -> impl Strategy<Value = (u64, u64)> {
     let step = (any::<u64>(), 0..64_u32).prop_map(|(step, shift)| step >> shift);
     (any::<u64>(), step).prop_map(|(word, step)| (word, word.saturating_add(step)))

@@ -30,6 +30,7 @@ const SWARM: &str = "two_phase_commit/swarm.ron";
 const PARTICIPANT_CRASH: &str = "two_phase_commit/participant_crashes_prepared.ron";
 const LATENCY_MODELS: [&str; 6] = ["Measured", "Walk", "Pos", "Pct(3)", "Swizzle", "Mixed"];
 
+/// Loads a file from `scenarios`, overriding each setting in `sets`, given as a path and a value.
 fn plan(file: &str, sets: &[(&str, &str)]) -> Plan {
     let path = format!("{}/scenarios/{file}", env!("CARGO_MANIFEST_DIR"));
     let mut text = std::fs::read_to_string(path).expect("the file is readable");
@@ -45,8 +46,8 @@ fn plan(file: &str, sets: &[(&str, &str)]) -> Plan {
 /// A message's endpoints and content, its send time and its latency.
 type Transit = (String, Time, Duration);
 
-/// All messages in send order. Fsyncs take no time here, so no node is ever busy and a message is
-/// handled when it arrives.
+/// Runs a seed under the latency model `weather`, with no faults and instant fsyncs. Returns the
+/// description, send time and latency of each delivered message, in send order.
 fn message_transits(weather: &str, seed: u64) -> Vec<Transit> {
     let at_once = "(force: Fixed(\"0ns\"))";
     let plan =
@@ -65,7 +66,7 @@ fn message_transits(weather: &str, seed: u64) -> Vec<Transit> {
     transits
 }
 
-/// The latency of the first message of each name.
+/// Returns the latency of the first copy of each distinct message.
 fn first_latencies(transits: &[Transit]) -> BTreeMap<&str, Duration> {
     let mut firsts = BTreeMap::new();
     for (message, _, latency) in transits {
@@ -96,9 +97,18 @@ fn the_mixed_latency_model_picks_one_model_per_seed_in_the_expected_ratio() {
     let alike = |weather| mixed.iter().zip(hashes(weather)).filter(|(a, b)| **a == *b).count();
     let (pos, measured, swizzle) = (alike("Pos"), alike("Measured"), alike("Swizzle"));
     // If no message was delayed and no link clogged in time, Pct and Swizzle equal Measured.
-    assert!((130..=190).contains(&pos), "{pos} of 400 are Pos");
-    assert!((60..=150).contains(&measured), "{measured} of 400 are Measured");
-    assert!((60..=150).contains(&swizzle), "{swizzle} of 400 are Swizzle");
+    assert!(
+        (130..=190).contains(&pos),
+        "130 to 190 of 400 seeds must use `Pos` latencies, got {pos}"
+    );
+    assert!(
+        (60..=150).contains(&measured),
+        "60 to 150 of 400 seeds must use `Measured` latencies, got {measured}"
+    );
+    assert!(
+        (60..=150).contains(&swizzle),
+        "60 to 150 of 400 seeds must use `Swizzle` latencies, got {swizzle}"
+    );
 }
 
 #[test]
@@ -117,7 +127,10 @@ fn the_pct_latency_model_delays_about_two_messages_per_run_and_no_others() {
             }
         }
     }
-    assert!((50..=120).contains(&late), "{late} late messages in 40 runs: about two in each");
+    assert!(
+        (50..=120).contains(&late),
+        "expected about two delayed messages in each of 40 runs, got {late} in total"
+    );
     assert!(same > 40 * 100, "only {same} messages are in both runs");
 }
 
@@ -160,8 +173,8 @@ fn two_phase_commit_passes_its_checks_under_every_latency_model() {
         let plan = plan(SWARM, &[("weather", weather)]);
         let mut runner = plan.runner();
         for seed in 1..=seeds {
-            let (_, judgements) = runner.judge(Seed(seed));
-            let broken = judgements.iter().find(|j| matches!(j.verdict, Verdict::Violated(_)));
+            let (_, results) = runner.judge(Seed(seed));
+            let broken = results.iter().find(|j| matches!(j.verdict, Verdict::Violated(_)));
             assert!(broken.is_none(), "{weather}, seed {seed}: {broken:?}");
         }
     }
@@ -183,8 +196,8 @@ fn mixed_latency_models_find_bugs_that_measured_latencies_miss() {
             );
             let mut runner = plan.runner();
             let mut violated = |seed| {
-                let judgements = runner.judge(Seed(seed)).1;
-                judgements.iter().any(|j| matches!(j.verdict, Verdict::Violated(_)))
+                let results = runner.judge(Seed(seed)).1;
+                results.iter().any(|j| matches!(j.verdict, Verdict::Violated(_)))
             };
             (1..=100).filter(|seed| violated(*seed)).count()
         };
@@ -194,7 +207,8 @@ fn mixed_latency_models_find_bugs_that_measured_latencies_miss() {
     }
 }
 
-/// The number of seeds until the step's property is first violated, from each of several starts.
+/// Disables a protocol step, and counts the seeds needed to find a violation of `property`. Returns
+/// the sorted counts of 16 independent searches.
 fn seeds_to_first_violation(step: &str, property: &str, overrides: &[(&str, &str)]) -> Vec<u64> {
     let ablate = format!("[\"{step}\"]");
     let plan = plan(SWARM, &[&[("ablate", ablate.as_str())], overrides].concat());

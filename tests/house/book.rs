@@ -36,6 +36,7 @@ fn book_source() -> PathBuf {
     root().join("book/src")
 }
 
+/// Returns whether `SPLITBRAIN_BLESS` is set, which makes tests overwrite their expected output.
 fn is_blessing() -> bool {
     std::env::var_os("SPLITBRAIN_BLESS").is_some()
 }
@@ -109,7 +110,8 @@ fn shell_words(line: &str) -> Vec<String> {
     words
 }
 
-/// Runs the binary in a folder: what it prints, and its exit code unless that is 0.
+/// Runs `splitbrain` in `folder`. Returns stdout followed by stderr, and the exit code if it is not
+/// 0.
 fn run(folder: &Path, arguments: &[String]) -> (String, Option<i32>) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.current_dir(folder).args(arguments).env("GITHUB_WORKSPACE", folder);
@@ -121,31 +123,32 @@ fn run(folder: &Path, arguments: &[String]) -> (String, Option<i32>) {
     (text(output.stdout) + &text(output.stderr), output.status.code().filter(|code| *code != 0))
 }
 
-/// What a transcript's command prints, with its exit code.
+/// Runs a `splitbrain` command line from the book, emulating a pipe to `head`, `tail` or `grep`.
+/// Returns the output, followed by `? CODE` if the command failed.
 fn transcript(folder: &Path, line: &str) -> String {
-    let (command, cut) = line.split_once(" | ").map_or((line, None), |(c, cut)| (c, Some(cut)));
+    let (command, pipe) = line.split_once(" | ").map_or((line, None), |(c, pipe)| (c, Some(pipe)));
     let mut arguments = shell_words(command);
     assert_eq!(arguments.first().map(String::as_str), Some("splitbrain"), "{line}");
     arguments.remove(0);
     let (printed, code) = run(folder, &arguments);
     let mut lines: Vec<&str> = printed.lines().collect();
-    let count = |cut: &str| cut.split('-').nth(1).unwrap().parse::<usize>().unwrap();
-    match cut {
-        Some(cut) if cut.starts_with("head -") => lines.truncate(count(cut)),
-        Some(cut) if cut.starts_with("tail -") => {
-            lines.drain(..lines.len().saturating_sub(count(cut)));
+    let count = |pipe: &str| pipe.split('-').nth(1).unwrap().parse::<usize>().unwrap();
+    match pipe {
+        Some(pipe) if pipe.starts_with("head -") => lines.truncate(count(pipe)),
+        Some(pipe) if pipe.starts_with("tail -") => {
+            lines.drain(..lines.len().saturating_sub(count(pipe)));
         }
-        Some(cut) if cut.starts_with("grep ^") => {
-            lines.retain(|line| line.starts_with(&cut["grep ^".len()..]));
+        Some(pipe) if pipe.starts_with("grep ^") => {
+            lines.retain(|line| line.starts_with(&pipe["grep ^".len()..]));
             // A transcript filtered by `grep` must come from a successful command.
             assert!(code.is_none() && !lines.is_empty(), "{line}:\n{printed}");
         }
-        Some(cut) => panic!("{cut} is not head, tail or grep"),
+        Some(pipe) => panic!("{pipe} is not head, tail or grep"),
         None => {}
     }
     let lines: String = lines.iter().flat_map(|line| [line.trim_end(), "\n"]).collect();
     // The exit code belongs to the last command of a pipe, which always succeeds.
-    let code = code.filter(|_| cut.is_none());
+    let code = code.filter(|_| pipe.is_none());
     code.map_or(lines.clone(), |code| format!("{lines}? {code}\n"))
 }
 
@@ -174,7 +177,8 @@ fn patched(mut text: String, diff: &str) -> String {
     text
 }
 
-/// Returns the page with its transcripts regenerated, and their number.
+/// Reruns the commands in a Markdown page's `console` blocks. Returns the page with their current
+/// output, and the number of commands.
 pub(crate) fn regenerate_transcripts(name: &str, page: &str) -> (String, usize) {
     let has_file = page.split("```ron\n").skip(1).any(|block| file_name(block).is_some());
     let folder = if has_file { empty_folder(name) } else { folder(name) };
@@ -193,7 +197,9 @@ pub(crate) fn regenerate_transcripts(name: &str, page: &str) -> (String, usize) 
             ("console", ..) => {
                 let commands = block.lines().filter_map(|line| line.strip_prefix("$ "));
                 count += commands.clone().count();
-                block = commands.map(|it| format!("$ {it}\n{}", transcript(&folder, it))).collect();
+                block = commands
+                    .map(|command| format!("$ {command}\n{}", transcript(&folder, command)))
+                    .collect();
             }
             _ => {}
         }
@@ -229,7 +235,7 @@ fn every_console_transcript_matches_the_output_of_its_command() {
     );
 }
 
-/// The figures that pages show: page, path of the scenario, seed, and which picture.
+/// Returns the file name, scenario path, seed and chart name of each figure in the book.
 ///
 /// `figures/two_phase_commit--partition@1.in_doubt.svg` is `in_doubt.svg` of
 /// `scenarios/two_phase_commit/partition.ron` with seed 1.
@@ -327,7 +333,7 @@ fn every_page_is_in_the_summary_and_no_link_is_broken() {
             let bytes = bytes.unwrap_or_else(|_| panic!("{name}: broken link {link}"));
             let is_there =
                 anchor.is_empty() || anchors(&String::from_utf8_lossy(&bytes)).contains(anchor);
-            assert!(is_there, "{name}: there is no {link}");
+            assert!(is_there, "{name}: the target of the link {link} must exist");
         }
     }
 }
@@ -340,7 +346,10 @@ fn the_summary_lists_each_page_under_its_title() {
     for name in links(&summary).iter().filter(|name| !is_course(name)) {
         let text = page(name);
         let title = text.lines().find_map(|line| line.strip_prefix("# ")).unwrap();
-        assert!(summary.contains(&format!("[{title}]({name})")), "{name} is titled {title:?}");
+        assert!(
+            summary.contains(&format!("[{title}]({name})")),
+            "SUMMARY.md must list {name} under its title {title:?}"
+        );
     }
 }
 
@@ -358,7 +367,7 @@ fn code_block(text: &str) -> String {
     format!("```text\n{}\n```\n\n", text.trim_end())
 }
 
-/// The first words of the rows that `list` prints, deduplicated, in order.
+/// Returns the names that `splitbrain list CATEGORY` prints, in order.
 fn listed_names(category: &str) -> Vec<String> {
     let lines = output_of(&["list", category]);
     lines
@@ -382,7 +391,7 @@ fn is_option(line: &str) -> bool {
     line.starts_with("  -") || line.starts_with("      --")
 }
 
-/// A help text without the options of `global`, and without the headings that this leaves empty.
+/// Removes the options listed in `global` from a help text, and any heading that is left empty.
 fn without_options(help: &str, global: &str) -> String {
     let (mut kept, mut is_global) = (Vec::<&str>::new(), false);
     for line in help.lines() {
@@ -422,7 +431,7 @@ fn commands_page() -> String {
     page
 }
 
-/// A page with the output of `explain` for each term.
+/// Generates a Markdown page with the output of `splitbrain explain` for each term.
 fn explain_page(title: &str, intro: &str, terms: &[String]) -> String {
     let mut page = format!("{GENERATED_HEADER}# {title}\n\n{intro}\n\n");
     for word in terms {
@@ -431,7 +440,7 @@ fn explain_page(title: &str, intro: &str, terms: &[String]) -> String {
     page
 }
 
-/// The page of protocols, in the groups of the catalogue.
+/// Generates the Markdown reference page of all protocols, with one section for each category.
 fn protocols_by_group(intro: &str) -> String {
     let mut page = explain_page("Protocols and their steps", intro, &[]);
     for (title, names) in catalogue::grouped(listed_names("protocols"), |name| name) {
@@ -443,7 +452,7 @@ fn protocols_by_group(intro: &str) -> String {
     page
 }
 
-/// The terms of a kind that can be explained, as `explain` lists them.
+/// Returns the terms that `splitbrain explain --all` lists under the heading `kind`.
 fn explain_terms(kind: &str) -> Vec<String> {
     let (printed, _) = run(root(), &["explain", "--all"].map(str::to_owned));
     let lines: Vec<&str> = printed.lines().map(str::trim).collect();

@@ -17,11 +17,14 @@ use splitbrain::{
 };
 use std::process::Command;
 
-/// Asserts that a text has each group's title, followed by the formatted names of its patterns.
+/// Asserts that `text` lists every protocol category in order, each followed by the names of its
+/// protocols.
 fn assert_grouped(text: &str, format_name: fn(&str) -> String) {
     assert_in_order(text, GROUPS.iter().map(|group| (group.title, group.protocols)), format_name);
 }
 
+/// Asserts that `text` contains each group's title and then its protocol names, in order, ignoring
+/// case and underscores.
 fn assert_in_order<'a>(
     text: &str,
     groups: impl Iterator<Item = (&'a str, &'a [&'a str])>,
@@ -34,7 +37,8 @@ fn assert_in_order<'a>(
         let names = protocols.iter().filter(|name| **name != "Relay");
         for wanted in [title.to_owned()].into_iter().chain(names.map(|name| format_name(name))) {
             let found = rest.split_once(&wanted.to_lowercase());
-            rest = found.unwrap_or_else(|| panic!("{wanted} is missing or too early:\n{text}")).1;
+            rest =
+                found.unwrap_or_else(|| panic!("{wanted} is missing or out of order:\n{text}")).1;
         }
     }
 }

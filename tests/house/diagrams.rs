@@ -61,10 +61,13 @@ impl Diagram {
         let document = roxmltree::Document::parse(&svg).unwrap();
         let height = document.root_element().attribute("height").unwrap().parse().unwrap();
         let texts = document.descendants().filter(|node| node.tag_name().name() == "text");
-        let texts = texts.filter_map(|it| Some((it.attribute("class")?.into(), it.text()?.into())));
+        let texts = texts.filter_map(|element| {
+            Some((element.attribute("class")?.into(), element.text()?.into()))
+        });
         Self { run, height, texts: texts.collect() }
     }
 
+    /// Returns the contents of the SVG `text` elements with this CSS class.
     fn texts_of(&self, class: &str) -> Vec<&str> {
         self.texts.iter().filter(|text| text.0 == class).map(|text| text.1.as_str()).collect()
     }
@@ -82,7 +85,11 @@ impl Diagram {
 fn every_violation_diagram_fits_a_screen_and_shows_its_witness_and_cited_events() {
     for name in FAILURES {
         let diagram = Diagram::of(name);
-        assert!(diagram.height <= 1_200.0, "{name} is {} px high", diagram.height);
+        assert!(
+            diagram.height <= 1_200.0,
+            "{name} must be at most 1200 px high, but is {}",
+            diagram.height
+        );
         let violation = diagram.run.judgements.iter().find_map(|result| match &result.verdict {
             Verdict::Violated(witness) => Some((result.property, witness)),
             _ => None,
@@ -136,7 +143,10 @@ fn a_blocked_transaction_is_drawn_alone_with_its_waiting_time_collapsed() {
 fn a_diagram_marks_the_omitted_protocol_step_and_hides_the_executed_steps() {
     let diagram = Diagram::of("locking/a_paused_holder_writes_late");
     let mentions: Vec<_> = diagram.texts.iter().filter(|text| text.1.contains("step ")).collect();
-    assert!(2 <= mentions.len(), "the heading and a row mention it: {mentions:?}");
+    assert!(
+        2 <= mentions.len(),
+        "the heading and a row must both mention the omitted step: {mentions:?}"
+    );
     for (class, text) in mentions {
         assert!(class == "fault" && text.contains("CheckToken") && text.contains("omitted"));
     }
@@ -180,8 +190,15 @@ fn an_election_shows_its_majority_and_every_outage_has_its_crash() {
     let diagram = Diagram::of("raft/figure_8");
     let notes = diagram.texts_of("note");
     let votes = notes.iter().filter(|text| text.ends_with("RequestVoteReply term 4, granted"));
-    assert_eq!(votes.count(), 2, "3 of 5 votes, including the candidate's own: {notes:?}");
-    assert_eq!(diagram.texts_of("fault").iter().filter(|it| **it == "n0: crashes").count(), 2);
+    assert_eq!(
+        votes.count(),
+        2,
+        "two votes must be shown, a majority of 5 with the candidate's own: {notes:?}"
+    );
+    assert_eq!(
+        diagram.texts_of("fault").iter().filter(|label| **label == "n0: crashes").count(),
+        2
+    );
 }
 
 #[test]
@@ -193,7 +210,10 @@ fn a_liveness_violation_is_marked_at_the_end_of_the_run() {
     );
     assert!(diagram.shows("order still waits for saga 1 to finish"));
     assert!(diagram.texts_of("verdict").iter().all(|text| !text.contains('✗')));
-    assert!(!diagram.shows("saga 6") && !diagram.shows("saga 8"), "another saga is drawn");
+    assert!(
+        !diagram.shows("saga 6") && !diagram.shows("saga 8"),
+        "the diagram must not show the unrelated sagas 6 and 8"
+    );
 }
 
 #[test]
@@ -206,10 +226,13 @@ fn a_cited_fsync_is_drawn_at_the_time_that_the_witness_gives() {
 #[test]
 fn a_cited_request_is_printed_once_and_text_is_truncated_at_word_boundaries() {
     let diagram = Diagram::of("migration/a_copy_brings_a_deleted_row_back");
-    assert_eq!(diagram.texts.iter().filter(|it| it.1.contains("write 7 to key 1")).count(), 1);
+    assert_eq!(
+        diagram.texts.iter().filter(|label| label.1.contains("write 7 to key 1")).count(),
+        1
+    );
     let diagram = Diagram::of("data_sync/each_at_its_own_pace");
     let cut: Vec<&str> =
-        diagram.texts_of("note").into_iter().filter(|it| it.contains('…')).collect();
+        diagram.texts_of("note").into_iter().filter(|label| label.contains('…')).collect();
     assert!(!cut.is_empty() && cut.iter().all(|text| text.ends_with(" …")), "{cut:?}");
 }
 

@@ -55,7 +55,8 @@ fn documents() -> Vec<PathBuf> {
     found
 }
 
-/// The lines of a document; of source code only the comments, without their slashes.
+/// Returns a file's lines. For a Rust file, keeps only the text of doc comments and blanks the
+/// other lines.
 fn prose(path: &Path) -> Vec<String> {
     let text = fs::read_to_string(path).unwrap();
     let is_code = path.extension().is_some_and(|extension| extension == "rs");
@@ -101,10 +102,10 @@ fn load_errors(path: &Path, block: &Block) -> Vec<String> {
         return Vec::new();
     };
     let line_at = |at| block.line + position(&error.text, at).0 - 1;
-    let mistakes = error.mistakes.iter();
-    mistakes
-        .map(|mistake| {
-            format!("{}:{}: {}", path.display(), line_at(mistake.span.start), mistake.message)
+    let diagnostics = error.mistakes.iter();
+    diagnostics
+        .map(|diagnostic| {
+            format!("{}:{}: {}", path.display(), line_at(diagnostic.span.start), diagnostic.message)
         })
         .collect()
 }
@@ -126,7 +127,7 @@ fn ron_blocks_are_distinguished_from_other_languages_and_have_line_numbers() {
     let text = "# A\n```console\n$ Scenario(\n```\n\n```ron\n// why\nScenario(x: 1)\n```\n";
     fs::write(&path, text).unwrap();
     let blocks = ron_blocks(&path);
-    let [block] = &blocks[..] else { panic!("one block of RON") };
+    let [block] = &blocks[..] else { panic!("expected exactly one RON block") };
     assert_eq!(block.text, "// why\nScenario(x: 1)\n");
     assert!(is_scenario(&block.text) && !is_scenario("(id: \"a\")"));
     assert_eq!(load_errors(&path, block).len(), 2);
@@ -152,10 +153,10 @@ fn the_first_readme_example_matches_the_actual_output() {
     let readme = readme();
     let commands: Vec<&str> = readme.lines().filter_map(|line| line.strip_prefix("$ ")).collect();
     let [run, "cargo test", ..] = commands[..] else {
-        panic!("one run, then the tests: {commands:?}")
+        panic!("the README must start with one example command, then `cargo test`: {commands:?}")
     };
     let arguments = run.strip_prefix("cargo run -- ").unwrap();
-    assert!(page(".ci/run").contains(arguments), "CI runs `{run}` through cargo");
+    assert!(page(".ci/run").contains(arguments), "`.ci/run` must run the README's command `{run}`");
 
     // The folder is empty, so the command also works with the installed program.
     let home = Path::new(env!("CARGO_TARGET_TMPDIR")).join("readme");
@@ -164,9 +165,9 @@ fn the_first_readme_example_matches_the_actual_output() {
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     let output = command.args(arguments.split(' ')).current_dir(&home).output().unwrap();
     assert!(output.status.success(), "{run}: {}", String::from_utf8_lossy(&output.stderr));
-    let screen = String::from_utf8(output.stdout).unwrap();
-    assert!(screen.lines().all(|line| line.chars().count() <= 100), "{screen}");
-    assert!(screen.lines().count() <= 24, "it fits on one screen:\n{screen}");
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    assert!(stdout.lines().all(|line| line.chars().count() <= 100), "{stdout}");
+    assert!(stdout.lines().count() <= 24, "the output must have at most 24 lines:\n{stdout}");
     let (before, rest) = readme.split_once("```text\n").unwrap();
     let (shown, after) = rest.split_once("```").unwrap();
     // `book.rs` does not rewrite the README, so that two tests never write one file.
@@ -175,12 +176,15 @@ fn the_first_readme_example_matches_the_actual_output() {
         true => after.to_owned(),
         false => crate::book::regenerate_transcripts("README.md", after).0,
     };
-    assert!(after.contains("with FOR UPDATE on accounts"), "`why` finds the row lock:\n{after}");
-    let now = format!("{before}```text\n{screen}```{after}");
+    assert!(
+        after.contains("with FOR UPDATE on accounts"),
+        "the `why` command must suggest the row lock:\n{after}"
+    );
+    let now = format!("{before}```text\n{stdout}```{after}");
     if std::env::var_os("SPLITBRAIN_BLESS").is_some() {
         fs::write(Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md"), now).unwrap();
     } else {
-        assert_eq!(shown, screen, "SPLITBRAIN_BLESS=1 regenerates the README");
+        assert_eq!(shown, stdout, "SPLITBRAIN_BLESS=1 regenerates the README");
         assert_eq!(readme, now, "SPLITBRAIN_BLESS=1 regenerates the README");
     }
 }
@@ -213,18 +217,19 @@ fn the_cheat_sheet_names_every_component_action_and_rule() {
         loop {
             form = match form {
                 SettingsSchema::List(inner) | SettingsSchema::Map(inner) => inner(),
-                SettingsSchema::Choices(all) => return all.iter().map(|it| it.name).collect(),
+                SettingsSchema::Choices(all) => return all.iter().map(|item| item.name).collect(),
                 SettingsSchema::Fields(all) => match path.next() {
-                    Some(name) => (all.iter().find(|it| it.name == *name).unwrap().form)(),
-                    None => return all.iter().map(|it| it.name).collect(),
+                    Some(name) => (all.iter().find(|item| item.name == *name).unwrap().form)(),
+                    None => return all.iter().map(|item| item.name).collect(),
                 },
-                _ => panic!("{form} has no names"),
+                _ => panic!("expected a struct or an enum, got {form}"),
             };
         }
     };
     let registry = Registry::built_in();
-    let system = registry.protocols().find(|it| it.name() == "System").unwrap().settings().unwrap();
-    let rules = splitbrain::checkers::SETTINGS.iter().find(|it| it.name == "Rules").unwrap();
+    let system =
+        registry.protocols().find(|item| item.name() == "System").unwrap().settings().unwrap();
+    let rules = splitbrain::checkers::SETTINGS.iter().find(|item| item.name == "Rules").unwrap();
     let actions = names(&["services", "handlers", "do"], system);
     for names in [names(&[], system), actions, names(&[], (rules.form)())] {
         assert!(names.len() >= 9, "{names:?}");
@@ -298,7 +303,11 @@ fn the_book_picture_matches_the_diagram_generated_from_its_scenario() {
         fs::write(&saved, &drawn).unwrap();
     }
     assert!(drawn == fs::read(&saved).unwrap(), "SPLITBRAIN_BLESS=1 updates {}", saved.display());
-    assert_eq!(fs::read_dir(pictures).unwrap().count(), 1, "every picture is checked here");
+    assert_eq!(
+        fs::read_dir(pictures).unwrap().count(),
+        1,
+        "the folder must contain only the picture that this test checks"
+    );
 }
 
 #[test]
@@ -348,7 +357,7 @@ fn every_cell_of_the_tool_comparison_table_links_to_a_source() {
         let cells: Vec<&str> = row.trim_matches('|').split('|').collect();
         assert_eq!(cells.len(), 5, "{row}");
         for cell in &cells[1..] {
-            assert!(!links(cell).is_empty(), "`{cell}` has no source");
+            assert!(!links(cell).is_empty(), "the table cell `{cell}` must link to a source");
             let bare = cell.split('[').next().unwrap().trim();
             assert!(bare.is_empty(), "`{bare}` is not part of a link");
         }

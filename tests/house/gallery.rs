@@ -452,7 +452,7 @@ fn plan(scenario: &str) -> Plan {
     load(&Registry::built_in(), &name, &EditedText::new(text)).expect("the scenario is valid")
 }
 
-/// The folder of a run: its pattern and its name.
+/// Returns the gallery folder for a scenario: `a/b/c.ron` becomes `b-c`.
 fn folder(scenario: &str) -> String {
     let path = Path::new(scenario);
     let of = |part: Option<&std::ffi::OsStr>| {
@@ -473,15 +473,16 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
     Some(text.split_once(start)?.1.split_once(end)?.0)
 }
 
-/// Adds the report and the chart of a run to `files`, and returns its card for the index.
+/// Runs a gallery entry's scenario, adds its chart and report to `files`, and returns its HTML for
+/// the index page.
 fn add_run_files(files: &mut Files, entry: &GalleryRun) -> String {
     let GalleryRun { scenario, seed, what, face, extent } = entry;
     let plan = plan(scenario);
     let run = record_run(&plan, *seed);
-    let met = plan.expectation(&run.judgements);
+    let expectation = plan.expectation(&run.judgements);
     // The course shows a failure in a scenario that expects none.
-    let is_find = scenario.starts_with("book/course/") && plan.expect == Expect::Holds;
-    assert_eq!(met == ExpectationResult::Yes, !is_find, "{scenario}");
+    let is_intended_failure = scenario.starts_with("book/course/") && plan.expect == Expect::Holds;
+    assert_eq!(expectation == ExpectationResult::Yes, !is_intended_failure, "{scenario}");
     let command = format!("splitbrain run {scenario} --seed {seed} --report");
     let folder = folder(scenario);
     let expected = match plan.expect.violations()[..] {
@@ -516,8 +517,10 @@ fn add_run_files(files: &mut Files, entry: &GalleryRun) -> String {
         let steps = steps.replace("<button type=\"button\"", "<div").replace("</button>", "</div>");
         _ = write!(text, "<ol class=\"steps\">{steps}</ol>");
         let drawing = between(&report, "<div class=\"drawing\"", "</div>");
-        picture =
-            format!("<div class=\"drawing\"{}</div>", drawing.expect("a story has a picture"));
+        picture = format!(
+            "<div class=\"drawing\"{}</div>",
+            drawing.expect("a report that lists steps also has a diagram")
+        );
     }
     if *extent == Extent::ReportAndChart {
         links.insert(0, ("Report".to_owned(), format!("{folder}/report.html")));
@@ -528,7 +531,8 @@ fn add_run_files(files: &mut Files, entry: &GalleryRun) -> String {
     card(&folder, &picture, &plan.title, &text, &command, &links)
 }
 
-/// A card of the index. Its title leads to the first of the named `links`.
+/// Renders one entry of the index page as HTML. The title links to the first of `links`, which are
+/// pairs of label and path.
 fn card(
     id: &str,
     picture: &str,
@@ -556,7 +560,7 @@ fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('"', "&quot;")
 }
 
-/// Embeds a chart, as a link to its file.
+/// Returns HTML that shows the image at `path` and links to it.
 fn picture_of(path: &str, alt: &str) -> String {
     format!(
         "<a class=\"drawing\" href=\"{path}\"><img src=\"{path}\" alt=\"{alt}\" loading=\"lazy\"></a>\n"
@@ -567,6 +571,7 @@ fn is_picture(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|kind| kind == "svg")
 }
 
+/// Runs `splitbrain` in `folder`, and asserts that it prints no error.
 fn splitbrain(folder: &Path, arguments: &[&str]) {
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
         .current_dir(folder)
@@ -578,7 +583,8 @@ fn splitbrain(folder: &Path, arguments: &[&str]) {
     assert!(!output.contains("error:") && !output.contains("error["), "{arguments:?}: {output}");
 }
 
-/// Runs a study, adds its output to `files`, and returns its HTML for the index.
+/// Runs a parameter study, adds its charts and CSV tables to `files`, and returns its HTML for the
+/// index page.
 fn add_study_files(files: &mut Files, study: &str, seeds: u32) -> String {
     let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("gallery").join(study);
     let (file, n) = (format!("scenarios/studies/{study}.ron"), seeds.to_string());
@@ -625,7 +631,8 @@ struct Index {
 }
 
 impl Index {
-    /// Adds a section. `entries` are the links beside its title in the contents.
+    /// Adds a section to the index page, and a line with the links `entries` to its table of
+    /// contents.
     fn add(&mut self, title: &str, entries: &[String], cards: &str) {
         let (id, entries) = (title.to_lowercase().replace([' ', ','], "-"), entries.join(" · "));
         _ = writeln!(self.contents, "<dt><a href=\"#{id}\">{title}</a></dt><dd>{entries}</dd>");
@@ -646,11 +653,12 @@ impl Index {
     }
 }
 
+/// Generates every file of the HTML gallery of example failures, keyed by path.
 fn gallery() -> Files {
     let mut files = Files::new();
     let mut index = Index::default();
     for (title, patterns) in catalogue::grouped(RUNS.to_vec(), |(protocol, _)| protocol) {
-        assert_ne!(title, catalogue::OTHERS, "{} names no protocol", patterns[0].0);
+        assert_ne!(title, catalogue::OTHERS, "{} must be a known protocol", patterns[0].0);
         let link = |(protocol, runs): &(&str, &[GalleryRun])| {
             format!("<a href=\"#{}\">{protocol}</a>", folder(runs[0].scenario))
         };
@@ -675,6 +683,7 @@ fn gallery() -> Files {
     files
 }
 
+/// Returns whether `SPLITBRAIN_BLESS` is set, which makes tests overwrite their expected output.
 fn is_blessing() -> bool {
     std::env::var_os("SPLITBRAIN_BLESS").is_some()
 }
@@ -706,15 +715,22 @@ fn the_first_chart_of_every_protocol_names_its_violation_and_faults() {
         // The title and the description are not part of the picture.
         let picture = chart.svg.split_once("</style>").expect("the SVG has a style sheet").1;
         let violated = run.judgements.iter().find(|result| result.verdict.word() == "violated");
-        let property = violated.unwrap_or_else(|| panic!("{scenario} violates nothing")).property;
+        let property =
+            violated.unwrap_or_else(|| panic!("{scenario} must violate a property")).property;
         let label = format!("{property} violated");
-        assert!(picture.contains(&format!("{label}: ")), "{scenario}: no caption");
+        assert!(
+            picture.contains(&format!("{label}: ")),
+            "{scenario}: the caption must name the violated property"
+        );
         if face == "waterfall" {
-            assert!(picture.contains("class=\"row fault"), "{scenario}: no fault");
+            assert!(
+                picture.contains("class=\"row fault"),
+                "{scenario}: the chart must have a row for the fault"
+            );
             continue;
         }
         let is_marked = ["<", " ("].iter().any(|end| picture.contains(&format!(">{label}{end}")));
-        assert!(is_marked, "{scenario}: no marker");
+        assert!(is_marked, "{scenario}: the chart must mark the violation");
         let names_fault = picture.contains(">Fault: ") || picture.contains(">Faults: ");
         assert_eq!(names_fault, !run.rules.is_empty(), "{scenario}");
         for entry in &run.entries {
@@ -773,20 +789,20 @@ fn the_gallery_is_up_to_date() {
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_staleness_chart_agrees_with_the_staleness_checker() {
-    let (plan, mut judged) = (plan("scenarios/quorum/partial_quorums_are_stale.ron"), 0);
+    let (plan, mut stale_seeds) = (plan("scenarios/quorum/partial_quorums_are_stale.ron"), 0);
     for seed in 1..=5 {
         let run = record_run(&plan, seed);
         let property = |name: &str| run.judgements.iter().find(|one| one.property == name);
-        let judgement = property("staleness.versions").expect("the property is checked");
-        let is_violated = judgement.verdict.word() == "violated";
+        let result = property("staleness.versions").expect("the property is checked");
+        let is_violated = result.verdict.word() == "violated";
         let chart = charts::all(&run, &plan).into_iter().find(|(name, _)| *name == "staleness");
         let chart = chart.expect("the run has a staleness chart").1;
         // The scenario allows the newest version only.
         assert_eq!(chart.csv.lines().skip(1).any(|line| !line.ends_with(",0")), is_violated);
         assert_eq!(chart.title.starts_with("No read missed"), !is_violated, "{}", chart.title);
-        judged += u32::from(is_violated);
+        stale_seeds += u32::from(is_violated);
     }
-    assert!(judged > 0, "some seed shows a stale read");
+    assert!(stale_seeds > 0, "some seed shows a stale read");
 }
 
 #[test]

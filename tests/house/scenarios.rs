@@ -63,8 +63,8 @@ fn every_scenario_meets_its_expectation() {
         let plan = plan(&path);
         let mut runner = plan.runner();
         for seed in 1..=amount(1, 20, 20) {
-            let (_, judgements) = runner.judge(Seed(seed));
-            let met = plan.expectation(&judgements);
+            let (_, results) = runner.judge(Seed(seed));
+            let met = plan.expectation(&results);
             if met != ExpectationResult::Yes {
                 otherwise.push(format!("{}@{seed}: {met:?}", plan.name));
             }
@@ -80,9 +80,9 @@ fn every_failure_summary_has_at_most_twelve_lines_and_lists_all_faults() {
     for plan in failing.step_by(amount(25, 1, 1) as usize) {
         let run = plan.runner().run(Seed(1), Recording::Full);
         let lines = failure_summary(&run);
-        let story = format!("{}:\n{}", plan.name, lines.join("\n"));
-        assert!((1..=12).contains(&lines.len()), "{story}");
-        let steps = story.replace("\n         ", " ");
+        let summary = format!("{}:\n{}", plan.name, lines.join("\n"));
+        assert!((1..=12).contains(&lines.len()), "{summary}");
+        let steps = summary.replace("\n         ", " ");
         for entry in &run.entries {
             let node = || run.catalog.endpoint(entry.who);
             let words = match entry.kind {
@@ -91,11 +91,15 @@ fn every_failure_summary_has_at_most_twelve_lines_and_lists_all_faults() {
                 TraceKind::Cut => ["partition".to_owned(), String::new()],
                 _ => continue,
             };
-            let tells = |line: &str| {
+            let mentions_fault = |line: &str| {
                 line.contains('✖')
-                    && (line.contains(" more") || words.iter().all(|it| line.contains(it)))
+                    && (line.contains(" more") || words.iter().all(|word| line.contains(word)))
             };
-            assert!(steps.lines().any(tells), "no {:?} of {words:?} in {story}", entry.kind);
+            assert!(
+                steps.lines().any(mentions_fault),
+                "the {:?} fault {words:?} must be listed in {summary}",
+                entry.kind
+            );
         }
     }
 }
@@ -154,8 +158,8 @@ fn every_non_random_fault_is_injected_with_the_default_seed() {
     }
 }
 
-/// Returns the fields that two equivalent scenarios share: all except their names, their
-/// expectations, and the protocol with the steps that it omits.
+/// Returns the source text of a scenario's top-level fields, except `title`, `protocol`, `ablate`
+/// and `expect`.
 fn shared_fields(plan: &Plan) -> Vec<&str> {
     let root = SyntaxTree::parse(&plan.text).expect("the text is valid RON").root;
     let fields = root.fields().iter().filter(|field| {
@@ -167,7 +171,7 @@ fn shared_fields(plan: &Plan) -> Vec<&str> {
 #[test]
 fn only_a_deduplicating_consumer_survives_a_connector_crash() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/presets/debezium_outbox.ron");
-    let judged = |sets: &[(&str, &str)]| {
+    let run_with = |sets: &[(&str, &str)]| {
         let mut edited =
             EditedText::new(std::fs::read_to_string(&file).expect("the file is readable"));
         let dies = r#"[(id: "dies", when: Before(event: Deliver("Broker.Published"), nth: 8), do: Crash(node: Node("relay"), down: "100ms"))]"#;
@@ -175,15 +179,15 @@ fn only_a_deduplicating_consumer_survives_a_connector_crash() {
             edited.set(path, value, "").expect("the path exists in the scenario");
         }
         let plan = load(&Registry::built_in(), "t", &edited).expect("the scenario is valid");
-        let (_, judgements) = plan.runner().judge(Seed(1));
-        plan.expectation(&judgements)
+        let (_, results) = plan.runner().judge(Seed(1));
+        plan.expectation(&results)
     };
     let idempotent = ("protocol.broker.producers", "Idempotent");
     assert!(
-        matches!(judged(&[idempotent]), ExpectationResult::No(_)),
-        "an idempotent producer's session ends with its process"
+        matches!(run_with(&[idempotent]), ExpectationResult::No(_)),
+        "an idempotent producer must not prevent duplicates across its own restart"
     );
-    assert_eq!(judged(&[("ablate", "[]")]), ExpectationResult::Yes);
+    assert_eq!(run_with(&[("ablate", "[]")]), ExpectationResult::Yes);
 }
 
 #[test]
@@ -202,14 +206,18 @@ fn every_preset_has_a_violating_scenario_and_a_repaired_scenario() {
         }
         assert!(
             !surprise.expect.violations().is_empty(),
-            "the scenario of {} expects no violation",
+            "the scenario of {} must expect a violation",
             preset.name
         );
-        assert!(repaired.expect.violations().is_empty(), "{} is not repaired", preset.name);
+        assert!(
+            repaired.expect.violations().is_empty(),
+            "the repaired scenario of {} must expect no violation",
+            preset.name
+        );
         assert_eq!(
             shared_fields(&surprise),
             shared_fields(&repaired),
-            "{}: the repair changes more than the protocol",
+            "{}: the repair must change only the protocol settings",
             preset.name
         );
     }

@@ -71,6 +71,8 @@ const SHOP: &str = r#"Scenario(
     run: (for: "6s", quiet_tail: "3s"),
 )"#;
 
+/// Loads a scenario with its own faults replaced by automatic, targeted fault injection (`chaos:
+/// (mode: Aimed)`), then applies `overrides`.
 fn load_with_aimed_chaos(text: &str, overrides: &[(&str, &str)]) -> Plan {
     let overrides =
         AIMED.iter().chain(overrides).map(|&(path, value)| (path.to_owned(), value.to_owned()));
@@ -103,7 +105,10 @@ fn aimed_chaos_outlasts_an_interval_in_sql() {
             60,
         )
     });
-    assert!(before < now, "{before} failures, and then {now}");
+    assert!(
+        before < now,
+        "version 3 must find more failures than version 2, got {now} and {before}"
+    );
 }
 
 #[test]
@@ -141,7 +146,10 @@ fn at_least_half_of_the_operations_complete_under_aimed_chaos_in_the_median_run(
         median(load_with_aimed_chaos(SHOP, &[("chaos", "None")])),
         median(load_with_aimed_chaos(SHOP, &[])),
     );
-    assert!(all <= done * 2 && done < all, "{done} of {all} requests succeed");
+    assert!(
+        all <= done * 2 && done < all,
+        "with faults, at least half but not all requests must succeed: {done} of {all}"
+    );
 }
 
 #[test]
@@ -307,7 +315,8 @@ const EXEMPTIONS: [Exemption; 5] = [
 ];
 
 impl Cause {
-    /// Returns a query for every failure `f` of a run, and the condition that `f` has this cause.
+    /// Returns a SQL query that selects every failure of a run as `f`, and a SQL condition that is
+    /// true if `f` has this cause.
     fn sql(self) -> (String, String) {
         match self {
             Self::InterruptedRequest { handler, deadline } => (
@@ -353,8 +362,8 @@ impl Cause {
         }
     }
 
-    /// Returns two rules: failures with this cause violate `with_cause`, and all others violate
-    /// `without_cause`.
+    /// Returns a `Rules` check with two SQL invariants: failures with this cause violate
+    /// `with_cause`, and all others violate `without_cause`.
     fn rules(self) -> String {
         let (failures, has_cause) = self.sql();
         format!(
@@ -373,11 +382,13 @@ enum Outcome {
     Fails(String),
 }
 
+/// Returns whether a property passed or was never exercised.
 fn holds(result: &CheckResult) -> bool {
     matches!(result.verdict, Verdict::Holds | Verdict::NotExercised)
 }
 
-/// Runs the scenario `system/{name}{suffix}.ron`, and classifies each seed's outcome.
+/// Runs seeds 1 to `seeds` of `system/{name}{suffix}.ron`, and yields for each whether it passed,
+/// failed, or failed in a way that `EXEMPTIONS` allows.
 fn seed_outcomes(
     (name, suffix): (&str, &str),
     overrides: &[(&str, &str)],
@@ -406,8 +417,9 @@ fn seed_outcomes(
     })
 }
 
-/// Returns the first failure that no exemption covers. Tries the scenario's own faults, those
-/// faults with aimed chaos, and aimed chaos alone. `file` is the scenario's name and suffix.
+/// Returns the first failure that `EXEMPTIONS` does not allow. Runs the scenario with its own
+/// faults, with automatically injected faults added, and with only the injected ones. `file` is the
+/// scenario's name and suffix.
 fn first_failure(file: (&str, &str), seeds: u64) -> Option<String> {
     let has_faults = text(&format!("system/{}", file.0)).contains("faults:");
     let replaced_seeds = if has_faults { seeds / 4 } else { 0 };
@@ -443,6 +455,9 @@ fn each_exemption_is_needed_and_does_not_excuse_the_original_bug() {
         let mut runs = seed_outcomes((scenario, "_repaired"), &AIMED[1..], 1_000);
         let is_needed = runs.any(|outcome| matches!(outcome, Outcome::Excused));
         assert!(is_needed, "no seed of {scenario} shows that {reason}");
-        assert!(first_failure((scenario, ""), 5).is_some(), "the bug of {scenario} is excused");
+        assert!(
+            first_failure((scenario, ""), 5).is_some(),
+            "the exemption must not hide the original bug of {scenario}"
+        );
     }
 }

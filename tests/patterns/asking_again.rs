@@ -18,17 +18,17 @@ const SEEDS: u64 = 30;
 const RETRYING_CLIENTS: (&str, &str) =
     ("clients", r#"(timeout: "20ms", attempts_max: 5, retry: Fixed("5ms"))"#);
 
-/// Returns the properties that a swarm violates when its clients retry.
+/// Returns the properties that a protocol's random-fault scenario violates when clients retry.
 fn violated_with_retries(pattern: &str) -> BTreeSet<&'static str> {
     violated_with_overrides(pattern, &[RETRYING_CLIENTS])
 }
 
-/// Returns the properties that a swarm violates with these settings.
+/// Returns the properties that a protocol's random-fault scenario violates with these settings.
 fn violated_with_overrides(pattern: &str, overrides: &[(&str, &str)]) -> BTreeSet<&'static str> {
     let plan = scenario(&format!("{pattern}/swarm"), overrides);
     let mut runner = plan.runner();
-    let judged = (1..=SEEDS).flat_map(|seed| runner.judge(Seed(seed)).1);
-    judged.filter(is_violated).map(|result| result.property).collect()
+    let results = (1..=SEEDS).flat_map(|seed| runner.judge(Seed(seed)).1);
+    results.filter(is_violated).map(|result| result.property).collect()
 }
 
 #[test]

@@ -29,6 +29,8 @@ use std::ops::ControlFlow;
 
 const BACKUP: Pattern = Pattern { folder: "backup_restore", protocol: "BackupRestore" };
 
+/// Asserts that no seed of the random-fault scenario `name` violates a property, and that its
+/// checks and faults are exercised often enough.
 fn assert_swarm_holds(name: &str, fault_rules: usize) {
     let seeds = amount(10, 150, SEEDS);
     let coverage = check_seeds(&BACKUP.scenario(name, &[]), seeds);
@@ -98,9 +100,10 @@ fn recovery_to_a_point_in_time_keeps_exactly_the_transfers_before_it() {
         let run = run("point_in_time", &[INSTANT_DISK, ("workload.until", r#""700ms""#)], seed);
         let debits = |from, to| {
             let span = Time::from_millis(from)..Time::from_millis(to);
-            let heard =
-                FactDecoder::all(&run.signals).filter(|heard| span.contains(&heard.signal.at));
-            let mut debits: Vec<Debited> = heard.filter_map(|heard| heard.said.decode()).collect();
+            let decoded =
+                FactDecoder::all(&run.signals).filter(|decoded| span.contains(&decoded.signal.at));
+            let mut debits: Vec<Debited> =
+                decoded.filter_map(|decoded| decoded.said.decode()).collect();
             debits.sort();
             debits
         };
@@ -169,6 +172,8 @@ fn explore(overrides: &[(&str, &str)], crashes: u16) -> SearchReport {
     explored.report
 }
 
+/// Model-checks with up to `crashes` crashes and asserts no violation. Returns the number of
+/// distinct states and the search depth.
 fn states_and_depth(crashes: u16) -> (u32, u32) {
     let report = explore(&[], crashes);
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);

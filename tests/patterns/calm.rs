@@ -14,25 +14,27 @@ use splitbrain::{engine::sim::runner::ProtocolFactory, scenario::registry::Regis
 
 const SEEDS: u64 = amount(1, 3, 100);
 
-/// Returns the pattern's starter scenario, at another request rate.
+/// Returns the text of a fault-free scenario that runs the protocol's example workload at `rate`
+/// requests per second, and checks all of its guarantees.
 fn starter_scenario(protocol: &dyn ProtocolFactory, rate: &str, seconds: u64) -> String {
     let workload = protocol.example().workload;
     let (before, rest) = workload.split_once("rate: \"").expect("the workload has a rate");
     let after = rest.split_once("/s\"").expect("the rate is per second").1;
-    let (asked, _) = after.split_once("until: ").expect("the workload has an `until`");
+    let (other_fields, _) = after.split_once("until: ").expect("the workload has an `until`");
     let (name, end) = (protocol.name(), seconds + 3);
     let with = |checks: &str| {
         format!(
             "Scenario(title: \"{name}: calm\", protocol: {name}(), \
-             workload: {before}rate: \"{rate}/s\"{asked}until: \"{seconds}s\"), \
+             workload: {before}rate: \"{rate}/s\"{other_fields}until: \"{seconds}s\"), \
              checks: [{checks}], run: (for: \"{end}s\", quiet_tail: \"2s\"))"
         )
     };
-    let promised = plan(name, &with("Progress"), &[]).configured.promised(&|_| false);
+    let guarantees = plan(name, &with("Progress"), &[]).configured.promised(&|_| false);
     let registry = Registry::built_in();
     let checks = registry.checks().iter().filter(|check| {
-        let judges = check.properties.iter().any(|property| promised.contains(&property.name));
-        judges || ["Answered", "Progress"].contains(&check.name)
+        let is_guaranteed =
+            check.properties.iter().any(|property| guarantees.contains(&property.name));
+        is_guaranteed || ["Answered", "Progress"].contains(&check.name)
     });
     let checks = checks.map(|check| check.name).collect::<Vec<_>>().join(", ");
     with(&checks)
@@ -45,9 +47,9 @@ fn every_protocol_passes_its_checks_without_faults_at_any_request_rate() {
     {
         for (rate, seconds) in [("1", 10), ("10", 3), ("100", 1)] {
             let text = starter_scenario(protocol, rate, seconds);
-            let held =
+            let coverage =
                 check_seeds(&plan(&format!("{}_at_{rate}", protocol.name()), &text, &[]), SEEDS);
-            assert!(held.exercised["progress"] > 0, "{text}");
+            assert!(coverage.exercised["progress"] > 0, "{text}");
         }
     }
 }

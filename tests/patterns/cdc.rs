@@ -33,8 +33,8 @@ const CDC: Pattern = Pattern { folder: "cdc", protocol: "Cdc" };
 
 #[test]
 fn cdc_replicas_converge_to_the_source_under_random_faults() {
-    let held = check_seeds(&CDC.scenario("swarm", &[]), SEEDS);
-    held.assert_exercised(5, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
+    let coverage = check_seeds(&CDC.scenario("swarm", &[]), SEEDS);
+    coverage.assert_exercised(5, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
 }
 
 #[test]
@@ -124,8 +124,8 @@ impl SignalSink for LagTracker {
     }
 }
 
-/// Measures replication lag while a client writes rows of a large table at `rate`. A message and a
-/// forced write take 1 ms each.
+/// Measures replication lag while a client writes rows of a large table at `rate`. Each message and
+/// each fsync takes 1 ms.
 fn measure_lags(
     settings: &str,
     (rate, until, extra_sections): (&str, &str, &str),

@@ -46,21 +46,22 @@ const PROTOCOLS: [&str; 21] = [
 /// The only run that is still draining its backlog when the swarm's quiet tail ends.
 const SLOW_RECOVERY: (&str, u64) = ("saga_choreography", 9109);
 
-/// Repeats a run with twice the fault-free period at its end, and returns the check results.
+/// Replays a seed's faults with twice as much fault-free recovery time at the end, and returns the
+/// check results.
 fn rerun_with_doubled_quiet_tail(plan: &Plan, seed: u64) -> Vec<CheckResult> {
     let mut draft = freeze(plan, &plan.runner().run(Seed(seed), Recording::Full));
-    let tail = draft.quiet_tail.expect("a run with chaos has a quiet tail");
+    let tail = draft.quiet_tail.expect("a run with random faults ends with a fault-free period");
     (draft.run_for, draft.quiet_tail) = (draft.run_for + tail, Some(tail * 2));
     let longer = load(&Registry::built_in(), "longer", &EditedText::new(draft.text()));
     longer.expect("the scripted run loads").runner().judge(Seed(1)).1
 }
 
-/// Loads a scenario with its fault rules replaced by default chaos.
+/// Loads a scenario with its own faults replaced by the default random fault injection (`chaos`).
 fn load_with_chaos(path: &str, overrides: &[(&str, &str)]) -> Plan {
     scenario(path, &[&[("faults", "[]"), ("chaos", "()")], overrides].concat())
 }
 
-/// Returns the classes of the faults that have an effect in the first seeds.
+/// Returns the kinds of fault that take effect at least once in seeds 1 to `seeds`.
 fn effective_fault_classes(plan: &Plan, seeds: u64) -> BTreeSet<&'static str> {
     let mut runner = plan.runner();
     let rules = (1..=seeds).flat_map(|seed| {
@@ -158,13 +159,13 @@ fn chaos_injects_crashes_even_if_the_design_does_not_tolerate_crashes() {
     );
 }
 
-/// Returns the rule, time and action of each injection.
+/// Runs a seed, and returns the rule id, time in nanoseconds and action of each injected fault.
 fn injections(plan: &Plan, seed: u64) -> Vec<(String, u64, String)> {
     let decisions = plan.runner().run(Seed(seed), Recording::Full).decisions.into_iter();
     let injections = decisions.filter_map(|decision| match decision {
-        RandomDecision::Strike(it) => {
-            let id = plan.setup.rules[usize::from(it.rule)].id.clone();
-            Some((id, it.at.as_nanos(), format!("{:?}", it.what)))
+        RandomDecision::Strike(fault) => {
+            let id = plan.setup.rules[usize::from(fault.rule)].id.clone();
+            Some((id, fault.at.as_nanos(), format!("{:?}", fault.what)))
         }
         _ => None,
     });
@@ -178,7 +179,7 @@ fn omitting_a_step_or_fault_class_leaves_other_scheduled_faults_unchanged() {
         let plan = load_with_chaos("two_phase_commit/swarm", overrides);
         (1..=10)
             .flat_map(|seed| injections(&plan, seed))
-            .filter(|it| it.0 == "chaos_crash")
+            .filter(|injection| injection.0 == "chaos_crash")
             .collect()
     };
     let original = crashes(&[]);
@@ -194,7 +195,8 @@ fn chaos_starts_no_fault_after_its_until_time() {
     // A crash inside a handler is logged when it happens, which can be after a forced write.
     let starts = (1..=20).flat_map(|seed| injections(&plan, seed));
     let is_planned = |id: &str| ["chaos_crash_in_handler", "chaos_process_crash"].contains(&id);
-    let latest = starts.filter(|it| !is_planned(&it.0)).map(|it| it.1).max();
+    let latest =
+        starts.filter(|injection| !is_planned(&injection.0)).map(|injection| injection.1).max();
     assert!(latest.is_some_and(|nanos| (250_000_000..=300_000_000).contains(&nanos)), "{latest:?}");
 }
 
@@ -235,7 +237,7 @@ fn chaos_stays_within_the_fault_budget() {
             } else if entry.kind == TraceKind::Boot {
                 down.remove(&entry.who);
             }
-            assert!(down.len() <= 1, "seed {seed} at {}", entry.at);
+            assert!(down.len() <= 1, "seed {seed}: more than one node is down at {}", entry.at);
         }
     }
     assert!(crashes > 100, "{crashes}");
@@ -268,7 +270,7 @@ fn chaos_adds_a_quiet_tail_to_a_scenario_that_has_none() {
     for seed in 1..=20 {
         let results = plan.runner().judge(Seed(seed)).1;
         assert!(!results.iter().any(is_violated), "seed {seed}");
-        assert!(results.iter().any(|it| it.property == "progress" && it.exercised > 0));
+        assert!(results.iter().any(|result| result.property == "progress" && result.exercised > 0));
     }
 }
 

@@ -30,9 +30,9 @@ const CQRS: Pattern = Pattern { folder: "cqrs", protocol: "Cqrs" };
 
 #[test]
 fn cqrs_views_match_their_events_under_random_faults() {
-    let held = check_seeds(&CQRS.scenario("swarm", &[]), SEEDS);
-    held.assert_exercised(6, SEEDS * 9 / 10).assert_effective(6, SEEDS / 20);
-    held.assert_crashes_inside(SEEDS / 2, SEEDS / 20);
+    let coverage = check_seeds(&CQRS.scenario("swarm", &[]), SEEDS);
+    coverage.assert_exercised(6, SEEDS * 9 / 10).assert_effective(6, SEEDS / 20);
+    coverage.assert_crashes_inside(SEEDS / 2, SEEDS / 20);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn view_lag_is_one_link_plus_half_the_batch_interval() {
         let (measured, expected) = (sum / count, waits + 1.0);
         assert!(
             count > 200.0 && (measured - expected).abs() < tolerance,
-            "measured {measured} over {count} samples"
+            "expected a mean near {expected} from over 200 samples, got {measured} from {count}"
         );
     }
 }

@@ -29,8 +29,9 @@ const DATA_SYNC: Pattern = Pattern { folder: "data_sync", protocol: "DataSync" }
 
 #[test]
 fn replicas_converge_to_the_owner_with_every_sync_method() {
-    let held = check_seeds(&DATA_SYNC.scenario("swarm", &[]), SEEDS / SEED_DIVISOR);
-    held.assert_exercised(4, SEEDS / SEED_DIVISOR * 9 / 10)
+    let coverage = check_seeds(&DATA_SYNC.scenario("swarm", &[]), SEEDS / SEED_DIVISOR);
+    coverage
+        .assert_exercised(4, SEEDS / SEED_DIVISOR * 9 / 10)
         .assert_effective(7, SEEDS / SEED_DIVISOR / 20);
     let queues = [("protocol.way", "Queue"), ("protocol.repair_every", "\"50ms\"")];
     check_seeds(&DATA_SYNC.scenario("swarm", &queues), SEEDS / 20);

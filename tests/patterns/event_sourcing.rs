@@ -22,15 +22,15 @@ const EVENT_SOURCING: Pattern = Pattern { folder: "event_sourcing", protocol: "E
 
 #[test]
 fn balances_equal_the_sum_of_their_events_under_random_faults() {
-    let held = check_seeds(&EVENT_SOURCING.scenario("swarm", &[]), SEEDS);
-    held.assert_exercised(10, SEEDS * 9 / 10).assert_effective(6, SEEDS / 20);
-    held.assert_crashes_inside(SEEDS / 2, SEEDS / 20);
+    let coverage = check_seeds(&EVENT_SOURCING.scenario("swarm", &[]), SEEDS);
+    coverage.assert_exercised(10, SEEDS * 9 / 10).assert_effective(6, SEEDS / 20);
+    coverage.assert_crashes_inside(SEEDS / 2, SEEDS / 20);
 }
 
 #[test]
 fn every_property_holds_while_partitions_are_added_and_clocks_are_set_back() {
-    let held = check_seeds(&EVENT_SOURCING.scenario("swarm_partitions", &[]), SEEDS);
-    held.assert_exercised(11, SEEDS * 8 / 10).assert_effective(7, SEEDS / 20);
+    let coverage = check_seeds(&EVENT_SOURCING.scenario("swarm_partitions", &[]), SEEDS);
+    coverage.assert_exercised(11, SEEDS * 8 / 10).assert_effective(7, SEEDS / 20);
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn historical_balances_do_not_depend_on_snapshots_granularity_or_partitions() {
         _ = runner.judge(Seed(1));
         let ends: Vec<_> = runner.simulation().history()[3..]
             .iter()
-            .map(|it| it.ending.map(|(_, end)| end))
+            .map(|invocation| invocation.ending.map(|(_, end)| end))
             .collect();
         let cents = |cents| Some(OpOutcome::Ok(Some(cents)));
         assert_eq!(
@@ -62,9 +62,9 @@ fn each_repaired_event_sourcing_incident_passes_its_checks() {
         ("a_snapshot_outlives_its_schema", "event_streams.state"),
         ("a_projection_counts_an_event_twice", "read_models.projection"),
     ] {
-        let held =
+        let coverage =
             check_seeds(&scenario(&format!("incidents/{incident}_repaired"), &[]), SEEDS / 5);
-        assert_eq!(held.exercised[property], SEEDS / 5, "{incident}");
+        assert_eq!(coverage.exercised[property], SEEDS / 5, "{incident}");
     }
 }
 

@@ -61,7 +61,7 @@ fn binomial(n: u64, k: u64) -> u64 {
     (0..k).fold(1, |product, i| product * (n - i) / (i + 1))
 }
 
-/// Returns a sum of powers, such as 2ⁿ + 4ⁿ + 6ⁿ.
+/// Returns the sum of each base raised to the power `n`.
 fn sum_of_powers(n: u32, bases: [u64; 3]) -> u64 {
     bases.iter().map(|base| base.pow(n)).sum()
 }
@@ -395,6 +395,9 @@ fn exploring_two_phase_commit_generates_a_million_states_per_second() {
     println!("two_phase, {size} resource managers: {best} generated states/s at best of 5");
     if !cfg!(debug_assertions) {
         // Well below what one core does, so that a busy machine does not fail it.
-        assert!(best >= 1_000_000, "{best} generated states/s");
+        assert!(
+            best >= 1_000_000,
+            "expected at least a million generated states per second, got {best}"
+        );
     }
 }

@@ -15,7 +15,7 @@ use splitbrain::{
     scenario::{load::load, registry::Registry, run::Run},
 };
 
-/// One transaction under fixed latencies: a transfer inside one account pair, or an audit.
+/// Runs two-phase commit for a single client request, with fixed latencies and no faults.
 fn run_transaction(settings: &str, request: &str) -> Run {
     let text = format!(
         r#"Scenario(
@@ -54,6 +54,7 @@ fn messages_sent(run: &Run) -> u64 {
         .sum()
 }
 
+/// Counts the log records that the nodes with this role wrote, and how many of them were fsynced.
 fn records_logged_by(run: &Run, role: &str) -> Logged {
     let role = run.catalog.roles.iter().position(|known| *known == role);
     let mut sum = logged(0, 0);
@@ -91,7 +92,11 @@ fn commit_message_and_log_counts_match_mohan_lindsay_and_obermarck() {
             let run =
                 run_transaction(&protocol_settings(n, presume, "read_only_votes: Off"), TRANSFER);
             assert_eq!(run.counters.operations.ok, 1, "{presume} {n}");
-            assert_eq!(messages_sent(&run), sent, "messages, {presume}, {n} participants");
+            assert_eq!(
+                messages_sent(&run),
+                sent,
+                "wrong message count for presumed {presume} with {n} participants"
+            );
             assert_eq!(records_logged_by(&run, "coordinator"), coordinator, "{presume} {n}");
             assert_eq!(
                 records_logged_by(&run, "participant"),
@@ -122,7 +127,11 @@ fn read_only_participants_skip_phase_two() {
             );
         }
         let audit = run_transaction(&protocol_settings(n, "Abort", ""), "Audit");
-        assert_eq!(messages_sent(&audit), 2 * n, "a read-only transaction, {n} participants");
+        assert_eq!(
+            messages_sent(&audit),
+            2 * n,
+            "a read-only transaction must send two messages for each of {n} participants"
+        );
         assert_eq!(records_logged_by(&audit, "coordinator"), logged(0, 0));
         assert_eq!(records_logged_by(&audit, "participant"), logged(0, 0));
     }
@@ -150,7 +159,11 @@ fn abort_message_and_log_counts_match_mohan_lindsay_and_obermarck() {
             ] {
                 let run = run_transaction(&protocol_settings(n, presume, &refuse), TRANSFER);
                 assert_eq!(run.counters.operations.not_done, 1, "{presume} {n} {no}");
-                assert_eq!(messages_sent(&run), sent, "messages, {presume}, {yes} yes, {no} no");
+                assert_eq!(
+                    messages_sent(&run),
+                    sent,
+                    "wrong message count for presumed {presume} with {yes} yes and {no} no votes"
+                );
                 assert_eq!(
                     records_logged_by(&run, "coordinator"),
                     coordinator,
@@ -170,17 +183,25 @@ fn abort_message_and_log_counts_match_mohan_lindsay_and_obermarck() {
 #[test]
 fn message_and_log_counts_of_a_participant_initiated_commit_match_gray_and_lamport() {
     for n in 1..=5 {
-        for (seat, sent) in [("Apart", 3 * n - 1), ("CoLocated", 3 * n - 3)] {
+        for (placement, sent) in [("Apart", 3 * n - 1), ("CoLocated", 3 * n - 3)] {
             let begin =
-                format!("read_only_votes: Off, begin: ResourceManager(coordinator: {seat})");
+                format!("read_only_votes: Off, begin: ResourceManager(coordinator: {placement})");
             let run = run_transaction(&protocol_settings(n, "Abort", &begin), TRANSFER);
-            assert_eq!(run.counters.operations.ok, 1, "{seat} {n}");
-            assert_eq!(messages_sent(&run), sent, "messages, {seat}, {n} resource managers");
+            assert_eq!(run.counters.operations.ok, 1, "{placement} {n}");
+            assert_eq!(
+                messages_sent(&run),
+                sent,
+                "wrong message count with coordinator {placement} and {n} resource managers"
+            );
             let logs = add_counts(
                 records_logged_by(&run, "coordinator"),
                 records_logged_by(&run, "participant"),
             );
-            assert_eq!(logs.forced, n + 1, "stable writes, {seat}, {n}");
+            assert_eq!(
+                logs.forced,
+                n + 1,
+                "expected n + 1 fsyncs with coordinator {placement} and n = {n}"
+            );
         }
     }
 }
@@ -231,6 +252,6 @@ fn a_participant_is_in_doubt_from_prepare_until_it_receives_the_decision() {
     let (delay, force) = (10, 3);
     let run = run_transaction(&protocol_settings(3, "Abort", "read_only_votes: Off"), TRANSFER);
     let promised = delay + force;
-    let heard = first_event_millis(&run, TraceKind::Deliver, "Decide", "p1");
-    assert_eq!(heard - promised, 2 * delay + force);
+    let received_at = first_event_millis(&run, TraceKind::Deliver, "Decide", "p1");
+    assert_eq!(received_at - promised, 2 * delay + force);
 }

@@ -39,7 +39,8 @@ use trial::Trial;
 /// stages, so that a new protocol removes no combination of another.
 const TRIALS_FULL: usize = 200;
 
-/// Returns the combinations to run for each stage, and the number of seeds for each combination.
+/// Returns the range of random scenarios to run and the number of seeds for each.
+/// `SPLITBRAIN_TRIALS` overrides the defaults.
 #[expect(clippy::disallowed_methods, reason = "the developer selects the size")]
 fn combinations_and_seeds() -> (Range<usize>, u64) {
     let number = |text: &str| text.parse().expect("SPLITBRAIN_TRIALS is `full`, N or M..N");
@@ -53,7 +54,8 @@ fn combinations_and_seeds() -> (Range<usize>, u64) {
     }
 }
 
-/// Runs a stage's combinations, and panics with every undeclared violation.
+/// Runs random scenarios for one protocol and workload, and asserts that none violates a property
+/// that the protocol guarantees under the scenario's faults.
 fn check_guarantees(stage: &Stage) {
     // For each property: the combinations in which it is in force, and in which it is exercised.
     let mut exercised: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
@@ -76,7 +78,7 @@ fn check_guarantees(stage: &Stage) {
     assert!(failures.is_empty(), "{} failures\n{}", failures.len(), failures.join("\n"));
     let rare: Vec<_> =
         exercised.iter().filter(|(_, (in_force, tested))| 2 * tested < *in_force).collect();
-    assert!(trials < 100 || rare.is_empty(), "too few of {trials} combinations exercise {rare:?}");
+    assert!(trials < 100 || rare.is_empty(), "too few of {trials} scenarios exercise {rare:?}");
 }
 
 #[test]
@@ -111,25 +113,28 @@ fn every_guarantee_exception_has_a_reason_and_a_reproducing_seed() {
     }
 }
 
-/// Asserts that each run has one of the exception's faults and violates one of its properties, and
-/// that together they violate all of them.
+/// Asserts that a documented exception to a guarantee is real: each `scenario@seed` in `addresses`
+/// has one of its faults and violates one of its properties, and together they violate all of them.
 fn assert_exception_reproduces(exception: &Exception, addresses: &[&str]) {
     assert!(!addresses.is_empty(), "{exception:?}");
-    let mut unshown = exception.breaks.to_vec();
+    let mut not_reproduced = exception.breaks.to_vec();
     for address in addresses {
-        let (path, seed) = address.split_once('@').expect("an address has a scenario and a seed");
-        let seed = Seed(seed.parse().expect("an address ends in a seed"));
+        let (path, seed) = address.split_once('@').expect("expected `scenario@seed`");
+        let seed = Seed(seed.parse().expect("the seed after `@` is a number"));
         let (_, results) = scenario(path, &[]).runner().judge(seed);
         let broken = exception.breaks.iter().any(|property| violates(property, &results));
         assert!(broken, "{address} violates none of {:?}", exception.breaks);
-        unshown.retain(|property| !violates(property, &results));
+        not_reproduced.retain(|property| !violates(property, &results));
         let text = text(path);
-        let strikes = exception.faults.iter().any(|fault| has_fault(&text, fault));
-        assert!(strikes || exception.faults.is_empty(), "{address} has none of the faults");
+        let has_listed_fault = exception.faults.iter().any(|fault| has_fault(&text, fault));
+        assert!(
+            has_listed_fault || exception.faults.is_empty(),
+            "{address} has none of the faults"
+        );
     }
     assert!(
-        unshown.is_empty(),
-        "no seed violates {unshown:?}, which an exception names: {exception:?}"
+        not_reproduced.is_empty(),
+        "no seed violates {not_reproduced:?}, which an exception names: {exception:?}"
     );
 }
 
@@ -173,12 +178,12 @@ fn swarm_scenarios_check_every_guaranteed_property() {
         }
         let path = format!("{folder}/{name}");
         let (plan, text) = (scenario(&path, &[]), text(&path));
-        let judged = plan.runner().judge(Seed(1)).1;
+        let results = plan.runner().judge(Seed(1)).1;
         for property in plan.configured.promised(&|fault| has_fault(&text, fault)) {
-            let is_judged = judged.iter().any(|result| result.property == property);
+            let is_judged = results.iter().any(|result| result.property == property);
             assert!(is_judged, "{path} does not check {property}");
         }
         seen += 1;
     }
-    assert!(seen >= 10, "only {seen} swarms");
+    assert!(seen >= 10, "expected at least 10 random-fault scenarios, found {seen}");
 }

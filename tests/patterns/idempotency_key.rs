@@ -25,10 +25,12 @@ use std::ops::ControlFlow;
 
 const KEYS: Pattern = Pattern { folder: "idempotency_key", protocol: "IdempotencyKey" };
 
+/// Asserts that no seed of the random-fault scenario `name` violates a property, and that its
+/// checks and faults are exercised often enough.
 fn assert_swarm_holds(name: &str) {
-    let held = check_seeds(&KEYS.scenario(name, &[]), SEEDS);
-    held.assert_exercised(7, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
-    held.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
+    let coverage = check_seeds(&KEYS.scenario(name, &[]), SEEDS);
+    coverage.assert_exercised(7, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
+    coverage.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
 }
 
 #[test]
@@ -41,7 +43,7 @@ fn every_idempotency_key_is_charged_once_with_an_external_provider() {
     assert_swarm_holds("swarm_provider");
 }
 
-/// Returns a scenario in which no other mechanism masks the omission of the step.
+/// Returns the name of a scenario that fails when the protocol step `step` is disabled.
 fn ablation_scenario(step: &str) -> &'static str {
     match step {
         // A provider that honours keys masks a missing reservation.
@@ -99,7 +101,8 @@ fn three_requests_are_safe_in_every_interleaving_with_a_crash() {
     assert_eq!(explore("small_key", 3, budgets(1, 0)), (2_220_168, 9_387_527, 40));
 }
 
-/// Whether omitting a step causes a violation in the small model.
+/// Returns whether model checking the scenario `name` finds a violation when the protocol step
+/// `step` is disabled.
 fn model_finds_violation(name: &str, step: &str, operations: usize, budgets: Budgets) -> bool {
     let ablate = format!("[\"{step}\"]");
     let plan = KEYS.scenario(name, &[("ablate", ablate.as_str())]);
@@ -119,7 +122,8 @@ fn exploration_finds_a_violation_when_a_step_that_prevents_a_race_is_omitted() {
     assert!(model_finds_violation("small_reservation", "DeriveKey", 2, budgets(0, 1)));
 }
 
-/// Returns a plan with one charge, and message loss only on the links to and from the servers.
+/// Loads a scenario with one payment, in which requests to the servers and their responses are lost
+/// at the given percentages.
 fn single_charge_plan(keys: &str, (request_loss, response_loss): (u32, u32)) -> Plan {
     let link = |from: &str, to: &str, loss: u32| {
         format!(r#"(from: "{from}", to: "{to}", loss: "{loss}%")"#)
@@ -148,14 +152,15 @@ fn single_charge_plan(keys: &str, (request_loss, response_loss): (u32, u32)) -> 
 /// Counts the requests that the front end sent, those that reached a server, and the charges.
 fn request_counts(run: &Run) -> [u64; 3] {
     let catalog = &run.catalog;
-    let place = |names: &[&str], wanted: &str| {
+    let index_of = |names: &[&str], wanted: &str| {
         names.iter().position(|name| *name == wanted).expect("the name is in the catalog")
     };
     let labels: Vec<&str> = catalog.messages.names().iter().map(|name| &**name).collect();
     let roles: Vec<&str> = catalog.roles.clone();
-    let sent =
-        |role, label| run.counters.messages_of(place(&roles, role), place(&labels, label)).sent;
-    let charges = run.judgements.iter().find(|one| one.property == "idempotency.one_charge");
+    let sent = |role, label| {
+        run.counters.messages_of(index_of(&roles, role), index_of(&labels, label)).sent
+    };
+    let charges = run.judgements.iter().find(|result| result.property == "idempotency.one_charge");
     [
         sent("front", "Front.Request"),
         sent("server", "Front.Response"),

@@ -23,9 +23,9 @@ const LOCKING: Pattern = Pattern { folder: "locking", protocol: "Locking" };
 fn transfers_are_serializable_under_every_concurrency_control_scheme() {
     for swarm in ["swarm", "swarm_locks", "swarm_leases"] {
         let seeds = amount(SEEDS, SEEDS / 2, SEEDS);
-        let held = check_seeds(&LOCKING.scenario(swarm, &[]), seeds);
-        held.assert_exercised(4, seeds / 4).assert_effective(6, seeds / 20);
-        held.assert_crashes_inside(seeds / 4, seeds / 20);
+        let coverage = check_seeds(&LOCKING.scenario(swarm, &[]), seeds);
+        coverage.assert_exercised(4, seeds / 4).assert_effective(6, seeds / 20);
+        coverage.assert_crashes_inside(seeds / 4, seeds / 20);
     }
 }
 
@@ -70,7 +70,8 @@ fn row_locks_lose_no_update_in_any_interleaving_of_two_transfers() {
     assert!(!released.violations.is_empty());
 }
 
-/// Counts the transfers that complete, as in `studies/optimistic_against_pessimistic.ron`.
+/// Counts the transfers that 16 clients complete in two seconds under this concurrency control
+/// scheme.
 fn count_completed_transfers(scheme: &str, accounts: u32) -> u64 {
     let text = format!(
         r#"Scenario(
@@ -99,8 +100,14 @@ fn pessimistic_locking_is_faster_than_optimistic_locking_only_under_contention()
         ["Optimistic", "Pessimistic"].map(|scheme| count_completed_transfers(scheme, accounts))
     };
     let ([again, waits], [free, locked]) = (both(4), both(64));
-    assert!(again * 10 < waits * 9, "4 accounts: {again} optimistic, {waits} pessimistic");
-    assert!(locked * 10 < free * 9, "64 accounts: {free} optimistic, {locked} pessimistic");
+    assert!(
+        again * 10 < waits * 9,
+        "with 4 accounts, locking must complete more transfers: {waits} against {again}"
+    );
+    assert!(
+        locked * 10 < free * 9,
+        "with 64 accounts, locking must complete fewer transfers: {locked} against {free}"
+    );
 }
 
 #[test]

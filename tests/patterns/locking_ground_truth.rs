@@ -46,7 +46,8 @@ enum BackoffKind {
     Decorrelated,
 }
 
-/// Returns the total number of calls that the clients make in each simulated run.
+/// Simulates clients that contend for the same rows until each has committed once. Returns the
+/// total number of commit attempts in each run.
 fn calls_per_run(clients: u32, backoff: &str, latency: &str, runs: u64) -> Vec<f64> {
     let text = format!(
         r#"Scenario(
@@ -124,7 +125,8 @@ impl SplitMix64 {
         ((bits ^ bits >> 31) >> 11) as f64 / (1_u64 << 53) as f64
     }
 
-    #[expect(clippy::disallowed_methods, reason = "a loop of its own decides no run")]
+    /// Samples a normally distributed delay in milliseconds, with mean 10 and standard deviation 2.
+    #[expect(clippy::disallowed_methods, reason = "the reference model affects no simulation")]
     fn network_delay(&mut self) -> f64 {
         let (radius, angle) = ((1.0 - self.next_f64()).ln(), self.next_f64());
         (10.0 + 2.0 * (-2.0 * radius).sqrt() * (std::f64::consts::TAU * angle).cos()).abs()

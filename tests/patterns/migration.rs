@@ -41,8 +41,8 @@ impl SignalSink for CrashCounts {
             self.phase = 1; // A new run has started.
         }
         self.last = signal.at;
-        let heard = self.hearing.feed(signal).filter(|heard| !heard.replayed);
-        if let Some(moves) = heard.and_then(|heard| heard.said.decode::<Moves>()) {
+        let decoded = self.hearing.feed(signal).filter(|decoded| !decoded.replayed);
+        if let Some(moves) = decoded.and_then(|decoded| decoded.said.decode::<Moves>()) {
             self.phase = moves.phase;
         }
         if let SignalKind::Crashed(node) = signal.what {
@@ -55,16 +55,16 @@ impl SignalSink for CrashCounts {
 fn a_migration_is_invisible_to_clients_with_any_crash_in_any_phase() {
     let (hearing, crashes) = (FactDecoder::default(), BTreeMap::new());
     let mut struck = CrashCounts { hearing, phase: 1, last: Time::ZERO, crashes };
-    let held = check_seeds_with_sink(&mut struck, &MIGRATION.scenario("swarm", &[]), SEEDS);
-    held.assert_exercised(8, SEEDS * 8 / 10).assert_effective(6, SEEDS / 100);
-    held.assert_crashes_inside(SEEDS / 4, SEEDS / 20);
+    let coverage = check_seeds_with_sink(&mut struck, &MIGRATION.scenario("swarm", &[]), SEEDS);
+    coverage.assert_exercised(8, SEEDS * 8 / 10).assert_effective(6, SEEDS / 100);
+    coverage.assert_crashes_inside(SEEDS / 4, SEEDS / 20);
     println!("crashes by phase and node: {:?}", struck.crashes);
     for phase in 1..=7 {
         for node in (0..4).map(NodeId) {
             let crashes = struck.crashes.get(&(phase, node)).copied().unwrap_or(0);
             assert!(
                 !CHECKS_RATES || crashes > SEEDS / 1_000,
-                "{node} crashes {crashes} times in phase {phase}"
+                "too few crashes of {node} in phase {phase}: {crashes}"
             );
         }
     }
@@ -72,8 +72,8 @@ fn a_migration_is_invisible_to_clients_with_any_crash_in_any_phase() {
 
 #[test]
 fn splitting_a_shared_database_by_events_is_invisible_to_clients() {
-    let held = check_seeds(&MIGRATION.scenario("swarm_events", &[]), SEEDS / 5);
-    held.assert_exercised(8, SEEDS * 8 / 50).assert_effective(5, SEEDS / 500);
+    let coverage = check_seeds(&MIGRATION.scenario("swarm_events", &[]), SEEDS / 5);
+    coverage.assert_exercised(8, SEEDS * 8 / 50).assert_effective(5, SEEDS / 500);
 }
 
 #[test]

@@ -29,12 +29,12 @@ const MULTI_MASTER: Pattern = Pattern { folder: "multi_master", protocol: "Multi
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn replicated_sets_keep_every_guarantee_under_random_faults() {
-    let held = check_seeds(&MULTI_MASTER.scenario("swarm", &[]), SEEDS);
-    held.assert_exercised(6, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
-    held.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
+    let coverage = check_seeds(&MULTI_MASTER.scenario("swarm", &[]), SEEDS);
+    coverage.assert_exercised(6, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
+    coverage.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
 }
 
-/// Returns a scenario whose settings make the step necessary.
+/// Returns the name of a scenario that fails when the protocol step `step` is disabled.
 fn ablation_scenario(step: &str) -> &'static str {
     match step {
         "CompareTimes" | "BreakTiesAlike" => "ties_are_broken_alike",
@@ -69,14 +69,14 @@ fn a_master_with_a_wiped_disk_reuses_no_version_number() {
         .assert_effective(1, SEEDS / 10);
 }
 
-/// Returns the number of siblings on the first node at the end of the run.
+/// Returns how many concurrent versions (siblings) node 0 stores at the end of seed 1.
 fn count_siblings(plan: &Plan) -> usize {
     let run = plan.runner().run(Seed(1), Recording::Full);
-    let held = run.signals.iter().rev().find_map(|signal| match signal.what {
+    let siblings = run.signals.iter().rev().find_map(|signal| match signal.what {
         SignalKind::Stated(NodeId(0), Fact::Holds { beside, .. }) => Some(usize::from(beside) + 1),
         _ => None,
     });
-    held.expect("the node stores a value")
+    siblings.expect("the node stores a value")
 }
 
 #[test]
@@ -94,8 +94,8 @@ fn under_the_same_skew_physical_clocks_lose_writes_and_hybrid_clocks_do_not() {
         let plan = scenario(name, &[("protocol.clock", clock)]);
         let mut runner = plan.runner();
         let is_lost = |seed: &u64| {
-            let (_, judged) = runner.judge(Seed(*seed));
-            judged.iter().any(|one| matches!(one.verdict, Verdict::Violated(_)))
+            let (_, results) = runner.judge(Seed(*seed));
+            results.iter().any(|one| matches!(one.verdict, Verdict::Violated(_)))
         };
         (1..=50).filter(is_lost).count()
     };

@@ -33,8 +33,8 @@ fn scenario_text(slow_call_times: &[&str], share: &str) -> String {
     )
 }
 
-/// Returns the result of the latency objective. Records the run in full, which rechecks the
-/// witness.
+/// Runs seed 1 with full tracing, which also validates any counterexample against the trace, and
+/// returns the result of the latency check.
 fn check_objective(
     slow_call_times: &[&str],
     share: &str,
@@ -44,6 +44,7 @@ fn check_objective(
     plan.runner().run(Seed(1), Recording::Full).judgements.remove(0)
 }
 
+/// Returns the message that describes a violation, and panics if the property was not violated.
 fn witness_message(result: &CheckResult) -> &str {
     match &result.verdict {
         Verdict::Violated(witness) => &witness.sentence,
@@ -97,8 +98,8 @@ fn the_witness_recheck_rejects_a_wrong_count_or_an_slo_that_was_met() {
         checker.recheck("rules.fast", &witness, &run.signals)
     };
     assert_eq!(recheck("80%", str::to_owned), Ok(()));
-    assert!(recheck("80%", |it| it.replace("7 of", "6 of")).is_err());
-    assert!(recheck("70%", |it| it.replace("80%", "70%")).is_err());
+    assert!(recheck("80%", |original| original.replace("7 of", "6 of")).is_err());
+    assert!(recheck("70%", |original| original.replace("80%", "70%")).is_err());
 }
 
 #[test]

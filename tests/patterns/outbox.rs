@@ -38,8 +38,8 @@ const OUTBOX: Pattern = Pattern { folder: "outbox", protocol: "Outbox" };
 
 #[test]
 fn every_outbox_commit_takes_effect_exactly_once_under_random_faults() {
-    let held = check_seeds(&OUTBOX.scenario("swarm", &[]), SEEDS);
-    held.assert_exercised(6, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
+    let coverage = check_seeds(&OUTBOX.scenario("swarm", &[]), SEEDS);
+    coverage.assert_exercised(6, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
 }
 
 #[test]
@@ -112,17 +112,18 @@ fn exploration_detects_a_consumer_without_atomic_deduplication() {
     for step in ["Deduplicate", "RememberWithEffect"] {
         let explored = explore(&[("ablate", &format!("[\"{step}\"]"))], 1, [1, 0]);
         let violations = &explored.report.violations;
-        assert!(!violations.is_empty(), "omitting {step} causes no violation");
+        assert!(!violations.is_empty(), "omitting {step} must cause a violation");
     }
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "what catches panics may say so")]
+/// Runs `work` without catching panics, for callers that require a panic handler.
+#[expect(clippy::unnecessary_wraps, reason = "the callback type requires a `Result`")]
 fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
     work();
     Ok(())
 }
 
-/// Returns the fingerprint of a run's failure, and the shrunk run.
+/// Minimizes the failure of seed 1. Returns the failure's fingerprint and the minimized scenario.
 fn shrink_failure(plan: &Plan) -> (Fingerprint, ShrinkResult) {
     let wanted = CapturedRun::of(plan, Seed(1), &catch).fingerprints().into_iter().next();
     let wanted = wanted.expect("the run fails");
@@ -194,6 +195,8 @@ impl SignalSink for OutboxTracker {
     }
 }
 
+/// Runs seed 1, and returns the events that were committed and applied, and the peak number of
+/// outbox rows.
 fn track_outbox(plan: &Plan) -> OutboxTracker {
     let mut watch = OutboxTracker::default();
     plan.runner().judged_before(Seed(1), &mut watch);
@@ -227,7 +230,11 @@ fn an_outbox_stays_small_with_pruning_and_grows_without_it() {
     let longer = [("workload.until", "\"20s\""), ("run.for", "\"22s\"")];
     let pruned = track_outbox(&OUTBOX.scenario("happy_path", &longer));
     let orders = pruned.committed.len();
-    assert!(orders > 700 && pruned.rows_max < 10, "{orders} orders, {} rows", pruned.rows_max);
+    assert!(
+        orders > 700 && pruned.rows_max < 10,
+        "expected over 700 orders and under 10 outbox rows, got {orders} and {}",
+        pruned.rows_max
+    );
     let kept = track_outbox(&OUTBOX.scenario("never_pruned", &longer));
     assert_eq!((kept.committed.len(), kept.rows_max), (orders, orders));
 }

@@ -171,7 +171,11 @@ fn log_tailing_adds_no_lag_beyond_messages_and_fsyncs() {
     let lags = lags(r#"Tailing(interval: "1s")"#);
     let is_exact = |lag: &&f64| (**lag - THREE_MESSAGES_AND_TWO_FORCES).abs() < 1e-9;
     let exact = lags.iter().filter(is_exact).count();
-    assert!(exact * 100 > lags.len() * 97, "only {exact} of {} lags are exact", lags.len());
+    assert!(
+        exact * 100 > lags.len() * 97,
+        "only {exact} of {} lags equal the predicted value",
+        lags.len()
+    );
     assert!(mean(&lags) < THREE_MESSAGES_AND_TWO_FORCES + 0.1, "{}", mean(&lags));
 }
 

@@ -16,20 +16,20 @@ const REPLICAS: Pattern = Pattern { folder: "primary_replica", protocol: "Primar
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn no_acknowledged_write_is_lost_and_no_term_has_two_primaries() {
-    let held = check_seeds(&REPLICAS.scenario("swarm", &[]), SEEDS);
-    held.assert_exercised(6, SEEDS / 10).assert_effective(7, SEEDS / 10);
+    let coverage = check_seeds(&REPLICAS.scenario("swarm", &[]), SEEDS);
+    coverage.assert_exercised(6, SEEDS / 10).assert_effective(7, SEEDS / 10);
 }
 
 #[test]
 fn a_delayed_message_sent_before_a_crash_is_not_accepted_as_a_lease_or_heartbeat() {
-    let held = check_seeds(&REPLICAS.scenario("an_old_response_is_no_lease", &[]), 3);
-    assert_eq!(held.exercised["linearizable"], 3);
+    let coverage = check_seeds(&REPLICAS.scenario("an_old_response_is_no_lease", &[]), 3);
+    assert_eq!(coverage.exercised["linearizable"], 3);
     let seeds = SEEDS / 5;
-    let held = check_seeds(&REPLICAS.scenario("late_copies_keep_no_primary_alive", &[]), seeds);
-    assert_eq!(held.exercised["one_primary"], seeds, "in each seed another node takes over");
+    let coverage = check_seeds(&REPLICAS.scenario("late_copies_keep_no_primary_alive", &[]), seeds);
+    assert_eq!(coverage.exercised["one_primary"], seeds, "in each seed another node takes over");
 }
 
-/// Returns a scenario in which no other mechanism masks the omission of the step.
+/// Returns the name of a scenario that fails when the protocol step `step` is disabled.
 fn ablation_scenario(step: &str) -> &'static str {
     match step {
         "ForceLog" => "a_primary_that_crashes_keeps_what_it_acknowledged",
@@ -74,8 +74,8 @@ fn each_replication_incident_fails_without_its_repair_and_passes_with_it() {
         let mut broken = plan.runner();
         assert!(violates(property, &broken.judge(Seed(1)).1), "{name}");
         let repaired = [repair, &[("expect", "Holds")]].concat();
-        let held = check_seeds(&REPLICAS.scenario(name, &repaired), SEEDS / 5);
-        assert!(held.exercised[property] > SEEDS / 20, "{name}: {:?}", held.exercised);
+        let coverage = check_seeds(&REPLICAS.scenario(name, &repaired), SEEDS / 5);
+        assert!(coverage.exercised[property] > SEEDS / 20, "{name}: {:?}", coverage.exercised);
     }
 }
 

@@ -56,7 +56,8 @@ fn no_acknowledged_write_is_lost_at_any_crash_point() {
     assert_eq!((report.distinct, report.depth()), (65_414, 31));
 }
 
-/// With leases the state space is too large to exhaust. A higher limit searches deeper.
+/// Model-checks the lease scenario up to `states_max` states, and asserts no violation. Its state
+/// space is too large to search exhaustively.
 fn explore_leases(states_max: u32) {
     let plan = scenario("primary_replica/small_lease", &[]);
     let budgets = Budgets { crashes: 1, firings: Some(2), ..Budgets::default() };

@@ -32,8 +32,8 @@ fn explore(plan: &Plan, options: WorldOptions) -> (WorldModel, ExploreResult) {
     let search = SearchOptions { states_max: 100_000_000, ..SearchOptions::default() };
     let explored = breadth_first(&model, &search, &mut |_| ControlFlow::Continue(()));
     assert_eq!(model.refused(), None);
-    let judged: Vec<_> = model.judged().iter().map(|property| property.name).collect();
-    assert_eq!(judged, ["linearizable"]);
+    let properties: Vec<_> = model.judged().iter().map(|property| property.name).collect();
+    assert_eq!(properties, ["linearizable"]);
     (model, explored)
 }
 
@@ -45,7 +45,8 @@ fn explore_and_count(plan: &Plan, options: WorldOptions) -> (u32, u64, u32) {
     (report.distinct, report.generated, report.depth())
 }
 
-/// Options for a multiset network without timer firings, with these operations and fault budgets.
+/// Returns model-checking options in which messages can be reordered and no timer fires, with these
+/// limits on operations and faults.
 fn multiset_options(operations: usize, [crashes, losses, duplicates]: [u16; 3]) -> WorldOptions {
     let budgets = Budgets { crashes, losses, duplicates, firings: Some(0) };
     WorldOptions { network: Network::Multiset, budgets, operations, ..WorldOptions::default() }
@@ -115,7 +116,7 @@ fn exploration_finds_a_replayable_new_old_inversion_without_write_back() {
     assert_eq!(
         model.witness(&plan, found).len(),
         5,
-        "one write is pending, two reads have completed"
+        "the counterexample must have one pending write and two completed reads"
     );
     let draft = export(&Registry::built_in(), &plan, &model, found)
         .expect("the counterexample can be exported as a timed scenario");
@@ -126,7 +127,8 @@ fn exploration_finds_a_replayable_new_old_inversion_without_write_back() {
     assert_eq!(seen.len(), 2, "{seen:?}");
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "what catches panics may say so")]
+/// Runs `work` without catching panics, for callers that require a panic handler.
+#[expect(clippy::unnecessary_wraps, reason = "the callback type requires a `Result`")]
 fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
     work();
     Ok(())
@@ -145,14 +147,14 @@ fn a_new_old_inversion_shrinks_to_one_write_and_two_reads() {
         let shrunk = shrink(tools, &plan, Seed(1), &wanted).expect("the failure can be shrunk");
         let draft = &shrunk.draft;
         assert!(!shrunk.cut_short, "{name}");
-        let asked: Vec<_> = draft.operations.iter().map(|asked| asked.ask).collect();
-        let reads = asked.iter().filter(|ask| matches!(ask, Operation::Read { .. })).count();
-        let writes = asked.iter().filter(|ask| matches!(ask, Operation::Write { .. })).count();
-        assert_eq!((writes, reads, asked.len()), (1, 2, 3), "{}", draft.text());
-        let writer = draft.operations.iter().find(|asked| is_write(asked.ask));
+        let requested: Vec<_> = draft.operations.iter().map(|requested| requested.ask).collect();
+        let reads = requested.iter().filter(|ask| matches!(ask, Operation::Read { .. })).count();
+        let writes = requested.iter().filter(|ask| matches!(ask, Operation::Write { .. })).count();
+        assert_eq!((writes, reads, requested.len()), (1, 2, 3), "{}", draft.text());
+        let writer = draft.operations.iter().find(|requested| is_write(requested.ask));
         let writer = writer.expect("the history has a write").client;
-        let readers = draft.operations.iter().filter(|asked| !is_write(asked.ask));
-        assert!(readers.clone().all(|asked| asked.client != writer), "{}", draft.text());
+        let readers = draft.operations.iter().filter(|requested| !is_write(requested.ask));
+        assert!(readers.clone().all(|requested| requested.client != writer), "{}", draft.text());
         let size = draft.size();
         assert_eq!(size.faults, 0, "{}", draft.text());
         // With asynchronous read repair, more of the delays matter.

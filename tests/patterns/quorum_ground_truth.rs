@@ -119,6 +119,8 @@ struct Rounds {
 }
 
 impl Rounds {
+    /// Runs `rounds` pairs of a write and a read. Collects their latencies, and counts the reads
+    /// that return the written value.
     fn measure(plan: &Plan, rounds: u64) -> Self {
         let mut all = Self { reads: Vec::new(), writes: Vec::new(), fresh: 0 };
         let mut runner = plan.runner();
@@ -220,7 +222,7 @@ fn assert_percentile(sorted_latencies: &[f64], published: f64, label: &str) {
     let is_within_tolerance = low <= 0.999 + tolerance && high >= 0.999 - tolerance;
     assert!(
         is_within_tolerance,
-        "{label}: a share of {low} to {high} takes at most {published} ms"
+        "{label}: 99.9 % of the latencies must be at most {published} ms, got {low} to {high}"
     );
 }
 
@@ -254,9 +256,13 @@ fn assert_fresh_read_probability(
 ) {
     let rounds = Rounds::measure(&bounded_staleness_plan(environment, r, w, gap), count);
     let share = rounds.fresh as f64 / rounds.count() as f64;
-    let give = 4.0 * proportion_standard_error(p, count) + rounding;
-    println!("{} R={r} W={w} t={gap}: {share:.5} fresh ({p} ± {give:.5})", environment.name);
-    assert!((share - p).abs() <= give, "{} at {gap}: {share} instead of {p}", environment.name);
+    let tolerance = 4.0 * proportion_standard_error(p, count) + rounding;
+    println!("{} R={r} W={w} t={gap}: {share:.5} fresh ({p} ± {tolerance:.5})", environment.name);
+    assert!(
+        (share - p).abs() <= tolerance,
+        "{} at {gap}: {share} instead of {p}",
+        environment.name
+    );
 }
 
 #[test]
@@ -348,8 +354,11 @@ fn version_staleness_with_random_quorums_matches_the_analytical_formula() {
             let count = behind.iter().filter(|versions| **versions < k).count();
             let share = count as f64 / behind.len() as f64;
             let p = 1.0 - missed.powi(k as i32);
-            let give = 4.0 * proportion_standard_error(p, behind.len() as u64);
-            assert!((share - p).abs() <= give, "N={n} R={r} W={w} k={k}: {share} instead of {p}");
+            let tolerance = 4.0 * proportion_standard_error(p, behind.len() as u64);
+            assert!(
+                (share - p).abs() <= tolerance,
+                "N={n} R={r} W={w} k={k}: {share} instead of {p}"
+            );
         }
     }
 }
@@ -439,8 +448,11 @@ fn the_wait_for_k_of_n_replies_matches_order_statistics() {
         let mean = spans.iter().sum::<f64>() / count;
         let variance = spans.iter().map(|span| (span - mean).powi(2)).sum::<f64>() / (count - 1.0);
         let expected = harmonic(n) - harmonic(n - k);
-        let give = 4.0 * (variance / count).sqrt();
-        assert!((mean - expected).abs() < give, "{k} of {n}: {mean} instead of {expected}");
+        let tolerance = 4.0 * (variance / count).sqrt();
+        assert!(
+            (mean - expected).abs() < tolerance,
+            "quorum {k} of {n}: expected a mean of {expected}, got {mean}"
+        );
     }
 }
 
@@ -482,15 +494,21 @@ fn writes_lost_to_coordinator_clock_skew_match_the_analytical_formula() {
                 panic!("expected a successful read")
             };
             if history[0].node == history[1].node {
-                assert!(kept == 2 || gap == 0, "a single clock is monotonic");
+                assert!(
+                    kept == 2 || gap == 0,
+                    "the later write must win when one node timestamps both"
+                );
                 continue;
             }
             count += 1;
             lost += u64::from(kept == 1);
         }
         let (share, p) = (lost as f64 / count as f64, loss_probability(f64::from(gap), 100.0));
-        let give = 4.0 * proportion_standard_error(p, count);
-        assert!((share - p).abs() <= give, "{gap} ms: {share} instead of {p}");
+        let tolerance = 4.0 * proportion_standard_error(p, count);
+        assert!(
+            (share - p).abs() <= tolerance,
+            "writes {gap} ms apart: expected a loss rate of {p}, got {share}"
+        );
     }
 }
 
@@ -530,7 +548,7 @@ fn writes_lost_to_client_clock_skew_match_the_analytical_formula() {
     assert!((lost - expected).abs() <= 4.0 * variance.sqrt(), "{lost} lost instead of {expected}");
 }
 
-/// Returns the values in the last record of a register.
+/// Returns the concurrent values (siblings) that were stored last in the run.
 fn stored_values(run: &Run) -> Vec<i64> {
     let mut values = Vec::new();
     for signal in &run.signals {
@@ -565,7 +583,7 @@ fn concurrent_writes_leave_one_value_with_timestamps_and_all_with_version_vector
                 assert_eq!(
                     stored_values(&run).len() as u64,
                     kept,
-                    "{k} writes, {order}, seed {seed}"
+                    "wrong number of siblings after {k} writes, {order}, seed {seed}"
                 );
             }
         }

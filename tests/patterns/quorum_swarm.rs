@@ -16,9 +16,9 @@ const QUORUM: Pattern = Pattern { folder: "quorum", protocol: "Quorum" };
 
 #[test]
 fn an_abd_register_stays_linearizable_under_random_faults() {
-    let held = check_seeds(&QUORUM.scenario("swarm", &[]), SEEDS);
-    held.assert_exercised(3, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
-    held.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
+    let coverage = check_seeds(&QUORUM.scenario("swarm", &[]), SEEDS);
+    coverage.assert_exercised(3, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
+    coverage.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
 }
 
 /// A delete writes a tombstone: a later read returns it or a newer value.
@@ -26,9 +26,9 @@ fn an_abd_register_stays_linearizable_under_random_faults() {
 fn an_abd_register_with_deletes_stays_linearizable() {
     let rows = r#"Rows(clients: 3, think: "3ms", keys: 2, reads: "50%", deletes: "25%", renames: "0%", until: "700ms")"#;
     let overrides = [("workload", rows), ("checks", "[Linearizable, Sessions, Staleness(k: 1)]")];
-    let held = check_seeds(&QUORUM.scenario("swarm", &overrides), SEEDS / 5);
+    let coverage = check_seeds(&QUORUM.scenario("swarm", &overrides), SEEDS / 5);
     for property in ["linearizable", "sessions.read_your_writes", "staleness.versions"] {
-        assert!(held.exercised[property] > SEEDS / 6, "{property}: {:?}", held.exercised);
+        assert!(coverage.exercised[property] > SEEDS / 6, "{property}: {:?}", coverage.exercised);
     }
 }
 
@@ -55,7 +55,7 @@ fn a_coordinator_with_a_wiped_disk_reuses_no_version_number() {
     check_seeds(&QUORUM.scenario("swarm", &overrides), SEEDS / 10);
 }
 
-/// Returns a scenario in which no other mechanism masks the omission of the step.
+/// Returns the name of a scenario that fails when the protocol step `step` is disabled.
 fn ablation_scenario(step: &str) -> &'static str {
     match step {
         "WriteBack" => "write_back_prevents_the_inversion",

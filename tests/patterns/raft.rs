@@ -22,13 +22,13 @@ use std::{fs, ops::ControlFlow, process::Command};
 
 const RAFT: Pattern = Pattern { folder: "raft", protocol: "Raft" };
 
-/// Checks swarm scenarios, each given with its number of fault rules. Each takes minutes in the
-/// long test suite, so they are split across several tests.
+/// Asserts that no seed of these random-fault scenarios violates a property, and that their checks
+/// and faults are exercised often enough. Each is given as its name and its number of fault rules.
 fn assert_swarms_hold(swarms: &[(&str, usize)]) {
     let seeds = amount(10, 300, 100_000);
     for &(name, rules) in swarms {
-        let held = check_seeds(&RAFT.scenario(name, &[]), seeds);
-        held.assert_exercised(7, seeds / 4).assert_effective(rules, seeds / 10);
+        let coverage = check_seeds(&RAFT.scenario(name, &[]), seeds);
+        coverage.assert_exercised(7, seeds / 4).assert_effective(rules, seeds / 10);
     }
 }
 
@@ -56,7 +56,7 @@ fn raft_steps() -> Vec<StepInfo> {
     raft.expect("the protocol is built in").steps().to_vec()
 }
 
-/// Returns the swarm scenario in which omitting the step causes a violation.
+/// Returns the name of a scenario that fails when the protocol step `step` is disabled.
 fn ablation_scenario(step: &str) -> &'static str {
     match step {
         "CommitBeforeChange" | "OneChangeAtATime" => "swarm_membership",
@@ -75,7 +75,8 @@ fn random_faults_detect_every_omitted_raft_step() {
 fn a_failure_caused_by_omitting_any_raft_step_shrinks_to_at_most_100_lines() {
     for step in &raft_steps() {
         let swarm = ablation_scenario(step.name);
-        let seed = RAFT.first_violating_seed(swarm, step).expect("the swarm finds the violation");
+        let seed =
+            RAFT.first_violating_seed(swarm, step).expect("some seed must violate the property");
         let output = format!("{}/raft_{}.ron", env!("CARGO_TARGET_TMPDIR"), step.name);
         _ = fs::remove_file(&output);
         let mut shrink = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
@@ -86,7 +87,7 @@ fn a_failure_caused_by_omitting_any_raft_step_shrinks_to_at_most_100_lines() {
         let text = fs::read_to_string(&output).expect("the shrunk scenario was written");
         assert!(violates(step.guards, &plan("shrunk", &text, &[]).runner().judge(Seed(1)).1));
         let lines = text.lines().filter(|line| !line.trim_start().starts_with("//")).count();
-        assert!(lines <= 100, "{}: {lines} lines", step.name);
+        assert!(lines <= 100, "{}: expected at most 100 lines, got {lines}", step.name);
     }
 }
 
@@ -134,7 +135,11 @@ fn raft_assertions_never_panic_with_omitted_steps_and_disks_that_lose_data() {
         let plan = RAFT.scenario("swarm_membership", &overrides);
         let mut runner = plan.runner();
         for seed in trial * 10..(trial + 1) * 10 {
-            assert_eq!(runner.judge(Seed(seed)).1.len(), 7, "seed {seed} without {ablate}");
+            assert_eq!(
+                runner.judge(Seed(seed)).1.len(),
+                7,
+                "seed {seed} without {ablate} must report all 7 properties"
+            );
         }
     }
 }
@@ -147,8 +152,12 @@ fn a_retry_of_a_pending_write_is_not_appended_again() {
     let plan =
         RAFT.scenario("leader_crashes", &[&overrides[..], &[("clients", impatient)]].concat());
     let results = plan.runner().judge(Seed(1)).1;
-    let appended = results.iter().find(|it| it.property == "raft.leader_append_only");
-    assert_eq!(appended.map(|it| it.exercised), Some(2), "the no-op and the write are appended");
+    let appended = results.iter().find(|result| result.property == "raft.leader_append_only");
+    assert_eq!(
+        appended.map(|result| result.exercised),
+        Some(2),
+        "the no-op and the write are appended"
+    );
 }
 
 const RESTORED: (&str, &str) = ("ablate", "[]");
@@ -182,8 +191,8 @@ const BUGS: [(&str, &str, (&str, &str)); 16] = [
 fn each_raft_bug_scenario_fails_without_its_repair_and_passes_with_it() {
     for (name, property, repair) in BUGS {
         assert!(violates(property, &RAFT.scenario(name, &[]).runner().judge(Seed(1)).1), "{name}");
-        let held = check_seeds(&RAFT.scenario(name, &[repair, ("expect", "Holds")]), 20);
-        assert_eq!(held.exercised[property], 20, "{name}");
+        let coverage = check_seeds(&RAFT.scenario(name, &[repair, ("expect", "Holds")]), 20);
+        assert_eq!(coverage.exercised[property], 20, "{name}");
     }
 }
 

@@ -40,7 +40,7 @@ fn request_pattern(handler: &str) -> String {
     format!(r#"(name: "request", where: {{"operation": Is("shop.{handler}")}})"#)
 }
 
-/// Returns the verdict of the only rule in seed 1, and the number of times that it was exercised.
+/// Runs seed 1 with one invariant, `rule`. Returns its verdict and how often it was exercised.
 fn verdict(calls: &str, rule: &str) -> (Verdict, u64) {
     let result = shop_plan(calls, rule).runner().judge(Seed(1)).1.remove(0);
     (result.verdict, result.exercised)
@@ -82,7 +82,7 @@ fn follow_up_calls_occur_at_the_configured_rate_and_can_add_or_override_fields()
     );
     assert!(
         (all / 8..all * 3 / 8).contains(&cancelled),
-        "{cancelled} of {all} orders are cancelled"
+        "about a quarter of the orders must be cancelled, got {cancelled} of {all}"
     );
     let refund =
         r#"(name: "shop.refund.started", where: {"order": Above(0), "why": Is(1), "by": Is(2)})"#;
@@ -174,7 +174,7 @@ fn the_explorer_generates_the_same_operations_as_a_simulated_run() {
     let planned = first_operations(&plan.setup, &plan.catalog, Seed(1), 20);
     let history = plan.runner().run(Seed(1), Recording::HashOnly).history;
     let timed: Vec<_> = history[..20].iter().map(|entry| entry.op).collect();
-    assert_eq!(planned.iter().map(|it| it.entry.op).collect::<Vec<_>>(), timed);
+    assert_eq!(planned.iter().map(|operation| operation.entry.op).collect::<Vec<_>>(), timed);
 }
 
 /// Further entries, the text that the error points at, and words of the error or its fix.

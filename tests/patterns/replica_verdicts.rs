@@ -13,7 +13,8 @@ use splitbrain::{
 };
 use std::{fs, process::Command};
 
-/// Returns the message of a violation. A recorded run also rechecks the witness.
+/// Runs a seed with full tracing, and returns the message that describes the violation of
+/// `property`. Panics if it is not violated.
 fn violation_message(plan: &Plan, seed: u64, property: &str) -> String {
     let results = plan.runner().run(Seed(seed), Recording::Full).judgements;
     let result = results.into_iter().find(|result| result.property == property);
@@ -23,7 +24,8 @@ fn violation_message(plan: &Plan, seed: u64, property: &str) -> String {
     }
 }
 
-/// Exports a run's facts, edits each line, and returns the output of the `judge` command on them.
+/// Exports a run's event log as JSON lines, applies `edit` to each line, and returns what
+/// `splitbrain judge` prints when it checks the edited log.
 fn check_edited_export(name: &str, text: &str, edit: impl Fn(&str) -> String) -> String {
     let folder = format!("{}/export_{name}", env!("CARGO_TARGET_TMPDIR"));
     let splitbrain = |arguments: &[&str]| {
@@ -68,10 +70,10 @@ fn an_exported_log_records_which_nodes_are_replicas_and_which_never_recovered() 
     let never_repaired = MISSES_EVERY_WRITE
         .replace(r#"for: "1s""#, r#"for: "2s""#)
         .replace("checks:", r#"script: (otherwise: Calm, core: ["r1", "r2"]), checks:"#);
-    let judged = check_edited_export("unrepaired", &never_repaired, str::to_owned);
+    let output = check_edited_export("unrepaired", &never_repaired, str::to_owned);
     assert!(
-        judged.contains("holds 1 key compared across replicas, without the unrepaired r3"),
-        "{judged}"
+        output.contains("holds 1 key compared across replicas, without the unrepaired r3"),
+        "{output}"
     );
 }
 

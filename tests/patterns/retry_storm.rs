@@ -21,8 +21,8 @@ const RETRY_STORM: Pattern = Pattern { folder: "retry_storm", protocol: "RetrySt
 #[test]
 fn goodput_recovers_and_retries_stay_bounded() {
     let seeds = SEEDS / 2;
-    let held = check_seeds(&RETRY_STORM.scenario("swarm", &[]), seeds);
-    held.assert_exercised(3, seeds / 3).assert_effective(4, seeds / 5);
+    let coverage = check_seeds(&RETRY_STORM.scenario("swarm", &[]), seeds);
+    coverage.assert_exercised(3, seeds / 3).assert_effective(4, seeds / 5);
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn count_requests(attempts: u32) -> u64 {
     let plan = RETRY_STORM.scenario("retries_in_three_layers", &overrides);
     let mut runner = plan.runner();
     let (_, results) = runner.judge(Seed(1));
-    let attempts = results.iter().find(|judged| judged.property == "goodput.attempts");
+    let attempts = results.iter().find(|result| result.property == "goodput.attempts");
     attempts.expect("the property is checked").exercised
 }
 
@@ -62,7 +62,7 @@ fn retry_attempts_multiply_across_three_layers() {
         assert_eq!(
             count_requests(attempts),
             u64::from(attempts.pow(3)),
-            "{attempts} attempts per layer"
+            "{attempts} attempts in each of three layers must multiply"
         );
     }
 }
@@ -185,7 +185,7 @@ fn queueing_delay_matches_queueing_theory() {
             println!("load {load}, {work}: {mean:.2} ms ± {error:.2}, expected {expected:.2}");
             assert!(
                 (mean - expected).abs() <= 4.0 * error,
-                "load {load}, {work}: {mean} ± {error}"
+                "load {load}, {work}: expected a wait of {expected} ms, got {mean} ± {error}"
             );
             assert!(error < expected / 5.0, "load {load}, {work}: too few seeds, {mean} ± {error}");
         }

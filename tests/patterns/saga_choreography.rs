@@ -31,12 +31,12 @@ const SAGAS: Pattern = Pattern { folder: "saga_choreography", protocol: "SagaCho
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn every_saga_property_holds_and_is_exercised_under_random_faults() {
-    let held = check_seeds(&SAGAS.scenario("swarm", &[]), SEEDS);
-    held.assert_exercised(8, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
-    held.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
+    let coverage = check_seeds(&SAGAS.scenario("swarm", &[]), SEEDS);
+    coverage.assert_exercised(8, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
+    coverage.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
 }
 
-/// Returns a scenario in which no other mechanism masks the omission of the step.
+/// Returns the name of a scenario that fails when the protocol step `step` is disabled.
 fn ablation_scenario(step: &str) -> &'static str {
     match step {
         "HearDeadLetters" => "poison_message", // Nothing else ends its sagas.
@@ -154,7 +154,7 @@ fn run_single_order(steps: &str, refuse: &str) -> Run {
     run
 }
 
-/// Counts the messages about events, excluding the consumers' heartbeats.
+/// Counts the messages that publish, deliver or acknowledge events.
 fn count_event_messages(run: &Run) -> u64 {
     let catalog = &run.catalog;
     let about_events = |name: &str| {
@@ -193,12 +193,16 @@ fn saga_message_counts_match_the_analytical_formula() {
         assert_eq!(
             (run.counters.operations.ok, count_event_messages(&run)),
             (1, 4 * n),
-            "{n} steps"
+            "a saga of {n} steps must succeed with four messages per step"
         );
         for k in 1..n {
             let run = run_single_order(&sequential_steps(n), &format!(r#"Always(["s{k}"])"#));
             let expected = 2 * (3 * n + 2 * k - 4);
-            assert_eq!(count_event_messages(&run), expected, "{n} steps, {k} refuses");
+            assert_eq!(
+                count_event_messages(&run),
+                expected,
+                "wrong message count when step {k} of {n} fails"
+            );
             assert_eq!(run.counters.operations.not_done, 1);
         }
     }
@@ -209,7 +213,11 @@ fn saga_message_counts_match_the_analytical_formula() {
             (name: "notification", after: ["shipping"], kind: Retriable)]"#,
         "Never",
     );
-    assert_eq!(count_event_messages(&run), 22, "five events, six deliveries");
+    assert_eq!(
+        count_event_messages(&run),
+        22,
+        "expected two messages for each of five publications and six deliveries"
+    );
 }
 
 /// If each of n − 1 steps refuses with probability p, a fraction (1 − p)^(n − 1) succeeds.

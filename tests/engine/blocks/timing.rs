@@ -60,31 +60,36 @@ fn millis(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
+/// Returns a fault-free setup in which one client sends a request at each of these times, in
+/// milliseconds.
 fn requests_at(at: impl IntoIterator<Item = u64>) -> RunSetup {
-    let asks = ScheduledRequests(at.into_iter().collect());
-    let end = Time::from_millis(asks.0.last().expect("there is at least one request") + 20_000);
+    let requests = ScheduledRequests(at.into_iter().collect());
+    let end = Time::from_millis(requests.0.last().expect("there is at least one request") + 20_000);
     let force = sampler(Distribution::Fixed(Duration::ZERO));
-    let setup = RunSetup::fault_free(Arc::new(asks));
+    let setup = RunSetup::fault_free(Arc::new(requests));
     RunSetup { until: end, end, force, patience: Duration::from_secs(30), ..setup }
 }
 
-/// A server that receives every request and whose responses are lost.
+/// Makes the network deliver every request to the server and drop every response.
 fn lose_all_responses(mut setup: RunSetup) -> RunSetup {
     set_loss(&mut setup, 0, 100);
     setup
 }
 
+/// Returns the arrival time and call id of each request that the server `node` received.
 fn arrivals(world: &World<Desk>, node: NodeId) -> Vec<(Time, CallId)> {
     let Desk::Server(serving) = world.state(node) else { panic!("expected a server") };
     serving.arrivals.clone()
 }
 
+/// Returns each RPC that the caller gave up on, with the reason and the number of attempts.
 fn abandoned_calls(world: &World<Desk>) -> Vec<(CallId, AbandonReason, u16)> {
     let Desk::Caller(calling) = world.state(CALLER) else { panic!("expected a caller") };
     calling.given_up.clone()
 }
 
-/// The backoff before each retry of the calls to an unresponsive server, by call.
+/// Makes `calls` RPCs to a server whose responses are lost. Returns, for each RPC, the backoff
+/// before each retry in nanoseconds.
 fn backoffs(retry: Retry, calls: u64, attempts_max: u16) -> Vec<Vec<u64>> {
     let timeout = millis(10);
     let config = config(|config| {
@@ -139,7 +144,7 @@ fn backoff_without_jitter_waits_exactly_the_configured_delays() {
         assert!(backoffs(retry, 3, 7).iter().all(|pauses| *pauses == expected), "{retry:?}");
     }
     let never = backoffs(Retry::Immediate, 2, 1);
-    assert!(never.iter().all(Vec::is_empty), "one attempt: {never:?}");
+    assert!(never.iter().all(Vec::is_empty), "no call must be retried: {never:?}");
 }
 
 /// Full jitter is uniform from zero to the backoff, equal jitter from half of it to all of it.
@@ -198,6 +203,8 @@ fn retries_stop_when_the_retry_budget_is_exhausted() {
     }
 }
 
+/// Returns RPC settings with no retries, a 10 ms timeout and a circuit breaker that stays open for
+/// 50 ms.
 fn breaker_config(failures: u16, window_millis: u64, probes: u16) -> Config {
     config(|config| {
         config.calls = Settings {
@@ -232,7 +239,8 @@ fn partitioned(mut setup: RunSetup, until_millis: u64) -> RunSetup {
     setup
 }
 
-/// The breaker's transitions: the time in milliseconds, and the new state.
+/// Runs one second, and returns each state of the caller's circuit breaker with the time in
+/// milliseconds at which it was entered.
 fn breaker_transitions(world: &mut World<Desk>) -> Vec<(u64, State)> {
     world.reset(Seed(1), Recording::HashOnly);
     let mut changes = vec![(0, State::Closed)];
@@ -367,7 +375,7 @@ fn the_first_hedged_response_wins_and_tail_latency_matches_the_analytical_formul
         let error = (tail(t) * (1.0 - tail(t)) / n).sqrt();
         assert!(
             (share - tail(t)).abs() <= 4.0 * error,
-            "tail at {t}: {share}, expected {}",
+            "the share of calls slower than {t} is {share}, expected {}",
             tail(t)
         );
     }
@@ -377,7 +385,10 @@ fn the_first_hedged_response_wins_and_tail_latency_matches_the_analytical_formul
     assert!((average - expected).abs() <= 4.0 * (squares / n / n).sqrt(), "{average} {expected}");
     let hedged = world.counters().messages_of(0, label("Call.Request")).sent as f64 / n - 1.0;
     let error = (tail(d) * (1.0 - tail(d)) / n).sqrt();
-    assert!((hedged - tail(d)).abs() <= 4.0 * error, "{hedged} of the calls were hedged");
+    assert!(
+        (hedged - tail(d)).abs() <= 4.0 * error,
+        "only calls slower than the hedge delay must be hedged, but the share is {hedged}"
+    );
 }
 
 /// A call that gives up is stored on disk, and redriven once the server is back.

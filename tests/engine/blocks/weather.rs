@@ -64,14 +64,14 @@ impl Workload for Appends {
     }
 }
 
-/// Half a second of appends, then time to quiesce.
+/// Returns a fault-free setup in which clients append for 500 ms and the run ends at 4 s.
 pub(crate) fn fault_free(workload: Appends) -> RunSetup {
     let (until, end) = (Time::from_millis(500), Time::from_secs(4));
     let heal_at = Some(Time::from_secs(1));
     RunSetup { until, heal_at, end, ..RunSetup::fault_free(Arc::new(workload)) }
 }
 
-/// One message in five is lost, one in five is duplicated, and all may be reordered.
+/// Makes the network drop 20 % of the messages, duplicate 20 %, and reorder them.
 pub(crate) fn lossy(mut setup: RunSetup) -> RunSetup {
     let one_in_five = Probability::from_ratio(1, 5);
     (setup.link.loss, setup.link.duplication) = (one_in_five, one_in_five);
@@ -80,8 +80,8 @@ pub(crate) fn lossy(mut setup: RunSetup) -> RunSetup {
     setup
 }
 
-/// Until faults are healed, these nodes (all, if none is named) may crash after any effect of any
-/// handler.
+/// Adds a fault that crashes one of `nodes` (any node, if empty) for 50 ms, with a chance of one in
+/// `one_in` at each side effect of a handler, such as a send or a disk write.
 pub(crate) fn crashing(mut setup: RunSetup, one_in: u64, nodes: &[u16]) -> RunSetup {
     let nodes = nodes.iter().map(|&node| NodeId(node)).collect();
     let when = FaultCondition::EachEffect { chance: Probability::from_ratio(1, one_in), nodes };
@@ -89,7 +89,7 @@ pub(crate) fn crashing(mut setup: RunSetup, one_in: u64, nodes: &[u16]) -> RunSe
     setup
 }
 
-/// Crashes the triggering node for this many milliseconds.
+/// Returns a fault action that crashes the node that triggered it, for `millis` milliseconds.
 pub(crate) fn crash(millis: u64) -> FaultAction {
     FaultAction::Crash {
         node: FaultTarget::Actor,

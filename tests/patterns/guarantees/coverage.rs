@@ -32,7 +32,8 @@ fn collect_variants(
             }
         }
         // A distribution is a quantity: its shape selects no behaviour.
-        SettingsSchema::Choices(variants) if variants.iter().any(|it| it.name == "LogUniform") => {}
+        SettingsSchema::Choices(variants)
+            if variants.iter().any(|kind| kind.name == "LogUniform") => {}
         SettingsSchema::Choices(variants) => {
             for variant in variants {
                 found.insert([field, variant.name]);
@@ -51,8 +52,8 @@ fn collect_variants(
     }
 }
 
-/// Collects each identifier of a text with the one before it. A list item counts as following the
-/// list's name.
+/// Collects each pair of adjacent identifiers in `text`, and pairs each item of a list with the
+/// list's field name.
 fn collect_identifier_pairs(text: &str, pairs: &mut BTreeSet<[String; 2]>) {
     let all: Vec<&str> = words(text).collect();
     pairs.extend(all.windows(2).map(|pair| [pair[0].to_owned(), pair[1].to_owned()]));
@@ -63,8 +64,8 @@ fn collect_identifier_pairs(text: &str, pairs: &mut BTreeSet<[String; 2]>) {
     }
 }
 
-/// Returns the choices that must be drawn for every protocol: faults, their modes and the
-/// environment.
+/// Returns the `[field, variant]` pairs that the random scenarios of every protocol must cover, for
+/// faults and for the network, disk, clock and client settings.
 fn common_choices() -> BTreeSet<[&'static str; 2]> {
     let mut wanted = BTreeSet::from([["down", "forever"]]);
     collect_variants("do", FaultSpec::form(), &mut wanted);
@@ -78,7 +79,7 @@ fn common_choices() -> BTreeSet<[&'static str; 2]> {
     wanted
 }
 
-/// Returns the fields of the sections that describe the environment.
+/// Returns the names of the network, disk, clock and client settings.
 fn environment_fields() -> Vec<&'static str> {
     let names = ["network", "disk", "clocks", "clients"];
     let sections = SECTIONS.iter().filter(|section| names.contains(&section.name));
@@ -120,5 +121,5 @@ fn random_configurations_cover_every_fault_and_setting_of_every_protocol() {
             missing.push(format!("{name} with more or fewer nodes than {sizes:?}"));
         }
     }
-    assert!(missing.is_empty(), "never drawn:\n{}", missing.join("\n"));
+    assert!(missing.is_empty(), "no random scenario uses these choices:\n{}", missing.join("\n"));
 }

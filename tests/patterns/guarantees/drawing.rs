@@ -50,8 +50,8 @@ impl Drawing {
         &values[self.one_of(name, values.len())]
     }
 
-    /// Draws values for a random subset of a protocol's settings: `participants: 5, presume:
-    /// Commit`.
+    /// Returns random values for a random subset of a protocol's settings, as RON fields such as
+    /// `participants: 5`.
     pub(super) fn settings(&self, schema: SettingsSchema) -> String {
         self.draw_fields("", schema)
     }
@@ -79,7 +79,8 @@ impl Drawing {
         self.examples.iter().any(|(known, _)| *known == path)
     }
 
-    /// Draws a value, or returns `None` if the schema is not enough to draw one.
+    /// Returns a random RON value for the setting at `path`, or `None` if its type cannot be
+    /// generated.
     fn draw_value(&self, path: &str, schema: SettingsSchema, bounds: Bounds) -> Option<String> {
         if let Some((_, values)) = self.examples.iter().find(|(known, _)| *known == path) {
             return Some(values[self.one_of(path, values.len())].to_owned());
@@ -162,27 +163,27 @@ impl Drawing {
     }
 }
 
-/// Parses settings that are printed one per line into values by path.
+/// Parses pretty-printed RON settings into a map from dotted path to value.
 fn parse_settings(text: &str) -> BTreeMap<String, String> {
-    let (mut above, mut values) = (Vec::new(), BTreeMap::new());
+    let (mut parents, mut values) = (Vec::new(), BTreeMap::new());
     for line in text.lines().skip(1).map(str::trim) {
         match line.trim_end_matches(',').split_once(": ") {
             Some((name, value)) if value.ends_with(['(', '[']) => {
-                above.push(name.to_owned());
+                parents.push(name.to_owned());
                 // The fields of a variant are nested under its name.
                 let choice = value.trim_end_matches(['(', '[']);
                 if let (false, Some(last)) =
-                    (choice.is_empty() || choice == "Settings", above.last_mut())
+                    (choice.is_empty() || choice == "Settings", parents.last_mut())
                 {
                     *last = format!("{last}.{choice}");
                 }
             }
             Some((name, value)) => {
-                let path = above.iter().map(String::as_str).chain([name]).collect::<Vec<_>>();
+                let path = parents.iter().map(String::as_str).chain([name]).collect::<Vec<_>>();
                 values.insert(path.join("."), value.to_owned());
             }
-            None if line.starts_with([')', ']']) => drop(above.pop()),
-            None if line.ends_with(['(', '[']) => above.push(String::new()),
+            None if line.starts_with([')', ']']) => drop(parents.pop()),
+            None if line.ends_with(['(', '[']) => parents.push(String::new()),
             None => {}
         }
     }

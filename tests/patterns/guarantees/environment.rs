@@ -37,7 +37,8 @@ const RETRIES: [&str; 5] = [
     r#"Exponential(base: "5ms", cap: "200ms", jitter: None)"#,
 ];
 
-/// Draws the sections that describe the environment, one on each line.
+/// Generates random network, disk and clock settings as scenario fields, and sometimes client
+/// retries and shuffled ordering of simultaneous events.
 pub(super) fn draw_sections(drawing: &Drawing) -> Vec<String> {
     let section = |section: &str| {
         let drawn = FIELDS.iter().filter(|(of, field, odds, _)| {
@@ -61,8 +62,8 @@ pub(super) fn draw_sections(drawing: &Drawing) -> Vec<String> {
     sections
 }
 
-/// Draws a workload. Generated writes have unique values, so some combinations script requests
-/// that repeat two values. Transfers, orders and charges repeat their amounts anyway.
+/// Returns the protocol's usual workload at `rate`, or sometimes a random list of requests that
+/// write the same two values repeatedly, which the usual workload never does.
 pub(super) fn draw_workload(drawing: &Drawing, stage: &Stage, rate: &str) -> String {
     let operations: &[&str] = match stage.workload.split('(').next() {
         Some("Appends") => &["Append"],

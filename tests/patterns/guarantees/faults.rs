@@ -25,7 +25,7 @@ struct FaultKind {
     mode: Option<(&'static str, String)>,
 }
 
-/// Returns every fault in every mode.
+/// Returns every fault type, once for each variant of its options.
 fn all_fault_kinds() -> Vec<FaultKind> {
     let SettingsSchema::Choices(faults) = FaultSpec::form() else {
         panic!("`FaultSpec` is an enum")
@@ -46,7 +46,8 @@ fn fault_fields(fault: &VariantSchema) -> &'static [FieldSchema] {
     if let SettingsSchema::Fields(fields) = fault.holds { fields } else { &[] }
 }
 
-/// Returns the values of a field that select different behaviours.
+/// Returns one RON value for each variant of a fault's option, or nothing if the field is only a
+/// target or a quantity.
 fn modes(field: &FieldSchema) -> Vec<String> {
     let mode = |choice: &VariantSchema| match choice.holds {
         SettingsSchema::Tuple([]) => choice.name.to_owned(),
@@ -71,7 +72,8 @@ impl FaultKind {
         DESTRUCTIVE.iter().any(|word| self.label().contains(word))
     }
 
-    /// Draws a rule that injects this fault.
+    /// Generates a RON fault rule that injects this fault, with a random trigger and random
+    /// arguments.
     fn rule(&self, drawing: &Drawing, nodes: &[String]) -> String {
         let (name, label) = (self.fault.name, self.label());
         let has = |name: &str| fault_fields(self.fault).iter().any(|field| field.name == name);
@@ -121,7 +123,7 @@ impl FaultKind {
     }
 }
 
-/// Draws the fault rules of a combination, without their ids.
+/// Generates a random set of RON fault rules, without their `id` fields.
 pub(super) fn draw_rules(drawing: &Drawing, nodes: &[String]) -> Vec<String> {
     let (destructive, ordinary): (Vec<_>, Vec<_>) =
         all_fault_kinds().into_iter().partition(FaultKind::is_destructive);
@@ -133,7 +135,7 @@ pub(super) fn draw_rules(drawing: &Drawing, nodes: &[String]) -> Vec<String> {
     ordinary.chain(destructive).map(|kind| kind.rule(drawing, nodes)).collect()
 }
 
-/// Whether a scenario's text has a fault, given by its name in the table of exceptions. `A with B`
+/// Returns whether a scenario's text contains the named fault. A name of the form `A with B`
 /// requires both faults.
 pub(super) fn has_fault(scenario_text: &str, fault: &str) -> bool {
     if fault == CLIENT_RETRIES {

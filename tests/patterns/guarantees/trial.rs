@@ -51,12 +51,14 @@ pub(super) struct Outcome {
 }
 
 impl Trial {
-    /// Returns a stage's combinations, skipping those with invalid settings.
+    /// Returns an endless sequence of random scenarios for one protocol and workload, skipping
+    /// those with invalid settings.
     pub(super) fn all(stage: &Stage) -> impl Iterator<Item = Self> {
         let registry = Registry::built_in();
         (1..).filter_map(move |number| Self::draw(&registry, stage, number))
     }
 
+    /// Generates the random scenario with this number, or `None` if its settings are invalid.
     fn draw(registry: &Registry, stage: &Stage, number: u64) -> Option<Self> {
         let protocol = registry.protocols().find(|protocol| protocol.name() == stage.protocol);
         let protocol = protocol.expect("the protocol is built in");
@@ -79,7 +81,7 @@ impl Trial {
         Some(Self { plan })
     }
 
-    /// Runs the seeds from 1 to `seeds`.
+    /// Runs seeds 1 to `seeds`, and returns which guarantees were exercised and which failed.
     pub(super) fn run(&self, seeds: u64) -> Outcome {
         let in_force = self.plan.configured.promised(&|fault| has_fault(&self.plan.text, fault));
         let mut outcome = Outcome { in_force, ..Outcome::default() };
@@ -106,6 +108,8 @@ impl Trial {
 }
 
 impl Outcome {
+    /// Runs one seed and records each violated guarantee. Reruns a failing seed with full tracing,
+    /// to check that the result is the same.
     fn run_seed(&mut self, runner: &mut Runner<'_>, seed: u64) {
         let (hash, results) = runner.judge(Seed(seed));
         for result in results.iter().filter(|result| self.in_force.contains(&result.property)) {
@@ -146,7 +150,8 @@ fn scenario_text(fixed_sections: &[String], other_sections: &[String]) -> String
     )
 }
 
-/// Returns the sections that are the same with and without faults.
+/// Returns the scenario fields that do not depend on faults: the title, the protocol with random
+/// settings, the client timeout and the checks.
 fn fixed_sections(
     registry: &Registry,
     stage: &Stage,
@@ -166,7 +171,8 @@ fn fixed_sections(
     ]
 }
 
-/// Draws the sections of a combination with faults, for the nodes of the fault-free plan.
+/// Generates the remaining scenario fields: random faults on the nodes of `fault_free`, the
+/// environment, the workload and the duration.
 fn faulty_sections(stage: &Stage, drawing: &Drawing, fault_free: &Plan) -> Vec<String> {
     let mut rules = draw_rules(drawing, &fault_free.catalog.nodes);
     let wipes = rules.iter().any(|rule| rule.contains("Wipe"));
