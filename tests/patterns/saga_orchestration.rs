@@ -24,8 +24,8 @@ use splitbrain::{
 };
 use std::{ops::ControlFlow, process::Command};
 
-/// Explores every interleaving of the small saga, and returns the number of distinct states, the
-/// number of generated states and the search depth.
+/// Explores every interleaving of the `small_saga` scenario within these fault limits. Returns the
+/// number of distinct states, the number of generated states and the search depth.
 fn explore(
     overrides: &[(&str, &str)],
     operations: usize,
@@ -57,7 +57,7 @@ fn small_sagas_are_safe_in_every_interleaving_with_crashes_duplicates_and_timeou
     assert_eq!(explore(&[], 1, [2, 0, 1, 2]), (57_092, 258_927, 25));
 }
 
-/// Returns `n` saga steps that run in sequence.
+/// Returns the RON list of `n` saga steps, each of which waits for the previous one.
 fn sequential_steps(n: u64) -> String {
     let step = |k: u64| match k {
         0 => r#"(name: "s0", service: Order)"#.to_owned(),
@@ -66,7 +66,7 @@ fn sequential_steps(n: u64) -> String {
     format!("[{}]", (0..n).map(step).collect::<Vec<_>>().join(", "))
 }
 
-/// Runs one order without faults.
+/// Runs a saga with these steps for a single order, without faults.
 fn run_single_order(steps: &str, refuse: &str) -> Run {
     let text = format!(
         r#"Scenario(
@@ -145,7 +145,8 @@ fn the_saga_success_rate_matches_the_analytical_formula() {
     }
 }
 
-/// Returns each log record in the timeline, with the node that wrote it.
+/// Runs the `no_goods` scenario with `--trace`, and returns each log record written, prefixed with
+/// its node.
 fn timeline_log_records() -> Vec<String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.current_dir(env!("CARGO_MANIFEST_DIR"));
@@ -153,8 +154,8 @@ fn timeline_log_records() -> Vec<String> {
     let output = command.args(["run", scenario, "--trace"]).output().expect("the program starts");
     let text = String::from_utf8(output.stdout).expect("the output is UTF-8");
     let logs = |line: &str| {
-        let (place, record) = line.split_once("  fsyncs ").or(line.split_once("  writes "))?;
-        Some(format!("{} {record}", place.split_whitespace().last()?))
+        let (prefix, record) = line.split_once("  fsyncs ").or(line.split_once("  writes "))?;
+        Some(format!("{} {record}", prefix.split_whitespace().last()?))
     };
     text.lines().filter_map(logs).collect()
 }
@@ -198,8 +199,8 @@ impl Share {
         self.hits as f64 / self.of as f64
     }
 
-    /// Parses a count of anomalies and a total from a check's note, and adds them. In the note,
-    /// `anomaly_label` follows the count of anomalies.
+    /// Parses an anomaly count and a total from a checker's summary text, and adds both to `self`.
+    /// The anomaly count is the number that precedes `anomaly_label`.
     fn add(&mut self, note: &str, anomaly_label: &str) {
         let numbers: Vec<u64> = note.split(' ').filter_map(|word| word.parse().ok()).collect();
         let [first, second] = numbers[..] else { panic!("{note}") };
@@ -211,12 +212,14 @@ impl Share {
 
 const ANOMALY_SEEDS: u64 = amount(20, 100, 1_000);
 
+/// Runs the `lost_update` scenario over many seeds, and returns its rates of dirty reads and lost
+/// updates, its success rate, mean latency and messages per request.
 fn measure_anomalies(overrides: &[(&str, &str)]) -> Anomalies {
     let plan =
         scenario("saga_orchestration/lost_update", &[&[("expect", "Holds")], overrides].concat());
     let mut runner = plan.runner();
     let [mut dirty_reads, mut lost_updates] = [Share::default(); 2];
-    let (mut done, mut asked, mut sent, mut waited, mut heard) = (0, 0, 0, 0.0, 0);
+    let (mut done, mut invoked, mut sent, mut total_latency_ms, mut completed) = (0, 0, 0, 0.0, 0);
     for seed in 1..=ANOMALY_SEEDS {
         let run = runner.run(Seed(seed), Recording::HashOnly);
         for result in &run.judgements {
@@ -227,22 +230,22 @@ fn measure_anomalies(overrides: &[(&str, &str)]) -> Anomalies {
                 _ => assert!(!is_violated(result), "{overrides:?} seed {seed}: {result:?}"),
             }
         }
-        (done, asked) =
-            (done + run.counters.operations.ok, asked + run.counters.operations.invoked);
+        (done, invoked) =
+            (done + run.counters.operations.ok, invoked + run.counters.operations.invoked);
         sent += messages_sent(&run);
         for entry in &run.history {
             if let Some((at, _)) = entry.ending {
-                heard += 1;
-                waited += at.saturating_since(entry.invoked_at).as_nanos() as f64 / 1e6;
+                completed += 1;
+                total_latency_ms += at.saturating_since(entry.invoked_at).as_nanos() as f64 / 1e6;
             }
         }
     }
     Anomalies {
         dirty_reads,
         lost_updates,
-        done: done as f64 / asked as f64,
-        latency_ms: waited / f64::from(heard),
-        messages: sent as f64 / asked as f64,
+        done: done as f64 / invoked as f64,
+        latency_ms: total_latency_ms / f64::from(completed),
+        messages: sent as f64 / invoked as f64,
     }
 }
 
@@ -290,10 +293,10 @@ fn each_saga_countermeasure_reduces_its_isolation_anomaly_at_a_cost() {
     assert_eq!(commutative.lost_updates.hits, 0);
     assert_eq!(reread.lost_updates.hits, 0);
     assert_eq!((lock.dirty_reads.hits, lock.lost_updates.hits), (0, 0));
-    assert!(lock.done < none.done, "a saga that finds a semantic lock is refused");
+    assert!(lock.done < none.done, "semantic locks must lower the success rate");
     assert!(by_value.dirty_reads.rate() < all_values.dirty_reads.rate() / 2.0);
     assert!(pessimistic.dirty_reads.rate() < none.dirty_reads.rate() / 2.0);
-    assert!(pessimistic.latency_ms > none.latency_ms, "parallel steps now run sequentially");
+    assert!(pessimistic.latency_ms > none.latency_ms, "sequential steps must add latency");
 }
 
 /// Counts the outcomes of sagas in which a compensation overtakes its step.

@@ -56,7 +56,7 @@ fn alternative_orchestration_settings_tolerate_random_faults() {
     }
 }
 
-/// Returns a scenario in which no other mechanism masks the omission of the step.
+/// Returns the name of a scenario that fails when this protocol step is disabled.
 fn ablation_scenario(step: &str) -> &'static str {
     match step {
         "HoldSemanticLock" => "semantic_lock",

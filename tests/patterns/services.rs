@@ -81,8 +81,8 @@ fn every_data_copy_meets_its_staleness_bound_after_faults_end() {
     }
 }
 
-/// Returns the message count of some requests, and the latency in milliseconds and the outcome of
-/// the last.
+/// Sends the requests 100 ms apart. Returns the number of messages sent, and the last request's
+/// latency in milliseconds and outcome.
 fn measure_requests(settings: &str, requests: &[&str]) -> (u64, u64, OpOutcome) {
     let timed = (1..).zip(requests).map(|(nth, ask)| format!("(at: \"{nth}00ms\", {ask})"));
     let overrides = [
@@ -163,6 +163,7 @@ fn invalid_requests_and_settings_are_rejected() {
     }
 }
 
+/// Model-checks two requests and one crash in `small_shop`, with these protocol steps disabled.
 fn explore(omitted_steps: &str) -> SearchReport {
     let plan = SERVICES.scenario("small_shop", &[("ablate", omitted_steps)]);
     let budgets = Budgets { crashes: 1, firings: Some(0), ..Budgets::default() };

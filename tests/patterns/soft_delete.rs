@@ -49,7 +49,7 @@ fn a_retried_request_takes_effect_once() {
     check_seeds(&SOFT_DELETE.scenario("swarm", &overrides), SEEDS / 5);
 }
 
-/// Explores every interleaving of this many operations and crashes.
+/// Explores every interleaving of `small_table` with this many client operations and crashes.
 fn explore(overrides: &[(&str, &str)], operations: usize, crashes: u16) -> SearchReport {
     let plan = SOFT_DELETE.scenario("small_table", overrides);
     let budgets = Budgets { crashes, firings: Some(0), ..Budgets::default() };

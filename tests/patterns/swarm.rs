@@ -26,6 +26,7 @@ use std::collections::BTreeMap;
 const SEEDS: u64 = amount(50, 1_000, 10_000);
 const ABLATED_SEEDS_MAX: u64 = 3_000;
 
+/// Loads the randomized-fault (swarm) scenario of two-phase commit, with these fields overridden.
 fn load_swarm(overrides: &[(&str, String)]) -> Plan {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/two_phase_commit/swarm.ron");
     let text = std::fs::read_to_string(path).expect("the file is readable");
@@ -49,6 +50,7 @@ struct Tally {
 }
 
 impl Tally {
+    /// Adds one run to the totals of exercised properties, effective faults and crashes.
     fn add(&mut self, results: &[CheckResult], runner: &Runner<'_>) {
         for result in results {
             *self.exercised.entry(result.property).or_default() += u64::from(result.exercised > 0);
@@ -98,7 +100,7 @@ fn triggered_crashes_hit_coordinator_and_participants_in_the_in_doubt_window() {
     assert!(both > 190, "both roles crashed in the window in only {both} of 200 seeds");
 }
 
-/// Returns the first seed in which omitting the step violates its property.
+/// Disables a protocol step, and returns the first seed that violates the property it protects.
 fn first_violating_seed(step: &StepInfo) -> Option<u64> {
     let plan = load_swarm(&[("ablate", format!("[\"{}\"]", step.name))]);
     let mut runner = plan.runner();
@@ -116,15 +118,14 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
     let whole = load_swarm(&[]);
     let mut twin = whole.runner();
     for step in protocol.expect("the protocol is built in").steps() {
-        let seed = first_violating_seed(step).unwrap_or_else(|| {
-            panic!("{} is unnecessary: {} holds without it", step.name, step.guards)
-        });
+        let seed = first_violating_seed(step)
+            .unwrap_or_else(|| panic!("disabling {} must violate {}", step.name, step.guards));
         println!("{:16} {:26} is first violated at seed {seed}", step.name, step.guards);
         for seed in 1..=seed {
             let (_, results) = twin.judge(Seed(seed));
             assert!(
                 !results.iter().any(is_violated),
-                "the control run fails at seed {seed}: {results:?}"
+                "seed {seed} must pass with all steps enabled: {results:?}"
             );
         }
     }

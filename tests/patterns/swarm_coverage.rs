@@ -58,6 +58,7 @@ impl Swarm {
     }
 }
 
+/// Loads every randomized-fault scenario, that is, each `scenarios/*/swarm*.ron`.
 fn load_swarms() -> Vec<Swarm> {
     let mut paths = Vec::new();
     let root = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios")).unwrap();
@@ -73,7 +74,8 @@ fn load_swarms() -> Vec<Swarm> {
     paths.into_iter().map(Swarm::load).collect()
 }
 
-/// Omits the step, and returns the first run (`scenario@seed`) that violates the step's property.
+/// Disables a protocol step, and returns the first run (`scenario@seed`) that violates the property
+/// which the step protects.
 fn first_violating_run(swarms: &[Swarm], protocol: &str, step: &StepInfo) -> Option<String> {
     let plans: Vec<Plan> = swarms
         .iter()
@@ -110,7 +112,7 @@ fn swarm_scenarios_detect_every_omitted_step_except_the_listed_ones() {
 #[cfg_attr(debug_assertions, ignore = "about 130,000 runs: needs optimization")]
 fn every_swarm_scenario_passes_with_no_step_omitted() {
     let swarms = load_swarms();
-    assert!(swarms.len() >= 60, "only {} swarms", swarms.len());
+    assert!(swarms.len() >= 60, "expected at least 60 swarm scenarios, found {}", swarms.len());
     for swarm in swarms {
         check_seeds(&swarm.plan, SEEDS_MAX);
     }

@@ -15,7 +15,8 @@ use std::{collections::BTreeMap, fs};
 /// Folders that contain files other than single scenarios.
 const OTHER_FOLDERS: [&str; 3] = ["presets", "rules", "studies"];
 
-/// Returns a substring that makes a trace text unreadable. `packed_number_in` checks its numbers.
+/// Returns any internal formatting that leaked into a trace message, such as `Debug` syntax or a
+/// raw node index.
 fn unreadable_part<'t>(text: &'t str, nodes: &[String]) -> Option<&'t str> {
     let is_index = |word: &&str| {
         word.strip_prefix('n').is_some_and(|index| index.parse::<u16>().is_ok())
@@ -39,16 +40,17 @@ fn packed_number_in<'t>(text: &'t str, plan: &Plan) -> Option<&'t str> {
     pairs.find(|(label, word)| *label != "checksum" && is_packed(word)).map(|(_, word)| word)
 }
 
-/// Adds the unreadable texts among a run's first events, one for each first word.
+/// Runs seed 1 for up to `events` events, and adds to `found` each trace message or node state that
+/// leaks internal formatting. Keeps one example per leading word.
 fn collect_unreadable(plan: &Plan, name: &str, events: u64, found: &mut BTreeMap<String, String>) {
     let nodes = &plan.catalog.nodes;
     let mut world = plan.configured.simulation(plan.setup.clone());
     world.reset(Seed(1), Recording::Full);
     while world.counters().events < events && world.step() {}
-    let mut add = |text: &str, fault: Option<&str>| {
-        if let Some(fault) = fault {
+    let mut add = |text: &str, leak: Option<&str>| {
+        if let Some(leak) = leak {
             let key = words(text).next().unwrap_or_default().to_owned();
-            found.entry(key).or_insert_with(|| format!("{name}: `{fault}` in {text}"));
+            found.entry(key).or_insert_with(|| format!("{name}: `{leak}` in {text}"));
         }
     };
     for entry in world.entries() {
@@ -91,7 +93,7 @@ fn traces_of_shipped_scenarios_contain_no_debug_output_or_raw_internal_numbers()
     assert!(found.is_empty(), "{}", found.into_values().collect::<Vec<_>>().join("\n"));
 }
 
-/// Returns the text of a run's first events, and of the nodes' state after them.
+/// Runs the first 600 events of a scenario, and returns its trace and its nodes' state as text.
 fn trace_and_state_text(name: &str) -> String {
     let path = format!("{}/scenarios/{name}.ron", env!("CARGO_MANIFEST_DIR"));
     let plan = plan(name, &fs::read_to_string(path).expect("the file is readable"), &[]);

@@ -47,8 +47,8 @@ fn explore_and_count(plan: &Plan, bounds: Bounds) -> (u32, u32) {
     let (model, explored) = explore(plan, bounds);
     let report = explored.report;
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
-    let judged: Vec<_> = model.judged().iter().map(|property| property.name).collect();
-    assert_eq!(judged.len(), 6, "{judged:?}");
+    let properties: Vec<_> = model.judged().iter().map(|property| property.name).collect();
+    assert_eq!(properties.len(), 6, "{properties:?}");
     if bounds.1 > 0 {
         for property in ["recovery.prefix", "recovery.acknowledged"] {
             assert!(model.is_tested(property), "{property}");

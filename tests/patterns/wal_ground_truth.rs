@@ -35,7 +35,7 @@ fn plan(text: String) -> Plan {
     })
 }
 
-/// One server with an unbounded log and no network latency.
+/// Builds a scenario with one server, an unbounded log and no network latency.
 fn single_server_plan(
     protocol: &str,
     disk: &str,

@@ -41,15 +41,15 @@ fn plan(name: &str) -> Plan {
     load(&Registry::built_in(), name, &EditedText::new(text)).expect("the scenario is valid")
 }
 
-/// Returns the rows of the table: fault, outcome, scenario.
+/// Parses the disk-fault table in the book's WAL chapter into `(fault, outcome, scenario)` rows.
 fn documented_outcomes() -> Vec<(String, String, String)> {
     let page = read("book/src/protocols/wal.md");
     let table = page.lines().skip_while(|line| !line.starts_with("| fault |")).skip(2);
     let rows = table.take_while(|line| line.starts_with('|')).map(|line| {
         let cells: Vec<&str> = line.trim_matches('|').split('|').collect();
-        let [fault, promise, scenario] = cells[..] else { panic!("{line}") };
+        let [fault, outcome, scenario] = cells[..] else { panic!("{line}") };
         let word = |cell: &str| cell.trim().trim_matches('`').to_owned();
-        (word(fault), word(promise), word(scenario))
+        (word(fault), word(outcome), word(scenario))
     });
     rows.collect()
 }
@@ -77,17 +77,25 @@ struct SeedCounts {
     went_on: u64,
 }
 
+/// Runs many seeds, and counts those in which the fault took effect and, among these, those in
+/// which a node refused to serve, lost an acknowledged write or made progress.
 fn count_outcomes(plan: &Plan, fault: &str) -> SeedCounts {
     let rules: Vec<usize> = (0..plan.setup.rules.len())
         .filter(|&rule| plan.setup.rules[rule].what.class() == fault)
         .collect();
-    assert!(!rules.is_empty(), "{} has no {fault}", plan.name);
+    assert!(!rules.is_empty(), "{} must inject a {fault} fault", plan.name);
     let mut runner = plan.runner();
     let mut counts = SeedCounts::default();
     for seed in 1..=SEEDS {
         let run = runner.run(Seed(seed), Recording::Full);
-        let met = plan.expectation(&run.judgements);
-        assert_eq!(met, ExpectationResult::Yes, "{}@{seed}: {:?}", plan.name, run.judgements);
+        let expectation = plan.expectation(&run.judgements);
+        assert_eq!(
+            expectation,
+            ExpectationResult::Yes,
+            "{}@{seed}: {:?}",
+            plan.name,
+            run.judgements
+        );
         if rules.iter().all(|&rule| run.rules[rule].counts.effects == 0) {
             continue;
         }
@@ -106,15 +114,15 @@ fn count_outcomes(plan: &Plan, fault: &str) -> SeedCounts {
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn each_disk_fault_is_survived_detected_or_undetected_as_documented() {
-    let promises = documented_outcomes();
-    let listed: BTreeSet<&str> = promises.iter().map(|(fault, ..)| fault.as_str()).collect();
+    let rows = documented_outcomes();
+    let listed: BTreeSet<&str> = rows.iter().map(|(fault, ..)| fault.as_str()).collect();
     assert_eq!(listed, BTreeSet::from(FAULTS));
-    for (fault, promise, scenario) in &promises {
+    for (fault, outcome, scenario) in &rows {
         let plan = plan(scenario);
         let counts = count_outcomes(&plan, fault);
-        println!("{fault:12} {promise:20} {scenario}: {counts:?} of {SEEDS} seeds");
+        println!("{fault:12} {outcome:20} {scenario}: {counts:?} of {SEEDS} seeds");
         assert!(counts.effective > SEEDS / 5, "{fault}: {counts:?}");
-        match promise.as_str() {
+        match outcome.as_str() {
             "survived" => {
                 assert_eq!((counts.refused, counts.lost), (0, 0), "{fault}");
                 assert_eq!(counts.went_on, counts.effective, "{fault}: {counts:?}");
@@ -135,7 +143,7 @@ fn a_standby_with_a_stalled_disk_does_not_take_over_during_the_lease() {
     let run = plan.runner().run(Seed(1), Recording::Full);
     assert_eq!(plan.expectation(&run.judgements), ExpectationResult::Yes, "{:?}", run.judgements);
     let took_over = run.entries.iter().any(|entry| entry.text.contains("succession"));
-    assert!(!took_over, "the primary was alive");
+    assert!(!took_over, "the standby must not take over from a live primary");
     // The primary served the read, while the write was sent to the standby.
     let answered: Vec<Option<OpOutcome>> =
         run.history.iter().map(|entry| entry.ending.map(|(_, ending)| ending)).collect();

@@ -29,7 +29,8 @@ use std::collections::BTreeSet;
 const SEEDS: u64 = amount(150, 500, 10_000);
 const WAL: Pattern = Pattern { folder: "wal", protocol: "Wal" };
 
-/// Returns the swarm with these checks, and only the fault rules whose id `keep_rule` accepts.
+/// Loads the WAL's randomized-fault scenario with these checks, keeping only the faults whose id
+/// `keep_rule` accepts.
 fn filtered_swarm(keep_rule: impl Fn(&str) -> bool, checks: &str) -> Plan {
     let text = text("wal/swarm");
     let lines = text.lines().filter(|line| match line.split_once("(id: \"") {
@@ -125,7 +126,7 @@ fn a_disk_that_fakes_fsync_also_loses_two_phase_commit_records() {
             let lost = runner.judge(Seed(*seed)).1.iter().any(is_violated);
             assert!(
                 !lost || runner.rules()[0].counts.effects == 1,
-                "only a lying fsync loses a write"
+                "a write may be lost only if an fsync falsely reported success"
             );
             lost
         };
@@ -135,7 +136,7 @@ fn a_disk_that_fakes_fsync_also_loses_two_phase_commit_records() {
     assert_eq!(lost("Slow(2)"), 0);
 }
 
-/// Returns a scenario in which no other mechanism masks the omission of the step.
+/// Returns the name of a scenario that fails when this protocol step is disabled.
 fn ablation_scenario(step: &str) -> &'static str {
     match step {
         "ReadOnlyDurable" => "reading_what_is_not_durable_loses",
@@ -250,7 +251,7 @@ fn recovery_is_idempotent_with_a_crash_between_any_two_effects() {
         "crashes after {last_before_a_crash:?}; boots without and with a report: {reported:?}"
     );
     for kind in ["Boot", "Read", "Step", "FileWrite", "Synced"] {
-        assert!(last_before_a_crash.contains(kind), "no crash follows a {kind}");
+        assert!(last_before_a_crash.contains(kind), "expected a crash right after a {kind}");
     }
     assert!(reported.iter().all(|boots| *boots > 0), "{reported:?}");
 }
@@ -270,7 +271,7 @@ fn recovery_tolerates_a_crash_during_its_reads_and_fsyncs() {
     }
     println!("crashes behind {last_before_a_crash:?}");
     for kind in ["Read", "Sync", "Synced"] {
-        assert!(last_before_a_crash.contains(kind), "no crash follows a {kind}");
+        assert!(last_before_a_crash.contains(kind), "expected a crash right after a {kind}");
     }
 }
 

@@ -26,7 +26,7 @@ const WINDOW: &str = "scenarios/two_phase_commit/coordinator_dies_in_the_window.
 const TABLE: &str = "book/tables/ablate_two_phase_commit.md";
 const HEADER: &str = "<!-- Written by a test from `splitbrain ablate two_phase_commit -n 250 --vary protocol.presume=Nothing,Abort,Commit,Mixed --markdown`. -->\n\n";
 
-/// Calls `splitbrain ablate`: exit code, stdout, stderr.
+/// Runs `splitbrain ablate`, and returns its exit code, stdout and stderr.
 fn ablate(arguments: &[&str]) -> (Option<i32>, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.current_dir(env!("CARGO_MANIFEST_DIR")).arg("ablate").args(arguments);
@@ -65,17 +65,15 @@ fn the_ablation_table_of_two_phase_commit_matches_the_book() {
     assert!(table == written, "{TABLE} is out of date; SPLITBRAIN_BLESS=1 regenerates it\n{table}");
 }
 
-/// The seeds that violate a property when a step is omitted, run one by one.
+/// Runs each seed with a protocol step disabled, and returns the seeds that violate `property`.
 fn violating_seeds(step: &str, property: &str, seeds: u64) -> Vec<u64> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(SWARM);
     let sets = [("ablate".to_owned(), format!("[\"{step}\"]"))];
     let text = edit(&std::fs::read_to_string(path).unwrap(), &sets).unwrap();
     let plan = load(&Registry::built_in(), "swarm", &text).unwrap();
     let fails = |seed: &u64| {
-        let (_, judgements) = plan.runner().judge(Seed(*seed));
-        judgements
-            .iter()
-            .any(|j| j.property == property && matches!(j.verdict, Verdict::Violated(_)))
+        let (_, results) = plan.runner().judge(Seed(*seed));
+        results.iter().any(|j| j.property == property && matches!(j.verdict, Verdict::Violated(_)))
     };
     (1..=seeds).filter(fails).collect()
 }
@@ -157,7 +155,7 @@ fn ablate_lists_a_step_unused_by_the_protocol_variant_and_still_succeeds() {
     assert!(stdout.contains("not in this variant"), "{stdout}");
     assert!(stdout.contains("caught    1 of 1 step\n"), "{stdout}");
     let (code, stdout, _) = ablate(&[&abort[..], &steps[..2]].concat());
-    assert_eq!(code, Some(3), "no step was tested: {stdout}");
+    assert_eq!(code, Some(3), "expected exit code 3, as no step was tested: {stdout}");
 }
 
 #[test]

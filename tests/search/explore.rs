@@ -21,7 +21,8 @@ use splitbrain::{
 };
 use std::ops::ControlFlow;
 
-/// Transfers out of one account under two-phase commit, with further fields.
+/// Builds a two-phase commit scenario of transfers out of one account. `settings` configures the
+/// protocol, and `fields` is added to the scenario's text.
 fn plan(settings: &str, fields: &str) -> Plan {
     let run = if fields.contains("run:") { "" } else { "run: (for: \"2s\")," };
     let text = format!(

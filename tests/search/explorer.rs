@@ -63,7 +63,8 @@ fn graphs() -> impl Strategy<Value = Graph> {
     })
 }
 
-/// The states in discovery order, each with its depth and a shortest path to it.
+/// Runs a plain breadth-first search, and returns the states in discovery order, each with its
+/// depth and a shortest path to it.
 fn reference_bfs(graph: &Graph) -> Vec<(u8, u32, Vec<Ordinal>)> {
     let (mut order, mut known) = (Vec::new(), BTreeSet::new());
     let starts = graph.initial.iter().map(|&state| (state, 1, Vec::new()));

@@ -24,7 +24,8 @@ const FINGERPRINTS_MAX: usize = 8;
 
 const TWO_PHASE_COMMIT: &str = include_str!("../../scenarios/two_phase_commit/swarm.ron");
 
-/// Returns the first witness message of each fingerprint.
+/// Runs the seeds, optionally with a protocol step disabled. Groups the violations by fingerprint
+/// (failure signature), and returns the first message of each group.
 fn failures(text: &str, omitted: Option<&str>, seeds: u64) -> BTreeMap<Fingerprint, String> {
     let sets = Vec::from_iter(omitted.map(|step| ("ablate".to_owned(), format!("[{step:?}]"))));
     let edited = edit(text, &sets).expect("the path exists");
@@ -68,7 +69,7 @@ fn different_violations_of_one_property_have_distinct_and_stable_fingerprints() 
     };
     let [(unpublished, message)] = &no_loss(include_str!("../../scenarios/outbox/id_gap.ron"))[..]
     else {
-        panic!("the id gap has one fingerprint");
+        panic!("expected exactly one distinct failure in `id_gap.ron`");
     };
     assert!(message.ends_with("never published"), "{message}");
     let others = no_loss(include_str!("../../scenarios/outbox/a_broker_that_loses_its_disk.ron"));

@@ -45,6 +45,8 @@ fn scenario(file: &str, sets: &[(&str, &str)]) -> Plan {
     load(&Registry::built_in(), "happy_path", &edited).unwrap()
 }
 
+/// Reruns the scenario once for each single fault at each event, and for `pairs` sampled pairs of
+/// faults. Returns the results.
 fn run_matrix(plan: &Plan, operations: usize, returns: RestartModes, pairs: u64) -> Matrix {
     let registry = Registry::built_in();
     let catch = |function: &mut dyn FnMut()| {
@@ -56,7 +58,7 @@ fn run_matrix(plan: &Plan, operations: usize, returns: RestartModes, pairs: u64)
         .unwrap()
 }
 
-/// One transfer between two participants that both take part.
+/// Builds a two-phase commit scenario with a single transfer that involves both participants.
 fn one_transfer() -> Plan {
     plan(&[
         ("protocol", "TwoPhaseCommit(participants: 2, presume: Abort, enlist: All)"),
@@ -165,7 +167,8 @@ fn the_fault_matrix_detects_an_omitted_protocol_step() {
             _ => false,
         };
         let cell = matrix.cells.iter().find(fails);
-        let cell = cell.unwrap_or_else(|| panic!("no cell violates {property} without {step}"));
+        let cell =
+            cell.unwrap_or_else(|| panic!("some fault must violate {property} without {step}"));
         assert_eq!(cell.verdict.grade(&plan.expect), CellGrade::Broken);
         println!("{step:16} {property:26} {}", cell.id);
     }
@@ -185,7 +188,7 @@ fn the_wal_tolerates_every_single_fault_unless_an_fsync_is_omitted() {
         (matrix.cells.len(), graded)
     };
     let (cells, graded) = broken(&[]);
-    assert!(cells > 20, "only {cells} cells");
+    assert!(cells > 20, "expected more than 20 fault-injection runs, found {cells}");
     assert_eq!(graded, []);
     let (_, graded) = broken(&[("ablate", "[\"ForceBeforeAcknowledge\"]")]);
     let lost = |verdict: &CellVerdict| {
@@ -303,7 +306,7 @@ fn a_fault_matrix_without_operations_is_an_error() {
     assert!(matrix(&order).is_err());
 }
 
-/// Calls splitbrain: exit code, stdout, stderr.
+/// Runs the `splitbrain` binary, and returns its exit code, stdout and stderr.
 fn splitbrain(arguments: &[&str]) -> (Option<i32>, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.current_dir(env!("CARGO_MANIFEST_DIR")).args(arguments);
@@ -324,21 +327,21 @@ fn folder(name: &str) -> PathBuf {
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn matrix_text_output_agrees_with_its_json_output() {
-    let (code, screen, _) = splitbrain(&["matrix", HAPPY]);
-    assert_eq!(code, Some(0), "{screen}");
-    assert_eq!(splitbrain(&["matrix", HAPPY]).1, screen, "the output is deterministic");
+    let (code, stdout, _) = splitbrain(&["matrix", HAPPY]);
+    assert_eq!(code, Some(0), "{stdout}");
+    assert_eq!(splitbrain(&["matrix", HAPPY]).1, stdout, "the output is deterministic");
     let (code, json, _) = splitbrain(&["matrix", HAPPY, "--format", "json"]);
     assert_eq!(code, Some(0));
     let document: Value = serde_json::from_str(&json).unwrap();
     let cells = document["cells"].as_array().unwrap();
     assert_eq!(cells[0]["id"], "calm");
-    assert!(screen.contains(&format!("{} single faults", cells.len() - 1)), "{screen}");
+    assert!(stdout.contains(&format!("{} single faults", cells.len() - 1)), "{stdout}");
     let verdicts = |word: &str| cells[1..].iter().filter(|cell| cell["verdict"] == word).count();
     for word in ["holds", "violated", "not_exercised"] {
         assert_eq!(document["counts"][word], verdicts(word), "{word}");
     }
     let columns = document["columns"].as_array().unwrap();
-    let widest = screen.lines().find(|line| line.contains("what  ")).unwrap();
+    let widest = stdout.lines().find(|line| line.contains("what  ")).unwrap();
     let events = widest.split_whitespace().last().unwrap();
     assert_eq!(events.chars().count(), columns.len());
     let (_, lines, _) = splitbrain(&["matrix", HAPPY, "--format", "jsonl"]);
@@ -351,17 +354,17 @@ fn matrix_exits_with_code_1_on_a_bug_and_prints_a_command_that_reproduces_it() {
     let folder = folder("planted");
     let file = folder.join("cell.ron").display().to_string();
     let ablate = "ablate=[\"ForceDecision\"]";
-    let (code, screen, _) = splitbrain(&["matrix", HAPPY, "--set", ablate]);
-    assert_eq!(code, Some(1), "{screen}");
+    let (code, stdout, _) = splitbrain(&["matrix", HAPPY, "--set", ablate]);
+    assert_eq!(code, Some(1), "{stdout}");
     let id = "crash.Deliver-Yes.p1.c.t1.after3";
-    let listed = screen.lines().find(|line| line.contains(id)).unwrap();
+    let listed = stdout.lines().find(|line| line.contains(id)).unwrap();
     assert!(listed.contains("atomic_commit.agreement"), "{listed}");
     let again = ["matrix", HAPPY, "--set", ablate, "--cell", id, "-o", &file];
     let (code, _, stderr) = splitbrain(&again);
     assert_eq!(code, Some(0), "{stderr}");
-    let (code, screen, stderr) = splitbrain(&["run", &file]);
-    assert_eq!(code, Some(0), "the saved scenario expects the cell's violations: {screen}{stderr}");
-    assert!(screen.contains("atomic_commit.agreement"), "{screen}");
+    let (code, stdout, stderr) = splitbrain(&["run", &file]);
+    assert_eq!(code, Some(0), "the saved scenario must fail as it expects: {stdout}{stderr}");
+    assert!(stdout.contains("atomic_commit.agreement"), "{stdout}");
     let (_, printed, _) = splitbrain(&again[..6]);
     assert_eq!(printed, std::fs::read_to_string(&file).unwrap());
 }
@@ -370,37 +373,37 @@ fn matrix_exits_with_code_1_on_a_bug_and_prints_a_command_that_reproduces_it() {
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn matrix_exits_with_code_0_if_a_violation_is_expected() {
     let ablate = ["--set", "ablate=[\"ResendDecision\"]"];
-    let (code, screen, _) = splitbrain(&[&["matrix", HAPPY][..], &ablate].concat());
-    assert_eq!(code, Some(1), "{screen}");
+    let (code, stdout, _) = splitbrain(&[&["matrix", HAPPY][..], &ablate].concat());
+    assert_eq!(code, Some(1), "{stdout}");
     let expect = ["--set", "expect=Violates(\"forgetting\")"];
-    let (code, screen, _) = splitbrain(&[&["matrix", HAPPY][..], &ablate, &expect].concat());
-    assert_eq!(code, Some(0), "{screen}");
-    assert!(screen.contains("a violation of forgetting"), "{screen}");
+    let (code, stdout, _) = splitbrain(&[&["matrix", HAPPY][..], &ablate, &expect].concat());
+    assert_eq!(code, Some(0), "{stdout}");
+    assert!(stdout.contains("a violation of forgetting"), "{stdout}");
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn matrix_exits_with_code_1_if_no_cell_has_the_expected_violation() {
     let expect = ["--set", "expect=Violates(\"conservation\")"];
-    let (code, screen, _) = splitbrain(&[&["matrix", HAPPY][..], &expect].concat());
-    assert_eq!(code, Some(1), "{screen}");
-    assert!(screen.contains("but no single fault violates conservation"), "{screen}");
+    let (code, stdout, _) = splitbrain(&[&["matrix", HAPPY][..], &expect].concat());
+    assert_eq!(code, Some(1), "{stdout}");
+    assert!(stdout.contains("but no single fault violates conservation"), "{stdout}");
 }
 
 #[test]
 fn a_fault_matrix_that_exercises_no_property_is_inconclusive() {
     // No node stores anything: no transaction ever commits.
     let refuse = ["--set", "checks=[Durability]", "--set", "protocol.refuse=Chance(\"100%\")"];
-    let (code, screen, _) = splitbrain(&[&["matrix", HAPPY][..], &refuse].concat());
-    assert_eq!(code, Some(3), "{screen}");
-    assert!(screen.contains("but nothing was exercised"), "{screen}");
+    let (code, stdout, _) = splitbrain(&[&["matrix", HAPPY][..], &refuse].concat());
+    assert_eq!(code, Some(3), "{stdout}");
+    assert!(stdout.contains("but nothing was exercised"), "{stdout}");
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_matrix_svg_has_one_square_per_non_blank_cell_of_the_text_output() {
     let path = folder("picture").join("map.svg").display().to_string();
-    let (code, screen, _) = splitbrain(&["matrix", HAPPY, "--svg", &path]);
+    let (code, stdout, _) = splitbrain(&["matrix", HAPPY, "--svg", &path]);
     assert_eq!(code, Some(0));
     let text = std::fs::read_to_string(&path).unwrap();
     let document = roxmltree::Document::parse(&text).unwrap();
@@ -408,14 +411,14 @@ fn the_matrix_svg_has_one_square_per_non_blank_cell_of_the_text_output() {
         let nodes = document.descendants().filter(|node| node.tag_name().name() == name);
         nodes.count()
     };
-    let from = screen.lines().position(|line| line.contains("where  ")).unwrap() + 1;
-    let map = screen.lines().skip(from).take_while(|line| !line.is_empty());
-    let width = screen.lines().nth(from).unwrap();
-    assert!(width.contains("lost"), "{screen}");
-    let left = screen.lines().nth(from - 1).unwrap().find("c123").unwrap();
+    let from = stdout.lines().position(|line| line.contains("where  ")).unwrap() + 1;
+    let map = stdout.lines().skip(from).take_while(|line| !line.is_empty());
+    let width = stdout.lines().nth(from).unwrap();
+    assert!(width.contains("lost"), "{stdout}");
+    let left = stdout.lines().nth(from - 1).unwrap().find("c123").unwrap();
     let places: usize =
         map.map(|line| line.chars().skip(left).filter(|shade| *shade != ' ').count()).sum();
-    assert!(places > 300, "{screen}");
+    assert!(places > 300, "{stdout}");
     let (background, legend) = (1, 5);
     assert_eq!(tags("rect"), places + background + legend);
     assert!(tags("text") > 20 && tags("title") == 1 && tags("desc") == 1);
@@ -446,7 +449,7 @@ fn matrix_rejects_invalid_flags_with_a_reason() {
     assert_eq!(code, Some(2));
     assert!(
         stdout.contains("no single fault violates anything else"),
-        "results come first: {stdout}"
+        "results must be printed even if the SVG cannot be written: {stdout}"
     );
     assert!(stderr.contains("failed to write"), "{stderr}");
 }

@@ -43,7 +43,7 @@ const RIDES: &str = r#"Scenario(
     run: (for: "1s"),
 )"#;
 
-/// Returns the name and text of each shipped system with SQL that expects a violation.
+/// Returns the name and text of each bundled scenario that uses SQL and expects a violation.
 pub(crate) fn failing_sql_scenarios() -> Vec<(String, String)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/system");
     let files = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
@@ -57,12 +57,12 @@ pub(crate) fn failing_sql_scenarios() -> Vec<(String, String)> {
     scenarios
 }
 
-/// Returns a node and all nodes within it, in the order of the text.
+/// Returns a syntax node and all its descendants, in source order.
 pub(crate) fn nodes_within(node: &SyntaxNode) -> Vec<&SyntaxNode> {
     [node].into_iter().chain(node.children().into_iter().flat_map(nodes_within)).collect()
 }
 
-/// Saves a scenario, and returns its quoted path.
+/// Writes a scenario to a temporary file, and returns the path quoted for the shell.
 fn save_scenario(text: &str) -> String {
     let thread = std::thread::current();
     let file =
@@ -83,13 +83,15 @@ fn sweep(text: &str, seeds: u64) -> Value {
     json(&format!("splitbrain sweep {} -n {seeds} -j 1", save_scenario(text)))[0].take()
 }
 
-/// Returns each gap of a severity as one line.
+/// Returns the modelling problems of this severity that a sweep's JSON output reports, one line
+/// each.
 fn gaps(sweep: &Value, severity: &str) -> Vec<String> {
     let all = sweep["gaps"].as_array().unwrap().iter().filter(|gap| gap["severity"] == severity);
     all.map(|gap| format!("line {}: {} {}", gap["line"], gap["message"], gap["help"])).collect()
 }
 
-/// Asserts a finding with these parts in its text, and that `intended` accepts it under this name.
+/// Asserts that sweeping the edited scenario gives `verdict` and a diagnostic containing all
+/// `parts`, and that listing `name` in the `intended` setting suppresses the diagnostic.
 fn assert_finding(
     edits: &[(&str, &str)],
     (verdict, severity): (&str, &str),
@@ -144,17 +146,21 @@ fn the_default_screen_shows_at_most_six_handlers_and_verbose_shows_everything() 
         .map(|number| format!(r#"(on: Timer(name: "t{number}", every: "300ms"), do: []),"#))
         .collect();
     let file = save_scenario(&edited_scenario(&[("(on: Job(", &format!("{timers} (on: Job("))]));
-    let screen = stdout(&format!("splitbrain sweep {file} -n 2"));
-    let handlers = |screen: &str| screen.lines().filter(|line| line.contains(" succeeded")).count();
-    assert!(handlers(&screen) == 6 && screen.contains("and 2 more"), "{screen}");
-    assert!(!screen.contains("waited"), "{screen}");
-    let screen = stdout(&format!("splitbrain sweep {file} -n 2 --verbose"));
+    let output_text = stdout(&format!("splitbrain sweep {file} -n 2"));
+    let handlers =
+        |output_text: &str| output_text.lines().filter(|line| line.contains(" succeeded")).count();
+    assert!(handlers(&output_text) == 6 && output_text.contains("and 2 more"), "{output_text}");
+    assert!(!output_text.contains("waited"), "{output_text}");
+    let output_text = stdout(&format!("splitbrain sweep {file} -n 2 --verbose"));
     for line in [
         "4 refused (gone) · 2 succeeded",
         "6 ran · 6 found rows · 4 waited",
         "`else` taken 2 times",
     ] {
-        assert!(handlers(&screen) == 8 && screen.contains(line), "{line} is not in {screen}");
+        assert!(
+            handlers(&output_text) == 8 && output_text.contains(line),
+            "{line} is not in {output_text}"
+        );
     }
 }
 

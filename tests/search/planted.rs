@@ -52,7 +52,7 @@ fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
 
 fn run_sweep(plan: &Plan) -> SweepResult {
     let seeds = Seeds::range(1, 512).unwrap();
-    let order = sweep::SweepParams {
+    let params = sweep::SweepParams {
         plan,
         seeds: &seeds,
         slice: Slice::WHOLE,
@@ -60,7 +60,7 @@ fn run_sweep(plan: &Plan) -> SweepResult {
         known: &[],
         catch: &catch,
     };
-    let swept = sweep::sweep(&order, &SequentialExecutor, &mut |_, _| {});
+    let swept = sweep::sweep(&params, &SequentialExecutor, &mut |_, _| {});
     assert_eq!(swept.ending, SweepStopReason::Complete);
     swept
 }
@@ -84,9 +84,10 @@ fn a_sweep_finds_every_planted_bug_and_no_violation_in_the_correct_variants() {
 
 // Single faults.
 
+/// Reruns a one-request scenario once for each single fault at each event, and returns the results.
 fn fault_matrix(protocol: &str, checks: &str) -> Matrix {
     let (registry, plan) = (registry(), fault_free(protocol, checks));
-    let order = matrix::MatrixParams {
+    let params = matrix::MatrixParams {
         registry: &registry,
         plan: &plan,
         seed: Seed(1),
@@ -95,7 +96,7 @@ fn fault_matrix(protocol: &str, checks: &str) -> Matrix {
         pairs: 0,
         catch: &catch,
     };
-    matrix::matrix(&order).unwrap()
+    matrix::matrix(&params).unwrap()
 }
 
 #[test]
@@ -111,7 +112,7 @@ fn the_fault_matrix_finds_every_planted_bug_and_passes_the_correct_variants() {
             .collect();
         assert_eq!(broken, [""; 0], "{}", bug.sound);
         let planted = fault_matrix(bug.planted, bug.checks);
-        assert!(!violated(&planted.calm.verdict), "{} needs a fault", bug.planted);
+        assert!(!violated(&planted.calm.verdict), "{} must pass without faults", bug.planted);
         let fails = |verdict: &CellVerdict| matches!(verdict, CellVerdict::Violated(violations) if violations.iter().any(|one| one == bug.breaks));
         let cells = planted.cells.iter().filter(|cell| fails(&cell.verdict));
         let cells: Vec<&str> = cells.map(|cell| cell.id.as_str()).collect();
@@ -154,13 +155,13 @@ fn exploration_finds_every_planted_bug_and_passes_the_correct_variants() {
 
 // Shrinking.
 
-/// The first seeds that violate the bug's property, each with its fingerprint.
+/// Returns the first `count` seeds that expose the bug, each with its failure's fingerprint.
 fn failures(bug: &Bug, count: usize) -> Vec<(Seed, Fingerprint)> {
     let plan = swarm(bug.planted, bug.checks);
     let mut runner = plan.runner();
     let fails = |seed| {
-        let (_, judgements) = runner.judge(Seed(seed));
-        let mut found = judgements.iter().filter_map(|one| Fingerprint::of(one, &plan.catalog));
+        let (_, results) = runner.judge(Seed(seed));
+        let mut found = results.iter().filter_map(|one| Fingerprint::of(one, &plan.catalog));
         found.find(|found| found.property == bug.breaks).map(|found| (Seed(seed), found))
     };
     (1..3_000).filter_map(fails).take(count).collect()
@@ -173,7 +174,7 @@ fn shrink_failure(bug: &Bug, seed: Seed, fingerprint: &Fingerprint) -> ShrinkRes
         .unwrap_or_else(|error| panic!("{fingerprint}@{seed}: {error}"))
 }
 
-/// The failures of a draft after it is written and parsed again.
+/// Serializes a scenario, reloads and runs it, and returns the fingerprints of its failures.
 fn draft_failures(draft: &Draft) -> Vec<Fingerprint> {
     match load(&registry(), "draft", &EditedText::new(draft.text())) {
         Ok(plan) => CapturedRun::of(&plan, Seed(7), &catch).fingerprints(),
@@ -181,7 +182,7 @@ fn draft_failures(draft: &Draft) -> Vec<Fingerprint> {
     }
 }
 
-/// All drafts with one element removed.
+/// Returns every copy of the scenario with one element removed, to test that it is minimal.
 fn smaller_drafts(draft: &Draft) -> Vec<Draft> {
     /// Returns one copy of the draft for each element of `list`, with that element removed.
     fn single_removals<T: Clone>(
@@ -206,7 +207,7 @@ fn smaller_drafts(draft: &Draft) -> Vec<Draft> {
     all
 }
 
-/// The properties that a draft violates with the bug fixed, given time to finish.
+/// Runs a shrunk scenario for 2 s on the correct version of the protocol, and returns its failures.
 fn failures_without_bug(bug: &Bug, mut draft: Draft) -> Vec<Fingerprint> {
     assert_eq!(draft.protocol, bug.planted);
     bug.sound.clone_into(&mut draft.protocol);
@@ -219,17 +220,17 @@ fn failures_without_bug(bug: &Bug, mut draft: Draft) -> Vec<Fingerprint> {
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn planted_bugs_shrink_to_minimal_scenarios_that_the_correct_protocol_passes() {
     for bug in &BUGS {
-        for (seed, wanted) in failures(bug, 8) {
+        for (seed, target) in failures(bug, 8) {
             let ShrinkResult { draft, before, runs, cut_short, .. } =
-                shrink_failure(bug, seed, &wanted);
+                shrink_failure(bug, seed, &target);
             let (size, text) = (draft.size(), draft.text());
-            println!("{:30} {wanted}@{seed}: {before:?} → {size:?}, {runs} runs", bug.planted);
+            println!("{:30} {target}@{seed}: {before:?} → {size:?}, {runs} runs", bug.planted);
             assert!(!cut_short && size.faults <= 3 && size.oddities() <= 3, "{size:?}\n{text}");
-            assert!(draft_failures(&draft).contains(&wanted), "{text}");
+            assert!(draft_failures(&draft).contains(&target), "{text}");
             for smaller in smaller_drafts(&draft) {
                 assert!(
-                    !draft_failures(&smaller).contains(&wanted),
-                    "not minimal:\n{}",
+                    !draft_failures(&smaller).contains(&target),
+                    "a smaller scenario must not fail:\n{}",
                     smaller.text()
                 );
             }

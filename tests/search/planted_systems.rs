@@ -77,8 +77,9 @@ fn the_story_of_a_planted_bug_has_its_steps_and_little_unrelated_work() {
         (generator_seeds(amount(6, 60, 300)), Vec::new(), 0, 0);
     for number in numbers.clone() {
         let planted = plant(number);
-        let screen = stdout(&format!("splitbrain run {}", failing_run(number, &planted, "story")));
-        let below = screen
+        let output_text =
+            stdout(&format!("splitbrain run {}", failing_run(number, &planted, "story")));
+        let below = output_text
             .lines()
             .skip_while(|line| !line.starts_with("VIOLATED"))
             .skip_while(|line| !line.is_empty());
@@ -99,7 +100,8 @@ fn the_story_of_a_planted_bug_has_its_steps_and_little_unrelated_work() {
     assert!(20 * incomplete.len() <= count && 4 * unrelated <= lines);
 }
 
-/// Returns which of twelve requests succeed one at a time, and asserts that each of them has its effect.
+/// Runs twelve requests one at a time without faults, and returns which succeed. Asserts that each
+/// successful request also took effect.
 fn serial_successes(planted: &Planted, system: &str, fix: &Sets) -> Vec<bool> {
     let Planted { fields, effect, .. } = planted;
     let calls = format!(r#"(to: "api.act", think: "3s", operations_max: 12, fields: {fields})"#);
@@ -119,7 +121,8 @@ fn serial_successes(planted: &Planted, system: &str, fix: &Sets) -> Vec<bool> {
     run.history.iter().map(|call| matches!(call.ending, Some((_, OpOutcome::Ok(_))))).collect()
 }
 
-/// Returns a system's top-ranked fix if it is not a real repair, and all false fixes.
+/// Runs `splitbrain why` on a generated buggy system. Returns the top suggestion if it is not a
+/// known repair, and each claimed fix that fails on other seeds or changes a response.
 fn check_fixes(number: u64) -> (Option<String>, Vec<String>) {
     let planted = plant(number);
     let result = json(&format!(

@@ -53,18 +53,19 @@ fn plan(text: &str) -> Plan {
     })
 }
 
+/// Loads the randomized-fault scenario `SWARM` with this protocol step disabled.
 fn swarm_without_step(step: &str) -> Plan {
     // Uses measured latencies; under another model a failure may shrink to a larger local minimum.
     let fields = format!("swarm: PerSeed, weather: Measured, ablate: [\"{step}\"],");
     plan(&SWARM.replace("swarm: PerSeed,", &fields))
 }
 
-/// The first seeds that violate a property, each with its fingerprint.
+/// Returns the first `count` seeds that violate `property`, each with its failure's fingerprint.
 fn failures(plan: &Plan, property: &str, count: usize) -> Vec<(Seed, Fingerprint)> {
     let mut runner = plan.runner();
     let fails = |seed| {
-        let (_, judgements) = runner.judge(Seed(seed));
-        let mut found = judgements.iter().filter_map(|one| Fingerprint::of(one, &plan.catalog));
+        let (_, results) = runner.judge(Seed(seed));
+        let mut found = results.iter().filter_map(|one| Fingerprint::of(one, &plan.catalog));
         found.find(|found| found.property == property).map(|found| (Seed(seed), found))
     };
     (1..3_000).filter_map(fails).take(count).collect()
@@ -77,7 +78,7 @@ fn shrink_failure(plan: &Plan, seed: Seed, fingerprint: &Fingerprint) -> ShrinkR
         .unwrap_or_else(|error| panic!("{fingerprint}@{seed}: {error}"))
 }
 
-/// Whether a draft has this failure after it is written and parsed again.
+/// Serializes a scenario, reloads and runs it, and returns whether it fails with this fingerprint.
 fn has_failure(draft: &Draft, fingerprint: &Fingerprint) -> bool {
     let registry = Registry::built_in();
     match load(&registry, "draft", &EditedText::new(draft.text())) {
@@ -86,7 +87,7 @@ fn has_failure(draft: &Draft, fingerprint: &Fingerprint) -> bool {
     }
 }
 
-/// All drafts with one element removed.
+/// Returns every copy of the scenario with one element removed, to test that it is minimal.
 fn smaller_drafts(draft: &Draft) -> Vec<Draft> {
     /// Returns `count` copies of the draft, each with the element at one index removed.
     fn single_removals(
@@ -120,18 +121,22 @@ fn smaller_drafts(draft: &Draft) -> Vec<Draft> {
 fn the_failure_of_every_omitted_step_shrinks_to_a_small_minimal_scenario() {
     for step in Step::ALL {
         let plan = swarm_without_step(step.name);
-        let (seed, wanted) = failures(&plan, step.guards, 1).pop().expect(step.name);
-        let shrunk = shrink_failure(&plan, seed, &wanted);
+        let (seed, target) = failures(&plan, step.guards, 1).pop().expect(step.name);
+        let shrunk = shrink_failure(&plan, seed, &target);
         let size = shrunk.draft.size();
         println!(
-            "{}@{seed} {wanted}: {:?} → {size:?}, {} runs",
+            "{}@{seed} {target}: {:?} → {size:?}, {} runs",
             step.name, shrunk.before, shrunk.runs
         );
         assert!(!shrunk.cut_short, "{}", step.name);
         assert!(size.faults <= 3 && size.oddities() <= 6, "{}\n{}", step.name, shrunk.draft.text());
-        assert!(has_failure(&shrunk.draft, &wanted), "{}", shrunk.draft.text());
+        assert!(has_failure(&shrunk.draft, &target), "{}", shrunk.draft.text());
         for smaller in smaller_drafts(&shrunk.draft) {
-            assert!(!has_failure(&smaller, &wanted), "not minimal:\n{}", smaller.text());
+            assert!(
+                !has_failure(&smaller, &target),
+                "a smaller scenario must not fail:\n{}",
+                smaller.text()
+            );
         }
     }
 }
@@ -139,33 +144,34 @@ fn the_failure_of_every_omitted_step_shrinks_to_a_small_minimal_scenario() {
 #[test]
 fn a_shrunk_scenario_fails_with_any_seed_and_passes_once_the_bug_is_fixed() {
     let plan_without = swarm_without_step("ForceDecision");
-    let (seed, wanted) = failures(&plan_without, "atomic_commit.agreement", 1)
+    let (seed, target) = failures(&plan_without, "atomic_commit.agreement", 1)
         .pop()
         .expect("some seed finds the bug");
-    let mut draft = shrink_failure(&plan_without, seed, &wanted).draft;
+    let mut draft = shrink_failure(&plan_without, seed, &target).draft;
     let registry = Registry::built_in();
     let kept =
         load(&registry, "kept", &EditedText::new(draft.text())).expect("the scenario is valid");
     let judged = |seed| kept.runner().judge(Seed(seed)).1;
     assert!((2..50).all(|seed| judged(seed) == judged(1)));
     draft.ablate.clear();
-    assert!(!has_failure(&draft, &wanted), "the property holds with the step restored");
+    assert!(!has_failure(&draft, &target), "the property holds with the step restored");
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn shrinking_is_deterministic_and_idempotent() {
     let plan_without = swarm_without_step("ForceDecision");
-    let (seed, wanted) = failures(&plan_without, "atomic_commit.agreement", 1)
+    let (seed, target) = failures(&plan_without, "atomic_commit.agreement", 1)
         .pop()
         .expect("some seed finds the bug");
-    let once = shrink_failure(&plan_without, seed, &wanted).draft;
-    assert_eq!(once.text(), shrink_failure(&plan_without, seed, &wanted).draft.text());
-    let again = shrink_failure(&plan(&once.text()), Seed(3), &wanted).draft;
+    let once = shrink_failure(&plan_without, seed, &target).draft;
+    assert_eq!(once.text(), shrink_failure(&plan_without, seed, &target).draft.text());
+    let again = shrink_failure(&plan(&once.text()), Seed(3), &target).draft;
     assert_eq!(once.size(), again.size(), "{}", again.text());
 }
 
-/// The events of a run, ignoring rule names and the order of simultaneous events.
+/// Returns a run's trace in a form for comparison, which ignores fault names and the order of
+/// simultaneous events.
 fn normalized_events(run: &Run) -> Vec<(Time, TraceKind, Endpoint, Endpoint, &str)> {
     let actual = run.entries.iter().filter(|entry| {
         !matches!(
@@ -181,7 +187,7 @@ fn normalized_events(run: &Run) -> Vec<(Time, TraceKind, Endpoint, Endpoint, &st
     actual.map(|entry| (entry.at, entry.kind, entry.who, entry.peer, entry.text.as_str())).collect()
 }
 
-/// Every shipped scenario except the studies, which sweep.
+/// Loads the bundled scenarios of two-phase commit, quorum replication and the write-ahead log.
 fn shipped() -> Vec<Plan> {
     let home = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
     let mut files = Vec::new();
@@ -200,7 +206,8 @@ fn shipped() -> Vec<Plan> {
     files.iter().map(load).collect()
 }
 
-/// The first difference between each run and its frozen script.
+/// Saves each seed's run as a scenario without randomness, and replays it. Returns the first
+/// differing event of each replay that diverges.
 fn frozen_run_differences(plan: &Plan, seeds: Range<u64>) -> Vec<String> {
     let registry = Registry::built_in();
     let mut found = Vec::new();
@@ -212,9 +219,9 @@ fn frozen_run_differences(plan: &Plan, seeds: Range<u64>) -> Vec<String> {
         });
         let again = frozen.runner().run(Seed(1), Recording::Full);
         let (one, other) = (normalized_events(&run), normalized_events(&again));
-        let parted = one.iter().zip(&other).find(|(one, other)| one != other);
+        let first_difference = one.iter().zip(&other).find(|(one, other)| one != other);
         if one != other {
-            found.push(format!("{}@{seed}: {parted:?}", plan.name));
+            found.push(format!("{}@{seed}: {first_difference:?}", plan.name));
         }
     }
     found
@@ -234,25 +241,25 @@ fn a_run_saved_as_a_scripted_scenario_replays_the_same_events() {
     assert_eq!(otherwise, [""; 0]);
 }
 
-/// Shrinks a liveness violation that an ablated step causes. The result must still fail with more
-/// time, and pass with the step restored.
+/// Shrinks a liveness violation caused by a disabled protocol step. Asserts that the result still
+/// fails when run for longer, and passes with the step enabled.
 fn shrink_liveness_violation(plan: &Plan, property: &str) -> ShrinkResult {
-    let (seed, wanted) = failures(plan, property, 1).pop().expect("some seed finds the bug");
+    let (seed, target) = failures(plan, property, 1).pop().expect("some seed finds the bug");
     let whole = freeze(plan, &CapturedRun::of(plan, seed, &catch).run);
-    let shrunk = shrink_failure(plan, seed, &wanted);
+    let shrunk = shrink_failure(plan, seed, &target);
     let mut draft = shrunk.draft.clone();
     assert!(whole.run_for <= draft.run_for, "{}", draft.text());
     (draft.run_for, draft.quiet_tail) =
         (draft.run_for * 2, draft.quiet_tail.map(|tail| tail + draft.run_for));
     assert!(
-        has_failure(&draft, &wanted),
-        "the failure disappears with more time:\n{}",
+        has_failure(&draft, &target),
+        "the failure must persist in a longer run:\n{}",
         draft.text()
     );
     draft.ablate.clear();
     assert!(
-        !has_failure(&draft, &wanted),
-        "the failure persists with the step restored:\n{}",
+        !has_failure(&draft, &target),
+        "the failure must disappear with the step enabled:\n{}",
         draft.text()
     );
     shrunk
@@ -285,7 +292,7 @@ fn the_trace_reports_a_message_as_lost_however_large_its_payload() {
 #[test]
 fn shrinking_stops_immediately_when_its_run_budget_is_exhausted() {
     let (registry, plan) = (Registry::built_in(), swarm_without_step("ForceDecision"));
-    let (seed, wanted) =
+    let (seed, target) =
         failures(&plan, "atomic_commit.agreement", 1).pop().expect("some seed finds the bug");
     let took = |work: &mut dyn FnMut()| {
         let start = cpu_time::ThreadTime::now();
@@ -293,9 +300,9 @@ fn shrinking_stops_immediately_when_its_run_budget_is_exhausted() {
         start.elapsed()
     };
     let run = took(&mut || _ = freeze(&plan, &CapturedRun::of(&plan, seed, &catch).run).text());
-    let tools = ShrinkContext { registry: &registry, catch: &catch, runs_max: 1 };
+    let context = ShrinkContext { registry: &registry, catch: &catch, runs_max: 1 };
     let search = took(&mut || {
-        let shrunk = shrink(tools, &plan, seed, &wanted).expect("the failure can be shrunk");
+        let shrunk = shrink(context, &plan, seed, &target).expect("the failure can be shrunk");
         assert!(shrunk.cut_short && shrunk.runs == 1);
         assert_eq!(shrunk.draft.size(), shrunk.frozen.size());
     });
@@ -303,22 +310,22 @@ fn shrinking_stops_immediately_when_its_run_budget_is_exhausted() {
     assert!(search < run * 40, "shrinking took {search:?}, and one run {run:?}");
 }
 
-/// Shrinks the first violation of a seed of a shipped scenario.
+/// Runs a seed of a bundled scenario, and returns its first failure and the result of shrinking it.
 fn shrink_shipped(name: &str, seed: Seed, runs_max: u32) -> (Fingerprint, ShrinkResult) {
     let plan = shipped().into_iter().find(|plan| plan.name == name).expect(name);
     let found = CapturedRun::of(&plan, seed, &catch).fingerprints();
-    let wanted = found.into_iter().next().expect("the run fails");
+    let target = found.into_iter().next().expect("the run fails");
     let registry = Registry::built_in();
-    let tools = ShrinkContext { registry: &registry, catch: &catch, runs_max };
-    let shrunk = shrink(tools, &plan, seed, &wanted);
-    (wanted, shrunk.unwrap_or_else(|error| panic!("{name}@{seed}: {error}")))
+    let context = ShrinkContext { registry: &registry, catch: &catch, runs_max };
+    let shrunk = shrink(context, &plan, seed, &target);
+    (target, shrunk.unwrap_or_else(|error| panic!("{name}@{seed}: {error}")))
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_failure_with_immediate_client_retries_can_be_shrunk() {
-    let (wanted, shrunk) = shrink_shipped("partial_quorums_are_stale", Seed(1), 5_000);
-    assert!(has_failure(&shrunk.draft, &wanted), "{}", shrunk.draft.text());
+    let (target, shrunk) = shrink_shipped("partial_quorums_are_stale", Seed(1), 5_000);
+    assert!(has_failure(&shrunk.draft, &target), "{}", shrunk.draft.text());
     assert!(shrunk.draft.operations.len() <= 6, "{}", shrunk.draft.text());
 }
 
@@ -331,22 +338,26 @@ fn a_partition_with_an_empty_side_can_be_shrunk() {
     ],
     checks:"#;
     let plan = plan(&text.replacen("checks:", cuts, 1));
-    let (seed, wanted) = failures(&plan, "linearizable", 1).pop().expect("the run fails");
-    assert!(has_failure(&shrink_failure(&plan, seed, &wanted).draft, &wanted));
+    let (seed, target) = failures(&plan, "linearizable", 1).pop().expect("the run fails");
+    assert!(has_failure(&shrink_failure(&plan, seed, &target).draft, &target));
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn shrinking_keeps_a_partition_instead_of_many_individual_message_losses() {
     for name in ["partition", "strict_quorum_waits"] {
-        let (wanted, shrunk) = shrink_shipped(name, Seed(1), 5_000);
+        let (target, shrunk) = shrink_shipped(name, Seed(1), 5_000);
         let text = shrunk.draft.text();
-        assert!(!shrunk.cut_short && has_failure(&shrunk.draft, &wanted), "{text}");
+        assert!(!shrunk.cut_short && has_failure(&shrunk.draft, &target), "{text}");
         let cuts =
             shrunk.draft.faults.iter().filter(|fault| matches!(fault.r#do, FaultSpec::Cut { .. }));
         assert_eq!((cuts.count(), shrunk.draft.script.messages.len()), (1, 0), "{text}");
         for smaller in smaller_drafts(&shrunk.draft) {
-            assert!(!has_failure(&smaller, &wanted), "not minimal:\n{}", smaller.text());
+            assert!(
+                !has_failure(&smaller, &target),
+                "a smaller scenario must not fail:\n{}",
+                smaller.text()
+            );
         }
     }
 }
@@ -356,12 +367,12 @@ fn shrinking_keeps_a_partition_instead_of_many_individual_message_losses() {
 fn shrinking_never_increases_the_number_of_faults_and_scripted_deviations() {
     for plan in shipped() {
         let found = CapturedRun::of(&plan, Seed(1), &catch).fingerprints();
-        let Some(wanted) = found.first() else { continue };
+        let Some(target) = found.first() else { continue };
         let registry = Registry::built_in();
         // Also where the budget runs out half-way.
         for runs_max in [20, 60, 400] {
-            let tools = ShrinkContext { registry: &registry, catch: &catch, runs_max };
-            let shrunk = shrink(tools, &plan, Seed(1), wanted)
+            let context = ShrinkContext { registry: &registry, catch: &catch, runs_max };
+            let shrunk = shrink(context, &plan, Seed(1), target)
                 .unwrap_or_else(|error| panic!("{}: {error}", plan.name));
             let (before, after) = (shrunk.before.oddities(), shrunk.draft.size().oddities());
             assert!(after <= before, "{}: {before} → {after}\n{}", plan.name, shrunk.draft.text());
@@ -374,7 +385,7 @@ fn shrinking_never_increases_the_number_of_faults_and_scripted_deviations() {
 fn a_run_saved_as_a_scenario_keeps_its_crash_points_if_nodes_message_themselves() {
     let cut = "siblings_are_kept";
     let plan =
-        shipped().into_iter().find(|plan| plan.name == cut).expect("the scenario is shipped");
+        shipped().into_iter().find(|plan| plan.name == cut).expect("the bundled scenario exists");
     assert_eq!(frozen_run_differences(&plan, 1..40), [""; 0]);
 }
 
@@ -427,16 +438,16 @@ fn a_run_saved_as_a_scenario_keeps_every_kind_of_message_triggered_fault() {
 #[test]
 fn shrinking_reports_an_invalid_scenario_as_a_load_error_and_not_as_nondeterminism() {
     let plan_without = swarm_without_step("ForceDecision");
-    let (seed, wanted) = failures(&plan_without, "atomic_commit.agreement", 1)
+    let (seed, target) = failures(&plan_without, "atomic_commit.agreement", 1)
         .pop()
         .expect("some seed finds the bug");
     let mut frozen = freeze(&plan_without, &CapturedRun::of(&plan_without, seed, &catch).run);
     let twice = frozen.faults[0].clone();
     frozen.faults.push(twice);
     let registry = Registry::built_in();
-    let tools = ShrinkContext { registry: &registry, catch: &catch, runs_max: 10 };
+    let context = ShrinkContext { registry: &registry, catch: &catch, runs_max: 10 };
     let refused =
-        shrink_draft(tools, frozen, &wanted).expect_err("duplicate fault ids are rejected");
+        shrink_draft(context, frozen, &target).expect_err("duplicate fault ids are rejected");
     assert!(matches!(refused, ShrinkError::NotLoaded(_)), "{refused}");
     assert!(refused.to_string().contains("cannot be loaded"), "{refused}");
 }
@@ -444,7 +455,7 @@ fn shrinking_reports_an_invalid_scenario_as_a_load_error_and_not_as_nondetermini
 #[test]
 fn shrinking_removes_an_irrelevant_scripted_fsync_latency() {
     let plan_without = swarm_without_step("ForceDecision");
-    let (seed, wanted) = failures(&plan_without, "atomic_commit.agreement", 1)
+    let (seed, target) = failures(&plan_without, "atomic_commit.agreement", 1)
         .pop()
         .expect("some seed finds the bug");
     let mut frozen = freeze(&plan_without, &CapturedRun::of(&plan_without, seed, &catch).run);
@@ -455,8 +466,8 @@ fn shrinking_removes_an_irrelevant_scripted_fsync_latency() {
         takes: Duration::from_millis(3),
     });
     let registry = Registry::built_in();
-    let tools = ShrinkContext { registry: &registry, catch: &catch, runs_max: 5_000 };
-    let shrunk = shrink_draft(tools, frozen, &wanted).expect("the failure can be shrunk");
+    let context = ShrinkContext { registry: &registry, catch: &catch, runs_max: 5_000 };
+    let shrunk = shrink_draft(context, frozen, &target).expect("the failure can be shrunk");
     assert_eq!(shrunk.draft.script.syncs, []);
 }
 
@@ -464,7 +475,7 @@ fn shrinking_removes_an_irrelevant_scripted_fsync_latency() {
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_failure_that_needs_one_rejected_step_shrinks_to_at_most_ten_orders() {
     let plan = plan(include_str!("../../scenarios/saga_orchestration/lost_update.ron"));
-    let (seed, wanted) = &failures(&plan, "saga.balance", 1)[0];
-    let orders = shrink_failure(&plan, *seed, wanted).draft.operations.len();
-    assert!(orders <= 10, "{orders} orders remain");
+    let (seed, target) = &failures(&plan, "saga.balance", 1)[0];
+    let orders = shrink_failure(&plan, *seed, target).draft.operations.len();
+    assert!(orders <= 10, "expected at most 10 orders after shrinking, found {orders}");
 }

@@ -38,7 +38,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Runs `work` without catching panics, so that a panic fails the test.
+/// Runs `work`, and returns the panic message as an error if it panics.
 fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
     catch_unwind(AssertUnwindSafe(work)).map_err(|panic| {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
@@ -59,7 +59,7 @@ fn shipped_text(name: &str) -> String {
     fs::read_to_string(scenarios().join(name).with_extension("ron")).expect(name)
 }
 
-/// Returns the name and the plan of each shipped scenario that expects a violation.
+/// Loads each bundled scenario that expects a violation, and returns it with its name.
 fn shipped_failures(registry: &Registry) -> Vec<(String, Plan)> {
     let list = |folder: &Path| {
         let entries = fs::read_dir(folder).expect("the folder is readable");
@@ -96,7 +96,8 @@ fn failing_seed(plan: &Plan, seed_max: u64) -> Option<Seed> {
     })
 }
 
-/// Shrinks the first failure of a run. Returns the result and the audit's findings.
+/// Shrinks the first failure of a run. Returns the result, and each way in which shrinking changed
+/// the system under test, such as its settings or latency ranges.
 fn shrink_and_audit(
     registry: &Registry,
     original: &Plan,
@@ -117,7 +118,7 @@ fn shrink_and_audit(
     Ok((result, problems))
 }
 
-/// Shrinks a run of a built-in protocol, and asserts that the result passes the audit.
+/// Shrinks a failing run, and asserts that shrinking did not change the system under test.
 fn shrink_audited(text: &str, seed: Seed) -> Draft {
     let registry = Registry::built_in();
     let shrunk = shrink_and_audit(&registry, &load_text(&registry, text), seed, 5_000);
@@ -126,7 +127,8 @@ fn shrink_audited(text: &str, seed: Seed) -> Draft {
     result.draft
 }
 
-/// Audits every `stride`th shipped failure, and returns how many there were.
+/// Shrinks every `stride`th bundled failing scenario, and asserts that shrinking did not change the
+/// system under test. Returns the number of scenarios shrunk.
 fn audit_shipped(first: usize, stride: usize) -> usize {
     let registry = Registry::built_in();
     let (mut count, mut problems) = (0, Vec::new());
@@ -158,7 +160,7 @@ fn every_shipped_failure_shrinks_to_a_run_that_the_original_settings_allow() {
     assert!(audit_shipped(0, 1) >= 220);
 }
 
-/// Draws a value for a setting from its schema, unless that is a list, a text or a struct.
+/// Returns a random RON value for a count, boolean, duration or enum setting, and `None` otherwise.
 fn draw_value(field: &FieldSchema, random: u64) -> Option<String> {
     match (field.form)() {
         SettingsSchema::One(Quantity::Count) => Some((1 + random % 5).to_string()),
@@ -171,7 +173,7 @@ fn draw_value(field: &FieldSchema, random: u64) -> Option<String> {
     }
 }
 
-/// Changes a setting of the protocol, if the scenario still loads with the drawn value.
+/// Returns the scenario with one protocol setting randomized, or `None` if that is not possible.
 fn with_random_setting(
     registry: &Registry,
     plan: &Plan,

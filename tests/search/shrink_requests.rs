@@ -89,7 +89,7 @@ const QUEUE: &str = r#"Scenario(
     run: (for: "5s"),
 )"#;
 
-/// Runs `work` without catching panics, so that a panic fails the test.
+/// Runs `work`, and returns an error if it panics.
 fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
     catch_unwind(AssertUnwindSafe(work)).map_err(|_| "stopped".to_owned())
 }
@@ -99,7 +99,8 @@ fn plan(text: &str) -> Plan {
         .unwrap_or_else(|error| panic!("{:?}\n{text}", error.mistakes))
 }
 
-/// Shrinks the first failure of seed 1 after calling `prepare`, and checks the result's text.
+/// Calls `prepare`, then shrinks the first failure of seed 1. Asserts that the shrunk scenario
+/// still fails after it is serialized and reloaded.
 fn shrink_after(text: &str, runs_max: u32, prepare: impl FnOnce()) -> ShrinkResult {
     let (original, registry) = (plan(text), &Registry::built_in());
     let target = CapturedRun::of(&original, Seed(1), &catch).fingerprints().remove(0);

@@ -46,7 +46,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-/// An empty folder for one test.
+/// Creates an empty temporary directory for one test.
 fn folder(name: &str) -> PathBuf {
     let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("study").join(name);
     _ = fs::remove_dir_all(&folder);
@@ -54,7 +54,7 @@ fn folder(name: &str) -> PathBuf {
     folder
 }
 
-/// The studies that are shipped.
+/// Returns the sorted paths of the bundled parameter studies.
 fn shipped() -> Vec<String> {
     let entries = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(STUDIES)).unwrap();
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -106,7 +106,7 @@ fn write_small_study(folder: &Path) -> String {
     path.to_str().unwrap().to_owned()
 }
 
-/// The files of a folder, except for the cached cells.
+/// Returns the name and contents of each file in a folder, except the result cache `cells.jsonl`.
 fn output_files(folder: &Path) -> BTreeMap<String, String> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let files = entries.filter(|path| path.file_name().unwrap() != "cells.jsonl");
@@ -118,7 +118,8 @@ fn output_files(folder: &Path) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// Runs the small study into a folder. Returns what it printed and what it wrote.
+/// Runs `splitbrain study` with `out` as its output folder. Returns its stdout and the files
+/// written.
 fn run_study(study: &str, out: &Path, more: &[&str]) -> (String, BTreeMap<String, String>) {
     let output = call(&[&["study", study, "--out", out.to_str().unwrap()], more].concat());
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
@@ -163,12 +164,16 @@ fn a_study_resumed_from_a_truncated_cache_gives_identical_output() {
         assert_eq!(
             run_study(&study, &out, &["-j", "2"]),
             whole,
-            "the cache is truncated to {length} bytes"
+            "the output must not change after the cache is truncated to {length} bytes"
         );
         let again = fs::read_to_string(out.join("cells.jsonl")).unwrap();
         let whole = |line: &&str| serde_json::from_str::<serde_json::Value>(line).is_ok();
         let torn = again.lines().filter(|line| !whole(line)).count();
-        assert_eq!(again.lines().filter(whole).count(), 6, "only the missing cells were measured");
+        assert_eq!(
+            again.lines().filter(whole).count(),
+            6,
+            "only uncached results may be recomputed"
+        );
         assert!(torn <= 1, "{again}");
     }
 }
@@ -185,7 +190,7 @@ fn a_cached_study_cell_is_reused_unless_its_runs_changed_or_fresh_is_requested()
     let trials = format!("\"{}\",", row["estimates"][0][3].as_str().unwrap());
     fs::write(&path, cells.replacen(&trials, "\"123456789\",", 1)).unwrap();
     let believed = run_study(&study, &home, &["--csv"]).0;
-    assert!(believed.contains(",123456789,"), "cached cells are not measured again: {believed}");
+    assert!(believed.contains(",123456789,"), "cached results must be reused: {believed}");
     assert_eq!(run_study(&study, &home, &["--csv", "--fresh"]).0, whole.0);
     // A different hash for the first seed means that the protocol or the engine has changed.
     let hash = row["first_hash"].as_str().unwrap();
@@ -197,6 +202,7 @@ fn a_cached_study_cell_is_reused_unless_its_runs_changed_or_fresh_is_requested()
     assert!(other.lines().nth(1).unwrap().ends_with(",64"), "{other}");
 }
 
+/// Waits until the child process has written `cells` lines to its result cache, or has exited.
 fn wait_for_cells(child: &mut Child, out: &Path, cells: usize) {
     let path = out.join("cells.jsonl");
     let kept = || fs::read_to_string(&path).unwrap_or_default().matches('\n').count();
@@ -225,7 +231,7 @@ fn an_interrupted_study_keeps_its_complete_cells_and_resumes_later() {
     let table = text(&output.stdout);
     let told_cells = table.lines().find(|line| line.starts_with("incomplete: "));
     assert!(told_cells.is_some_and(|line| line.ends_with("of 6 cells")), "{table}");
-    assert!(table.contains(" %"), "the completed cells are printed: {table}");
+    assert!(table.contains(" %"), "the finished results must be printed: {table}");
     let rows = fs::read_to_string(out.join("incomplete.csv")).unwrap();
     assert!(
         (3..=6).contains(&rows.lines().count()),
@@ -238,7 +244,7 @@ fn an_interrupted_study_keeps_its_complete_cells_and_resumes_later() {
 
 // Measurements.
 
-/// Runs a study in the current thread.
+/// Runs a parameter study on this thread, and returns its parameter combinations and their results.
 fn measure_study(study: &Study, seeds: u64) -> (Vec<GridCell>, Vec<CellResult>) {
     let registry = Registry::built_in();
     let cells = cells(&registry, study, "study", None).unwrap_or_else(|wrong| {
@@ -261,20 +267,20 @@ fn study(name: &str) -> Study {
     load(&fs::read_to_string(path).unwrap()).unwrap()
 }
 
-/// Returns each measurement that has a closed form: its cell, the measured and the expected value,
-/// the trials and the unit.
+/// Runs a parameter study. For each measurement that a formula predicts, returns its label,
+/// measured value, predicted value, number of trials and unit.
 fn closed_form_comparisons(name: &str, seeds: u64) -> Vec<(String, f64, f64, u64, Unit)> {
     let study = study(name);
     let (cells, measured) = measure_study(&study, seeds);
     let mut compared = Vec::new();
     for (cell, measured) in cells.iter().zip(&measured) {
-        for (place, form) in cell.closed_forms.iter().enumerate() {
-            let Some(form) = form else { continue };
+        for (place, predicted) in cell.closed_forms.iter().enumerate() {
+            let Some(predicted) = predicted else { continue };
             let estimate = measured.estimates[place];
             let measure = &study.measures[place];
             let place = format!("{name}: {} at {:?}", measure.name, cell.edits);
             let value = estimate.value.expect("the estimate has a value");
-            compared.push((place, value, *form, estimate.trials, measure.metric.unit));
+            compared.push((place, value, *predicted, estimate.trials, measure.metric.unit));
         }
     }
     compared
@@ -302,8 +308,11 @@ fn deterministic_two_phase_commit_metrics_equal_their_formulas_exactly() {
     ] {
         let compared = closed_form_comparisons(name, 3);
         assert_eq!(compared.len(), cells, "{name}");
-        for (place, value, form, ..) in compared {
-            assert!((value - form).abs() <= 1e-9 * form, "{place}: {value} instead of {form}");
+        for (place, value, predicted, ..) in compared {
+            assert!(
+                (value - predicted).abs() <= 1e-9 * predicted,
+                "{place}: {value} instead of {predicted}"
+            );
         }
     }
 }
@@ -315,11 +324,11 @@ fn assert_fits(name: &str, seeds: u64, count: usize) {
     let (cells, measured) = measure_study(&study, seeds);
     let mut compared = 0;
     for (cell, measured) in cells.iter().zip(&measured) {
-        for (place, form) in cell.closed_forms.iter().enumerate() {
+        for (place, predicted) in cell.closed_forms.iter().enumerate() {
             let estimate = &measured.estimates[place];
-            let Some(fits) = fits(*form, estimate) else { continue };
+            let Some(fits) = fits(*predicted, estimate) else { continue };
             compared += 1;
-            assert!(fits, "{name}: {form:?} at {:?}, but {estimate:?}", cell.edits);
+            assert!(fits, "{name}: {predicted:?} at {:?}, but {estimate:?}", cell.edits);
         }
     }
     assert_eq!(compared, count, "{name}");
@@ -428,7 +437,7 @@ fn tail_latency_under_fan_out_and_hedging_matches_the_analytical_formulas() {
     assert_fits("hedged_requests.ron", 20, 10);
 }
 
-/// One measure of every cell.
+/// Returns the value of the metric at index `measure` for each parameter combination.
 fn column(cells: &[CellResult], measure: usize) -> Vec<f64> {
     cells.iter().map(|cell| cell.estimates[measure].value.unwrap()).collect()
 }
@@ -448,7 +457,7 @@ fn a_report_by_api_composition_is_freshest_but_slowest_and_least_available() {
             assert_eq!(
                 stale[nth] > 0.05,
                 matches!(way, 1 | 4),
-                "{way}: only polling is often stale"
+                "design {way}: only designs that poll may be stale over 5 % of the time"
             );
         }
     }
@@ -563,7 +572,8 @@ fn every_shipped_study_runs_and_its_charts_show_every_cell() {
     }
 }
 
-/// Asserts that the chart states the finding, and has a mark for each of its cells.
+/// Asserts that an SVG chart has the study's conclusion as its title, and a marker for each data
+/// point.
 fn assert_chart(svg: &str, study: &Study, chart_index: usize, cells: usize, path: &str) {
     let document = roxmltree::Document::parse(svg).unwrap();
     let chart = &study.charts[chart_index];

@@ -57,7 +57,7 @@ impl JobExecutor for RoundRobin {
     }
 }
 
-/// A short swarm of two-phase commit in which some seeds block.
+/// Loads a short two-phase commit scenario with random faults, which blocks in some seeds.
 fn blocking_swarm(expect: &str) -> Plan {
     let text = include_str!("../../scenarios/two_phase_commit/swarm.ron");
     let sets = [
@@ -70,7 +70,7 @@ fn blocking_swarm(expect: &str) -> Plan {
     load(&Registry::built_in(), "swarm", &edited).expect("the scenario is valid")
 }
 
-/// Returns the result of a sweep, and the statistics of each of its blocks.
+/// Runs a range of seeds, and returns the overall result and the statistics of each batch of seeds.
 fn run_sweep(
     plan: &Plan,
     seeds: u64,

@@ -34,7 +34,8 @@ fn plan(text: &str) -> Plan {
     })
 }
 
-/// One transfer. No node may be in doubt for 100 ms, and no node retries for a second.
+/// Builds a two-phase commit scenario with one transfer and these faults. It fails if a node is in
+/// doubt for 100 ms, and retries take a second.
 fn transfer(fault_fields: &str) -> Plan {
     plan(&format!(
         r#"Scenario(
@@ -50,14 +51,15 @@ fn transfer(fault_fields: &str) -> Plan {
     ))
 }
 
-/// Shrinks the first failure of a run. Returns its fingerprint and its counterfactuals.
+/// Shrinks a run's first failure, then reruns it with one change at a time. Returns the failure's
+/// fingerprint and the outcome of each change.
 fn run_counterfactuals(
     plan: &Plan,
     seed: Seed,
     alternatives: &[Alternative],
 ) -> (Fingerprint, Vec<Counterfactual>) {
     let found = CapturedRun::of(plan, seed, &catch).fingerprints();
-    let fingerprint = found.into_iter().next().expect("it fails");
+    let fingerprint = found.into_iter().next().expect("the run fails");
     let registry = Registry::built_in();
     let context = ShrinkContext { registry: &registry, catch: &catch, runs_max: 5_000 };
     let shrunk = shrink(context, plan, seed, &fingerprint)
@@ -74,7 +76,7 @@ fn outcomes(
     of_kind.map(|experiment| (experiment.what.as_str(), &experiment.outcome)).collect()
 }
 
-/// Asserts that one cause can be removed, and that all properties hold without it.
+/// Asserts that `cause` is the only cause whose removal was tried, and that the run then passes.
 fn assert_only_cause(experiments: &[Counterfactual], cause: &str) {
     assert_eq!(
         outcomes(experiments, CounterfactualKind::Without),
@@ -82,6 +84,7 @@ fn assert_only_cause(experiments: &[Counterfactual], cause: &str) {
     );
 }
 
+/// Returns the alternative configurations of two-phase commit that `why` tries as fixes.
 fn alternatives() -> &'static [Alternative] {
     let registry = Registry::built_in();
     let mut protocols = registry.protocols();
@@ -139,7 +142,7 @@ fn why_identifies_a_delay_as_the_cause_and_reports_its_exact_threshold() {
         panic!("{changed:?}");
     };
     let limit = what.strip_prefix("with Decide about t1 from c to p1 delayed by less than ");
-    let limit: Duration = limit.expect(what).parse().expect("a span");
+    let limit: Duration = limit.expect(what).parse().expect("the limit is a duration");
     let fails = |span: Duration| {
         CapturedRun::of(&late(&span.to_string()), Seed(1), &catch).fails_with(&wanted)
     };
@@ -174,12 +177,13 @@ fn why_does_not_try_the_current_value_of_a_setting_even_if_it_is_the_default() {
     let plan = transfer(lost);
     assert!(!plan.text.contains("presume"), "the scenario omits `presume`");
     let (_, changed) = run_counterfactuals(&plan, Seed(1), alternatives());
-    let told = outcomes(&changed, CounterfactualKind::Setting);
-    assert!(told.iter().all(|(what, _)| *what != "with presumed abort"), "{told:?}");
-    assert!(told.iter().any(|(what, _)| *what == "with presumed commit"), "{told:?}");
+    let tried = outcomes(&changed, CounterfactualKind::Setting);
+    assert!(tried.iter().all(|(what, _)| *what != "with presumed abort"), "{tried:?}");
+    assert!(tried.iter().any(|(what, _)| *what == "with presumed commit"), "{tried:?}");
 }
 
-/// Reruns a seed with an alternative's settings and no script, and returns the outcome.
+/// Reruns a seed with changed settings, without replaying its recorded faults, and returns the
+/// outcome.
 fn rerun_with_alternative(
     plan: &Plan,
     seed: Seed,
@@ -189,7 +193,7 @@ fn rerun_with_alternative(
     let mut edited = EditedText::new(plan.text.clone());
     for (field, value) in alternative.settings {
         let path = format!("protocol.{field}");
-        edited.set(&path, value, alternative.called).expect("a setting of the protocol");
+        edited.set(&path, value, alternative.called).expect("the protocol has this setting");
     }
     let plan = load(&Registry::built_in(), "by_hand", &edited).expect("the edited scenario loads");
     let found = CapturedRun::of(&plan, seed, &catch).fingerprints();
@@ -214,11 +218,11 @@ fn the_reported_effect_of_a_setting_matches_a_run_of_the_same_seed() {
         let plan = plan(text);
         for seed in [1, 2].map(Seed) {
             let (wanted, changed) = run_counterfactuals(&plan, seed, alternatives());
-            let told = outcomes(&changed, CounterfactualKind::Setting);
-            assert!(!told.is_empty(), "{}", plan.title);
+            let tried = outcomes(&changed, CounterfactualKind::Setting);
+            assert!(!tried.is_empty(), "{}", plan.title);
             for alternative in alternatives() {
                 let what = format!("with {}", alternative.called);
-                let Some((_, outcome)) = told.iter().find(|(told, _)| *told == what) else {
+                let Some((_, outcome)) = tried.iter().find(|(tried, _)| *tried == what) else {
                     continue;
                 };
                 let by_hand = rerun_with_alternative(&plan, seed, alternative, &wanted);
@@ -234,10 +238,10 @@ fn why_identifies_a_failed_fsync_as_the_cause_of_a_lost_write() {
     let text = include_str!("../../scenarios/wal/a_failed_sync_that_is_retried_loses.ron");
     let (wanted, changed) = run_counterfactuals(&plan(text), Seed(1), &[]);
     assert_eq!(wanted.property, "recovery.acknowledged");
-    let told = outcomes(&changed, CounterfactualKind::Without);
+    let tried = outcomes(&changed, CounterfactualKind::Without);
     for what in ["the failed fsync", "the crash"] {
-        let without = told.iter().find(|(told, _)| told.starts_with(&format!("without {what}")));
-        assert!(matches!(without, Some((_, CounterfactualOutcome::Holds))), "{what}: {told:?}");
+        let without = tried.iter().find(|(tried, _)| tried.starts_with(&format!("without {what}")));
+        assert!(matches!(without, Some((_, CounterfactualOutcome::Holds))), "{what}: {tried:?}");
     }
 }
 
@@ -245,18 +249,18 @@ fn why_identifies_a_failed_fsync_as_the_cause_of_a_lost_write() {
 fn why_identifies_a_faked_fsync_as_the_cause_of_a_lost_write() {
     let text = include_str!("../../scenarios/wal/a_lying_sync_loses.ron");
     let (_, changed) = run_counterfactuals(&plan(text), Seed(1), &[]);
-    let told = outcomes(&changed, CounterfactualKind::Without);
-    let without = told.iter().find(|(told, _)| told.ends_with("(fault `lies`)"));
-    assert!(matches!(without, Some((_, CounterfactualOutcome::Holds))), "{told:?}");
+    let tried = outcomes(&changed, CounterfactualKind::Without);
+    let without = tried.iter().find(|(tried, _)| tried.ends_with("(fault `lies`)"));
+    assert!(matches!(without, Some((_, CounterfactualOutcome::Holds))), "{tried:?}");
 }
 
 #[test]
 fn why_identifies_a_disk_wipe_as_the_cause_of_a_lost_quorum_write() {
     let text = include_str!("../../scenarios/quorum/wiped_disk_breaks_intersection.ron");
     let (_, changed) = run_counterfactuals(&plan(text), Seed(1), &[]);
-    let told = outcomes(&changed, CounterfactualKind::Without);
-    let kept = told.iter().find(|(told, _)| told.contains("disk kept"));
-    assert!(matches!(kept, Some((_, CounterfactualOutcome::Holds))), "{told:?}");
+    let tried = outcomes(&changed, CounterfactualKind::Without);
+    let kept = tried.iter().find(|(tried, _)| tried.contains("disk kept"));
+    assert!(matches!(kept, Some((_, CounterfactualOutcome::Holds))), "{tried:?}");
 }
 
 #[test]
@@ -264,11 +268,11 @@ fn why_identifies_a_disk_wipe_as_the_cause_of_a_lost_quorum_write() {
 fn why_finds_no_setting_that_unblocks_a_partitioned_participant() {
     let plan = plan(include_str!("../../scenarios/two_phase_commit/partition.ron"));
     let (_, changed) = run_counterfactuals(&plan, Seed(1), alternatives());
-    let told = outcomes(&changed, CounterfactualKind::Setting);
-    assert_eq!(told.len(), 4, "{told:?}");
+    let tried = outcomes(&changed, CounterfactualKind::Setting);
+    assert_eq!(tried.len(), 4, "{tried:?}");
     assert!(
-        told.iter().all(|(_, outcome)| **outcome == CounterfactualOutcome::StillViolated),
-        "{told:?}"
+        tried.iter().all(|(_, outcome)| **outcome == CounterfactualOutcome::StillViolated),
+        "{tried:?}"
     );
     assert_only_cause(&changed, "without the partition p1 | c p2 p3 (fault `island`)");
 }

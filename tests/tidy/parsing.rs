@@ -74,7 +74,8 @@ fn the_parsing_lint_flags_parsing_but_not_comparison() {
     assert_eq!(lines("let verb = event.name.rsplit('.').next();"), 0);
 }
 
-/// Returns each line on which a function parses printed text, with the function and the method.
+/// Finds the calls in a file that parse splitbrain's own human-readable output. Returns the line
+/// number and a description of each.
 fn parsing_sites(source: &Source) -> Vec<(usize, String)> {
     if FORMATTED_TEXT_TYPES.iter().all(|word| word_offsets(&source.production, word).is_empty()) {
         return Vec::new();
@@ -90,12 +91,13 @@ fn parsing_sites(source: &Source) -> Vec<(usize, String)> {
         for method in PARSING.iter().chain(&SEARCHING) {
             for offset in word_offsets(function.text, method) {
                 let receiver = function.text[..offset].trim_end();
-                let is_parsing =
-                    PARSING.contains(method) || TEXT_FIELDS.iter().any(|it| receiver.ends_with(it));
+                let is_parsing = PARSING.contains(method)
+                    || TEXT_FIELDS.iter().any(|pattern| receiver.ends_with(pattern));
                 let line = function.line - 1 + line_of(function.text, offset);
                 // The code has its literals blanked.
                 let written = source.text.lines().nth(line - 1).unwrap_or_default();
-                let is_structural = |it: &&str| written.contains(&format!("{method}{it}"));
+                let is_structural =
+                    |pattern: &&str| written.contains(&format!("{method}{pattern}"));
                 if is_parsing && !STRUCTURAL.iter().any(is_structural) {
                     found.push((line, format!("{} calls {method}", function.name)));
                 }

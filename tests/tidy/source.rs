@@ -52,12 +52,12 @@ impl Source {
         Self { path, text, code, production, production_lines }
     }
 
-    /// The lines of its `//!` comment at the top.
+    /// Returns the lines of the file's leading `//!` comment.
     pub(crate) fn header(&self) -> Vec<&str> {
         self.text.lines().map_while(|line| line.strip_prefix("//!")).collect()
     }
 
-    /// The module at the top level that it belongs to: `engine`, or `lib`, or `main`.
+    /// Returns the top-level module that the file belongs to, such as `engine`, `lib` or `main`.
     pub(crate) fn top(&self) -> &str {
         self.path.trim_end_matches(".rs").split('/').nth(1).unwrap_or_default()
     }
@@ -67,7 +67,8 @@ impl Source {
         self.path.trim_end_matches(".rs").rsplit('/').next().unwrap_or_default()
     }
 
-    /// Every path through `crate::` or `super::`, with groups expanded, from the crate's root.
+    /// Returns the line and absolute path of each `crate::` or `super::` path in non-test code,
+    /// with `{…}` groups expanded.
     pub(crate) fn imports(&self) -> Vec<(usize, Vec<String>)> {
         let mut found = Vec::new();
         for root in ["crate::", "super::"] {
@@ -81,7 +82,7 @@ impl Source {
         found.iter().map(|(line, path)| (*line, absolute(path))).collect()
     }
 
-    /// Its attributes with their lines; their string literals are blanked.
+    /// Returns the line and text of each attribute, with string literals replaced by spaces.
     pub(crate) fn attributes(&self) -> Vec<(usize, &str)> {
         let starts = ["#[", "#!["].into_iter();
         let inside = starts.flat_map(|open| {
@@ -91,7 +92,7 @@ impl Source {
         inside.map(|from| (line_of(&self.code, from), whole(from))).collect()
     }
 
-    /// Its functions with a body, those in macros and tests left out.
+    /// Returns the file's function definitions, except those in macros and test code.
     pub(crate) fn functions(&self) -> Vec<Function<'_>> {
         let (code, _) = without_items(&self.production, "macro_rules!");
         let named = |offset: &usize| self.production[offset + 3..].starts_with(is_identifier_char);
@@ -106,7 +107,7 @@ impl Source {
         Function { line: line_of(&self.production, start), name, text }
     }
 
-    /// Its path in the module tree: `engine`, `ctx`.
+    /// Returns the file's module path, such as `["engine", "ctx"]` for `src/engine/ctx.rs`.
     fn module(&self) -> Vec<String> {
         let path = self.path.trim_start_matches("src/").trim_end_matches(".rs");
         let names = path.split('/').filter(|name| !["mod", "lib", "main"].contains(name));
@@ -114,7 +115,7 @@ impl Source {
     }
 }
 
-/// The offsets of whole-word matches: `fn ` is not in `often `, `f64` not in `f64x`.
+/// Returns the byte offsets at which `word` occurs as a whole word, so `f64` does not match `f64x`.
 pub(crate) fn word_offsets(code: &str, word: &str) -> Vec<usize> {
     let glued = |outer: Option<char>, inner: Option<char>| {
         outer.is_some_and(is_identifier_char) && inner.is_some_and(is_identifier_char)
@@ -132,7 +133,7 @@ pub(crate) fn line_of(code: &str, offset: usize) -> usize {
     1 + code[..offset].matches('\n').count()
 }
 
-/// Where an item ends: after its first block, or at a semicolon outside of brackets.
+/// Returns the offset at which a Rust item ends: after its first block or top-level semicolon.
 fn item_end(code: &str, from: usize) -> usize {
     let mut depth = 0;
     for (offset, c) in code[from..].char_indices() {
@@ -148,7 +149,8 @@ fn item_end(code: &str, from: usize) -> usize {
     code.len()
 }
 
-/// Blanks the items that begin with a marker; also returns their number of lines.
+/// Replaces each item that starts with `marker` by spaces. Returns the new code and the number of
+/// lines in those items.
 fn without_items(code: &str, marker: &str) -> (String, usize) {
     let (mut kept, mut from, mut lines) = (String::new(), 0, 0);
     for start in word_offsets(code, marker) {
@@ -213,7 +215,8 @@ fn string_literal_length(text: &str) -> usize {
     text.len()
 }
 
-/// The paths that begin at an offset, `a::{b, c::d}` as `a::b` and `a::c::d`, with their lines.
+/// Parses the `use` tree at offset `at`, and adds each path with its line to `found`. For example,
+/// `a::{b, c::d}` adds `a::b` and `a::c::d`.
 fn collect_paths(code: &str, at: &mut usize, path: &str, found: &mut Vec<(usize, String)>) {
     let skip_blanks = |at: usize| code.len() - code[at..].trim_start().len();
     *at = skip_blanks(*at);
@@ -240,7 +243,7 @@ fn collect_paths(code: &str, at: &mut usize, path: &str, found: &mut Vec<(usize,
     }
 }
 
-/// The names of a path from the crate's root, as seen from a module.
+/// Resolves a path written in `module` to its segments from the crate root.
 fn from_root(module: Vec<String>, path: &str) -> Vec<String> {
     let mut names = module;
     for name in path.split("::").filter(|name| !name.is_empty()) {

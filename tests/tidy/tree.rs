@@ -14,38 +14,38 @@ use std::{fs, path::Path, sync::LazyLock};
 const GENERATED: [&str; 6] =
     [".git", "book/book", "reports", "target", "tests/raft/reports", "tests/raft/target"];
 
-/// All of src.
+/// Returns every Rust file under `src`.
 pub(crate) fn src() -> Vec<Source> {
     // Blanking the comments takes seconds in an unoptimized build.
     static SOURCES: LazyLock<Vec<Source>> = LazyLock::new(|| rust_files_below("src"));
     SOURCES.clone()
 }
 
-/// Some top-level modules of src.
+/// Returns the Rust files of these top-level modules of `src`.
 pub(crate) fn modules(names: &[&str]) -> Vec<Source> {
     src().into_iter().filter(|source| names.contains(&source.top())).collect()
 }
 
-/// All of src except the command line.
+/// Returns every Rust file under `src`, except those of the command-line interface.
 pub(crate) fn src_without_cli() -> Vec<Source> {
     src().into_iter().filter(|source| !["cli", "main"].contains(&source.top())).collect()
 }
 
-/// All of src and tests.
+/// Returns every Rust file under `src` and `tests`.
 pub(crate) fn all_rust() -> Vec<Source> {
     src().into_iter().chain(rust_files_below("tests")).collect()
 }
 
-/// The names of the files next to a registry, such as `two_phase_commit`, without their submodules.
+/// Returns the names of the modules directly in `folder`, except `mod`, `compat` and `prelude`.
 pub(crate) fn registered(folder: &str) -> Vec<String> {
-    let beside =
+    let is_direct_child =
         |source: &Source| source.path.matches('/').count() == folder.matches('/').count() + 1;
-    let files = rust_files_below(folder).into_iter().filter(beside);
+    let files = rust_files_below(folder).into_iter().filter(is_direct_child);
     let stems = files.map(|source| String::from(source.stem()));
     stems.filter(|stem| !["mod", "compat", "prelude"].contains(&stem.as_str())).collect()
 }
 
-/// Every built-in check, with its group: `sagas/saga_isolation`.
+/// Returns the module path of every built-in checker, such as `sagas/saga_isolation`.
 pub(crate) fn checks() -> Vec<String> {
     let mut groups = registered("src/checkers");
     groups.retain(|group| group != "support");
@@ -59,14 +59,14 @@ pub(crate) fn checks() -> Vec<String> {
     groups.iter().flat_map(checks).filter(|check| !check.ends_with("/tests")).collect()
 }
 
-/// Every scenario: `scenarios/two_phase_commit/coordinator_dies_in_the_window.ron`.
+/// Returns the path of every scenario file under `scenarios`.
 pub(crate) fn scenarios() -> Vec<String> {
     let mut files = with_extension("ron", files_below("scenarios"));
     files.retain(|path| path != "scenarios/splitbrain.ron"); // The settings of pipelines.
     files
 }
 
-/// Every file that is not generated, text or binary.
+/// Returns the path of every file in the repository, text or binary, that is not generated.
 pub(crate) fn non_generated_files() -> Vec<String> {
     let mut files = files_below("");
     files.extend(files_below("reports/gallery"));
@@ -88,7 +88,7 @@ fn with_extension(extension: &str, mut paths: Vec<String>) -> Vec<String> {
     paths
 }
 
-/// Paths from the root of the repository, with slashes, in order.
+/// Lists the non-generated files under `folder` recursively, as sorted repository-relative paths.
 fn files_below(folder: &str) -> Vec<String> {
     let mut found = Vec::new();
     for entry in fs::read_dir(root().join(folder)).into_iter().flatten() {

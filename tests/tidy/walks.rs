@@ -79,20 +79,27 @@ fn assert_checklist_followed(title: &str, names: &[String]) {
     );
 }
 
-/// The entries of a checklist that lack the expected text for this name.
+/// Describes each step of a contributor checklist that was skipped for `name`, meaning that the
+/// listed file lacks the required text.
 fn missing_entries(title: &str, name: &str) -> Vec<String> {
-    let places = checklist(title);
-    assert!(places.len() > 2, "{PAGE} has no table under \"{title}\"");
-    let of = |text: &str| {
+    let rows = checklist(title);
+    assert!(rows.len() > 2, "{PAGE} has no table under \"{title}\"");
+    let substitute = |text: &str| {
         text.replace("PATH", &name.replace('/', "::"))
             .replace("NAME", name)
             .replace("Name", &camel_case(name))
     };
-    let missing = places.iter().filter(|(_, path, says)| !read(&of(path)).contains(&of(says)));
-    missing.map(|(line, path, says)| format!("{PAGE}:{line}: {}: {}", of(path), of(says))).collect()
+    let missing = rows
+        .iter()
+        .filter(|(_, path, required)| !read(&substitute(path)).contains(&substitute(required)));
+    missing
+        .map(|(line, path, required)| {
+            format!("{PAGE}:{line}: {}: {}", substitute(path), substitute(required))
+        })
+        .collect()
 }
 
-/// The rows of the table under a title: line, path and expected text.
+/// Parses the contributor checklist under this heading into `(line, path, required text)` rows.
 fn checklist(title: &str) -> Vec<(usize, String, String)> {
     let page = read(PAGE);
     let lines = page.lines().enumerate().skip_while(|(_, line)| *line != format!("### {title}"));

@@ -61,7 +61,7 @@ impl Case<'_> {
         plan("calls", &text, &[])
     }
 
-    /// Returns whether either of two seeds violates the rule, at model versions 2 and 3.
+    /// Returns, for simulation model versions 2 and 3, whether seed 1 or 2 violates `self.rule`.
     fn is_violated(self) -> [bool; 2] {
         [2, 3].map(|version| {
             let plan = self.plan(version);
@@ -74,7 +74,7 @@ impl Case<'_> {
         })
     }
 
-    /// Returns the trace hash of seed 1 at model versions 2 and 3.
+    /// Returns the trace hash of seed 1 under simulation model versions 2 and 3.
     fn trace_hashes(self) -> [u128; 2] {
         [2, 3].map(|version| self.plan(version).runner().judge(Seed(1)).0)
     }

@@ -9,7 +9,7 @@ use splitbrain::{
     engine::observe::trace::{Recording, TraceKind},
 };
 
-/// The number of seeds, of 20, in which a system violates a rule. The rule must be exercised.
+/// Runs 20 seeds and returns how many violate `rule`. Panics if no seed exercises the rule.
 fn count_rule_violations(system: &str, calls: &str, faults: &str, rule: &str) -> usize {
     let text = format!(
         r#"Scenario(title: "Component", protocol: System({system}), workload: Calls([{calls}]), faults: [{faults}],
@@ -25,7 +25,7 @@ fn count_rule_violations(system: &str, calls: &str, faults: &str, rule: &str) ->
 const CALLS: &str =
     r#"(to: "app.run", rate: "100/s", until: "1s", fields: {"id": Unique, "key": Is(1)})"#;
 
-/// A system whose only handler has these actions on a table of counters.
+/// Returns the RON for a service whose only handler runs `actions` against a table of counters.
 fn counter_system(database: &str, actions: &str) -> String {
     format!(
         r#"databases: {{"db": (tables: {{"counters": (key: "key", initial: {{"n": 0}})}}, {database})}},
@@ -123,7 +123,7 @@ fn an_expected_version_turns_a_concurrent_append_into_a_conflict() {
     assert!(duplicates(false) > 10);
 }
 
-/// A system that calls `api.pay` with these actions.
+/// Returns the RON for an external payment API and a service whose only handler runs `actions`.
 fn payment_system(api: &str, actions: &str) -> String {
     format!(
         r#"externals: {{"api": (operations: {{"pay": (), "refund": (undoes: "pay")}}, {api})}},
@@ -229,7 +229,7 @@ fn renewing_a_lease_prevents_overlapping_holders_after_the_ttl() {
     assert_eq!([overlaps(false), overlaps(true)], [20, 0]);
 }
 
-/// The number of seeds, of 40, in which a system violates a property of `EndToEnd`.
+/// Runs 40 seeds and returns how many violate this property of the `EndToEnd` checker.
 fn count_end_to_end_violations(system: &str, faults: &str, property: &str) -> usize {
     let text = format!(
         r#"Scenario(title: "Component", protocol: System({system}), workload: Calls([{CALLS}]), faults: [{faults}],
@@ -256,7 +256,7 @@ fn a_replica_with_a_wiped_disk_does_not_replace_an_intact_replica() {
     assert_eq!(lost("standbys: 0"), 40);
 }
 
-/// A system in which `worker` handles each event with these settings and actions.
+/// Returns the RON for a producer and a consumer, `worker`, which runs `actions` for each event.
 fn consumer_system(settings: &str, actions: &str) -> String {
     format!(
         r#"databases: {{"db": (tables: {{"rows": (key: "id")}})}}, brokers: {{"b": (topics: {{"t": (), "out": ()}})}},

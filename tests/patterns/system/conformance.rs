@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use splitbrain::base::ids::Seed;
 use std::fmt::Write as _;
 
-/// Returns the queue's settings for a set-up of `main.py`.
+/// Returns the simulated queue settings that match a real queue configuration named in `main.py`.
 fn queue_settings(setup: &str) -> &'static str {
     match setup {
         "celery" => "preset: Celery",
@@ -25,7 +25,7 @@ fn queue_settings(setup: &str) -> &'static str {
         "rabbitmq" => "preset: RabbitMq",
         "rabbitmq_limit_1" => "preset: RabbitMq, dead_letters: (after: 2)",
         "sidekiq" => "preset: Sidekiq, dead_letters: (after: 2)",
-        _ => panic!("no set-up is called {setup}"),
+        _ => panic!("unknown queue configuration {setup}"),
     }
 }
 
@@ -48,7 +48,7 @@ const PAUSE: &str = r#"Pause(node: Node("worker1"), for: "200s")"#;
 const JOIN_LATE: &str = r#"Crash(node: Node("worker2"), down: "9s")"#;
 const DEPLOY: &str = r#"deploy: (at: "5500ms")"#;
 
-/// Returns the counterpart of a function of `experiments.py`.
+/// Returns the simulated equivalent of the real-queue experiment of this name in `experiments.py`.
 fn experiment(name: &str) -> Experiment {
     let one = Experiment {
         jobs: 1,
@@ -112,12 +112,12 @@ impl Experiment {
 #[test]
 fn the_queue_presets_start_and_finish_jobs_as_often_as_the_real_products() {
     let record: Value = serde_json::from_str(include_str!("../../conformance/record.json"))
-        .expect("the record is JSON");
+        .expect("the recording is valid JSON");
     let recorded = record["starts_and_ends"].as_object().expect("the record has results");
-    assert!(recorded.len() >= 40, "the record is incomplete");
+    assert!(recorded.len() >= 40, "expected at least 40 recorded experiments");
     let mut differences = Vec::new();
     for (name, real) in recorded {
-        let (setup, kind) = name.split_once('.').expect("a name has two parts");
+        let (setup, kind) = name.split_once('.').expect("the name has the form `setup.experiment`");
         let experiment = experiment(kind);
         let plan = plan(name, &experiment.text(queue_settings(setup)), &[]);
         for seed in 1..=amount(1, 5, 20) {

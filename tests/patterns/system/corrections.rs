@@ -19,14 +19,14 @@ impl Events {
         self.0.iter().filter(|event| event.name == name).collect()
     }
 
-    /// Returns the whole seconds at which an event occurred.
+    /// Returns the time of each event with this name, rounded down to seconds.
     fn event_seconds(&self, name: &str) -> Vec<u64> {
         let second = Time::from_secs(1).as_nanos();
         self.named(name).iter().map(|event| event.at.as_nanos() / second).collect()
     }
 }
 
-/// Returns the events of a seed at model versions 2 and 3.
+/// Runs a seed under simulation model versions 2 and 3, and returns the events of each run.
 fn run_both_versions(text: &str, seed: u64) -> [Events; 2] {
     ["2", "3"].map(|version| {
         let text = text.replacen("Scenario(", &format!("Scenario(version: {version}, "), 1);
@@ -34,7 +34,7 @@ fn run_both_versions(text: &str, seed: u64) -> [Events; 2] {
     })
 }
 
-/// A scenario whose client calls `app.send` from 1.5 s on.
+/// Returns the text of a scenario whose client calls `app.send` `calls` times, starting at 1.5 s.
 fn scenario(system: &str, calls: u32, faults: &str, duration: &str) -> String {
     format!(
         r#"Scenario(title: "Corrections", protocol: System({system}),

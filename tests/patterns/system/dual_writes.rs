@@ -60,7 +60,7 @@ fn check_results(handler: &str, actions: &str, faults: &str, attempts: u32) -> V
     plan("dual_writes", &text, &[]).runner().run(Seed(1), Recording::Full).judgements
 }
 
-/// Lists the violated and the unknown properties. A question mark flags the unknown ones.
+/// Lists the properties that are violated or undecided, with `?` after each undecided one.
 fn summary(results: &[CheckResult]) -> String {
     let describe = |result: &CheckResult| {
         let name = result.property.trim_start_matches("end_to_end.");
@@ -73,7 +73,8 @@ fn summary(results: &[CheckResult]) -> String {
     results.iter().filter_map(describe).collect::<Vec<_>>().join(" ")
 }
 
-/// Runs each case, which has its actions, its faults and the expected summary.
+/// Runs each `(actions, faults, expected)` case, and asserts that the `summary` of its check
+/// results equals `expected`.
 fn assert_cases(handler: &str, attempts: u32, cases: &[(&str, &str, &str)]) {
     let wrong = cases.iter().filter_map(|(actions, faults, expected)| {
         let results = check_results(handler, actions, faults, attempts);

@@ -45,12 +45,12 @@ struct Generator {
     has_sql: bool,
 }
 
-/// Returns a system that must pass `EndToEnd` and its rules.
+/// Generates the text of a random scenario that is correct by design, so all its checks must pass.
 pub(crate) fn correct_system(seed: u64) -> String {
     Generator::new(seed, true).scenario()
 }
 
-/// Returns a system that must load and run, with any verdict.
+/// Generates the text of a random scenario that must load and run, but may fail its checks.
 pub(crate) fn arbitrary_system(seed: u64) -> String {
     Generator::new(seed, false).scenario()
 }
@@ -70,7 +70,7 @@ impl Generator {
         choices[self.random.random_range(0..choices.len())]
     }
 
-    /// Picks from `safe` for a correct system, and from both lists for an arbitrary one.
+    /// Picks a random option from `safe`, or also from `risky` if the system need not be correct.
     fn pick_safe<'a>(&mut self, safe: &[&'a str], risky: &[&'a str]) -> &'a str {
         if self.is_sound { self.pick(safe) } else { self.pick(&[safe, risky].concat()) }
     }

@@ -312,14 +312,14 @@ fn load_system(name: &str, overrides: &[(&str, &str)]) -> Plan {
     scenario(&format!("system/{name}"), overrides)
 }
 
-/// Returns the message of a property's witness, if the property is violated.
+/// Returns the message that explains the violation of `property`, or `None` if it is not violated.
 fn witness_message(property: &str, results: &[CheckResult]) -> Option<String> {
     let result = results.iter().find(|result| result.property == property)?;
     let Verdict::Violated(witness) = &result.verdict else { return None };
     Some(witness.sentence.clone())
 }
 
-/// Returns whether a seed violates a rule that replaces the scenario's checks.
+/// Runs a seed of the named scenario with `rule` as its only check, and returns whether it fails.
 fn violates_rule(name: &str, overrides: &[(&str, &str)], rule: &str, seed: u64) -> bool {
     let checks = format!(r#"[Rules({{"probe": {rule}}})]"#);
     let plan =
@@ -327,7 +327,8 @@ fn violates_rule(name: &str, overrides: &[(&str, &str)], rule: &str, seed: u64) 
     violates("rules.probe", &plan.runner().judge(Seed(seed)).1)
 }
 
-/// Returns the name and text of each section that a repair must leave unchanged.
+/// Returns the name and text of each top-level field of a scenario, except `title`, `protocol` and
+/// `expect`, which are the only ones that a bug fix may change.
 fn fixed_sections(name: &str) -> Vec<(String, String)> {
     let text = pattern::text(&format!("system/{name}"));
     let root = SyntaxTree::parse(&text).expect("the text is valid RON").root;
@@ -342,7 +343,7 @@ fn fixed_sections(name: &str) -> Vec<(String, String)> {
 /// Asserts that all properties hold, and that more than half of the seeds exercise each.
 fn assert_holds(plan: &Plan, seeds: u64) {
     let exercised = check_seeds(plan, seeds).exercised;
-    assert!(!exercised.is_empty(), "{} checks nothing", plan.name);
+    assert!(!exercised.is_empty(), "{} must check at least one property", plan.name);
     assert!(exercised.values().all(|count| *count > seeds / 2), "{}: {exercised:?}", plan.name);
 }
 
@@ -358,14 +359,17 @@ fn a_repaired_incident_differs_only_in_its_protocol_section() {
 fn each_incident_fails_for_its_documented_cause() {
     for Incident { name, property, witness: expected, cause, .. } in INCIDENTS {
         let plan = load_system(name, &[]);
-        assert!(plan.expect.violations().contains(&property), "{name} does not expect {property}");
+        assert!(
+            plan.expect.violations().contains(&property),
+            "{name} must expect a violation of {property}"
+        );
         for seed in 1..=FAILING_SEEDS {
             let message = witness_message(property, &plan.runner().judge(Seed(seed)).1);
             assert!(
                 message.as_ref().is_some_and(|message| message.contains(expected)),
                 "{name}@{seed}: {message:?}"
             );
-            assert!(violates_rule(name, &[], cause, seed), "{name}@{seed} satisfies {cause}");
+            assert!(violates_rule(name, &[], cause, seed), "{name}@{seed} must violate {cause}");
         }
     }
 }
@@ -417,7 +421,7 @@ fn each_small_failing_example_passes_after_one_setting_is_changed() {
     ] {
         let (plan, repaired) = (load_system(name, &[]), load_system(name, &[(path, value)]));
         let results = plan.runner().judge(Seed(1)).1;
-        assert!(results.iter().any(pattern::is_violated), "{name} needs no repair");
+        assert!(results.iter().any(pattern::is_violated), "{name} must fail before its repair");
         check_seeds(&repaired, 20);
     }
 }
@@ -470,7 +474,7 @@ fn each_checkout_safety_rule_is_violated_by_some_small_configuration_change() {
         let mut runner = plan.runner();
         let is_violated =
             (1..=SEARCH_SEEDS_MAX).any(|seed| violates(property, &runner.judge(Seed(seed)).1));
-        assert!(is_violated, "{property} holds with {overrides:?}");
+        assert!(is_violated, "{property} must be violated with {overrides:?}");
     }
 }
 

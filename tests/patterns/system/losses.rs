@@ -17,7 +17,8 @@ const EVENTS_DELIVERED: &str = "end_to_end.events_delivered";
 const NO_ORPHANS: &str = "end_to_end.no_orphans";
 const VIEWS_MATCH: &str = "end_to_end.views_match";
 
-/// Runs three requests to `shop.run`, one every 200 ms. Witnesses are rechecked.
+/// Sends three requests to `shop.run`, 200 ms apart, and returns the check results. Full tracing is
+/// on, which also validates each counterexample against the trace.
 fn check_results(system: &str, faults: &str, overrides: &[(&str, &str)]) -> Vec<CheckResult> {
     let text = format!(
         r#"Scenario(title: "Loss", protocol: System({system}), faults: [{faults}], budget: Unlimited,
@@ -30,11 +31,11 @@ fn check_results(system: &str, faults: &str, overrides: &[(&str, &str)]) -> Vec<
 /// Runs the system, and returns the names of the violated properties.
 fn violated(system: &str, faults: &str, overrides: &[(&str, &str)]) -> Vec<&'static str> {
     let results = check_results(system, faults, overrides);
-    assert!(results.iter().any(|it| it.verdict != Verdict::NotExercised), "{system}");
+    assert!(results.iter().any(|result| result.verdict != Verdict::NotExercised), "{system}");
     violated_properties(&results)
 }
 
-/// A system in which `shop` has these handlers, and a view consumes the topic `out`.
+/// Returns the RON for a service `shop` with these handlers, and a view fed by the topic `out`.
 fn shop_system(handlers: &str) -> String {
     format!(
         r#"databases: {{"db": (tables: {{"rows": (key: "id"), "states": (key: "id", initial: {{"state": "new"}})}})}},

@@ -4,7 +4,7 @@
 
 use std::{fs, path::Path, process::Command};
 
-/// Runs a system that gets three requests for `app.run`, and returns the output.
+/// Runs `splitbrain run` on a system that receives three requests, and returns what it prints.
 fn run_output(name: &str, system: &str, faults: &str) -> String {
     let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("omissions").join(name);
     fs::create_dir_all(&directory).expect("the directory is writable");
@@ -14,7 +14,8 @@ fn run_output(name: &str, system: &str, faults: &str) -> String {
     );
     fs::write(directory.join("s.ron"), text).expect("the directory is writable");
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    let output = command.args(["run", "s.ron"]).current_dir(directory).output().expect("it starts");
+    let output =
+        command.args(["run", "s.ron"]).current_dir(directory).output().expect("the program starts");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
@@ -43,9 +44,9 @@ fn a_generated_key_and_a_retransmission_are_named_when_they_hide_a_retry() {
         let fault = format!(
             r#"(id: "f", when: Before(event: Send("Response"), node: "psp1", nth: 1), do: {action})"#
         );
-        let screen = run_output("retry", system, &fault);
-        let shown = ["Stripe's SDK", "TCP resends"].map(|text| screen.contains(text));
-        assert_eq!(shown, expected, "{screen}");
+        let stdout = run_output("retry", system, &fault);
+        let shown = ["Stripe's SDK", "TCP resends"].map(|text| stdout.contains(text));
+        assert_eq!(shown, expected, "{stdout}");
     }
 }
 
@@ -58,8 +59,8 @@ fn celery_has_the_differences_of_its_broker() {
             r#"queues: {{"jobs": (preset: Celery, {broker})}}, services: {{"app": (handlers: [
                 (on: Request("run"), do: [Enqueue(queue: "jobs", job: "J")]), (on: Job("jobs", "J"), do: [Emit("done")])])}}"#
         );
-        let screen = run_output("celery", &system, fault);
-        let shown = ["Redis restarts", "RabbitMQ can lose"].map(|text| screen.contains(text));
-        assert_eq!(shown, expected, "{screen}");
+        let stdout = run_output("celery", &system, fault);
+        let shown = ["Redis restarts", "RabbitMQ can lose"].map(|text| stdout.contains(text));
+        assert_eq!(shown, expected, "{stdout}");
     }
 }

@@ -10,7 +10,8 @@ use splitbrain::{base::ids::Seed, checkers::Verdict};
 
 const CHARGE: &str = r#"Call(to: "psp.charge", idempotency_key: "order")"#;
 
-/// Runs one request. Returns the events, and the verdict of `events_delivered`.
+/// Runs one request against a simulated payment provider. Returns the resulting events as text, and
+/// the verdict of the `events_delivered` property.
 fn run(
     api_settings: &str,
     charge_settings: &str,
@@ -27,10 +28,9 @@ fn run(
         faults: [{faults}], checks: [EndToEnd(only: ["events_delivered"])], run: (for: "30s", quiet_tail: "26s"))"#
     );
     let (mut results, outcome) = Outcome::of(&plan("provider", &text, &[]), Seed(1));
-    let events = outcome
-        .events
-        .iter()
-        .filter(|it| !it.name.ends_with(".started") && it.name != "shop.run.succeeded");
+    let events = outcome.events.iter().filter(|recorded| {
+        !recorded.name.ends_with(".started") && recorded.name != "shop.run.succeeded"
+    });
     let lines = events.map(|event| {
         let name = event.name.split_once('.').map_or(event.name.as_str(), |(_, rest)| rest);
         event.fields["reason"].as_str().map_or(name.to_owned(), |reason| format!("{name} {reason}"))

@@ -8,11 +8,12 @@
 use crate::pattern::{check_seeds, plan, text, violates};
 use splitbrain::base::ids::Seed;
 
+/// Asserts that the scenario violates `property`, and passes with the `repair` override applied.
 fn assert_violated_until_repaired(text: &str, property: &str, repair: (&str, &str)) {
     let results = plan("product", text, &[]).runner().judge(Seed(1)).1;
     assert!(violates(property, &results), "{results:?}\n{text}");
-    let held = check_seeds(&plan("product", text, &[repair]), 1);
-    assert_eq!(held.exercised.get(property), Some(&1), "{text}");
+    let coverage = check_seeds(&plan("product", text, &[repair]), 1);
+    assert_eq!(coverage.exercised.get(property), Some(&1), "{text}");
 }
 
 fn assert_kafka_violated_until_repaired(consumer: &str, faults: &str, repair: (&str, &str)) {

@@ -37,7 +37,8 @@ fn violations(plan: &Plan, property: &str, seeds: u64) -> u64 {
     (1..=seeds).map(|seed| u64::from(violates(property, &runner.judge(Seed(seed)).1))).sum()
 }
 
-/// Asserts the verdict that the file's name ends with, and at least 30 commits in each seed.
+/// Asserts that a scenario named `*_holds` passes in every seed, and that any other violates its
+/// invariant in at least 90 % of the seeds. Every run must commit at least 30 writes.
 fn assert_verdict(name: &str) {
     let table = match name.split('_').next() {
         Some("check") => "bookings",
@@ -134,12 +135,12 @@ fn the_postgresql_preset_with_serial_isolation_equals_its_explicit_settings() {
     }
 }
 
-/// Asserts that every property of the ledger holds and is exercised, and that each fault has an
-/// effect.
+/// Runs the `ledger` scenario with these faults. Asserts that every property is exercised and
+/// holds, and that each fault takes effect in some seed.
 fn assert_ledger_holds(faults: &str) {
-    let held = check_seeds(&load("ledger", &[("faults", faults)]), SEEDS);
-    held.assert_exercised(10, SEEDS / 2);
-    assert!(held.effective.values().all(|seeds| *seeds > 0), "{:?}", held.effective);
+    let coverage = check_seeds(&load("ledger", &[("faults", faults)]), SEEDS);
+    coverage.assert_exercised(10, SEEDS / 2);
+    assert!(coverage.effective.values().all(|seeds| *seeds > 0), "{:?}", coverage.effective);
 }
 
 #[test]

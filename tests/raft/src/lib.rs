@@ -100,7 +100,8 @@ fn send_all(messages: Vec<eraftpb::Message>, topic: Topic, ctx: &mut Ctx<'_, Raf
 }
 
 impl Raft {
-    /// Performs the work that the library has queued, in the order that it prescribes.
+    /// Processes each pending raft-rs `Ready`: sends its messages, persists its log entries and
+    /// applies the committed ones.
     fn handle_ready(&mut self, topic: Topic, ctx: &mut Ctx<'_, Self>) {
         while self.node.has_ready() {
             let (sends, entries, committed, number, must_sync) =
@@ -127,7 +128,8 @@ impl Raft {
             send_all(after_sync, topic, ctx);
             self.node.update(number, |node, number| node.on_persist_ready(*number));
             for entry in committed.iter().filter(|entry| !entry.data.is_empty()) {
-                let (op, operation) = serde_json::from_slice(&entry.data).expect("a command");
+                let (op, operation) =
+                    serde_json::from_slice(&entry.data).expect("the log entry is a valid command");
                 let first_time = || execute(&mut self.registers, operation);
                 let answer = *self.answers.entry(op).or_insert_with(first_time);
                 if self.node.raft.state == StateRole::Leader && entry.term == self.node.raft.term {
@@ -152,7 +154,7 @@ fn execute(registers: &mut BTreeMap<u32, i64>, operation: Operation) -> Answer {
     match operation {
         Operation::Read { key } => return Answer::Value(*registers.get(&key).unwrap_or(&0)),
         Operation::Write { key, value } => registers.insert(key, value),
-        _ => unreachable!("not in `UNDERSTANDS`"),
+        _ => unreachable!("only reads and writes are supported"),
     };
     Answer::Done
 }
@@ -196,14 +198,18 @@ impl Protocol for Raft {
             return ctx.reply(op, execute(&mut self.registers, operation));
         }
         let command = serde_json::to_vec(&(op, operation)).expect("a command can be encoded");
-        self.node.update(command, |node, data| node.propose(vec![], data.clone())).expect("leader");
+        self.node
+            .update(command, |node, data| node.propose(vec![], data.clone()))
+            .expect("the node is the leader");
         self.handle_ready(op.into(), ctx);
     }
 
     fn on_message(&mut self, _: NodeId, message: Message, ctx: &mut Ctx<'_, Self>) {
         let topic = Self::topic(&message);
         let (Vote(sent) | Append(sent) | Heartbeat(sent) | Response(sent)) = message;
-        self.node.update(sent.0, |node, bytes| node.step(decode(bytes))).expect("a known peer");
+        self.node
+            .update(sent.0, |node, bytes| node.step(decode(bytes)))
+            .expect("the sender is a known peer");
         self.handle_ready(topic, ctx);
     }
 

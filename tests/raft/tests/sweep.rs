@@ -23,7 +23,8 @@ fn sending_before_persisting_fails_an_assertion_of_the_library() {
     assert!(failure.message().contains("raft-0.7."), "{failure}");
 }
 
-/// Finds a failure within 200 seeds. Its shrunk scenario must fail with the bug and pass without.
+/// Disables a protocol step, finds a seed that violates `property`, and shrinks that run. Asserts
+/// that the shrunk scenario fails without the step and passes with it.
 fn find_and_shrink(step: &str, property: &str) -> Failure {
     let registry = registry();
     let sweep = Sweep::file(&registry, SWARM).set("ablate", &format!("[{step:?}]"));

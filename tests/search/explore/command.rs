@@ -14,7 +14,8 @@ use splitbrain::{
 };
 use std::process::Command;
 
-/// Runs the command on a scenario of one transfer: exit code, stdout, stderr.
+/// Runs `splitbrain explore`, by default on a one-transfer scenario, and returns its exit code,
+/// stdout and stderr.
 fn run(arguments: &[&str]) -> (i32, String, String) {
     let file = "scenarios/two_phase_commit/happy_path.ron";
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
@@ -30,23 +31,23 @@ fn run(arguments: &[&str]) -> (i32, String, String) {
 
 #[test]
 fn explore_exit_codes_distinguish_complete_violated_and_truncated_searches() {
-    let (code, screen, _) = run(&["--crashes", "1"]);
-    assert_eq!(code, 0, "{screen}");
-    assert!(screen.contains("exhausted: every interleaving within these budgets"), "{screen}");
-    assert!(screen.contains("not judged: atomic_commit.termination, no_blocking"), "{screen}");
+    let (code, stdout, _) = run(&["--crashes", "1"]);
+    assert_eq!(code, 0, "{stdout}");
+    assert!(stdout.contains("exhausted: every interleaving within these budgets"), "{stdout}");
+    assert!(stdout.contains("not judged: atomic_commit.termination, no_blocking"), "{stdout}");
 
-    let (code, screen, _) = run(&["--set", "ablate=[\"AwaitEveryVote\"]"]);
-    assert_eq!(code, 1, "{screen}");
-    assert!(screen.contains("violated   atomic_commit.validity"), "{screen}");
+    let (code, stdout, _) = run(&["--set", "ablate=[\"AwaitEveryVote\"]"]);
+    assert_eq!(code, 1, "{stdout}");
+    assert!(stdout.contains("violated   atomic_commit.validity"), "{stdout}");
 
     let expected = "expect=Violates(\"atomic_commit.validity\")";
-    let (code, screen, _) = run(&["--set", "ablate=[\"AwaitEveryVote\"]", "--set", expected]);
-    assert_eq!(code, 0, "{screen}");
+    let (code, stdout, _) = run(&["--set", "ablate=[\"AwaitEveryVote\"]", "--set", expected]);
+    assert_eq!(code, 0, "{stdout}");
 
     for bound in [["--max-states", "100"], ["--depth", "5"]] {
-        let (code, screen, _) = run(&bound);
-        assert_eq!(code, 3, "{screen}");
-        assert!(screen.contains(&format!("stopped by {}", bound[0])), "{screen}");
+        let (code, stdout, _) = run(&bound);
+        assert_eq!(code, 3, "{stdout}");
+        assert!(stdout.contains(&format!("stopped by {}", bound[0])), "{stdout}");
     }
 }
 
@@ -77,34 +78,34 @@ fn explore_rejects_unsupported_options_with_a_reason() {
 
 #[test]
 fn explore_exits_with_code_3_if_no_interleaving_exercises_a_property() {
-    let (code, screen, _) = run(&["--set", "checks=[Durability]"]);
-    assert_eq!(code, 3, "without a crash no state is lost: {screen}");
-    assert!(screen.contains("not exercised: durability\n"), "{screen}");
-    assert!(!screen.contains("\nholds"), "{screen}");
-    assert!(screen.contains("expects no violation, but nothing was exercised"), "{screen}");
+    let (code, stdout, _) = run(&["--set", "checks=[Durability]"]);
+    assert_eq!(code, 3, "expected exit code 3, as no crash tests durability: {stdout}");
+    assert!(stdout.contains("not exercised: durability\n"), "{stdout}");
+    assert!(!stdout.contains("\nholds"), "{stdout}");
+    assert!(stdout.contains("expects no violation, but nothing was exercised"), "{stdout}");
 
-    let (code, screen, _) = run(&["--set", "checks=[Durability]", "--crashes", "1"]);
-    assert_eq!(code, 0, "{screen}");
-    assert!(screen.contains("\nholds      durability\n"), "{screen}");
-    assert!(!screen.contains("not exercised"), "{screen}");
+    let (code, stdout, _) = run(&["--set", "checks=[Durability]", "--crashes", "1"]);
+    assert_eq!(code, 0, "{stdout}");
+    assert!(stdout.contains("\nholds      durability\n"), "{stdout}");
+    assert!(!stdout.contains("not exercised"), "{stdout}");
 
-    let (code, screen, _) = run(&["--set", "checks=[Durability, Conservation]"]);
-    assert_eq!(code, 0, "{screen}");
-    assert!(screen.contains("\nholds      conservation\nnot exercised: durability\n"), "{screen}");
-    assert!(screen.contains("no violation of the properties that were exercised"), "{screen}");
+    let (code, stdout, _) = run(&["--set", "checks=[Durability, Conservation]"]);
+    assert_eq!(code, 0, "{stdout}");
+    assert!(stdout.contains("\nholds      conservation\nnot exercised: durability\n"), "{stdout}");
+    assert!(stdout.contains("no violation of the properties that were exercised"), "{stdout}");
 
-    let (code, screen, _) = run(&["--no-checks"]);
-    assert_eq!(code, 3, "{screen}");
-    assert!(screen.contains("expects no violation, but nothing was exercised"), "{screen}");
+    let (code, stdout, _) = run(&["--no-checks"]);
+    assert_eq!(code, 3, "{stdout}");
+    assert!(stdout.contains("expects no violation, but nothing was exercised"), "{stdout}");
 }
 
 #[test]
 fn explore_prints_the_ignored_settings_and_a_command_to_reproduce_the_search() {
     let bounds = ["--max-states", "100", "--no-checks", "--set", "network.order=Fifo"];
-    let (_, screen, _) = run(&bounds);
+    let (_, stdout, _) = run(&bounds);
     let left_out = "left out   FIFO order on links (network.order: Fifo), all latencies";
-    assert!(screen.contains(left_out), "{screen}");
-    let again = screen
+    assert!(stdout.contains(left_out), "{stdout}");
+    let again = stdout
         .lines()
         .find(|line| line.starts_with("again"))
         .expect("the output has a reproduction command");
@@ -115,9 +116,9 @@ fn explore_prints_the_ignored_settings_and_a_command_to_reproduce_the_search() {
 
 #[test]
 fn a_specification_with_a_known_state_count_can_be_explored_by_name() {
-    let (code, screen, _) = run(&["--model", "two_phase"]);
+    let (code, stdout, _) = run(&["--model", "two_phase"]);
     assert_eq!(code, 0);
-    assert!(screen.contains("288 distinct, 1,146 generated, depth 11"), "{screen}");
+    assert!(stdout.contains("288 distinct, 1,146 generated, depth 11"), "{stdout}");
 }
 
 #[test]
@@ -191,17 +192,18 @@ fn explore_resumes_from_a_checkpoint_and_never_overwrites_another_file() {
     assert_eq!(std::fs::read(&path).expect("the checkpoint still exists"), saved);
 }
 
-/// Explores a scenario's text up to six states with a checkpoint. Returns whether it was accepted.
+/// Runs `splitbrain explore` on this scenario text with a checkpoint file. Returns `false` if the
+/// checkpoint is rejected as belonging to a different scenario.
 fn accepts(checkpoint: &str, text: &str, crashes: &str) -> bool {
     let file = format!("{checkpoint}.ron");
     std::fs::write(&file, text).expect("the file is writable");
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     command.args(["explore", &file, "--checkpoint", checkpoint, "--crashes", crashes]);
     let output = command.args(["--max-states", "6"]).output().expect("the binary runs");
-    let notes = String::from_utf8_lossy(&output.stderr);
-    let is_refused = notes.contains("different scenario text");
-    assert_eq!(output.status.code(), Some(if is_refused { 2 } else { 3 }), "{notes}");
-    notes.contains("resuming from")
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let is_refused = stderr.contains("different scenario text");
+    assert_eq!(output.status.code(), Some(if is_refused { 2 } else { 3 }), "{stderr}");
+    stderr.contains("resuming from")
 }
 
 /// Replaces the title and all comments of a scenario whose strings contain no `//`.

@@ -76,7 +76,8 @@ const ALL_FAULTS: &str = r#"
     ],
 "#;
 
-/// Returns the keys of the states that seeded runs visit while they stay within the budgets.
+/// Simulates random seeds, and returns the hash of each state that they visit before exceeding the
+/// model checker's fault limits.
 fn visited_states<P: Protocol>(
     plan: &Plan,
     model: &WorldModel,
@@ -86,7 +87,7 @@ fn visited_states<P: Protocol>(
     visited_states_and_clock::<P>(plan, model, config, seeds).0
 }
 
-/// Returns the keys of the visited states, and the latest clock reading.
+/// Like `visited_states`, but also returns the latest simulated time reached.
 fn visited_states_and_clock<P: Protocol>(
     plan: &Plan,
     model: &WorldModel,
@@ -112,14 +113,15 @@ fn visited_states_and_clock<P: Protocol>(
     (keys, latest)
 }
 
-/// Asserts that the explorer reaches every state of these seeds of a protocol that reads clocks.
+/// Asserts that exhaustive exploration reaches every state that 1,000 random simulations visit, for
+/// a protocol that reads the clock.
 fn assert_covers_clock_states<P: Protocol>(
     scenario: &str,
     config: P::Config,
     (operations, firings): (usize, Option<u32>),
 ) {
     let seeds = 1_000;
-    let weather = r#"
+    let environment = r#"
         network: (
             latency: LogUniform("100us", "400ms"),
             loss: "5%",
@@ -128,7 +130,7 @@ fn assert_covers_clock_states<P: Protocol>(
         ),
         disk: (force: LogUniform("100us", "100ms")),
         patience: "300ms","#;
-    let text = format!("Scenario(title: \"clocks\", {scenario} {weather})");
+    let text = format!("Scenario(title: \"clocks\", {scenario} {environment})");
     let plan = load(&Registry::built_in(), "clocks", &EditedText::new(text));
     let plan = plan.unwrap_or_else(|error| panic!("{:?}", error.mistakes));
     let budgets = Budgets { firings, ..Budgets::default() };
@@ -140,8 +142,8 @@ fn assert_covers_clock_states<P: Protocol>(
     let missing = keys.iter().filter(|key| !explored.seen.contains(**key)).count();
     let (name, all) = (P::NAME, explored.report.distinct);
     println!("{name}: {seeds} seeds visited {} of {all} states, {latest} read", keys.len());
-    assert_eq!(missing, 0, "{name}: a timed run reached a state that the explorer missed");
-    assert!(latest > Time::from_millis(100), "{name}: the clocks barely advance: {latest}");
+    assert_eq!(missing, 0, "{name}: the explorer must reach every simulated state");
+    assert!(latest > Time::from_millis(100), "{name}: clocks must pass 100 ms: {latest}");
 }
 
 #[test]
@@ -232,7 +234,7 @@ fn assert_covers_simulated_states(presume: &str, presumption: Presumption) {
         keys.len(),
         explored.report.distinct
     );
-    assert_eq!(missing, 0, "{presume}: a seed reached a state that the explorer missed");
+    assert_eq!(missing, 0, "{presume}: the explorer must reach every simulated state");
     assert!(share >= 10, "the seeds cover only {share} % of the states");
 
     let (_, calm) = explore(&plan, WorldOptions::default());
@@ -269,10 +271,10 @@ fn the_explorer_reaches_every_simulated_clock_reading() {
     let keys = visited_states::<Toy>(&plan, &model, config, 300);
     assert!(
         keys.iter().all(|key| seen.contains(*key)),
-        "a timed run reached a state that the explorer missed"
+        "the explorer must reach every simulated state"
     );
     let (_, _, timeless) = explored("false");
-    assert!(keys.iter().any(|key| !timeless.contains(*key)), "no seed has read a clock");
+    assert!(keys.iter().any(|key| !timeless.contains(*key)), "reading a clock must add states");
 }
 
 #[test]

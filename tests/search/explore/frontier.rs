@@ -28,7 +28,8 @@ fn with_state_limit(states_max: u32) -> SearchOptions {
     SearchOptions { states_max, ..SearchOptions::default() }
 }
 
-/// Runs the search with three expanders, one with little memory. Results arrive in reverse order.
+/// Runs the breadth-first search to its end on three workers, one with a small cache, and merges
+/// each round's results in reverse order.
 fn expand_frontier(frontier: &mut Frontier, plan: &Plan, world: &WorldOptions) {
     let memory_limits = [1 << 20, u64::MAX, u64::MAX];
     let mut expanders =
@@ -41,14 +42,16 @@ fn expand_frontier(frontier: &mut Frontier, plan: &Plan, world: &WorldOptions) {
     }
 }
 
+/// Asserts that the multi-worker search and the sequential one give the same report, and returns
+/// it.
 fn assert_same_report(plan: &Plan, world: &WorldOptions, options: &SearchOptions) -> SearchReport {
-    let [keeping, model] = [(); 2].map(|()| WorldModel::new(plan, world.clone()));
-    let expected = breadth_first(&keeping, options, &mut |_| ControlFlow::Continue(())).report;
+    let [reference, model] = [(); 2].map(|()| WorldModel::new(plan, world.clone()));
+    let expected = breadth_first(&reference, options, &mut |_| ControlFlow::Continue(())).report;
     let mut frontier = Frontier::new(&model, options);
     expand_frontier(&mut frontier, plan, world);
     let report = frontier.finish(&model).map(|explored| explored.report);
     assert_eq!(report.as_ref(), Ok(&expected), "{}", plan.title);
-    assert_eq!(model.coverage(), keeping.coverage(), "{}", plan.title);
+    assert_eq!(model.coverage(), reference.coverage(), "{}", plan.title);
     expected
 }
 

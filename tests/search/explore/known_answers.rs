@@ -19,7 +19,7 @@ use splitbrain::{
 };
 use std::ops::ControlFlow;
 
-/// Options without client requests.
+/// Returns exploration options under which clients send no requests.
 fn without_requests() -> WorldOptions {
     WorldOptions { operations: 0, ..WorldOptions::default() }
 }
@@ -39,17 +39,21 @@ fn multiset_options(budgets: Budgets) -> WorldOptions {
 fn exploring_one_message_to_each_of_n_nodes_finds_two_to_the_power_of_n_states() {
     for n in 1..=6_u32 {
         let settings = format!("receivers: {n}, messages: 1");
-        assert_eq!(count_states(&settings, without_requests()), 1 << n, "as a set, {n}");
+        assert_eq!(
+            count_states(&settings, without_requests()),
+            1 << n,
+            "network as a set, n = {n}"
+        );
         assert_eq!(
             count_states(&settings, multiset_options(Budgets::default())),
             1 << n,
-            "as a multiset, {n}"
+            "network as a multiset, n = {n}"
         );
         let lossy = Budgets { losses: n as u16, ..Budgets::default() };
         assert_eq!(
             count_states(&settings, multiset_options(lossy)),
             3_u32.pow(n),
-            "with losses, {n}"
+            "lossy network, n = {n}"
         );
     }
 }
@@ -88,8 +92,16 @@ fn timers_fire_in_any_order_unless_ordered_by_their_delay_ranges() {
     let ordered = || WorldOptions { timers: TimerOrder::Ordered, ..without_requests() };
     for n in 1..=5_u32 {
         let spans: Vec<_> = (1..=u64::from(n)).map(|nth| (10 * nth, 10 * nth)).collect();
-        assert_eq!(count_states(&timers_setting(&spans), without_requests()), 1 << n, "async, {n}");
-        assert_eq!(count_states(&timers_setting(&spans), ordered()), n + 1, "ordered, {n}");
+        assert_eq!(
+            count_states(&timers_setting(&spans), without_requests()),
+            1 << n,
+            "{n} timers that fire in any order"
+        );
+        assert_eq!(
+            count_states(&timers_setting(&spans), ordered()),
+            n + 1,
+            "{n} timers that fire in deadline order"
+        );
     }
     // A timer that was set first may be overtaken as long as the ranges overlap.
     assert_eq!(count_states(&timers_setting(&[(10, 30), (20, 40)]), ordered()), 4);

@@ -27,7 +27,8 @@ fn one_crash() -> Budgets {
     Budgets { crashes: 1, ..Budgets::default() }
 }
 
-/// Asserts a complete, passing search. Returns its distinct states, generated states and depth.
+/// Asserts that the search finished without violations. Returns the number of distinct states, the
+/// number of generated states and the search depth.
 fn counts(explored: &ExploreResult) -> (u32, u64, u32) {
     let report = &explored.report;
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
@@ -53,7 +54,8 @@ fn one_transaction_with_one_crash_is_fully_explored_without_a_violation() {
     }
 }
 
-/// The properties that the first failing interleaving violates; if none fails, all are explored.
+/// Explores a scenario, and returns the name of the first violated property, or `None` if every
+/// interleaving passes.
 fn first_violation(text: String, budgets: Budgets, network: Network) -> Option<String> {
     let plan = load(&Registry::built_in(), "clocks", &EditedText::new(text));
     let plan = plan.unwrap_or_else(|error| panic!("{:?}", error.mistakes));
@@ -145,8 +147,8 @@ fn enabling_checks_adds_explored_states_only_if_the_checker_state_differs() {
     assert_eq!(counts(&crash).0, 4_590);
 }
 
-/// Returns the crash points that `tests/engine/cuts.rs` requires of timed runs: for each handler
-/// of a fault-free run, its role, its name and the number of effects before the crash.
+/// Lists the points inside the handlers of a fault-free run at which a crash must
+/// be tested, each as the handler and the number of side effects before the crash.
 fn required_crash_points(run: &Run) -> BTreeSet<(HandlerKey, u32)> {
     let is_effect = |entry: &TraceEntry| {
         matches!(
@@ -166,10 +168,11 @@ fn required_crash_points(run: &Run) -> BTreeSet<(HandlerKey, u32)> {
                 let step = run.entries.iter().take_while(|entry| entry.event != event.event);
                 let step =
                     step.filter(|entry| entry.kind == TraceKind::Force && entry.who == event.who);
-                let force = step.last().expect("a record was forced");
+                let force = step.last().expect("a log record was fsynced");
                 let marks = run.entries.iter().take_while(|entry| entry.event != force.event);
                 let marks = marks.filter(|e| e.kind == TraceKind::Step && e.who == event.who);
-                let mark = marks.last().expect("a forced write has a step marker");
+                let mark =
+                    marks.last().expect("an fsynced write is labelled with its protocol step");
                 format!("after {}", catalog.steps[usize::from(mark.label)].name)
             }
             _ => continue,
@@ -213,7 +216,8 @@ fn every_crash_point_of_every_handler_is_explored() {
     }
 }
 
-/// All properties that are violated when a step is omitted.
+/// Explores up to 400,000 states, and returns each violated property with the length of its
+/// counterexample.
 fn all_violations(plan: &Plan, options: WorldOptions) -> Vec<(String, usize)> {
     let model = WorldModel::new(plan, options);
     let search = SearchOptions {
@@ -227,7 +231,10 @@ fn all_violations(plan: &Plan, options: WorldOptions) -> Vec<(String, usize)> {
     violations
         .map(|found| {
             let property = found.violation.property.to_string();
-            assert!(!model.witness(plan, found).is_empty(), "{property} has no witness");
+            assert!(
+                !model.witness(plan, found).is_empty(),
+                "{property} must have a counterexample"
+            );
             (property, found.story.len())
         })
         .collect()

@@ -208,7 +208,7 @@ impl Protocol for Toy {
     }
 }
 
-/// A scenario of the toy, from its settings and the client requests.
+/// Builds a scenario of the `Toy` protocol with these settings and checks, and one client request.
 pub(crate) fn plan(settings: &str, checks: &str) -> Plan {
     let text = format!(
         r#"Scenario(

@@ -15,7 +15,7 @@ const SEEDS: u64 = 10;
 /// A part of a scenario, and its replacement.
 type Mutation = (Range<usize>, String);
 
-/// Changes the case of one letter, drops it or doubles it.
+/// Returns `word` with one typo: a letter is capitalized, dropped or doubled.
 fn misspelt(word: &str, random: u64) -> String {
     let (before, rest) = word.split_at((random / 3) as usize % word.len());
     let (letter, after) = rest.split_at(1);
@@ -26,7 +26,8 @@ fn misspelt(word: &str, random: u64) -> String {
     }
 }
 
-/// Mutates each string literal in an SQL statement, and each number that it tests for equality.
+/// Returns edits that each corrupt one literal of an SQL statement: a string, or a number compared
+/// with `=` in the `WHERE` clause.
 fn literal_mutations(sql: &str, start: usize, draw: &dyn Fn(usize) -> u64) -> Vec<Mutation> {
     let quotes: Vec<usize> = sql.match_indices('\'').map(|(offset, _)| offset).collect();
     let texts = quotes.chunks_exact(2).map(|pair| pair[0] + 1..pair[1]);
@@ -42,6 +43,8 @@ fn literal_mutations(sql: &str, start: usize, draw: &dyn Fn(usize) -> u64) -> Ve
     texts.chain(numbers).map(|(range, new)| (start + range.start..start + range.end, new)).collect()
 }
 
+/// Returns edits that each imitate one slip in a scenario file: a wrong SQL literal, a timer that
+/// fires too late, or different request values.
 fn mutations(text: &str) -> Vec<Mutation> {
     let tree = SyntaxTree::parse(text).unwrap();
     let draw = |offset: usize| hash_text(&offset.to_string());
@@ -113,5 +116,8 @@ fn nine_in_ten_mistakes_that_hide_a_bug_get_a_warning_or_an_inconclusive_verdict
         }
     }
     println!("{flagged} flagged, and these passed in silence: {silent:#?}");
-    assert!(flagged >= 30 && flagged >= 9 * silent.len(), "{flagged} flagged; silent: {silent:#?}");
+    assert!(
+        flagged >= 30 && flagged >= 9 * silent.len(),
+        "expected at least 30 mutants and 90 % flagged, got {flagged}; missed: {silent:#?}"
+    );
 }

@@ -56,7 +56,7 @@ const HALF_OF_VOTES: Bug = Bug {
 /// All planted bugs.
 pub(crate) const BUGS: [Bug; 4] = [SEND_FIRST, UNILATERAL_ABORT, NO_DEDUPLICATION, HALF_OF_VOTES];
 
-/// The built-in protocols, plus these.
+/// Returns a registry of the built-in protocols and the three test protocols with planted bugs.
 pub(crate) fn registry() -> Registry {
     Registry::built_in()
         .with_protocol::<announcer::Announcer>()
@@ -71,7 +71,7 @@ pub(crate) fn plan(text: &str) -> Plan {
     })
 }
 
-/// One request and no faults.
+/// Builds a scenario with one request and no faults.
 pub(crate) fn fault_free(protocol: &str, checks: &str) -> Plan {
     plan(&format!(
         r#"Scenario(
@@ -85,7 +85,7 @@ pub(crate) fn fault_free(protocol: &str, checks: &str) -> Plan {
     ))
 }
 
-/// Loss, duplication, and crashes between any two effects.
+/// Builds a scenario with random message loss, duplication, and crashes in the middle of handlers.
 pub(crate) fn swarm(protocol: &str, checks: &str) -> Plan {
     plan(&format!(
         r#"Scenario(

@@ -225,8 +225,8 @@ impl Majority {
     }
 
     fn send_decision(&mut self, txn: TxnId, ctx: &mut Ctx<'_>) {
-        let heard = self.acks.get(&txn).copied().unwrap_or_default();
-        let missing = participants().minus(heard);
+        let acked = self.acks.get(&txn).copied().unwrap_or_default();
+        let missing = participants().minus(acked);
         if let (false, Some(&decision)) = (missing.is_empty(), self.decided.get(&txn)) {
             ctx.broadcast(missing, &Message::Decide(txn, decision));
             ctx.set_timer(Duration::from_millis(30), Timer::Again(txn));

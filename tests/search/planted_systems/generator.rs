@@ -120,12 +120,13 @@ impl Generator {
         choices[self.draw(name, choices.len() as u64) as usize]
     }
 
-    /// Selects the text for the version that is being generated.
+    /// Returns `broken` when generating the buggy version of the system, and `correct` otherwise.
     fn either<'t>(&self, correct: &'t str, broken: &'t str) -> &'t str {
         if self.is_broken { broken } else { correct }
     }
 
-    /// Returns up to two unrelated actions. They take no lock that another request needs.
+    /// Returns up to two handler actions that are irrelevant to the bug and cannot block other
+    /// requests.
     fn noise(&self) -> String {
         let gap = self.gaps.replace(self.gaps.get() + 1);
         let actions = [
@@ -188,7 +189,7 @@ impl Generator {
         text.replace("<T>", self.table)
     }
 
-    /// A request takes one of a few units, unless none is left.
+    /// Generates a system in which each request takes one unit from a small stock, if any is left.
     fn withdrawal(&self, bug: Bug) -> Core {
         let [a, b, c, d] = [(); 4].map(|()| self.noise());
         let query = self.pick(
@@ -225,7 +226,8 @@ impl Generator {
         }
     }
 
-    /// A request stores a row, and a worker processes it.
+    /// Generates a system in which each request stores a row that a background worker then
+    /// processes.
     fn job(&self, bug: Bug) -> Core {
         let [a, b, c, d] = [(); 4].map(|()| self.noise());
         let (components, send, trigger, step) = match self.draw("channel", 2) {
@@ -283,7 +285,7 @@ impl Generator {
         }
     }
 
-    /// A request or its job charges a card. A timeout or a crash repeats the call.
+    /// Generates a system that charges a card, and retries the charge after a timeout or a crash.
     fn charge(&self) -> Core {
         let [a, b, c] = [(); 3].map(|()| self.noise());
         let call = self
@@ -313,7 +315,8 @@ impl Generator {
         }
     }
 
-    /// Readers fill a cache that writers invalidate. A last reader must get the current value.
+    /// Generates a system in which readers fill a cache and writers invalidate it. A final read
+    /// must return the current value.
     fn cache(&self) -> Core {
         let [a, b, c, d] = [(); 4].map(|()| self.noise());
         let read = format!(

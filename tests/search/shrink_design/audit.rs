@@ -52,7 +52,7 @@ fn contains(distribution: &Sampler, duration: Duration) -> bool {
 }
 
 impl Audit<'_> {
-    /// Returns every way in which the shrunk scenario departs from the original's design.
+    /// Describes each way in which shrinking changed the system under test.
     pub(super) fn problems(&self) -> Vec<String> {
         let checks = [
             Self::settings,
@@ -66,7 +66,7 @@ impl Audit<'_> {
         checks.iter().filter_map(|check| check(self).err()).collect()
     }
 
-    /// The settings are equal, except for smaller numbers with fewer nodes.
+    /// Checks that shrinking kept the protocol settings. It may lower one number per removed node.
     fn settings(&self) -> Result<(), String> {
         let (nodes, kept) = (&self.original.catalog.nodes, &self.shrunk.catalog.nodes);
         require(kept.iter().all(|node| nodes.contains(node)), || format!("new nodes: {kept:?}"))?;
@@ -85,7 +85,7 @@ impl Audit<'_> {
         require(is_kept, || format!("{written} became {}", self.draft.protocol))
     }
 
-    /// The client policy, omitted steps, checks and queues are equal.
+    /// Checks that shrinking kept the client policy, disabled steps, checks and queue limits.
     fn policies(&self) -> Result<(), String> {
         let describe = |plan: &Plan| {
             let RunSetup { patience, manners, ablated, geometry, link, service, .. } = &*plan.setup;
@@ -105,7 +105,8 @@ impl Audit<'_> {
         require(service.iter().all(|one| is_possible(&one.time)), || format!("{service:?}"))
     }
 
-    /// Each message and force has a latency that the original can draw, or that its run had.
+    /// Checks that each message and fsync latency in the shrunk run is one that the original
+    /// scenario can produce, or that occurred in the original run.
     fn latencies(&self) -> Result<(), String> {
         let seen: Vec<Duration> = self.original_run.decisions.iter().flat_map(durations).collect();
         for decision in &self.shrunk_run.decisions {
@@ -161,7 +162,7 @@ impl Audit<'_> {
             || is_adversarial
     }
 
-    /// Each fault lasts as long as a rule of its class allows.
+    /// Checks that each fault's duration is within the range that the original scenario allows.
     fn fault_durations(&self) -> Result<(), String> {
         for rule in &self.shrunk.setup.rules {
             let Some(duration) = fault_duration(&rule.what) else { continue };
@@ -175,7 +176,8 @@ impl Audit<'_> {
         Ok(())
     }
 
-    /// Each scripted timer is in the range from which the protocol draws it.
+    /// Checks that each timer delay fixed by the shrunk scenario is one that the protocol can
+    /// choose.
     fn timers(&self) -> Result<(), String> {
         let catalog = &self.shrunk.catalog;
         let mut lines: Vec<_> = self.draft.script.timers.iter().collect();
@@ -194,7 +196,8 @@ impl Audit<'_> {
         Ok(())
     }
 
-    /// Samples a timer by replaying all other decisions of the shrunk run.
+    /// Returns sample delays for one timer, by replaying the shrunk run with only that timer
+    /// random.
     fn redraw(&self, timer: DelayKey) -> Vec<Duration> {
         let mut script = Script::new(ScriptFallback::Drawn);
         for decision in &self.shrunk_run.decisions {
@@ -234,7 +237,7 @@ impl Audit<'_> {
         (1..=SAMPLES).filter_map(sample).collect()
     }
 
-    /// No window of time has more requests than the busiest such window of the original.
+    /// Checks that requests never arrive in a tighter burst than they did in the original run.
     fn load(&self) -> Result<(), String> {
         let shortest = |run: &Run, count: usize| {
             let windows = run.history.windows(count);
@@ -248,7 +251,7 @@ impl Audit<'_> {
         Ok(())
     }
 
-    /// If the original passes without its faults, so does the shrunk scenario.
+    /// Checks that the shrunk scenario passes without its faults if the original does.
     fn cause(&self) -> Result<(), String> {
         let fails_without_faults = |plan: &Plan, seed| {
             let setup = RunSetup { rules: Vec::new(), ..RunSetup::clone(&plan.setup) };
@@ -273,7 +276,7 @@ impl Audit<'_> {
     }
 }
 
-/// Returns the latencies or the delay that a decision fixes.
+/// Returns the message latencies or the delay recorded in a random decision.
 fn durations(decision: &RandomDecision) -> Vec<Duration> {
     match decision {
         RandomDecision::Message(_, _, DeliveryOutcome::Takes(latencies)) => latencies.clone(),

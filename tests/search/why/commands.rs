@@ -56,30 +56,31 @@ struct Line {
     command: String,
 }
 
-/// Runs `why`, checks every claim in its output, and returns the output and its experiments.
+/// Runs `splitbrain why`, then runs each reproduction command that it prints to verify the claimed
+/// result. Returns stdout and the parsed claims.
 fn checked_why(arguments: &str) -> (String, Vec<Line>) {
     let output = shell(&format!("splitbrain why {arguments} --verbose"));
     let seed_passes = String::from_utf8_lossy(&output.stderr).contains("violates nothing");
     assert!(output.status.success() || seed_passes, "{arguments}: {output:?}");
-    let screen = String::from_utf8(output.stdout).unwrap();
-    let property = screen.trim_start_matches("Failure ").split('/').next().unwrap();
-    let rows: Vec<&str> = screen.lines().collect();
+    let output_text = String::from_utf8(output.stdout).unwrap();
+    let property = output_text.trim_start_matches("Failure ").split('/').next().unwrap();
+    let rows: Vec<&str> = output_text.lines().collect();
     let mut lines = Vec::new();
     for pair in rows.windows(2).filter(|pair| pair[1].starts_with("    splitbrain ")) {
         let (change, claim) = pair[0].trim().rsplit_once(": ").unwrap();
         let (command, code) =
             pair[1].trim().split_once("  # exits ").unwrap_or((pair[1].trim(), "0"));
-        assert_eq!(shell(command).status.code(), code.parse().ok(), "{command}\n{screen}");
+        assert_eq!(shell(command).status.code(), code.parse().ok(), "{command}\n{output_text}");
         let command = command.to_owned();
         let line = Line { change: change.to_owned(), claim: claim.to_owned(), command };
-        assert!(claim_holds(&line, property), "{line:?}\n{screen}");
+        assert!(claim_holds(&line, property), "{line:?}\n{output_text}");
         lines.push(line);
     }
-    assert!(rows.len() <= 75, "{screen}");
-    (screen, lines)
+    assert!(rows.len() <= 75, "{output_text}");
+    (output_text, lines)
 }
 
-/// Runs the command of an experiment, and returns whether its result supports the printed claim.
+/// Runs a reproduction command printed by `why`, and returns whether it gives the claimed result.
 fn claim_holds(Line { claim, command, .. }: &Line, property: &str) -> bool {
     let result = &json(command)[0];
     let claim = &claim.replace("removes this violation, but then ", "rejected; ");
@@ -136,7 +137,7 @@ fn failing_scenarios(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Checks every `stride`th shipped scenario that expects a violation.
+/// Verifies the output of `splitbrain why` for every `stride`th bundled scenario that should fail.
 fn check_shipped_failures(stride: usize) {
     let mut files = Vec::new();
     failing_scenarios(&Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"), &mut files);
@@ -169,31 +170,34 @@ proptest! {
         workers in 2..5,
         seed in 1..1_000,
     ) {
-        let (screen, lines) = checked_why(&format!(
+        let (output_text, lines) = checked_why(&format!(
             "a_paused_holder_writes_late@{seed} --budget 1000 \
              --set protocol.lease={lease}ms --set protocol.workers={workers} --set faults.pause.do.for=900ms"
         ));
         let sides: Vec<&Line> = lines.iter().filter(|line| line.change.contains(" lasting ")).collect();
-        let [passing, failing] = sides[..] else { panic!("{screen}") };
+        let [passing, failing] = sides[..] else { panic!("{output_text}") };
         let millis = |line: &Line| -> f64 {
             line.change.rsplit(' ').next().unwrap().trim_end_matches("ms").parse().unwrap()
         };
-        prop_assert!(failing.claim.starts_with("still violated"), "{screen}");
+        prop_assert!(failing.claim.starts_with("still violated"), "{output_text}");
         prop_assert!(millis(passing) < millis(failing) && millis(failing) <= millis(passing) + 1.0);
         // The other worker takes over once the lease has ended, after a backoff of at most 200 ms.
-        prop_assert!((-20.0..230.0).contains(&(millis(failing) - lease as f64)), "{screen}");
+        prop_assert!((-20.0..230.0).contains(&(millis(failing) - lease as f64)), "{output_text}");
     }
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn why_labels_a_threshold_as_seed_specific_and_restoring_an_omitted_step_as_a_fix() {
-    let (screen, lines) = checked_why(PAUSED);
-    assert!(screen.contains("for this seed"), "{screen}");
+    let (output_text, lines) = checked_why(PAUSED);
+    assert!(output_text.contains("for this seed"), "{output_text}");
     assert_eq!(find_by_command(&lines, "faults.pause=None").claim, "no violation");
     let failing = lines.iter().find(|line| line.claim.starts_with("still violated")).unwrap();
     let millis = failing.change.rsplit(' ').next().unwrap().trim_end_matches("ms");
-    assert!(millis.parse::<f64>().unwrap() <= 170.0, "a pause of 170ms corrupts: {screen}");
+    assert!(
+        millis.parse::<f64>().unwrap() <= 170.0,
+        "expected a failing pause of at most 170 ms: {output_text}"
+    );
     assert!(
         find_by_command(&lines, "ablate=[]").claim.starts_with("fixed in all 100 seeds, and in ")
     );
@@ -201,10 +205,10 @@ fn why_labels_a_threshold_as_seed_specific_and_restoring_an_omitted_step_as_a_fi
 
 #[test]
 fn a_why_command_that_removes_a_fault_also_removes_the_faults_that_depend_on_it() {
-    let (screen, lines) = checked_why("raft/figure_8@1 --budget 60");
+    let (output_text, lines) = checked_why("raft/figure_8@1 --budget 60");
     assert!(
         find_by_command(&lines, "a_partition=None").command.contains("c_no_op_lost=None"),
-        "{screen}"
+        "{output_text}"
     );
 }
 
@@ -216,36 +220,36 @@ fn why_derives_fixes_from_the_protocol_settings() {
         ("an_emptied_cart_is_full_again@1", "protocol.conflict=Set"),
         ("a_page_mixes_versions@1", "protocol.composition.pages=Snapshot"),
     ] {
-        let (screen, lines) = checked_why(run);
-        assert!(find_by_command(&lines, fix).claim.starts_with("fixed in all "), "{screen}");
+        let (output_text, lines) = checked_why(run);
+        assert!(find_by_command(&lines, fix).claim.starts_with("fixed in all "), "{output_text}");
     }
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_sweep_printed_by_why_passes_without_exercising_a_property_that_has_no_bound() {
-    let (screen, lines) = checked_why("cassandra@1 --budget 400");
+    let (output_text, lines) = checked_why("cassandra@1 --budget 400");
     assert!(
         find_by_command(&lines, "protocol.r=All").command.starts_with("splitbrain sweep"),
-        "{screen}"
+        "{output_text}"
     );
 }
 
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_command_that_removes_an_unfired_fault_gives_the_claimed_result() {
-    let (screen, lines) = checked_why("a_copy_keeps_a_dangling_reference@1 --budget 400");
-    assert!(lines.iter().any(|line| line.claim.ends_with("no longer fires")), "{screen}");
+    let (output_text, lines) = checked_why("a_copy_keeps_a_dangling_reference@1 --budget 400");
+    assert!(lines.iter().any(|line| line.claim.ends_with("no longer fires")), "{output_text}");
 }
 
 #[test]
 fn an_event_cited_by_why_has_the_same_timestamp_as_in_the_witness() {
     // The commit is traced at 501ms, and its fsync ends at 502ms.
-    let screen = stdout(
+    let output_text = stdout(
         "splitbrain why a_clock_set_back_stops_the_takeover@1 --set protocol.takeover_after=10s --budget 1",
     );
-    assert!(screen.contains("0.502s   orders committed event 1 "), "{screen}");
-    assert!(screen.contains("(key 0, commit 1) at 502ms"), "{screen}");
+    assert!(output_text.contains("0.502s   orders committed event 1 "), "{output_text}");
+    assert!(output_text.contains("(key 0, commit 1) at 502ms"), "{output_text}");
 }
 
 #[test]
@@ -254,8 +258,8 @@ fn why_names_the_single_lost_message_that_caused_a_failure() {
     let run = "two_phase_commit/happy_path@1 --set network.loss=1% --set protocol.inquiry_interval=900ms \
                --set protocol.resend_interval=900ms --set 'checks=[NoBlocking(limit: \"500ms\")]' \
                --set workload.until=500ms";
-    let (screen, lines) = checked_why(run);
-    assert!(screen.contains("without message loss: "), "{screen}");
+    let (output_text, lines) = checked_why(run);
+    assert!(output_text.contains("without message loss: "), "{output_text}");
     assert!(
         find_by_command(&lines, "script.messages").change.starts_with("without the loss of Decide")
     );
@@ -264,9 +268,9 @@ fn why_names_the_single_lost_message_that_caused_a_failure() {
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn why_reports_when_no_setting_fixes_the_failure() {
-    let (screen, _) = checked_why("two_phase_commit/partition@1 --budget 2000");
-    assert!(screen.contains("Found no fix"), "{screen}");
-    assert!(!screen.contains("fixed in all"), "{screen}");
+    let (output_text, _) = checked_why("two_phase_commit/partition@1 --budget 2000");
+    assert!(output_text.contains("Found no fix"), "{output_text}");
+    assert!(!output_text.contains("fixed in all"), "{output_text}");
 }
 
 #[test]
@@ -304,9 +308,9 @@ fn why_removes_two_faults_together_if_either_alone_causes_the_violation() {
     };
     let late = r#"(id: "late", when: At("900ms"), do: Pause(node: Node("w2"), for: "1ms"))"#;
     let faults = format!("faults=[{}, {late}, {}]", pause("one"), pause("other"));
-    let (screen, lines) = checked_why(&format!("{PAUSED} --set '{faults}'"));
+    let (output_text, lines) = checked_why(&format!("{PAUSED} --set '{faults}'"));
     let both = find_by_command(&lines, "--set faults.other=None --set faults.one=None");
-    assert!(both.claim == "no violation" && !both.change.contains("late"), "{screen}");
+    assert!(both.claim == "no violation" && !both.change.contains("late"), "{output_text}");
 }
 
 #[test]
@@ -346,21 +350,27 @@ fn why_identifies_a_lossy_link_and_does_not_confirm_fixes_on_a_shrunk_scenario()
     fs::write(&lossy, scenario).unwrap();
     _ = fs::remove_file(&shrunk);
     let (lossy, shrunk) = (lossy.display(), shrunk.display());
-    let (screen, lines) = checked_why(&format!("'{lossy}@1' --budget 200"));
+    let (output_text, lines) = checked_why(&format!("'{lossy}@1' --budget 200"));
     assert!(
         !find_by_command(&lines, "network.links[0].loss=0%").claim.contains("violate"),
-        "{screen}"
+        "{output_text}"
     );
 
     assert!(shell(&format!("splitbrain shrink '{lossy}@1' -o '{shrunk}'")).status.success());
-    let (screen, _) = checked_why(&format!("'{shrunk}@1' --budget 400"));
-    assert!(screen.contains("the run is scripted") && !screen.contains("fixed in all"), "{screen}");
+    let (output_text, _) = checked_why(&format!("'{shrunk}@1' --budget 400"));
+    assert!(
+        output_text.contains("the run is scripted") && !output_text.contains("fixed in all"),
+        "{output_text}"
+    );
 }
 
 #[test]
 fn why_reports_an_exhausted_budget_instead_of_claiming_that_no_fix_exists() {
-    let screen = stdout(&format!("splitbrain why {PAUSED} --budget 1"));
-    assert!(screen.contains("within the budget") && !screen.contains("trying 0 other"), "{screen}");
+    let output_text = stdout(&format!("splitbrain why {PAUSED} --budget 1"));
+    assert!(
+        output_text.contains("within the budget") && !output_text.contains("trying 0 other"),
+        "{output_text}"
+    );
 }
 
 #[test]
@@ -368,16 +378,19 @@ fn why_reports_an_exhausted_budget_instead_of_claiming_that_no_fix_exists() {
 fn why_lists_a_fix_that_exposes_another_violation_and_does_not_truncate_events() {
     let file = scratch("lending.ron");
     fs::write(&file, LENDING).unwrap();
-    let (screen, lines) = checked_why(&format!("'{}@1'", file.display()));
+    let (output_text, lines) = checked_why(&format!("'{}@1'", file.display()));
     let half = "removes this violation, but then it violates end_to_end.events_delivered";
     let is_half = |line: &Line| line.change.contains("SemiSynchronous") && line.claim == half;
-    assert!(lines.iter().any(is_half), "{screen}");
+    assert!(lines.iter().any(is_half), "{output_text}");
     let whole = find_by_command(&lines, r#"Outbox("lending", "Lent")"#);
     assert!(
         whole.change.contains("SemiSynchronous") && whole.claim.starts_with("fixed"),
-        "{screen}"
+        "{output_text}"
     );
-    assert!(screen.contains("0.624s   locker1") && !screen.contains('…'), "{screen}");
+    assert!(
+        output_text.contains("0.624s   locker1") && !output_text.contains('…'),
+        "{output_text}"
+    );
 }
 
 /// Loses a write in a failover, and publishes its events outside the transaction.

@@ -7,7 +7,7 @@
 use super::repairs::why_of_copy;
 use serde_json::Value;
 
-/// Runs `why` on a system with a PostgreSQL database and the service `api`.
+/// Runs `splitbrain why` on a service with a PostgreSQL database, and returns the JSON output.
 fn why(schema: &str, components: &str, handlers: &str, rest: &str) -> Value {
     let text = format!(
         r#"Scenario(
@@ -23,7 +23,8 @@ fn why(schema: &str, components: &str, handlers: &str, rest: &str) -> Value {
     why_of_copy(&text, "--budget 500 -j 1")
 }
 
-/// Asserts the status of the first validated change that mentions a text, and a part of its reason.
+/// Finds the first candidate fix in the output of `why` whose description contains `change`.
+/// Asserts that it has this `status`, and that its explanation contains `reason`.
 #[track_caller]
 fn assert_verdict(result: &Value, change: &str, status: &str, reason: &str) {
     let mut validated = result["causes"]

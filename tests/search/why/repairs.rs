@@ -39,7 +39,8 @@ const GIFT_CARD: &str = r#"Scenario(
     run: (for: "1s"),
 )"#;
 
-/// Copies a scenario to a neutral name, away from its sibling, and returns the result of `why`.
+/// Runs `splitbrain why` on a temporary copy of a scenario, so that neither the file's name nor its
+/// repaired version can hint at the fix. Returns the JSON output.
 pub(super) fn why_of_copy(text: &str, flags: &str) -> Value {
     let file = scratch(&format!("{:x}.ron", hash_text(&format!("{text}{flags}"))));
     fs::write(&file, text).unwrap();
@@ -51,12 +52,17 @@ fn shipped_text(name: &str) -> String {
         .unwrap()
 }
 
-/// Returns the experiments that have this status.
+/// Returns the candidate fixes in the JSON output of `why` that have this status.
 fn with_status<'a>(result: &'a Value, status: &'a str) -> impl Iterator<Item = &'a Value> {
-    result["causes"].as_array().unwrap().iter().filter(move |it| it["fix"]["status"] == status)
+    result["causes"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(move |candidate| candidate["fix"]["status"] == status)
 }
 
-/// Moves each fault, makes it up to ten times as long and aims it at a node of the same role.
+/// Returns the scenario with each fault randomized: shifted in time, up to ten times as long, and
+/// on a node of the same role.
 fn vary_faults(text: &str, seed: u64) -> String {
     let draw = |name: &str, bound: u64| hash_text(&format!("test {seed} {name}")) % bound;
     let (tree, mut edited) = (SyntaxTree::parse(text).unwrap(), EditedText::new(text));
@@ -79,7 +85,7 @@ fn vary_faults(text: &str, seed: u64) -> String {
             set(&node, &format!("\"{role}{}\"", 1 + draw(&node, 2)));
         }
         for path in [down, lasts] {
-            let Some(length) = string(&path).and_then(|it| it.rsplit("..").next()) else {
+            let Some(length) = string(&path).and_then(|value| value.rsplit("..").next()) else {
                 continue;
             };
             let longer = nanos(length) * (1 + draw(&path, 10));
@@ -101,14 +107,14 @@ fn violates(registry: &Registry, text: &str, seed: u64, property: &str) -> Optio
     Some(own.any(|result| matches!(result.verdict, Verdict::Violated(_))))
 }
 
-/// Returns the changes called fixes that fail under varied faults. The known repair is the control:
-/// it shows that a design can survive those faults, and is returned too if it does not.
+/// Retests each fix that `why` claims under randomized faults, and describes those that fail. The
+/// known repair is tested too, as a control, and is listed if it fails.
 fn false_fixes(failing: &str, repaired: &str, result: &Value) -> Vec<String> {
     let property = result["fingerprint"].as_str().unwrap().split('/').next().unwrap();
     let registry = Registry::built_in();
     let first_failure = |text: &str| {
-        let runs =
-            (1_000_000..).filter_map(|it| Some((it, violates(&registry, text, it, property)?)));
+        let runs = (1_000_000..)
+            .filter_map(|seed| Some((seed, violates(&registry, text, seed, property)?)));
         runs.take(amount(3, 20, 500)).find(|(_, is_violated)| *is_violated).map(|(seed, _)| seed)
     };
     let control = first_failure(repaired)
@@ -143,8 +149,9 @@ fn a_false_fix_is_reported_whether_or_not_the_known_repair_holds() {
 #[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
 fn why_repairs_at_least_75_percent_of_failing_shipped_systems_with_no_false_fix() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/system");
-    let files =
-        fs::read_dir(folder).unwrap().map(|it| it.unwrap().file_name().into_string().unwrap());
+    let files = fs::read_dir(folder)
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let names: Vec<String> =
         files.filter_map(|file| Some(file.strip_suffix("_repaired.ron")?.to_owned())).collect();
     let (mut missed, mut refuted) = (Vec::new(), Vec::new());
@@ -180,15 +187,19 @@ fn a_repair_is_shown_as_a_diff_and_saved_only_to_a_new_file() {
     let file = scratch("saved_repair.ron");
     _ = fs::remove_file(&file);
     let why = format!("splitbrain why system/dual_write@1 --budget 200 -o '{}'", file.display());
-    let screen = stdout(&why);
+    let output_text = stdout(&why);
     let added = r#"Transaction([Insert("orders", {"status": "placed"}), Outbox("orders", "OrderPlaced")]),"#;
-    let has_row =
-        |sign: &str, text: &str| screen.lines().any(|it| it.contains(sign) && it.ends_with(text));
+    let has_row = |sign: &str, text: &str| {
+        output_text.lines().any(|line| line.contains(sign) && line.ends_with(text))
+    };
     assert!(
         has_row(" + ", added) && has_row(" - ", r#"Publish("orders", "OrderPlaced"),"#),
-        "{screen}"
+        "{output_text}"
     );
-    assert!(!screen.contains("partitions") && !screen.contains("lasting"), "{screen}");
+    assert!(
+        !output_text.contains("partitions") && !output_text.contains("lasting"),
+        "{output_text}"
+    );
     let saved = fs::read_to_string(&file).unwrap();
     assert!(
         saved.contains(added) && saved.contains(r#"outbox: Polling("50ms"), handlers"#),
@@ -230,10 +241,11 @@ fn why_reports_a_longer_lease_or_a_shorter_job_as_a_mitigation_and_not_a_fix() {
     let result = json("splitbrain why a_paused_holder_writes_late@1");
     for setting in ["lease = 1s", "think = 2ms"] {
         let mut rarer = with_status(&result, "rarer");
-        let change = rarer.find(|it| it["change"].as_str().unwrap().contains(setting));
+        let change =
+            rarer.find(|candidate| candidate["change"].as_str().unwrap().contains(setting));
         let run = json(change.expect(setting)["fix"]["command"].as_str().unwrap());
         let mut checks = run[0]["checks"].as_array().unwrap().iter();
-        assert!(checks.any(|it| it["name"] == "isolation" && it["verdict"] == "violated"));
+        assert!(checks.any(|check| check["name"] == "isolation" && check["verdict"] == "violated"));
     }
 }
 
@@ -246,7 +258,9 @@ fn why_does_not_report_timing_node_count_or_preset_changes_as_fixes() {
     ] {
         let result = json(&format!("splitbrain why {run} --budget 20000"));
         assert!(result["repair"]["change"].as_str().unwrap().contains(fix), "{run}");
-        for change in with_status(&result, "fixes").map(|it| it["change"].as_str().unwrap()) {
+        for change in
+            with_status(&result, "fixes").map(|candidate| candidate["change"].as_str().unwrap())
+        {
             assert!(!others.iter().any(|other| change.contains(other)), "{run}: {change}");
         }
     }
@@ -284,7 +298,8 @@ fn why_does_not_confirm_a_fix_that_only_removes_the_event_being_checked() {
     )"#;
     let result = why_of_copy(scenario, "--budget 500");
     let mut unconfirmed = with_status(&result, "unconfirmed");
-    let change = unconfirmed.find(|it| it["change"].as_str().unwrap().contains("guarded_fills"));
+    let change = unconfirmed
+        .find(|candidate| candidate["change"].as_str().unwrap().contains("guarded_fills"));
     let reason = change.unwrap_or_else(|| panic!("{result}"))["fix"]["reason"].as_str().unwrap();
     assert!(reason.starts_with("redis.filled no longer occurs"), "{reason}");
 }
@@ -307,11 +322,12 @@ fn stricter_isolation_is_not_reported_as_a_fix_if_the_read_and_write_are_separat
         (card(format!("{read}, Transaction([{read}, {write}])")), true),
     ] {
         let result = why_of_copy(&text, "--budget 5000");
-        let is_isolation = |it: &&Value| it["change"].as_str().unwrap().contains("isolation");
-        let is_fix = with_status(&result, "fixes").any(|it| is_isolation(&it));
+        let is_isolation =
+            |candidate: &&Value| candidate["change"].as_str().unwrap().contains("isolation");
+        let is_fix = with_status(&result, "fixes").any(|candidate| is_isolation(&candidate));
         let mut doubts = with_status(&result, "unconfirmed").filter(is_isolation);
-        let is_doubted =
-            doubts.any(|it| it["fix"]["reason"].as_str().unwrap().contains("separate"));
+        let is_doubted = doubts
+            .any(|candidate| candidate["fix"]["reason"].as_str().unwrap().contains("separate"));
         assert_eq!((is_fix, is_doubted), (is_protected, !is_protected), "{text}\n{result}");
     }
 }
@@ -322,8 +338,11 @@ fn the_summary_printed_by_why_omits_irrelevant_faults() {
         r#"(id: "idle", when: At("1500ms"), do: Pause(node: Node("orders_db1"), for: "7ms"))"#;
     let run = format!("system/dual_write@1 --set 'faults[+1]={pause}'");
     assert!(stdout(&format!("splitbrain run {run} --verbose")).contains("idle"));
-    let screen = stdout(&format!("splitbrain why {run} --budget 100"));
-    assert!(screen.contains("crashed") && !screen.contains("was paused"), "{screen}");
+    let output_text = stdout(&format!("splitbrain why {run} --budget 100"));
+    assert!(
+        output_text.contains("crashed") && !output_text.contains("was paused"),
+        "{output_text}"
+    );
 }
 
 #[test]
@@ -337,7 +356,7 @@ fn why_locks_or_fences_a_sql_read_that_precedes_its_transaction() {
         let result = json(&format!("splitbrain why '{file}@7' --chaos=aimed {sets}"));
         let mut fixes = with_status(&result, "fixes");
         assert!(
-            fixes.any(|it| it["change"].as_str().unwrap().contains(repair)),
+            fixes.any(|candidate| candidate["change"].as_str().unwrap().contains(repair)),
             "{repair}: {result}"
         );
     }

@@ -38,7 +38,8 @@ const SPELLINGS: [(&str, Spelling); 5] = [
     ("letter case", |sql, _| map_words(sql, |word, _| with_other_case(word))),
 ];
 
-/// Replaces each word outside literals and parameters. `change` also gets the text after the word.
+/// Replaces each SQL keyword or identifier with `change(word, remaining_text)`, leaving string
+/// literals and parameters unchanged.
 fn map_words(sql: &str, change: impl Fn(&str, &str) -> String) -> String {
     let is_word_part = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '$');
     let (mut result, mut rest) = (String::new(), sql);
@@ -94,7 +95,7 @@ fn with_alias(sql: &str, schemas: &str) -> String {
     format!("{head}WHERE{condition}")
 }
 
-/// Returns the scenario with each SQL statement of its services rewritten by `spelling`.
+/// Returns the scenario with each SQL statement rewritten into an equivalent form by `spelling`.
 fn respelled(text: &str, spelling: Spelling) -> String {
     let tree = SyntaxTree::parse(text).unwrap();
     let schemas = tree.find(text, "protocol.databases").unwrap().text(text);

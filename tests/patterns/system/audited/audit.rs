@@ -18,8 +18,8 @@ use std::collections::BTreeMap;
 /// Work that starts later may still be in progress at the end.
 const CUTOFF: Time = Time::from_millis(4_500);
 
-/// Returns each property of `EndToEnd`, with a description of the first violation that the audit
-/// finds.
+/// Recomputes the five `EndToEnd` properties from a run's events and final state, independently of
+/// the checker. Returns each property's name and its first violation, if any.
 pub(super) fn first_violations(
     design: &Design,
     outcome: &Outcome,
@@ -73,12 +73,13 @@ impl Audit<'_> {
         self.events(&format!("{prefix}{}", stage.index), &[""])
     }
 
+    /// Returns the events that were published to this pipeline stage's topic.
     fn published(&self, stage: &Stage) -> Vec<&Event> {
         self.events(&format!("topic{}", stage.index), stage.event_names())
     }
 
-    /// Describes a webhook that was never handled. The API numbers its webhooks in the order of
-    /// their effects.
+    /// Describes the first charge whose webhook was never handled, if any. Webhook ids count the
+    /// charges in order, from 1.
     fn lost_webhook(&self) -> Option<String> {
         let stages = self.design.stages.iter().filter(|stage| stage.has_webhook);
         let names: Vec<String> = stages.map(|stage| format!("api.charge{}", stage.index)).collect();
@@ -103,21 +104,24 @@ impl Audit<'_> {
 
     fn is_stored(&self, stage: &Stage, write: &Event) -> bool {
         let stamp = stage.stamp_field();
-        let is_same =
-            |it: &Value| it["name"] == write.name && it["fields"][&stamp] == write.fields[&stamp];
+        let is_same = |record: &Value| {
+            record["name"] == write.name && record["fields"][&stamp] == write.fields[&stamp]
+        };
         self.stored(stage).iter().any(is_same)
     }
 
-    /// Returns whether a write committed more often than it is stored. A retransmission can repeat
-    /// a lost write with the same stamp (write id).
+    /// Returns whether a write was committed more often than it appears in the final database.
+    /// Counts are compared because a retry can repeat a lost write under the same write id.
     fn has_lost_commit(&self, stage: &Stage, write: &Event) -> bool {
         let stamp = stage.stamp_field();
         let is_same = |name: &Value, fields: &Value| {
             *name == write.name && fields[&stamp] == write.fields[&stamp]
         };
-        let stored = self.stored(stage).iter().filter(|it| is_same(&it["name"], &it["fields"]));
+        let stored =
+            self.stored(stage).iter().filter(|record| is_same(&record["name"], &record["fields"]));
         let commits = self.acknowledged_writes(stage).into_iter();
-        commits.filter(|it| is_same(&it.name.as_str().into(), &it.fields)).count() > stored.count()
+        commits.filter(|record| is_same(&record.name.as_str().into(), &record.fields)).count()
+            > stored.count()
     }
 
     fn acknowledged_writes(&self, stage: &Stage) -> Vec<&Event> {
@@ -125,22 +129,27 @@ impl Audit<'_> {
             .concat()
     }
 
+    /// Returns the acknowledged writes that are still in the database at the end of the run.
     fn stored_writes(&self, stage: &Stage) -> Vec<&Event> {
         let mut writes = self.acknowledged_writes(stage);
         writes.retain(|write| self.is_stored(stage, write));
         writes
     }
 
+    /// Describes the first acknowledged write that is missing from the final database, if any.
     fn lost_write(&self, stage: &Stage) -> Option<String> {
-        let lost =
-            self.acknowledged_writes(stage).into_iter().find(|it| self.has_lost_commit(stage, it));
+        let lost = self
+            .acknowledged_writes(stage)
+            .into_iter()
+            .find(|record| self.has_lost_commit(stage, record));
         lost.map(|write| format!("not stored: {write:?}"))
     }
 
-    /// Finds a request that succeeded and was not refused, but has no stored write.
+    /// Describes the first request that reported success although its write is not in the database.
+    /// Requests that the application rejected are ignored.
     fn success_without_write(&self, stage: &Stage) -> Option<String> {
         stage.write?;
-        let (input, kept) = (stage.input_field(), self.stored_writes(stage));
+        let (input, persisted) = (stage.input_field(), self.stored_writes(stage));
         let is_refusal = |success: &Event| match success.fields["reason"].as_str() {
             Some("already_exists") => {
                 !matches!(stage.success, Success::AfterAbort | Success::AfterSavepoint)
@@ -150,13 +159,12 @@ impl Audit<'_> {
         let successes = self.events(&stage.service_name(), &[".succeeded"]);
         let mut due =
             successes.into_iter().filter(|event| is_before_cutoff(event) && !is_refusal(event));
-        let empty =
-            due.find(|success| find_by_field(&kept, &input, &success.fields[&input]).is_none())?;
+        let empty = due
+            .find(|success| find_by_field(&persisted, &input, &success.fields[&input]).is_none())?;
         Some(format!("nothing is stored for {empty:?}"))
     }
 
-    /// Returns the writes and publications for which a stage must deliver an event to its
-    /// subscribers.
+    /// Returns the writes and published events that this pipeline stage's subscribers must receive.
     fn events_requiring_delivery(&self, stage: &Stage) -> Vec<&Event> {
         let published = [self.published(stage), self.stage_events("sent", stage)].concat();
         let mut writes = self.stored_writes(stage);
@@ -179,6 +187,7 @@ impl Audit<'_> {
         }
     }
 
+    /// Describes the first event that one of this stage's subscribers never processed, if any.
     fn lost_event(&self, stage: &Stage) -> Option<String> {
         let identity = stage.event_id_field();
         let services = self.design.consumers(stage.index).map(|consumer| {
@@ -190,19 +199,19 @@ impl Audit<'_> {
             let finished = self.events(&name, &[".updated", ".ignored"]);
             (name, finished, identity.clone())
         });
-        let owed = self.events_requiring_delivery(stage);
+        let required = self.events_requiring_delivery(stage);
         services.chain(view).find_map(|(subscriber, finished, field)| {
-            let mut due = owed.iter().copied().filter(|event| is_before_cutoff(event));
+            let mut due = required.iter().copied().filter(|event| is_before_cutoff(event));
             let is_missing = |value: &Value| find_by_field(&finished, &field, value).is_none();
             let lost = due.find(|event| event_ids(stage, event).iter().any(is_missing))?;
             Some(format!("{subscriber} got no event for {lost:?}"))
         })
     }
 
-    /// Finds a published event or an external effect that carries the stamp (write id) of a write
-    /// that is not stored.
+    /// Describes the first published event or external API call that was caused by a write which is
+    /// missing from the final database.
     fn effect_without_write(&self, stage: &Stage) -> Option<String> {
-        let (stamp, kept) = (stage.stamp_field(), self.stored_writes(stage));
+        let (stamp, persisted) = (stage.stamp_field(), self.stored_writes(stage));
         let effects = self.design.stages.iter().flat_map(|other| {
             [self.published(other), self.events("api.", &[&format!("charge{}", other.index)])]
         });
@@ -210,24 +219,27 @@ impl Audit<'_> {
         // Each commit of a captured row is published, so two copies stem from both commits.
         let published = self.published(stage);
         let is_from_both = |write: &Event| {
-            let copies = published.iter().filter(|it| it.fields[&stamp] == write.fields[&stamp]);
+            let copies =
+                published.iter().filter(|record| record.fields[&stamp] == write.fields[&stamp]);
             stage.output == Some(Output::Capture)
                 && self.has_lost_commit(stage, write)
                 && copies.count() > 1
         };
         let orphan = stamped.find(|effect| {
-            find_by_field(&kept, &stamp, &effect.fields[&stamp]).is_none_or(is_from_both)
+            find_by_field(&persisted, &stamp, &effect.fields[&stamp]).is_none_or(is_from_both)
         })?;
         Some(format!("{stamp} is not stored: {orphan:?}"))
     }
 
+    /// Describes the first event that was published ahead of a write which was never stored.
     fn event_without_write(&self, stage: &Stage) -> Option<String> {
         stage.write.filter(|_| stage.output == Some(Output::PublishFirst))?;
-        let (identity, kept) = (stage.write_id_field(), self.stored_writes(stage));
+        let (identity, persisted) = (stage.write_id_field(), self.stored_writes(stage));
         let mut published =
             self.published(stage).into_iter().filter(|event| is_before_cutoff(event));
-        let orphan = published
-            .find(|it| find_by_field(&kept, &identity, &it.fields[&identity]).is_none())?;
+        let orphan = published.find(|record| {
+            find_by_field(&persisted, &identity, &record.fields[&identity]).is_none()
+        })?;
         Some(format!("nothing is stored for {orphan:?}"))
     }
 
@@ -238,13 +250,14 @@ impl Audit<'_> {
             .events(&stage.service_name(), &[".saga.started"])
             .into_iter()
             .filter(|event| is_before_cutoff(event));
-        let (stamp, mut kept) =
-            (stage.stamp_field(), starts.filter(|it| self.is_stored(stage, it)));
-        let open =
-            kept.find(|start| find_by_field(&ends, &stamp, &start.fields[&stamp]).is_none())?;
+        let (stamp, mut persisted) =
+            (stage.stamp_field(), starts.filter(|record| self.is_stored(stage, record)));
+        let open = persisted
+            .find(|start| find_by_field(&ends, &stamp, &start.fields[&stamp]).is_none())?;
         Some(format!("no end of {open:?}"))
     }
 
+    /// Describes how this stage's materialized view differs from its source table, if it does.
     fn stale_view(&self, stage: &Stage) -> Option<String> {
         stage.view?;
         let (name, stamp) = (format!("view{}_1", stage.index), stage.stamp_field());
@@ -270,7 +283,8 @@ fn integer_field(event: &Event, field: &str) -> i64 {
     event.fields[field].as_i64().expect("the field is a number")
 }
 
-/// Returns the id of a stage's event, or for a write the ids of the events that it must produce.
+/// Returns the ids that subscribers must see for this event or write: its own event id, or two
+/// derived ids if the handler publishes in a loop.
 fn event_ids(stage: &Stage, event: &Event) -> Vec<Value> {
     match &event.fields[stage.event_id_field()] {
         Value::Null if stage.nesting == Nesting::ForEach => [0, 1]
@@ -280,7 +294,7 @@ fn event_ids(stage: &Stage, event: &Event) -> Vec<Value> {
     }
 }
 
-/// Finds an event in which a field has a value.
+/// Returns the first event whose `field` equals `value`.
 fn find_by_field<'a>(events: &[&'a Event], field: &str, value: &Value) -> Option<&'a Event> {
     assert!(!value.is_null(), "the value for `{field}` is missing");
     events.iter().copied().find(|event| event.fields[field] == *value)

@@ -56,7 +56,8 @@ fn parse_event(at: Time, value: DynamicValue) -> Option<Event> {
 }
 
 impl Outcome {
-    /// Runs a seed, and rechecks the witnesses of its results.
+    /// Runs a seed and validates each counterexample. Returns the check results, and the run's
+    /// events and final node states.
     pub(crate) fn of(plan: &Plan, seed: Seed) -> (Vec<CheckResult>, Self) {
         let (mut simulation, mut signals) =
             (plan.configured.simulation(plan.setup.clone()), Signals(Vec::new()));

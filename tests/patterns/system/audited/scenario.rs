@@ -15,6 +15,7 @@ fn concat_per_stage(design: &Design, render: impl Fn(&Stage) -> Option<String>) 
     design.stages.iter().filter_map(numbered).collect()
 }
 
+/// Renders a generated system design as the text of a scenario file.
 pub(super) fn text(design: &Design) -> String {
     let Design { broker, network, client_attempts, .. } = design;
     let databases: String = (design.databases.iter().enumerate())
@@ -181,13 +182,13 @@ fn handler_actions(design: &Design, stage: &Stage) -> Vec<String> {
     add(stage.output == Some(Output::PublishAfterCall), charge);
     add(matches!(stage.output, Some(Output::PublishAfter | Output::PublishAfterCall)), publish);
     add(stage.charges, charge);
-    for callee in design.stages.iter().filter(|it| it.trigger == Trigger::Call(stage.index)) {
+    for callee in design.stages.iter().filter(|other| other.trigger == Trigger::Call(stage.index)) {
         add(true, &format!(r#"Call(to: "{}.run")"#, callee.service_name()));
     }
     actions
 }
 
-/// Returns the stamp (write id) fields of the upstream stages, which arrive with a stage's input.
+/// Returns the names of the write-id fields that this pipeline stage receives from earlier stages.
 fn inherited_stamps(design: &Design, stage: &Stage) -> Vec<String> {
     let (source, has_stamp) = match stage.trigger {
         Trigger::Request => return Vec::new(),

@@ -245,7 +245,7 @@ fn each_invalid_sql_action_reports_one_error_at_its_position() {
     for (old, new, position, words) in ERROR_CASES {
         let text = source("one_request").replace(old, new);
         let Err(error) = load(&Registry::built_in(), "mistake", &EditedText::new(&text)) else {
-            panic!("{new} loads")
+            panic!("the scenario must fail to load with {new}")
         };
         let [error] = error.mistakes.as_slice() else { panic!("{new}: {:#?}", error.mistakes) };
         let message = format!("{} {}", error.message, error.help.join(" "));

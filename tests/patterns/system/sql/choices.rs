@@ -12,7 +12,7 @@ use splitbrain::base::ids::Seed;
 const SEEDS_MAX: u64 = 60;
 const HOLDING_SEEDS: u64 = amount(3, 20, 200);
 
-/// Returns a system in which one client calls each handler, and the handler `a` must never fail.
+/// Returns a scenario with one client per handler, and a check that the first handler never fails.
 fn scenario_text(isolation: &str, handlers: &[&str], calls: u32) -> String {
     let named = || ["a", "b", "c"].into_iter().zip(handlers);
     let handlers: Vec<String> = named()
