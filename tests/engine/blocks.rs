@@ -2,13 +2,13 @@
 //!
 //! ```text
 //!   blocks/bus.rs      a host of the broker      blocks/broker.rs   the broker's guarantees
-//!   blocks/desk.rs     a host of calls           blocks/rpc.rs      the guarantees of calls
+//!   blocks/rpc_host.rs a host of calls           blocks/rpc.rs      the guarantees of calls
 //!   blocks/weather.rs  setups and rules          blocks/timing.rs   timeouts, backoff and breakers
 //! ```
 
 mod broker;
 mod bus;
-mod desk;
 mod rpc;
+mod rpc_host;
 mod timing;
 mod weather;

@@ -6,7 +6,7 @@
 //! ```
 
 use super::{
-    desk::{Config, Desk, HedgeTo, How, Step},
+    rpc_host::{Config, HedgeTo, How, RpcHost, Step},
     weather::{Appends, crashing, fault_free, lossy},
 };
 use splitbrain::{
@@ -42,19 +42,19 @@ pub(crate) fn config(change: impl FnOnce(&mut Config)) -> Config {
     config
 }
 
-/// Builds a simulation of RPC callers and servers, which the test protocol `Desk` implements.
-pub(crate) fn world(config: Config, setup: RunSetup) -> World<Desk> {
+/// Builds a simulation of RPC callers and servers, which the test protocol `RpcHost` implements.
+pub(crate) fn world(config: Config, setup: RunSetup) -> World<RpcHost> {
     TypedProtocol::new(config).world(Arc::new(setup))
 }
 
-pub(crate) fn run(world: &mut World<Desk>, seed: u64) {
+pub(crate) fn run(world: &mut World<RpcHost>, seed: u64) {
     world.reset(Seed(seed), Recording::HashOnly);
     world.run(&mut ());
 }
 
 /// The index of the message label `name` in the catalog.
 pub(crate) fn label(name: &str) -> usize {
-    let catalog = TypedProtocol::<Desk>::new(Config::default()).catalog();
+    let catalog = TypedProtocol::<RpcHost>::new(Config::default()).catalog();
     usize::from(catalog.messages.find(name).expect("the message label exists"))
 }
 
@@ -70,16 +70,16 @@ pub(crate) struct FinalState {
 }
 
 /// Collects the accepted calls, their outcomes and their server-side effects after a run.
-pub(crate) fn final_state(world: &World<Desk>, config: &Config) -> FinalState {
+pub(crate) fn final_state(world: &World<RpcHost>, config: &Config) -> FinalState {
     let mut state = FinalState::default();
     for node in 0..config.callers + config.servers {
         match world.state(NodeId(node)) {
-            Desk::Caller(calling) => {
+            RpcHost::Caller(calling) => {
                 state.accepted.extend(calling.accepted.keys().copied());
                 state.ended.extend(calling.ended.iter().map(|(id, how)| (*id, *how)));
                 state.letters += calling.letters.iter().count();
             }
-            Desk::Server(serving) => {
+            RpcHost::Server(serving) => {
                 for (id, answer) in &serving.effects {
                     state.effects.entry(*id).or_default().push(*answer);
                 }

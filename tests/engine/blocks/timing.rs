@@ -6,8 +6,8 @@
 //! ```
 
 use super::{
-    desk::{Config, Desk, HedgeTo, How},
     rpc::{config, final_state, label, run, set_loss, world},
+    rpc_host::{Config, HedgeTo, How, RpcHost},
     weather::sampler,
 };
 use splitbrain::{
@@ -77,14 +77,14 @@ fn lose_all_responses(mut setup: RunSetup) -> RunSetup {
 }
 
 /// Returns the arrival time and call id of each request that the server `node` received.
-fn arrivals(world: &World<Desk>, node: NodeId) -> Vec<(Time, CallId)> {
-    let Desk::Server(serving) = world.state(node) else { panic!("expected a server") };
+fn arrivals(world: &World<RpcHost>, node: NodeId) -> Vec<(Time, CallId)> {
+    let RpcHost::Server(serving) = world.state(node) else { panic!("expected a server") };
     serving.arrivals.clone()
 }
 
 /// Returns each RPC that the caller gave up on, with the reason and the number of attempts.
-fn abandoned_calls(world: &World<Desk>) -> Vec<(CallId, AbandonReason, u16)> {
-    let Desk::Caller(calling) = world.state(CALLER) else { panic!("expected a caller") };
+fn abandoned_calls(world: &World<RpcHost>) -> Vec<(CallId, AbandonReason, u16)> {
+    let RpcHost::Caller(calling) = world.state(CALLER) else { panic!("expected a caller") };
     calling.given_up.clone()
 }
 
@@ -241,12 +241,12 @@ fn partitioned(mut setup: RunSetup, until_millis: u64) -> RunSetup {
 
 /// Runs one second, and returns each state of the caller's circuit breaker with the time in
 /// milliseconds at which it was entered.
-fn breaker_transitions(world: &mut World<Desk>) -> Vec<(u64, State)> {
+fn breaker_transitions(world: &mut World<RpcHost>) -> Vec<(u64, State)> {
     world.reset(Seed(1), Recording::HashOnly);
     let mut changes = vec![(0, State::Closed)];
     for at in 0..1_000 {
         world.run_until(Time::from_millis(at), &mut ());
-        let Desk::Caller(calling) = world.state(CALLER) else { panic!("expected a caller") };
+        let RpcHost::Caller(calling) = world.state(CALLER) else { panic!("expected a caller") };
         let state = calling.caller.breaker(SERVER).state;
         if changes.last().is_some_and(|(_, last)| *last != state) {
             changes.push((at, state));

@@ -1,10 +1,10 @@
-//! Desk: a minimal host for RPC. Callers accept orders, and servers add them up.
+//! RpcHost: a minimal host for RPC. Callers accept orders, and servers add them up.
 //!
 //! ```text
 //!   client ──Append──▶ caller ── Request ──▶ server { effect, answer } in one record
 //!                        ● Accepted            answer: the sum so far, so all responses differ
 //!          ◀── Value ────┤ answered
-//!          ◀── NotDone ──┤ never sent          unknown: a letter, tried again now and then
+//!          ◀── NotDone ──┤ never sent          unknown: a dead letter, redriven periodically
 //! ```
 
 use serde::{Deserialize, Serialize};
@@ -137,7 +137,7 @@ pub(crate) enum Timer {
 splitbrain::embed!(rpc::Message<Ask, i64> as Message::Call);
 splitbrain::embed!(rpc::Timer as Timer::Call);
 
-type Ctx<'a> = context::Ctx<'a, Desk>;
+type Ctx<'a> = context::Ctx<'a, RpcHost>;
 
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Calling {
@@ -161,13 +161,13 @@ pub(crate) struct Serving {
 }
 
 #[derive(Clone, Debug, Serialize)]
-pub(crate) enum Desk {
+pub(crate) enum RpcHost {
     Caller(Calling),
     Server(Serving),
 }
 
-impl Protocol for Desk {
-    const NAME: &'static str = "Desk";
+impl Protocol for RpcHost {
+    const NAME: &'static str = "RpcHost";
     const SUMMARY: &'static str = "a host of calls";
 
     type Config = Config;
@@ -296,7 +296,7 @@ impl Protocol for Desk {
     }
 }
 
-impl Desk {
+impl RpcHost {
     fn resume(&mut self, id: CallId, request: Ask, ctx: &mut Ctx<'_>) {
         let Self::Caller(calling) = self else { return };
         let config = ctx.config();
