@@ -19,7 +19,7 @@ async function render() {
   let figures;
   try {
     /** @type {RunResponse} */
-    const response = await backend.request({ type: "run", ...subjectOf(draft), events_max: 1, charts: true });
+    const response = await backend.request({ type: "run", ...subjectOf(draft), detailed_events: 1, charts: true });
     figures = response.run?.page.charts.map(viewer.chartFigure) ?? [];
   } catch (error) {
     figures = [html("p", { class: "error" }, messageOf(error))];
