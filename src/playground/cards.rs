@@ -14,7 +14,7 @@ use super::{
     too_long_message,
 };
 use crate::{
-    base::ids::NodeId,
+    base::ids::{NodeId, Seed},
     engine::{
         api::card::{Card, Tone},
         events::operations::{HistoryEntry, OpOutcome},
@@ -44,7 +44,8 @@ pub(super) struct CardsRequest {
 }
 
 #[derive(Serialize)]
-struct CardsResponse {
+pub(super) struct Cards {
+    event: u32,
     /// One per node, then one for all clients.
     cards: Vec<Card>,
 }
@@ -58,7 +59,12 @@ pub(super) struct InspectRequest {
 
 pub(super) fn cards(backend: &Backend<'_>, request: &CardsRequest) -> Result<String, String> {
     let plan = backend.plan(&request.subject)?;
-    let (initial, simulation) = (start(&plan, request), rerun(&plan, request)?);
+    let cards = cards_after(&plan, request.subject.seed.0, request.event)?;
+    serde_json::to_string(&cards).map_err(|error| error.to_string())
+}
+
+pub(super) fn cards_after(plan: &Plan, seed: Seed, event: u32) -> Result<Cards, String> {
+    let (initial, simulation) = (start(plan, seed), rerun(plan, seed, event)?);
     let names = &plan.catalog.nodes;
     let card = |node| {
         simulation.card(node).unwrap_or_else(|| {
@@ -73,14 +79,14 @@ pub(super) fn cards(backend: &Backend<'_>, request: &CardsRequest) -> Result<Str
     };
     let mut cards: Vec<Card> = (0..names.len() as u16).map(NodeId).map(card).collect();
     cards.push(clients_card(simulation.history(), &plan.catalog));
-    serde_json::to_string(&CardsResponse { cards }).map_err(|error| error.to_string())
+    Ok(Cards { event, cards })
 }
 
 pub(super) fn inspect(backend: &Backend<'_>, request: &InspectRequest) -> Result<Value, String> {
     let plan = backend.plan(&request.position.subject)?;
     let unknown = || format!("no node is called `{}`", request.node);
     let node = plan.catalog.find_node(&request.node).ok_or_else(unknown)?;
-    let simulation = rerun(&plan, &request.position)?;
+    let simulation = rerun(&plan, request.position.subject.seed.0, request.position.event)?;
     let mut view = simulation.glance(node);
     view.state.clear();
     let state = simulation.marked_state(node).map(|state| Outline::of(&state, &plan.catalog.nodes));
@@ -88,15 +94,15 @@ pub(super) fn inspect(backend: &Backend<'_>, request: &InspectRequest) -> Result
 }
 
 /// Returns the simulation after its nodes have booted.
-fn start(plan: &Plan, request: &CardsRequest) -> Box<dyn Simulation> {
+fn start(plan: &Plan, seed: Seed) -> Box<dyn Simulation> {
     let mut simulation = plan.configured.simulation(plan.setup.clone());
-    simulation.reset(request.subject.seed.0, Recording::HashOnly);
+    simulation.reset(seed, Recording::HashOnly);
     simulation
 }
 
-fn rerun(plan: &Plan, request: &CardsRequest) -> Result<Box<dyn Simulation>, String> {
-    let mut simulation = start(plan, request);
-    while simulation.trace().latest().0 < request.event && simulation.step() {
+fn rerun(plan: &Plan, seed: Seed, event: u32) -> Result<Box<dyn Simulation>, String> {
+    let mut simulation = start(plan, seed);
+    while simulation.trace().latest().0 < event && simulation.step() {
         poll(simulation.counters().events);
         if simulation.trace().latest().0 as usize > RUN_LIMIT.entries {
             return Err(too_long_message(MemoryLimit::RecordedEvents));

@@ -7,7 +7,13 @@
 //! A report embeds every node's state after every step, which takes seconds in a long run. Here a
 //! state is computed only when the user looks at it, in `cards.rs`.
 
-use super::{Backend, Subject, faults::faults, settings, story::failure};
+use super::{
+    Backend, Subject,
+    cards::{Cards, cards_after},
+    faults::faults,
+    settings,
+    story::failure,
+};
 use crate::{
     base::{
         text::diagnostic::{Diagnostic, Severity, position},
@@ -40,6 +46,8 @@ pub(super) struct RunRequest {
     detailed_events: Option<usize>,
     /// The time in nanoseconds at which the detailed events start.
     from: Option<u64>,
+    /// The time in nanoseconds whose cards the response includes, which saves the page a request.
+    cards_at: Option<u64>,
     #[serde(default)]
     charts: bool,
 }
@@ -58,6 +66,9 @@ struct RunDetails<'a> {
     summary: Value,
     /// Not a `Value`, which would allocate for every number.
     page: ViewerData<'a>,
+    /// Absent if they are not requested, or if their rerun fails.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cards: Option<Cards>,
 }
 
 pub(super) fn run(backend: &Backend<'_>, request: &RunRequest) -> Result<String, String> {
@@ -86,7 +97,13 @@ pub(super) fn run(backend: &Backend<'_>, request: &RunRequest) -> Result<String,
         warning.before_edits(&plan.text, text).unwrap_or_else(|| warning.clone())
     };
     let warnings: Vec<_> = plan.warnings.iter().map(as_written).collect();
-    respond(&warnings, Some(RunDetails { summary: summary(backend, &plan, &run), page }))
+    let summary = summary(backend, &plan, &run);
+    let cards = request.cards_at.and_then(|at| {
+        let happened = run.entries.partition_point(|entry| entry.at <= Time::from_nanos(at));
+        let event = run.entries[..happened].last().map_or(0, |entry| entry.event.0);
+        backend.guarded(|| cards_after(&plan, seed.0, event)).ok()?.ok()
+    });
+    respond(&warnings, Some(RunDetails { summary, page, cards }))
 }
 
 pub(super) fn diagnostic(text: &str, diagnostic: &Diagnostic) -> Value {

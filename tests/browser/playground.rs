@@ -180,6 +180,19 @@ fn raising_the_request_rate_makes_the_retry_storm_outlast_the_outage() {
 }
 
 #[test]
+fn a_fault_is_drawn_from_the_response_of_its_run_without_further_requests() {
+    with_playground(|page| {
+        page.open(TWO_PHASE_COMMIT);
+        page.click("[data-node=c]");
+        open_tab(page, "overview");
+        intercept(page, "(...args) => ((window.sent ??= []).push(args[0].type), send(...args))");
+        page.click("#crash");
+        assert_eq!(page.status("c"), "down");
+        assert_eq!(page.string("window.sent.join()"), "edit,run");
+    });
+}
+
+#[test]
 fn crashing_the_checkout_database_primary_promotes_a_standby() {
     with_playground(|page| {
         page.open(CHECKOUT);

@@ -27,8 +27,7 @@ const isTooLate = (trace) => faultTime() >= trace.run.faults_until;
 function inject(action) {
   const at = faultTime(), timed = { ...action, at, duration: duration.value };
   perform("Simulating", async (task) => {
-    const [note] = await session.edit([timed], task);
-    player.seek(at);
+    const [note] = await session.edit([timed], task, at);
     if (note) notify(note);
   });
 }

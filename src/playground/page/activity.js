@@ -7,11 +7,13 @@ import { assign, byId, fill, prose } from "./dom.js";
 /** @typedef {{signal: AbortSignal, progress: (label: string, done?: number, total?: number) => void}} Task */
 
 const NOTICE_MS = 8000;
+/** Most commands end before their progress appears. Its animation would cost them a repaint in every frame. */
+const PROGRESS_DELAY_MS = 400;
 
 let queue = Promise.resolve();
 let pending = 0, holds = 0;
 let controller = new AbortController();
-let noticeTimer = 0;
+let noticeTimer = 0, progressTimer = 0;
 
 /**
  * Announces a text to screen readers.
@@ -64,9 +66,8 @@ export function hold() {
  */
 export function perform(label, command, { startsIfCancelled = false } = {}) {
   const { signal } = controller;
-  pending++;
+  if (pending++ === 0) progressTimer = setTimeout(() => (byId("activity").hidden = false), PROGRESS_DELAY_MS);
   const release = hold();
-  byId("activity").hidden = false;
   queue = queue.then(async () => {
     try {
       if (!startsIfCancelled) signal.throwIfAborted();
@@ -77,7 +78,10 @@ export function perform(label, command, { startsIfCancelled = false } = {}) {
       if (signal.aborted) notify("Cancelled.");
       else notify(messageOf(error), "error");
     }
-    if (--pending === 0) byId("activity").hidden = true;
+    if (--pending === 0) {
+      clearTimeout(progressTimer);
+      byId("activity").hidden = true;
+    }
     release();
   });
   return queue;

@@ -1,6 +1,7 @@
 // The nodes' cards at the cursor. The back end reruns the simulation up to the current event.
 //
 // One request is in flight at a time, so playback and scrubbing skip the events that pass meanwhile.
+// A run may bring the cards of one event, which then need no request.
 
 import { hold } from "./activity.js";
 import { player } from "./player.js";
@@ -26,12 +27,20 @@ let shown = null;
 let names = "";
 let isLoading = false;
 
+/**
+ * Returns the cards that came with a run, if they are those of an event.
+ * @param {Trace} trace
+ * @param {number} event
+ */
+const includedCards = (trace, event) => (trace.run.cards?.event === trace.number(event) ? trace.run.cards : null);
+
 async function load() {
   const { trace, cursor: { event }, playing } = player;
   if (!trace || !subject || isLoading || (shown?.trace === trace && shown.event === event)) return;
   isLoading = true;
   const release = hold();
-  const response = await backend.request({ type: "cards", ...subject, event: trace.number(event) }).catch(() => ({ cards: [] }));
+  const request = { type: "cards", ...subject, event: trace.number(event) };
+  const response = await (includedCards(trace, event) ?? backend.request(request).catch(() => ({ cards: [] })));
   try {
     shown = { trace, event };
     if (player.trace === trace) {
@@ -59,6 +68,7 @@ player.loaded.listen(() => {
   if (!player.trace) return;
   subject = subjectOf(session.draft);
   if (names !== topologyOf(player.trace)) cards.current = [];
+  cards.current = includedCards(player.trace, player.cursor.event)?.cards ?? cards.current;
   names = topologyOf(player.trace);
 });
 player.moved.listen(load);

@@ -319,18 +319,24 @@ function update() {
   updateMessages(player.trace);
 }
 
+/** A view that grows with the drawing offers only its least height. */
+const readArea = () => ({ width: view.clientWidth, height: parseFloat(getComputedStyle(view).minHeight) || view.clientHeight });
+
 player.loaded.listen(() => {
   nodes = [];
-  build({ reusesHeights: true });
+  // The run's caption and timeline take room from the view, so the build waits for the other listeners.
+  queueMicrotask(() => {
+    if (area.width && view.clientWidth) area = readArea();
+    build({ reusesHeights: true });
+  });
 });
 player.moved.listen(update);
 player.selected.listen(update);
 narration.loaded.listen(update);
 cards.changed.listen(showCards);
 new ResizeObserver(() => {
-  // A view that grows with the drawing offers only its least height.
   const before = area;
-  area = { width: view.clientWidth, height: parseFloat(getComputedStyle(view).minHeight) || view.clientHeight };
+  area = readArea();
   // Building changes the view's height on a phone, which must not happen inside the observer.
   if (area.width !== before.width || area.height !== before.height) requestAnimationFrame(() => build());
 }).observe(view);

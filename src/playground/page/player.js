@@ -39,7 +39,7 @@ class Player {
 
   /** Follows the session. An edit keeps the time and the selected node; another scenario resets them. */
   load() {
-    const { run, draft } = session;
+    const { run, draft, pauseAt } = session;
     if (!run) return this.pause();
     const previous = this.trace, trace = new Trace(run), isEdit = previous && this.#scenario === draft.name;
     const node = isEdit && this.selection?.kind === "node" ? previous.name(this.selection.node) : undefined;
@@ -47,8 +47,8 @@ class Player {
     this.trace = trace;
     this.#scenario = draft.name;
     this.selection = index >= 0 && !trace.isClient(index) ? { kind: "node", node: index } : null;
-    this.playing &&= Boolean(isEdit);
-    this.#place(isEdit ? this.cursor.time : trace.openingTime());
+    this.playing &&= Boolean(isEdit) && pauseAt === undefined;
+    this.#place(pauseAt ?? (isEdit ? this.cursor.time : trace.openingTime()));
     this.loaded.emit();
     this.moved.emit();
     this.selected.emit();
@@ -134,4 +134,5 @@ class Player {
 }
 
 export const player = new Player();
+session.currentTime = () => player.cursor.time;
 session.changed.listen(() => player.load());

@@ -39,6 +39,10 @@ class Session {
   proposed = null;
   /** @type {Run | null} The run of `draft`; null if it has errors or did not finish. */
   run = null;
+  /** @type {number | undefined} The time at which the latest edit asks to pause. */
+  pauseAt;
+  /** Returns the time that the page shows. The player provides it. */
+  currentTime = () => 0;
   /** @type {Draft[]} */
   past = [];
   /** @type {Draft[]} */
@@ -80,8 +84,9 @@ class Session {
    * Returns the back end's notes on what else it has changed.
    * @param {Action[]} actions
    * @param {Task} task
+   * @param {number} [pauseAt] The time at which to show the new run, instead of the current one.
    */
-  async edit(actions, task) {
+  async edit(actions, task, pauseAt) {
     let draft = this.draft;
     const notes = [];
     for (const action of actions) {
@@ -91,11 +96,11 @@ class Session {
     }
     this.propose(draft);
     try {
-      const response = await simulate(draft, task);
+      const response = await this.#simulate(draft, task, pauseAt);
       const error = response.diagnostics.find(({ severity }) => severity === "error");
       if (error) throw new Error([error.message, ...error.help].join("\n"));
       this.#remember();
-      this.#accept(draft, response);
+      this.#accept(draft, response, pauseAt);
       return notes;
     } catch (error) {
       this.propose(null);
@@ -110,7 +115,7 @@ class Session {
    */
   async detailFrom(time, task) {
     const draft = { ...this.draft, from: Math.floor(time) };
-    this.#accept(draft, await simulate(draft, task));
+    this.#accept(draft, await this.#simulate(draft, task));
   }
 
   /** @param {Task} task */
@@ -151,7 +156,7 @@ class Session {
     let response = { diagnostics: [], omitted: 0, run: null };
     this.propose(draft);
     try {
-      response = await simulate(draft, task);
+      response = await this.#simulate(draft, task);
     } finally {
       this.#accept(draft, response);
     }
@@ -160,20 +165,23 @@ class Session {
   /**
    * @param {Draft} draft
    * @param {RunResponse} response
+   * @param {number} [pauseAt]
    */
-  #accept(draft, { diagnostics, omitted, run }) {
-    Object.assign(this, { draft, diagnostics, omitted, run, proposed: null });
+  #accept(draft, { diagnostics, omitted, run }, pauseAt) {
+    Object.assign(this, { draft, diagnostics, omitted, run, pauseAt, proposed: null });
     this.changed.emit();
   }
-}
 
-/**
- * @param {Draft} draft
- * @param {Task} task
- * @returns {Promise<RunResponse>}
- */
-function simulate(draft, { signal }) {
-  return backend.request({ type: "run", ...subjectOf(draft), detailed_events: DETAILED_EVENTS_MAX, from: draft.from }, { signal });
+  /**
+   * Runs a draft. An edit keeps the time, so its response can bring the cards, and the picture is drawn once.
+   * @param {Draft} draft
+   * @param {Task} task
+   * @returns {Promise<RunResponse>}
+   */
+  #simulate(draft, { signal }, time = this.currentTime()) {
+    const request = { type: "run", ...subjectOf(draft), detailed_events: DETAILED_EVENTS_MAX, from: draft.from };
+    return backend.request({ ...request, cards_at: draft.name === this.draft.name ? Math.floor(time) : undefined }, { signal });
+  }
 }
 
 export const session = new Session();

@@ -10,6 +10,9 @@ import { backend, session, stemOf } from "./session.js";
 
 /** @import { Task } from "./activity.js" */
 
+/** Most runs end sooner, and then their edit is written only once. */
+const PROPOSAL_DELAY_MS = 200;
+
 const dialog = byId("sharing", HTMLDialogElement);
 const link = byId("link", HTMLInputElement);
 const pasted = byId("pasted", HTMLInputElement);
@@ -37,11 +40,17 @@ export async function openLink(url, task) {
 
 let addressUpdates = 0;
 
-/** Writes an edit to the address before its run ends, so that a reload keeps it. */
+/**
+ * Writes the run to the address, or an edit whose run has not ended, so that a reload keeps it.
+ * Each write is a navigation for the browser, so the changes of one command share one.
+ */
 async function updateAddress() {
-  const { proposed, draft, run } = session, update = ++addressUpdates;
+  const update = ++addressUpdates, before = location.hash, isCurrent = () => update === addressUpdates && location.hash === before;
+  await new Promise((resolve) => setTimeout(resolve, session.proposed ? PROPOSAL_DELAY_MS : 0));
+  if (!isCurrent()) return;
+  const { proposed, draft, run } = session;
   const fragment = await (proposed ? encodeFragment(proposed, undefined) : encodeFragment(draft, run?.hash, { followed: narration.followed }));
-  if (update === addressUpdates) history.replaceState(null, "", fragment);
+  if (isCurrent()) history.replaceState(null, "", fragment);
 }
 
 async function share() {

@@ -142,14 +142,19 @@ function showCursor() {
   root.querySelectorAll(".told").forEach((disc, index) => disc.classList.toggle("current", index === narration.index));
 }
 
+/** Makes room for the steps. It does not wait for `draw`, because the view above gets the remaining height. */
+function resize() {
+  const top = narration.steps.length > 0 ? DISC + 7 : 0;
+  if (player.trace && width) assign(root, { viewBox: `0 ${-top} ${width} ${top + BAND + AXIS}` });
+}
+
 function draw() {
   const { trace } = player;
   if (!trace || !width) return;
   scale = new Timescale(trace, narration.steps);
-  const top = narration.steps.length > 0 ? DISC + 7 : 0;
+  resize();
   const folds = scale.folds.map(({ since, until }) => svg("path", { class: "fold", d: `M${xOf(since)} ${BAND / 2}H${xOf(until)}` }));
-  assign(root, { viewBox: `0 ${-top} ${width} ${top + BAND + AXIS}` })
-    .replaceChildren(svg("rect", { class: "band", width, height: BAND, rx: 3 }), ...folds, drawHistogram(trace), ...drawBars(trace), ...drawAxis(), ...drawSteps());
+  root.replaceChildren(svg("rect", { class: "band", width, height: BAND, rx: 3 }), ...folds, drawHistogram(trace), ...drawBars(trace), ...drawAxis(), ...drawSteps());
   showCursor();
 }
 
@@ -159,6 +164,7 @@ function drawSoon() {
 }
 
 player.loaded.listen(drawSoon);
+narration.loaded.listen(resize);
 narration.loaded.listen(drawSoon);
 narration.moved.listen(showCursor);
 new ResizeObserver(() => {

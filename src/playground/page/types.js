@@ -1,5 +1,7 @@
 // The types of the back end's responses. Times are in nanoseconds, and seeds are decimal strings.
 
+/** @import { Card } from "./card.js" */
+
 /**
  * @typedef {object} Draft The input of a run, and the unit of undo.
  * @property {string} name
@@ -97,6 +99,7 @@
  * @property {Verdict[]} verdicts
  * @property {{at: number, until: number | null, symbol: string, text: string}[]} highlights
  * @property {Page} page
+ * @property {{event: number, cards: Card[]}} [cards] The cards at the requested time.
  * @property {{property: string, violation: string, steps: Step[], setup: string[], keys: string[]} | null} failure The story of its violation.
  * @property {Architecture | null} architecture
  * @property {Fault[]} faults

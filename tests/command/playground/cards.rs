@@ -133,6 +133,18 @@ fn cards_at(server: &Server, text: &str, seed: &str, millisecond: u64) -> Value 
         .take()
 }
 
+#[test]
+fn a_run_includes_the_cards_of_a_time_on_request() {
+    let server = Server::start(&[]);
+    let text = server.open("raft/deposed_leader_reads");
+    assert_eq!(server.run(&text)["cards"], Value::Null);
+    for millisecond in [0, 230] {
+        let request = json!({ "type": "run", "text": text, "cards_at": millisecond * MILLISECOND });
+        let response = server.call(request);
+        assert_eq!(response["run"]["cards"]["cards"], cards_at(&server, &text, "1", millisecond));
+    }
+}
+
 fn texts(items: &Value) -> Vec<String> {
     array(items).iter().map(|item| string(&item["text"])).collect()
 }
