@@ -45,7 +45,7 @@ pub use super::failure_summary::{
     how_decision_was_learned as learned,
 };
 
-use super::text::{clip, display_width, sanitize, wrap};
+use super::text::{display_width, sanitize, wrap};
 use crate::{
     base::{
         ids::{OpId, Seed},
@@ -431,9 +431,11 @@ fn clip_middle(line: &str, width: usize) -> String {
     let mut starts = line.char_indices().map(|(index, _)| index);
     let tail = starts.find(|&index| display_width(&line[index..]) <= width * 2 / 5);
     let (before, tail) = line.split_at(tail.unwrap_or(line.len()));
-    let clipped = clip(line, width - display_width(tail));
-    let head = clipped.strip_suffix('…').unwrap_or(&clipped);
-    let is_whole = line.strip_prefix(head).is_some_and(|rest| rest.starts_with(' '));
+    let room = width - display_width(tail);
+    let ends = line.char_indices().map(|(index, _)| index);
+    let end = ends.take_while(|&index| display_width(&line[..index]) < room).last();
+    let (head, rest) = line.split_at(end.unwrap_or(0));
+    let is_whole = rest.starts_with(' ');
     let head = head.rfind(' ').filter(|_| !is_whole).map_or(head, |space| &head[..=space]);
     let tail =
         tail.find(' ').filter(|_| !before.ends_with(' ')).map_or(tail, |space| &tail[space..]);

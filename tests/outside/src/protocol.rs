@@ -48,8 +48,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Returns the id of the office node, which records sales. It follows the ids of the ticket
-    /// desks.
+    /// The desks come first, then the office.
     fn office(&self) -> NodeId {
         NodeId(self.desks)
     }
@@ -150,7 +149,7 @@ impl Protocol for BoxOffice {
             (Self::Desk(desk), Message::Refused(op)) => desk.answer(op, Answer::NotDone, ctx),
             (Self::Office(_), Message::Granted(_) | Message::Refused(_))
             | (Self::Desk(_), Message::Reserve(..)) => {
-                unreachable!("{from} sent a message to the wrong kind of node")
+                unreachable!("{from} sent it to the wrong role")
             }
         }
     }
@@ -215,7 +214,7 @@ impl Protocol for BoxOffice {
     }
 }
 
-/// Asks the office node to reserve `seat`, and starts a timeout for the response.
+/// Sends a desk's request and starts its timeout.
 fn reserve(op: OpId, seat: u32, ctx: &mut Ctx<'_>) {
     let (office, patience) = (ctx.config().office(), ctx.config().patience);
     ctx.send(office, Message::Reserve(op, seat));
@@ -223,7 +222,6 @@ fn reserve(op: OpId, seat: u32, ctx: &mut Ctx<'_>) {
 }
 
 impl Desk {
-    /// Replies to the client and cancels the timeout, unless the request was already answered.
     fn answer(&mut self, op: OpId, answer: Answer, ctx: &mut Ctx<'_>) {
         if self.open.remove(&op).is_some() {
             ctx.cancel_timer(Timer::Silence(op));
@@ -233,8 +231,6 @@ impl Desk {
 }
 
 impl Office {
-    /// Grants `seat` if it is free or this request already bought it, and refuses otherwise. A new
-    /// sale is fsynced before the response.
     fn sell(&mut self, desk: NodeId, op: OpId, seat: u32, ctx: &mut Ctx<'_>) {
         let message = match self.sold.get(&seat) {
             None => {

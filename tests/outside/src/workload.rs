@@ -60,7 +60,7 @@ impl Workload for Visitors {
 
     fn next(&self, draw: &mut OperationRng<'_>) -> ClientRequest {
         let seat = draw.below("seat", u64::from(self.seats));
-        let seat = u32::try_from(seat).expect("the seat index is below `seats`, a `u32`");
+        let seat = u32::try_from(seat).expect("it is below the number of seats");
         let operation = Buy { seat }.operation();
         let again = NextTiming::After(pause(draw, "pause", self.rate));
         ClientRequest { operation, target: RequestTarget::Any, again }
