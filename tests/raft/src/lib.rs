@@ -207,9 +207,7 @@ impl Protocol for Raft {
     fn on_message(&mut self, _: NodeId, message: Message, ctx: &mut Ctx<'_, Self>) {
         let topic = Self::topic(&message);
         let (Vote(sent) | Append(sent) | Heartbeat(sent) | Response(sent)) = message;
-        self.node
-            .update(sent.0, |node, bytes| node.step(decode(bytes)))
-            .expect("the sender is a known peer");
+        self.node.update(sent.0, |node, bytes| node.step(decode(bytes))).expect("a known peer");
         self.handle_ready(topic, ctx);
     }
 
