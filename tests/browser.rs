@@ -13,7 +13,7 @@
 #![expect(
     clippy::disallowed_types,
     clippy::disallowed_methods,
-    reason = "a browser is started, and it is measured how soon it answers"
+    reason = "the tests start a browser and measure its response time"
 )]
 
 #[path = "browser/cards.rs"]

@@ -214,7 +214,7 @@ fn summarize(title: &str, rows: &[Row], keep: impl Fn(&Row) -> bool) {
     );
 }
 
-#[expect(clippy::disallowed_methods, reason = "the developer selects protocols")]
+#[expect(clippy::disallowed_methods, reason = "an environment variable selects the protocols")]
 fn main() {
     // An omitted step can make a handler panic.
     std::panic::set_hook(Box::new(|_| {}));

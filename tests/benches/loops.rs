@@ -142,7 +142,7 @@ pub(crate) struct PingPong;
 
 protocol!(PingPong, |_| 2);
 
-#[expect(clippy::unused_self, reason = "called as the methods of those that have a state")]
+#[expect(clippy::unused_self, reason = "matches the signatures of the stateful nodes")]
 impl PingPong {
     fn begin(&mut self, ctx: &mut context::Ctx<'_, Self>) {
         if ctx.me() == NodeId(0) {
@@ -225,7 +225,7 @@ fn next_hop(me: u16, number: u32, nodes: u16) -> u16 {
     ((me + ahead) % nodes) as u16
 }
 
-#[expect(clippy::unused_self, reason = "called as the methods of those that have a state")]
+#[expect(clippy::unused_self, reason = "matches the signatures of the stateful nodes")]
 impl Tokens {
     fn begin(&mut self, ctx: &mut context::Ctx<'_, Self>) {
         for token in 0..ctx.config().each {

@@ -9,7 +9,11 @@
 //! row is the whole sweep on one thread, including the start of its children. `SPLITBRAIN_PYTHON`
 //! names the interpreter; the default is `python3`.
 
-#![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "this is about time")]
+#![expect(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "it measures wall-clock time"
+)]
 
 use std::{
     fs,

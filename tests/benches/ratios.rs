@@ -14,7 +14,7 @@
 //! Limits: the floor leaves stale timers in its queue instead of cancelling them, and does not
 //! duplicate messages.
 
-#![expect(clippy::disallowed_methods, reason = "this is about time")]
+#![expect(clippy::disallowed_methods, reason = "it measures wall-clock time")]
 
 mod floor;
 mod loops;
@@ -170,7 +170,7 @@ fn measure(pair: &mut Pair) -> String {
     line
 }
 
-#[expect(clippy::print_stdout, reason = "the result")]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).filter(|one| one != "--bench").collect();
     let mut pairs = pairs();

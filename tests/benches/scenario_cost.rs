@@ -6,7 +6,7 @@
 //!
 //! The time is that of this thread, so other processes disturb it little.
 
-#![allow(dead_code, reason = "each benchmark uses a part of it")]
+#![allow(dead_code, reason = "each benchmark uses only some helpers")]
 
 use cpu_time::ThreadTime;
 use splitbrain::{

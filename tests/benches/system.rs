@@ -13,7 +13,7 @@
 //! the rounds is printed. `cargo bench --bench system -- --print` writes the largest pipeline as a
 //! scenario, and `--print-jobs` 100,000 jobs, for measuring its memory with `time -f %M splitbrain sweep FILE --seeds 1`.
 
-#![expect(clippy::disallowed_methods, reason = "this is about time")]
+#![expect(clippy::disallowed_methods, reason = "it measures wall-clock time")]
 
 use cpu_time::ThreadTime;
 use scenario_cost::{Cost, measure, plan, shipped_text};

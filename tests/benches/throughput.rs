@@ -15,13 +15,13 @@
 
 #![expect(
     clippy::option_option,
-    reason = "nothing known, known to be nothing, and a number are three things here"
+    reason = "distinguishes an unknown result, an absent value and a number"
 )]
 
 #[path = "../checkers/histories/generated.rs"]
 mod generated;
 #[path = "../checkers/histories/naive.rs"]
-#[expect(dead_code, reason = "the definitions are for the tests")]
+#[expect(dead_code, reason = "only the tests use the reference checker")]
 mod naive;
 
 use divan::{Bencher, counter::ItemsCount};

@@ -186,7 +186,7 @@ const ALWAYS_DETECTED: &[(&str, &str, Damage, &str, &str)] = &[
     (
         "two_phase_commit/happy_path",
         "AtomicCommit",
-        Damage::Contradict,
+        Damage::RepeatChanged,
         "Decided",
         "atomic_commit.stability",
     ),
@@ -198,7 +198,13 @@ const ALWAYS_DETECTED: &[(&str, &str, Damage, &str, &str)] = &[
     ("outbox/happy_path", "Publication", Damage::Kill, "TookEffect", "publication.no_loss"),
     ("outbox/happy_path", "Publication", Damage::Drop, "Commits", "publication.no_phantom"),
     ("outbox/happy_path", "Publication", Damage::Repeat, "TookEffect", "publication.exactly_once"),
-    ("outbox/happy_path", "Publication", Damage::Spread, "TookEffect", "publication.exactly_once"),
+    (
+        "outbox/happy_path",
+        "Publication",
+        Damage::RepeatOnOtherNode,
+        "TookEffect",
+        "publication.exactly_once",
+    ),
     (
         "outbox/happy_path",
         "Publication(within: \"300ms\")",
@@ -222,7 +228,7 @@ const ALWAYS_DETECTED: &[(&str, &str, Damage, &str, &str)] = &[
     (
         "event_sourcing/happy_path",
         "EventStreams",
-        Damage::Contradict,
+        Damage::RepeatChanged,
         "Happened",
         "event_streams.unchanged",
     ),

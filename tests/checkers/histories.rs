@@ -27,9 +27,9 @@
 
 #![expect(
     clippy::option_option,
-    reason = "nothing known, known to be nothing, and a number are three things here"
+    reason = "distinguishes an unknown result, an absent value and a number"
 )]
-#![expect(clippy::disallowed_types, reason = "times are printed; what is tested is counted")]
+#![expect(clippy::disallowed_types, reason = "wall-clock times are printed, never asserted")]
 
 mod batch;
 mod enumerated;

@@ -6,7 +6,7 @@
 //!   node_logs/format_1/                     exports written by release 26ce5e7, and its verdicts
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use serde_json::{Value as Json, json};
 use std::{

@@ -56,7 +56,7 @@ fn facts_of((kind, step): Effect, saga: u64) -> Vec<(NodeId, Fact)> {
     let (fact, sign) = match kind {
         Do => (Fact::DidStep(saga, step), 1),
         Undo => (Fact::UndidStep(saga, step), -1),
-        Bar => return vec![(node, Fact::Tombstoned(saga, step))],
+        Tombstone => return vec![(node, Fact::Tombstoned(saga, step))],
     };
     let by = sign * BALANCE_CHANGES[usize::from(step)];
     vec![(node, fact), (node, Fact::Moves { saga, account: step.into(), by })]
@@ -113,12 +113,12 @@ fn each_sequence(alphabet: &[Effect], length_max: usize, mut visit: impl FnMut(&
 
 /// Returns four sagas of three steps: sequential or branching, with or without a pivot step.
 fn plans() -> [Plan; 4] {
-    let (chain, diamond) = ([0b000, 0b001, 0b010], [0b000, 0b001, 0b001]);
+    let (chain, fork) = ([0b000, 0b001, 0b010], [0b000, 0b001, 0b001]);
     [
         Plan { after: chain, kinds: [Compensable; 3] },
-        Plan { after: diamond, kinds: [Compensable; 3] },
+        Plan { after: fork, kinds: [Compensable; 3] },
         Plan { after: chain, kinds: [Compensable, Pivot, Retriable] },
-        Plan { after: diamond, kinds: [Compensable, Kept, Pivot] },
+        Plan { after: fork, kinds: [Compensable, Kept, Pivot] },
     ]
 }
 
@@ -160,10 +160,10 @@ fn the_saga_checker_matches_the_definition_on_all_histories_of_up_to_six_events(
 #[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn the_saga_checker_matches_the_definition_with_blocked_steps_and_every_outcome() {
-    let broken_by = compare_with_definitions(&[Do, Undo, Bar], 4, &ENDS);
+    let violation_counts = compare_with_definitions(&[Do, Undo, Tombstone], 4, &ENDS);
     assert!(
-        broken_by.iter().all(|&count| 0 < count),
-        "some property is never violated: {broken_by:?}"
+        violation_counts.iter().all(|&count| 0 < count),
+        "some property is never violated: {violation_counts:?}"
     );
 }
 
@@ -173,9 +173,9 @@ fn a_saga_of_n_sequential_steps_has_n_plus_one_valid_histories() {
         let histories = complete::of_chain(steps);
         assert_eq!(histories.len(), steps + 1, "one history succeeds, and one fails at each step");
     }
-    let diamond = complete::histories(&[0b000, 0b001, 0b001]);
+    let fork = complete::histories(&[0b000, 0b001, 0b001]);
     assert_eq!(
-        diamond.len(),
+        fork.len(),
         7,
         "2 successful orders, 1 failure of step 0, and 2 each of steps 1 and 2"
     );

@@ -7,7 +7,7 @@
 //!
 //! Each gap has a counterpart without it, which gets a definite verdict.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use serde_json::Value;
 use splitbrain::{

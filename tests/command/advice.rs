@@ -7,7 +7,7 @@
 //! Every case enters invalid input, reads the suggestion from the output and substitutes it for
 //! that input.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::process::{Command, Output};
 

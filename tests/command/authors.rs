@@ -7,7 +7,7 @@
 //!
 //! The program with that protocol is this test binary, started again.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use serde::{Deserialize, Serialize};
 use splitbrain::{
@@ -114,7 +114,7 @@ impl Protocol for Unfinished {
 /// The command line with this protocol registered; the tests below start it as a subprocess.
 #[test]
 #[ignore = "it ends its process"]
-#[expect(clippy::disallowed_methods, reason = "whoever started it says what it is called with")]
+#[expect(clippy::disallowed_methods, reason = "the parent process passes the arguments")]
 fn program_with_an_unfinished_protocol() {
     let registry = Registry::built_in().with_protocol::<Unfinished>();
     let line = std::env::var("SPLITBRAIN_TEST_ARGUMENTS").unwrap();

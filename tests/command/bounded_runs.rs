@@ -2,7 +2,7 @@
 //!
 //! Reaching the limit of `run` takes seconds even in an optimized build.
 
-#![expect(clippy::unwrap_used, reason = "a test fails if it cannot continue")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::{fs, path::Path, process::Command};
 

@@ -4,7 +4,7 @@
 //!   a broken file · unusual text · a subfolder · any subset of shards ──▶ a report that reads back
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use crate::system::{assert_contains, call, folder};
 use roxmltree::Document;

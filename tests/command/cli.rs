@@ -8,7 +8,7 @@
 //! tests cover what scripts rely on: exit codes, JSON, identical output, quiet exits on closed
 //! pipes, and that every listed term can be explained.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use crate::faulty;
 use serde_json::Value;
@@ -649,9 +649,9 @@ mod shaky {
     };
 
     #[derive(Clone, Debug, serde::Serialize)]
-    pub(super) struct Shaky;
+    pub(super) struct PanickingTopology;
 
-    impl Protocol for Shaky {
+    impl Protocol for PanickingTopology {
         const NAME: &'static str = "Shaky";
         const SUMMARY: &'static str = "planted";
         type Config = Config;
@@ -682,13 +682,13 @@ mod shaky {
     }
 }
 
-/// The command line with `Shaky` registered; the next test starts it as a subprocess.
+/// The command line with a panicking protocol registered; the next test starts it as a subprocess.
 #[test]
 #[ignore = "it ends its process"]
 fn program_with_a_shaky_protocol() {
     let path = folder("shaky").join("shaky.ron");
     fs::write(&path, r#"Scenario(title: "x", protocol: Shaky, run: (for: "1s"))"#).unwrap();
-    let registry = Registry::built_in().with_protocol::<shaky::Shaky>();
+    let registry = Registry::built_in().with_protocol::<shaky::PanickingTopology>();
     let arguments = ["splitbrain".into(), "check".into(), path.into_os_string()];
     std::process::exit(i32::from(splitbrain::cli::call(&registry, arguments) as u8));
 }

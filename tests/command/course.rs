@@ -9,7 +9,7 @@
 //! Every test starts the binary in its own folder. The solutions come from the exercises, so that
 //! each is defined in one place.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod authoring;
 mod grading;

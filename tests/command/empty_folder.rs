@@ -5,7 +5,7 @@
 //!   scenarios/GROUP here ──▶ its files, and none of the shipped ones in that group
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::{
     fs,

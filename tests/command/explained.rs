@@ -5,7 +5,7 @@
 //!   forms of all settings ──▶ the pages of protocols, checks, …, and one for each setting
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use splitbrain::{
     base::{

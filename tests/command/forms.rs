@@ -8,7 +8,7 @@
 //! Every test starts the binary. Every variant is compared with the result of the clean file, so
 //! that no expectation is written twice.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use splitbrain::course::{
     load::{Course, built_in},

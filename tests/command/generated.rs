@@ -9,7 +9,7 @@
 //! watchdog thread reports its input. A few thousand inputs run with all other tests; the million
 //! takes minutes, and runs in release builds only.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;

@@ -6,7 +6,7 @@
 //!   fingerprints of the first release ──▶ still quarantined
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use serde_json::Value;
 use std::{

@@ -4,7 +4,7 @@
 //!   CSV · Prometheus text ──▶ Quantiles(…) ──▶ a scenario loads it
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use crate::system::{assert_contains, call, folder};
 use std::{fs, path::Path};

@@ -6,7 +6,7 @@
 //!
 //! The program with this protocol is this test binary, started again.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};

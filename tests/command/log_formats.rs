@@ -5,7 +5,7 @@
 //!   a line that is not read ──contains an event of a rule?──▶ unknown │ a warning
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use crate::{
     ci_reports::failures,

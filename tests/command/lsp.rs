@@ -7,7 +7,7 @@
 //!
 //! In the texts of these tests, `‸` marks the cursor.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod shipped;
 

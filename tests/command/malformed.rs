@@ -10,7 +10,7 @@
 //! so that a wrong position cannot be blessed. `SPLITBRAIN_BLESS=1` regenerates the golden texts;
 //! review them before committing.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::{
     collections::BTreeSet,
@@ -45,7 +45,7 @@ fn files() -> Vec<PathBuf> {
 }
 
 /// Whether the golden texts are regenerated instead of compared.
-#[expect(clippy::disallowed_methods, reason = "the person at the keyboard decides")]
+#[expect(clippy::disallowed_methods, reason = "an environment variable enables regeneration")]
 fn is_blessing() -> bool {
     std::env::var("SPLITBRAIN_BLESS").is_ok_and(|value| value == "1")
 }

@@ -4,7 +4,7 @@
 //!   a slip on the command line · SQL that is pasted or wrong · an undecided sweep ──▶ cause and fix
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test fails at its first error")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use crate::system::{assert_contains, call, folder};
 use std::{fs, path::Path, process::Command};

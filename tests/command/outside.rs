@@ -11,7 +11,7 @@
 //! example, against the existing library. A separate test builds them as a crate with its own
 //! manifest, because that compiles the library again.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use crate::amount::amount;
 use serde_json::Value;

@@ -8,7 +8,7 @@
 //! Every test starts the binary, with the environment variables of CI services removed or set. The
 //! report is read by a third-party parser.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use roxmltree::{Document, Node};
 use std::{
@@ -415,12 +415,16 @@ fn a_profile_supplies_the_options_that_the_command_line_omits() {
     assert!(change.contains("seeds 7 to 306,"), "{change}");
     let louder = sweep(&["--profile", "change", "-n", "10", "--start", "3"], &[]).stdout;
     assert!(louder.contains("seeds 3 to 12,"), "{louder}");
-    let night = |commit| sweep(&["--profile", "night"], &[("GITHUB_SHA", commit)]).stdout;
-    assert_eq!(night("abc"), night("abc"));
-    assert_ne!(night("abc"), night("abd"));
-    assert_ne!(night("abc"), change);
+    let nightly_sweep = |commit| sweep(&["--profile", "night"], &[("GITHUB_SHA", commit)]).stdout;
+    assert_eq!(nightly_sweep("abc"), nightly_sweep("abc"));
+    assert_ne!(nightly_sweep("abc"), nightly_sweep("abd"));
+    assert_ne!(nightly_sweep("abc"), change);
     let by_hand = sweep(&["--profile", "night", "--rotate", "abc"], &[]).stdout;
-    assert_eq!(by_hand, night("abc"), "passing the commit explicitly must select the same seeds");
+    assert_eq!(
+        by_hand,
+        nightly_sweep("abc"),
+        "passing the commit explicitly must select the same seeds"
+    );
     let nowhere = sweep(&["--profile", "night"], &[]);
     assert_eq!(nowhere.code, Some(2));
     assert!(nowhere.stderr.contains("GITHUB_SHA"), "{}", nowhere.stderr);
@@ -454,8 +458,8 @@ fn the_error_for_a_missing_profile_shows_the_config_to_add() {
 fn profiles_are_listed_with_their_settings() {
     let listed = call(&folder("listed"), &["list", "profiles"]);
     assert_eq!(listed.code, Some(0), "{}", listed.stderr);
-    let night = listed.stdout.lines().find(|line| line.starts_with("night")).unwrap();
-    assert!(night.contains("seeds: Rotating, time_limit: 1200s"), "{night}");
+    let profile_line = listed.stdout.lines().find(|line| line.starts_with("night")).unwrap();
+    assert!(profile_line.contains("seeds: Rotating, time_limit: 1200s"), "{profile_line}");
 }
 
 #[test]

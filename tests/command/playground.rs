@@ -8,7 +8,7 @@
 //!   stories     stories, keys, the length of faults, links, and the cards of a `System`
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod cards;
 mod exercises;

@@ -4,7 +4,7 @@
 //!   presets/*.ron, expecting what the real system does ──▶ met │ "not modelled" in `run` and `explain`
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::process::Command;
 

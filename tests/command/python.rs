@@ -4,7 +4,7 @@
 //! interpreter, and forbids skipping. `tests/python` tests the SDK by itself.
 
 #![cfg(unix)]
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod grading;
 mod mistakes;

@@ -22,7 +22,7 @@ fn measure(text: &str, seeds: u64) -> BTreeMap<String, Vec<f64>> {
     let cells = cells(&scripted_raft::registry(), &study, "study", None)
         .unwrap_or_else(|errors| panic!("{:?}", errors.mistakes));
     let wanted: Vec<usize> = (0..cells.len()).collect();
-    let catch = |function: &mut dyn FnMut()| {
+    let run_uncaught = |function: &mut dyn FnMut()| {
         function();
         Ok(())
     };
@@ -32,7 +32,7 @@ fn measure(text: &str, seeds: u64) -> BTreeMap<String, Vec<f64>> {
         wanted: &wanted,
         first: 1,
         seeds,
-        catch: &catch,
+        catch: &run_uncaught,
     };
     let mut results = BTreeMap::new();
     run(

@@ -8,7 +8,7 @@
 //! Users copy a recipe without a way to try it first. What the services do around the commands is
 //! not tested.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use serde::Deserialize;
 use serde_yaml_ng::{Deserializer, Value as Yaml};

@@ -3,7 +3,7 @@
 //! The release 3e164f3c wrote the files in `tests/released/runs`, so none of them is ever regenerated.
 //! `shrunk.json` holds the hash and the verdicts that it gave each shrunk scenario.
 
-#![expect(clippy::unwrap_used, reason = "a test fails if it cannot continue")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use serde_json::{Value, json};
 use std::{

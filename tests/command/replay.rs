@@ -8,7 +8,7 @@
 //! The first difference that a replay reports is compared with one that is computed here from the
 //! entries of two runs, field by field and without the text that recordings store.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use serde_json::Value;
 use splitbrain::{

@@ -4,7 +4,7 @@
 //!   scenario ──run --export events──▶ events.jsonl ──judge --rules──▶ the verdicts of the run
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use serde_json::Value;
 use std::{

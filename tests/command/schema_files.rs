@@ -2,7 +2,7 @@
 //!
 //! `tests/server` has the tests that start one.
 
-#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::{
     fs,

@@ -8,8 +8,12 @@
 //! are busy.
 
 #![cfg(unix)]
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-#![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it is about the clock")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
+#![expect(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "the tests use wall-clock time"
+)]
 
 use std::{
     io::{Read, Write},

@@ -4,7 +4,7 @@
 //!   run · sweep ──▶ VIOLATED, steps, commands        --verbose ──▶ the rest        --follow ──▶ one key
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod deliveries;
 mod slices;

@@ -9,7 +9,7 @@
 //! Most tests start the binary, since it handles threads and files. A protocol that panics and one
 //! that leaks state across runs are planted here, to show that a sweep finds both.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use crate::faulty;
 use serde_json::Value;

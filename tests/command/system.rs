@@ -5,7 +5,7 @@
 //!   checkout with asynchronous replication ──▶ why · trace · report · matrix
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use crate::amount::amount;
 use serde_json::Value;

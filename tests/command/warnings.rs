@@ -7,7 +7,7 @@
 //!
 //! Each case has a counterpart without a warning, and the claims of SB0401 are compared with runs.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},

@@ -72,7 +72,7 @@ splitbrain::steps! {
 
 /// Registers that keep the values that a client has not seen as siblings.
 #[derive(Clone, Debug, Serialize)]
-struct Shelf {
+struct SiblingStore {
     me: NodeId,
     held: Table<u32, Vec<i64>>,
 }
@@ -80,7 +80,7 @@ struct Shelf {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Record(NodeId, u32, i64, Vec<i64>);
 
-impl Protocol for Shelf {
+impl Protocol for SiblingStore {
     const NAME: &'static str = "Shelf";
     const SUMMARY: &'static str = "registers that keep what a client has not seen";
     const UNDERSTANDS: &'static [RequestKind] = &[RequestKind::Word(Put::INFO)];
@@ -145,7 +145,7 @@ const ENTRY: CheckEntry = CheckEntry {
 
 #[derive(Clone, Default)]
 struct SmallValues {
-    hearing: FactDecoder,
+    decoder: FactDecoder,
     kept: u64,
     large: Option<Signal>,
 }
@@ -156,7 +156,7 @@ impl Checker for SmallValues {
     }
 
     fn on_signal(&mut self, signal: &Signal) {
-        let Some(DecodedValue { signal, said, .. }) = self.hearing.feed(signal) else { return };
+        let Some(DecodedValue { signal, said, .. }) = self.decoder.feed(signal) else { return };
         if let Some(Kept { value, .. }) = said.decode() {
             self.kept += 1;
             self.large = self.large.or((value > 9).then_some(signal));
@@ -192,7 +192,7 @@ impl Checker for SmallValues {
 }
 
 fn registry() -> Registry {
-    Registry::built_in().with_protocol::<Shelf>().with_check(ENTRY)
+    Registry::built_in().with_protocol::<SiblingStore>().with_check(ENTRY)
 }
 
 const REQUESTS: &str = r#"Requests([
@@ -202,7 +202,7 @@ const REQUESTS: &str = r#"Requests([
     (at: "30ms", node: "odd", ask: Put(key: 1, value: 70, seen: [4, 5])),
 ])"#;
 
-/// Loads a scenario that runs `workload` on the `Shelf` test protocol and expects a violation.
+/// Loads a scenario that runs `workload` on `SiblingStore` and expects a violation.
 fn plan(workload: &str) -> Plan {
     let text = format!(
         "Scenario(title: \"words\", protocol: Shelf, network: (latency: Fixed(\"1ms\")), \

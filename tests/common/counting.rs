@@ -34,7 +34,7 @@ fn record_deallocation(bytes: usize) {
     LIVE.set(LIVE.get() - bytes as i64);
 }
 
-#[expect(unsafe_code, reason = "an allocator cannot be written without")]
+#[expect(unsafe_code, reason = "`GlobalAlloc` is an unsafe trait")]
 // SAFETY: every call goes to the system's allocator unchanged.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {

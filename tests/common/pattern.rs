@@ -12,7 +12,7 @@
 //!
 //! Limits: the scenario tests, not these helpers, check that an expected violation does occur.
 
-#![allow(dead_code, reason = "each test binary uses a part of it")]
+#![allow(dead_code, reason = "each test binary uses only some helpers")]
 
 use crate::amount::amount;
 use splitbrain::{

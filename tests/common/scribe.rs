@@ -40,18 +40,18 @@ splitbrain::steps! {
 pub(crate) struct Config {
     pub grouped: bool,
     pub width: u32,
-    pub after: After,
+    pub after: SyncFailurePolicy,
 }
 
 impl Default for Config {
     fn default() -> Self {
-        Self { grouped: false, width: 1, after: After::Stop }
+        Self { grouped: false, width: 1, after: SyncFailurePolicy::Stop }
     }
 }
 
 /// What the node does when a sync fails.
 #[derive(Clone, Copy, Debug, Deserialize)]
-pub(crate) enum After {
+pub(crate) enum SyncFailurePolicy {
     Stop,
     Retry,
     Ignore,
@@ -59,14 +59,14 @@ pub(crate) enum After {
 
 /// The node; it keeps nothing in memory.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Scribe;
+pub(crate) struct SectorWriter;
 
-type Ctx<'a> = context::Ctx<'a, Scribe>;
+type Ctx<'a> = context::Ctx<'a, SectorWriter>;
 
 const LOG: FileName = FileName::only("log");
 const SECTOR: u32 = SECTOR_BYTES as u32;
 
-impl Protocol for Scribe {
+impl Protocol for SectorWriter {
     const NAME: &'static str = "Scribe";
     const SUMMARY: &'static str = "one node writes sectors and reads them back";
     type Config = Config;
@@ -123,9 +123,9 @@ impl Protocol for Scribe {
 
     fn on_failed_sync(&mut self, ctx: &mut Ctx<'_>) -> SyncFailureAction {
         match ctx.config().after {
-            After::Stop => SyncFailureAction::Stop,
-            After::Retry => SyncFailureAction::Retry,
-            After::Ignore => SyncFailureAction::Ignore,
+            SyncFailurePolicy::Stop => SyncFailureAction::Stop,
+            SyncFailurePolicy::Retry => SyncFailureAction::Retry,
+            SyncFailurePolicy::Ignore => SyncFailureAction::Ignore,
         }
     }
 

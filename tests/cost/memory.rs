@@ -21,7 +21,7 @@ use splitbrain::{
 /// Runs `seeds` seeds starting at `first`, and returns the peak heap use in bytes and the result.
 fn sweep_peak_memory(plan: &Plan, first: u64, seeds: u64) -> (u64, SweepResult) {
     let seeds = Seeds::range(first, seeds).expect("the range is not empty");
-    let catch = |run: &mut dyn FnMut()| {
+    let run_uncaught = |run: &mut dyn FnMut()| {
         run();
         Ok(())
     };
@@ -31,7 +31,7 @@ fn sweep_peak_memory(plan: &Plan, first: u64, seeds: u64) -> (u64, SweepResult) 
         slice: Slice::WHOLE,
         failures_max: None,
         known: &[],
-        catch: &catch,
+        catch: &run_uncaught,
     };
     peak_of(|| sweep(&params, &SequentialExecutor, &mut |_, _| {}))
 }

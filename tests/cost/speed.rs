@@ -18,7 +18,7 @@ use splitbrain::{
 use std::sync::Arc;
 
 #[test]
-#[expect(clippy::disallowed_types, reason = "this is about wall time")]
+#[expect(clippy::disallowed_types, reason = "it measures wall-clock time")]
 fn a_run_of_200_messages_costs_tens_of_microseconds() {
     let mut setup = RunSetup::fault_free(Arc::new(()));
     let distribution = Distribution::Uniform(Duration::from_millis(1), Duration::from_millis(9));

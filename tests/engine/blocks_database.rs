@@ -91,7 +91,7 @@ steps! {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-enum Forces {
+enum SyncMode {
     #[default]
     Alone,
     Grouped,
@@ -99,7 +99,7 @@ enum Forces {
 
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 struct Config {
-    forces: Forces,
+    forces: SyncMode,
     retention: Retention,
     /// The number of commits between checkpoints; 0 for never.
     checkpoint_every: u64,
@@ -268,8 +268,8 @@ impl Host {
         assert_eq!(validated, Ok::<(), TransactionError<Name>>(()), "the locks prevent conflicts");
         let record = this.commit();
         let logged = match ctx.config().forces {
-            Forces::Alone => ctx.force(Step::ForceCommit, record),
-            Forces::Grouped => ctx.force_grouped(Step::ForceCommit, record),
+            SyncMode::Alone => ctx.force(Step::ForceCommit, record),
+            SyncMode::Grouped => ctx.force_grouped(Step::ForceCommit, record),
         };
         self.database.apply(logged);
         self.finish_transfer(txn, Answer::Done, ctx);
@@ -418,7 +418,7 @@ fn config_variants() -> Vec<Config> {
         [(Retention::UntilTruncated, 0), (Retention::UntilTruncated, 5), (Retention::Last(3), 5)]
             .map(|(retention, checkpoint_every)| Config { forces, retention, checkpoint_every })
     };
-    [all(Forces::Alone), all(Forces::Grouped)].concat()
+    [all(SyncMode::Alone), all(SyncMode::Grouped)].concat()
 }
 
 fn world(config: Config, setup: RunSetup) -> World<Host> {
@@ -611,7 +611,7 @@ fn a_checkpoint_recovers_the_same_state_as_a_long_log() {
 
 #[test]
 #[ignore = "a measurement, for a release build"]
-#[expect(clippy::disallowed_types, reason = "this is about wall time")]
+#[expect(clippy::disallowed_types, reason = "it measures wall-clock time")]
 fn measure_the_replay_time_of_a_long_log() {
     let log = long_log(100_000);
     let begin = std::time::Instant::now();

@@ -33,7 +33,7 @@ use splitbrain::{
 
 splitbrain::steps! {
     /// Neither protocol logs anything.
-    pub enum Nothing {
+    pub enum UnusedStep {
         /// Never reached.
         Never => "nothing",
     }
@@ -41,7 +41,7 @@ splitbrain::steps! {
 
 /// The current leader reads a store, compares, and writes. The store does not fence writers.
 #[derive(Clone, Debug, Default, Serialize)]
-struct Slots {
+struct FailoverRegister {
     value: i64,
 }
 
@@ -60,14 +60,14 @@ fn leader(now: Time) -> NodeId {
     NodeId(u16::from(now >= Time::from_millis(100)))
 }
 
-impl Protocol for Slots {
+impl Protocol for FailoverRegister {
     const NAME: &'static str = "Slots";
     const SUMMARY: &'static str = "two leaders, one after the other";
     type Config = ();
     type Message = Stored;
     type Record = ();
     type Timer = ();
-    type Step = Nothing;
+    type Step = UnusedStep;
 
     fn topology((): &()) -> Vec<NodeSpec> {
         let leads = |name| NodeSpec::new(name, "leader").serving_clients();
@@ -116,7 +116,7 @@ impl Protocol for Slots {
 
 /// Two replicas of one register that exchange their values. 0 is a tombstone.
 #[derive(Clone, Debug, Default, Serialize)]
-struct Graves {
+struct TombstoneReplica {
     value: i64,
     written: Time,
 }
@@ -124,28 +124,28 @@ struct Graves {
 /// Whether a replica serves clients that have seen a newer version than its own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct Tokens {
+struct SessionConfig {
     heeded: bool,
 }
 
 /// A tombstone expires after this long.
 const TOMBSTONE_TTL: Duration = Duration::from_millis(50);
 
-impl Protocol for Graves {
+impl Protocol for TombstoneReplica {
     const NAME: &'static str = "Graves";
     const SUMMARY: &'static str = "two copies, and tombstones that expire";
-    type Config = Tokens;
+    type Config = SessionConfig;
     type Message = (i64, Time);
     type Record = ();
     type Timer = ();
-    type Step = Nothing;
+    type Step = UnusedStep;
 
-    fn topology(_: &Tokens) -> Vec<NodeSpec> {
+    fn topology(_: &SessionConfig) -> Vec<NodeSpec> {
         let copy = |name| NodeSpec::new(name, "copy").serving_clients();
         vec![copy("r1"), copy("r2")]
     }
 
-    fn new(_: &Tokens, _: NodeId) -> Self {
+    fn new(_: &SessionConfig, _: NodeId) -> Self {
         Self::default()
     }
 
@@ -185,7 +185,9 @@ impl Protocol for Graves {
 }
 
 fn run(text: &str, seed: u64) -> Run {
-    let registry = Registry::built_in().with_protocol::<Slots>().with_protocol::<Graves>();
+    let registry = Registry::built_in()
+        .with_protocol::<FailoverRegister>()
+        .with_protocol::<TombstoneReplica>();
     let plan = load(&registry, "clients", &EditedText::new(text));
     let plan = plan.unwrap_or_else(|error| panic!("{:#?}", error.mistakes));
     plan.runner().run(Seed(seed), Recording::Full)

@@ -9,7 +9,7 @@
 //! The contents of a disk are observed through reads, after a crash where one is needed. Except for
 //! costs and counters, the tests use only what a client could see.
 
-use crate::scribe::Scribe;
+use crate::scribe::SectorWriter;
 use splitbrain::{
     base::{
         ids::{NodeId, OpId, Seed},
@@ -42,7 +42,7 @@ fn plan(settings: &str, requests: &str, faults: &str, disk: &str) -> Plan {
             run: (for: "500ms"),
         )"#
     );
-    let registry = Registry::built_in().with_protocol::<Scribe>();
+    let registry = Registry::built_in().with_protocol::<SectorWriter>();
     load(&registry, "scribe", &EditedText::new(text))
         .unwrap_or_else(|error| panic!("{:#?}", error.mistakes))
 }

@@ -18,7 +18,7 @@
 //! A block of RON whose first line is `// NAME.ron` is saved under that name, and each later `diff`
 //! block edits it. The transcripts of such a page run in an empty folder.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use splitbrain::scenario::catalogue;
 use std::{

@@ -4,7 +4,7 @@
 //!   scenario ──run──▶ Run ──space_time──▶ SVG ──parse──▶ height, visible text
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},

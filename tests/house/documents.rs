@@ -11,7 +11,7 @@
 //! blocks are fragments and are skipped. Only loading is tested: the tests of the scenarios check
 //! whether a scenario shows what its text claims.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use splitbrain::{
     base::{

@@ -378,7 +378,7 @@ impl Cause {
 /// What one run shows, given the exemption of its scenario.
 enum Outcome {
     Holds,
-    Excused,
+    Exempt,
     Fails(String),
 }
 
@@ -403,15 +403,15 @@ fn seed_outcomes(
         let mut results = plan.runner().judge(Seed(seed)).1;
         let has_cause = violates("rules.with_cause", &results);
         results.retain(|result| !holds(result) && result.property != "rules.with_cause");
-        let is_excused = |result: &CheckResult| {
-            let is_exempt = exemption.is_some_and(|own| own.property == result.property);
-            is_exempt && has_cause && is_violated(result)
+        let is_exempt = |result: &CheckResult| {
+            let is_same_property = exemption.is_some_and(|own| own.property == result.property);
+            is_same_property && has_cause && is_violated(result)
         };
         // A failure without the cause counts only if it breaks one of the scenario's own rules.
         match &results[..] {
             [] => Outcome::Holds,
             [result] if result.property == "rules.without_cause" => Outcome::Holds,
-            [result] if is_excused(result) => Outcome::Excused,
+            [result] if is_exempt(result) => Outcome::Exempt,
             _ => Outcome::Fails(format!("seed {seed}: {results:?}")),
         }
     })
@@ -429,7 +429,7 @@ fn first_failure(file: (&str, &str), seeds: u64) -> Option<String> {
             Outcome::Fails(failure) => {
                 Some(format!("{}{} {overrides:?} {failure}", file.0, file.1))
             }
-            Outcome::Holds | Outcome::Excused => None,
+            Outcome::Holds | Outcome::Exempt => None,
         })
     })
 }
@@ -453,7 +453,7 @@ fn repaired_systems_fail_under_aimed_chaos_only_with_an_exempt_cause() {
 fn each_exemption_is_needed_and_does_not_excuse_the_original_bug() {
     for Exemption { scenario, reason, .. } in EXEMPTIONS {
         let mut runs = seed_outcomes((scenario, "_repaired"), &AIMED[1..], 1_000);
-        let is_needed = runs.any(|outcome| matches!(outcome, Outcome::Excused));
+        let is_needed = runs.any(|outcome| matches!(outcome, Outcome::Exempt));
         assert!(is_needed, "no seed of {scenario} shows that {reason}");
         assert!(
             first_failure((scenario, ""), 5).is_some(),

@@ -89,7 +89,7 @@ fn cdc_of_a_small_table_is_safe_in_every_interleaving_with_a_crash() {
 /// Commits and the times at which they became visible, counted independently of the checkers.
 #[derive(Default)]
 struct LagTracker {
-    speaks_as: BTreeMap<u16, Option<u64>>,
+    applied_position: BTreeMap<u16, Option<u64>>,
     open: BTreeMap<(u32, u64), Time>,
     lags: Vec<u64>,
     kept: u64,
@@ -105,12 +105,12 @@ impl SignalSink for LagTracker {
         let SignalKind::Stated(node, fact) = signal.what else { return };
         match fact {
             Fact::Commits { number, key, .. } => {
-                self.speaks_as.insert(node.0, None);
+                self.applied_position.insert(node.0, None);
                 self.open.insert((key, number), signal.at);
             }
-            Fact::Applied(number) => _ = self.speaks_as.insert(node.0, Some(number)),
+            Fact::Applied(number) => _ = self.applied_position.insert(node.0, Some(number)),
             Fact::Holds { key, .. } | Fact::Lacks { key } => {
-                let Some(Some(upto)) = self.speaks_as.get(&node.0).copied() else { return };
+                let Some(Some(upto)) = self.applied_position.get(&node.0).copied() else { return };
                 let shown: Vec<_> = self.open.range((key, 0)..=(key, upto)).map(|e| *e.0).collect();
                 for name in shown {
                     let since = self.open.remove(&name).expect("the commit was recorded");

@@ -381,7 +381,7 @@ fn unsupported_model_options_are_rejected_with_a_reason() {
 }
 
 #[test]
-#[expect(clippy::disallowed_types, reason = "this is about wall time")]
+#[expect(clippy::disallowed_types, reason = "it measures wall-clock time")]
 fn exploring_two_phase_commit_generates_a_million_states_per_second() {
     let size = amount(4, 5, 7);
     let mut best = 0;

@@ -41,7 +41,7 @@ const TRIALS_FULL: usize = 200;
 
 /// Returns the range of random scenarios to run and the number of seeds for each.
 /// `SPLITBRAIN_TRIALS` overrides the defaults.
-#[expect(clippy::disallowed_methods, reason = "the developer selects the size")]
+#[expect(clippy::disallowed_methods, reason = "an environment variable sets the test size")]
 fn combinations_and_seeds() -> (Range<usize>, u64) {
     let number = |text: &str| text.parse().expect("SPLITBRAIN_TRIALS is `full`, N or M..N");
     match std::env::var("SPLITBRAIN_TRIALS").as_deref() {

@@ -29,7 +29,7 @@ const MIGRATION: Pattern = Pattern { folder: "migration", protocol: "Migration" 
 
 /// Crash counts by phase and node.
 struct CrashCounts {
-    hearing: FactDecoder,
+    decoder: FactDecoder,
     phase: u32,
     last: Time,
     crashes: BTreeMap<(u32, NodeId), u64>,
@@ -41,7 +41,7 @@ impl SignalSink for CrashCounts {
             self.phase = 1; // A new run has started.
         }
         self.last = signal.at;
-        let decoded = self.hearing.feed(signal).filter(|decoded| !decoded.replayed);
+        let decoded = self.decoder.feed(signal).filter(|decoded| !decoded.replayed);
         if let Some(moves) = decoded.and_then(|decoded| decoded.said.decode::<Moves>()) {
             self.phase = moves.phase;
         }
@@ -53,8 +53,8 @@ impl SignalSink for CrashCounts {
 
 #[test]
 fn a_migration_is_invisible_to_clients_with_any_crash_in_any_phase() {
-    let (hearing, crashes) = (FactDecoder::default(), BTreeMap::new());
-    let mut struck = CrashCounts { hearing, phase: 1, last: Time::ZERO, crashes };
+    let (decoder, crashes) = (FactDecoder::default(), BTreeMap::new());
+    let mut struck = CrashCounts { decoder, phase: 1, last: Time::ZERO, crashes };
     let coverage = check_seeds_with_sink(&mut struck, &MIGRATION.scenario("swarm", &[]), SEEDS);
     coverage.assert_exercised(8, SEEDS * 8 / 10).assert_effective(6, SEEDS / 100);
     coverage.assert_crashes_inside(SEEDS / 4, SEEDS / 20);

@@ -118,17 +118,17 @@ fn exploration_detects_a_consumer_without_atomic_deduplication() {
 
 /// Runs `work` without catching panics, for callers that require a panic handler.
 #[expect(clippy::unnecessary_wraps, reason = "the callback type requires a `Result`")]
-fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
+fn run_uncaught(work: &mut dyn FnMut()) -> Result<(), String> {
     work();
     Ok(())
 }
 
 /// Minimizes the failure of seed 1. Returns the failure's fingerprint and the minimized scenario.
 fn shrink_failure(plan: &Plan) -> (Fingerprint, ShrinkResult) {
-    let wanted = CapturedRun::of(plan, Seed(1), &catch).fingerprints().into_iter().next();
+    let wanted = CapturedRun::of(plan, Seed(1), &run_uncaught).fingerprints().into_iter().next();
     let wanted = wanted.expect("the run fails");
     let registry = Registry::built_in();
-    let tools = ShrinkContext { registry: &registry, catch: &catch, runs_max: 5_000 };
+    let tools = ShrinkContext { registry: &registry, catch: &run_uncaught, runs_max: 5_000 };
     let shrunk = shrink(tools, plan, Seed(1), &wanted);
     (wanted.clone(), shrunk.unwrap_or_else(|error| panic!("{wanted}: {error}")))
 }
@@ -214,7 +214,7 @@ fn a_gap_in_outbox_ids_loses_one_event_and_why_identifies_the_polling_cursor() {
     let registry = Registry::built_in();
     let protocol = registry.protocols().find(|known| known.name() == "Outbox");
     let alternatives = protocol.expect("the protocol is built in").alternatives();
-    let tools = ShrinkContext { registry: &registry, catch: &catch, runs_max: 5_000 };
+    let tools = ShrinkContext { registry: &registry, catch: &run_uncaught, runs_max: 5_000 };
     let changed = counterfactuals(tools, &shrunk, &wanted, alternatives);
     let cures = changed.iter().filter(|one| one.kind == CounterfactualKind::Setting);
     let cures = cures.filter(|one| one.outcome == CounterfactualOutcome::Holds);

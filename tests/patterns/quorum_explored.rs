@@ -129,7 +129,7 @@ fn exploration_finds_a_replayable_new_old_inversion_without_write_back() {
 
 /// Runs `work` without catching panics, for callers that require a panic handler.
 #[expect(clippy::unnecessary_wraps, reason = "the callback type requires a `Result`")]
-fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
+fn run_uncaught(work: &mut dyn FnMut()) -> Result<(), String> {
     work();
     Ok(())
 }
@@ -143,7 +143,7 @@ fn a_new_old_inversion_shrinks_to_one_write_and_two_reads() {
         let (_, results) = plan.runner().judge(Seed(1));
         let wanted = results.iter().find_map(|one| Fingerprint::of(one, &plan.catalog));
         let wanted = wanted.expect("the first seed fails");
-        let tools = ShrinkContext { registry: &registry, catch: &catch, runs_max: 5_000 };
+        let tools = ShrinkContext { registry: &registry, catch: &run_uncaught, runs_max: 5_000 };
         let shrunk = shrink(tools, &plan, Seed(1), &wanted).expect("the failure can be shrunk");
         let draft = &shrunk.draft;
         assert!(!shrunk.cut_short, "{name}");

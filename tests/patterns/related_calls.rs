@@ -142,12 +142,13 @@ fn run_and_sweep_warn_about_unsent_follow_ups() {
 fn shrinking_keeps_the_call_that_a_follow_up_needs() {
     let plan =
         shop_plan(&format!(r#"{CHECKOUT}, ({CANCEL}, after: "50ms", share: "10%")"#), NO_CANCEL);
-    let catch = |work: &mut dyn FnMut()| {
+    let run_uncaught = |work: &mut dyn FnMut()| {
         work();
         Ok(())
     };
-    let target = CapturedRun::of(&plan, Seed(1), &catch).fingerprints().remove(0);
-    let context = ShrinkContext { registry: &Registry::built_in(), catch: &catch, runs_max: 500 };
+    let target = CapturedRun::of(&plan, Seed(1), &run_uncaught).fingerprints().remove(0);
+    let context =
+        ShrinkContext { registry: &Registry::built_in(), catch: &run_uncaught, runs_max: 500 };
     let text =
         shrink(context, &plan, Seed(1), &target).expect("the failure can be shrunk").draft.text();
     let rule = format!(

@@ -8,7 +8,7 @@
 //! A protocol's swarms take turns, seed by seed, until the first catch. A table from steps to swarms
 //! would be faster, but every new step would need a row.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot list the scenarios fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use crate::pattern::{check_seeds, plan, text, violates};
 use splitbrain::{

@@ -86,7 +86,7 @@ fn group_commit_matches_the_renewal_reward_model() {
         // The first boot syncs the empty log and its directory entry.
         let batch = f64::from(WRITES) / (run.counters.flushes - 2) as f64;
         let latency = mean(&waited) / 1e6;
-        #[expect(clippy::disallowed_methods, reason = "what a closed form gives decides no run")]
+        #[expect(clippy::disallowed_methods, reason = "the expected value affects no simulation")]
         let idle = f64::exp(-load);
         let batch_due = load + idle;
         let latency_due = force_ms * (1.5 * load + idle) / batch_due;
@@ -160,7 +160,7 @@ fn a_page_write_costs_a_seek_and_a_log_append_does_not() {
 }
 
 #[test]
-#[expect(clippy::disallowed_types, reason = "this is about wall time")]
+#[expect(clippy::disallowed_types, reason = "it measures wall-clock time")]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn a_log_of_100_000_changes_is_recovered_well_within_a_second() {
     const CHANGES: u64 = 100_000;

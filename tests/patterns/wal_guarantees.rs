@@ -74,7 +74,7 @@ struct SeedCounts {
     /// Those in which an acknowledged write was lost.
     lost: u64,
     /// Those in which `progress` was exercised.
-    went_on: u64,
+    progressed: u64,
 }
 
 /// Runs many seeds, and counts those in which the fault took effect and, among these, those in
@@ -106,7 +106,7 @@ fn count_outcomes(plan: &Plan, fault: &str) -> SeedCounts {
         counts.effective += 1;
         counts.refused += u64::from(has_node_refusing_to_serve(&run));
         counts.lost += u64::from(lost);
-        counts.went_on += u64::from(is_exercised(&run, "progress"));
+        counts.progressed += u64::from(is_exercised(&run, "progress"));
     }
     counts
 }
@@ -125,7 +125,7 @@ fn each_disk_fault_is_survived_detected_or_undetected_as_documented() {
         match outcome.as_str() {
             "survived" => {
                 assert_eq!((counts.refused, counts.lost), (0, 0), "{fault}");
-                assert_eq!(counts.went_on, counts.effective, "{fault}: {counts:?}");
+                assert_eq!(counts.progressed, counts.effective, "{fault}: {counts:?}");
             }
             "detected" => {
                 assert_eq!(counts.lost, 0, "{fault}");

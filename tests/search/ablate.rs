@@ -8,7 +8,7 @@
 //! The book's table is compared byte for byte; `SPLITBRAIN_BLESS=1` regenerates it. The command's
 //! counts are recomputed here by running the seeds one by one.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use serde_json::Value;
 use splitbrain::{

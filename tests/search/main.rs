@@ -11,7 +11,7 @@ mod boundary;
 mod explore;
 mod explorer;
 #[path = "../common/faulty.rs"]
-#[allow(dead_code, reason = "the other one is for sweeps")]
+#[allow(dead_code, reason = "this binary uses only some of the protocols")]
 mod faulty;
 mod fingerprints;
 mod matrix;

@@ -8,7 +8,7 @@
 //!
 //! The expected numbers come from the message diagram of two-phase commit, not from the code.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use crate::faulty;
 use serde_json::Value;
@@ -49,12 +49,12 @@ fn scenario(file: &str, sets: &[(&str, &str)]) -> Plan {
 /// faults. Returns the results.
 fn run_matrix(plan: &Plan, operations: usize, returns: RestartModes, pairs: u64) -> Matrix {
     let registry = Registry::built_in();
-    let catch = |function: &mut dyn FnMut()| {
+    let run_uncaught = |function: &mut dyn FnMut()| {
         function();
         Ok(())
     };
     let (seed, registry) = (Seed(1), &registry);
-    matrix(&MatrixParams { registry, plan, seed, operations, returns, pairs, catch: &catch })
+    matrix(&MatrixParams { registry, plan, seed, operations, returns, pairs, catch: &run_uncaught })
         .unwrap()
 }
 
@@ -289,7 +289,7 @@ fn the_scenario_exported_for_a_panicking_matrix_cell_reproduces_the_panic() {
 fn a_fault_matrix_without_operations_is_an_error() {
     let plan = plan(&[("workload.until", "0ms")]);
     let registry = Registry::built_in();
-    let catch = |function: &mut dyn FnMut()| {
+    let run_uncaught = |function: &mut dyn FnMut()| {
         function();
         Ok(())
     };
@@ -301,7 +301,7 @@ fn a_fault_matrix_without_operations_is_an_error() {
         operations: 2,
         returns,
         pairs: 0,
-        catch: &catch,
+        catch: &run_uncaught,
     };
     assert!(matrix(&order).is_err());
 }

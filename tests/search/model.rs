@@ -2,7 +2,7 @@
 //!
 //! Each mistake is an edit of one correct scenario, which has no finding.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot continue fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod mutants;
 

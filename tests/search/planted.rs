@@ -16,7 +16,7 @@
 //!
 //! Limits: a scenario from which no single element can be removed may be only a local minimum.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod announcer;
 mod bugs;
@@ -42,8 +42,8 @@ use splitbrain::{
 use std::ops::ControlFlow;
 
 /// Runs `work` without catching panics, so that a panic fails the test.
-#[expect(clippy::unnecessary_wraps, reason = "the shape of a function that catches panics")]
-fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
+#[expect(clippy::unnecessary_wraps, reason = "the callback type requires a `Result`")]
+fn run_uncaught(work: &mut dyn FnMut()) -> Result<(), String> {
     work();
     Ok(())
 }
@@ -58,7 +58,7 @@ fn run_sweep(plan: &Plan) -> SweepResult {
         slice: Slice::WHOLE,
         failures_max: None,
         known: &[],
-        catch: &catch,
+        catch: &run_uncaught,
     };
     let swept = sweep::sweep(&params, &SequentialExecutor, &mut |_, _| {});
     assert_eq!(swept.ending, SweepStopReason::Complete);
@@ -94,7 +94,7 @@ fn fault_matrix(protocol: &str, checks: &str) -> Matrix {
         operations: 1,
         returns: RestartModes::Later,
         pairs: 0,
-        catch: &catch,
+        catch: &run_uncaught,
     };
     matrix::matrix(&params).unwrap()
 }
@@ -169,7 +169,7 @@ fn failures(bug: &Bug, count: usize) -> Vec<(Seed, Fingerprint)> {
 
 fn shrink_failure(bug: &Bug, seed: Seed, fingerprint: &Fingerprint) -> ShrinkResult {
     let registry = registry();
-    let context = ShrinkContext { registry: &registry, catch: &catch, runs_max: 3_000 };
+    let context = ShrinkContext { registry: &registry, catch: &run_uncaught, runs_max: 3_000 };
     shrink(context, &swarm(bug.planted, bug.checks), seed, fingerprint)
         .unwrap_or_else(|error| panic!("{fingerprint}@{seed}: {error}"))
 }
@@ -177,7 +177,7 @@ fn shrink_failure(bug: &Bug, seed: Seed, fingerprint: &Fingerprint) -> ShrinkRes
 /// Serializes a scenario, reloads and runs it, and returns the fingerprints of its failures.
 fn draft_failures(draft: &Draft) -> Vec<Fingerprint> {
     match load(&registry(), "draft", &EditedText::new(draft.text())) {
-        Ok(plan) => CapturedRun::of(&plan, Seed(7), &catch).fingerprints(),
+        Ok(plan) => CapturedRun::of(&plan, Seed(7), &run_uncaught).fingerprints(),
         Err(_) => Vec::new(),
     }
 }
@@ -213,7 +213,7 @@ fn failures_without_bug(bug: &Bug, mut draft: Draft) -> Vec<Fingerprint> {
     bug.sound.clone_into(&mut draft.protocol);
     draft.run_for = Duration::from_secs(2); // A shrunk run ends at the violation.
     let sound = plan(&draft.text());
-    CapturedRun::of(&sound, Seed(7), &catch).fingerprints()
+    CapturedRun::of(&sound, Seed(7), &run_uncaught).fingerprints()
 }
 
 #[test]

@@ -29,7 +29,7 @@ use splitbrain::{
 };
 use std::{fs, ops::Range};
 
-type Sets = [(String, String)];
+type Overrides = [(String, String)];
 
 /// Returns the seeds of the systems to generate: `SPLITBRAIN_PLANTED` if set, else `0..count`.
 #[expect(clippy::disallowed_methods, reason = "the environment selects the systems")]
@@ -39,7 +39,7 @@ fn generator_seeds(count: usize) -> Range<u64> {
     first.parse().unwrap()..end.parse().unwrap()
 }
 
-fn plan(text: &str, sets: &Sets) -> Plan {
+fn plan(text: &str, sets: &Overrides) -> Plan {
     let edited: EditedText = edit(text, sets).unwrap();
     load(&Registry::built_in(), "planted", &edited)
         .unwrap_or_else(|error| panic!("{:?}\n{}", error.mistakes, error.text))
@@ -102,7 +102,7 @@ fn the_story_of_a_planted_bug_has_its_steps_and_little_unrelated_work() {
 
 /// Runs twelve requests one at a time without faults, and returns which succeed. Asserts that each
 /// successful request also took effect.
-fn serial_successes(planted: &Planted, system: &str, fix: &Sets) -> Vec<bool> {
+fn serial_successes(planted: &Planted, system: &str, fix: &Overrides) -> Vec<bool> {
     let Planted { fields, effect, .. } = planted;
     let calls = format!(r#"(to: "api.act", think: "3s", operations_max: 12, fields: {fields})"#);
     let rule = format!(

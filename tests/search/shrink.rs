@@ -41,8 +41,8 @@ use std::{
 const SWARM: &str = include_str!("../../scenarios/two_phase_commit/swarm.ron");
 
 /// Runs `work` without catching panics, so that a panic fails the test.
-#[expect(clippy::unnecessary_wraps, reason = "what catches panics may say so")]
-fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
+#[expect(clippy::unnecessary_wraps, reason = "the callback type requires a `Result`")]
+fn run_uncaught(work: &mut dyn FnMut()) -> Result<(), String> {
     work();
     Ok(())
 }
@@ -73,7 +73,7 @@ fn failures(plan: &Plan, property: &str, count: usize) -> Vec<(Seed, Fingerprint
 
 fn shrink_failure(plan: &Plan, seed: Seed, fingerprint: &Fingerprint) -> ShrinkResult {
     let registry = Registry::built_in();
-    let context = ShrinkContext { registry: &registry, catch: &catch, runs_max: 5_000 };
+    let context = ShrinkContext { registry: &registry, catch: &run_uncaught, runs_max: 5_000 };
     shrink(context, plan, seed, fingerprint)
         .unwrap_or_else(|error| panic!("{fingerprint}@{seed}: {error}"))
 }
@@ -82,7 +82,7 @@ fn shrink_failure(plan: &Plan, seed: Seed, fingerprint: &Fingerprint) -> ShrinkR
 fn has_failure(draft: &Draft, fingerprint: &Fingerprint) -> bool {
     let registry = Registry::built_in();
     match load(&registry, "draft", &EditedText::new(draft.text())) {
-        Ok(plan) => CapturedRun::of(&plan, Seed(7), &catch).fails_with(fingerprint),
+        Ok(plan) => CapturedRun::of(&plan, Seed(7), &run_uncaught).fails_with(fingerprint),
         Err(_) => false,
     }
 }
@@ -245,7 +245,7 @@ fn a_run_saved_as_a_scripted_scenario_replays_the_same_events() {
 /// fails when run for longer, and passes with the step enabled.
 fn shrink_liveness_violation(plan: &Plan, property: &str) -> ShrinkResult {
     let (seed, target) = failures(plan, property, 1).pop().expect("some seed finds the bug");
-    let whole = freeze(plan, &CapturedRun::of(plan, seed, &catch).run);
+    let whole = freeze(plan, &CapturedRun::of(plan, seed, &run_uncaught).run);
     let shrunk = shrink_failure(plan, seed, &target);
     let mut draft = shrunk.draft.clone();
     assert!(whole.run_for <= draft.run_for, "{}", draft.text());
@@ -299,8 +299,9 @@ fn shrinking_stops_immediately_when_its_run_budget_is_exhausted() {
         work();
         start.elapsed()
     };
-    let run = took(&mut || _ = freeze(&plan, &CapturedRun::of(&plan, seed, &catch).run).text());
-    let context = ShrinkContext { registry: &registry, catch: &catch, runs_max: 1 };
+    let run =
+        took(&mut || _ = freeze(&plan, &CapturedRun::of(&plan, seed, &run_uncaught).run).text());
+    let context = ShrinkContext { registry: &registry, catch: &run_uncaught, runs_max: 1 };
     let search = took(&mut || {
         let shrunk = shrink(context, &plan, seed, &target).expect("the failure can be shrunk");
         assert!(shrunk.cut_short && shrunk.runs == 1);
@@ -313,10 +314,10 @@ fn shrinking_stops_immediately_when_its_run_budget_is_exhausted() {
 /// Runs a seed of a bundled scenario, and returns its first failure and the result of shrinking it.
 fn shrink_shipped(name: &str, seed: Seed, runs_max: u32) -> (Fingerprint, ShrinkResult) {
     let plan = shipped().into_iter().find(|plan| plan.name == name).expect(name);
-    let found = CapturedRun::of(&plan, seed, &catch).fingerprints();
+    let found = CapturedRun::of(&plan, seed, &run_uncaught).fingerprints();
     let target = found.into_iter().next().expect("the run fails");
     let registry = Registry::built_in();
-    let context = ShrinkContext { registry: &registry, catch: &catch, runs_max };
+    let context = ShrinkContext { registry: &registry, catch: &run_uncaught, runs_max };
     let shrunk = shrink(context, &plan, seed, &target);
     (target, shrunk.unwrap_or_else(|error| panic!("{name}@{seed}: {error}")))
 }
@@ -366,12 +367,12 @@ fn shrinking_keeps_a_partition_instead_of_many_individual_message_losses() {
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
 fn shrinking_never_increases_the_number_of_faults_and_scripted_deviations() {
     for plan in shipped() {
-        let found = CapturedRun::of(&plan, Seed(1), &catch).fingerprints();
+        let found = CapturedRun::of(&plan, Seed(1), &run_uncaught).fingerprints();
         let Some(target) = found.first() else { continue };
         let registry = Registry::built_in();
         // Also where the budget runs out half-way.
         for runs_max in [20, 60, 400] {
-            let context = ShrinkContext { registry: &registry, catch: &catch, runs_max };
+            let context = ShrinkContext { registry: &registry, catch: &run_uncaught, runs_max };
             let shrunk = shrink(context, &plan, Seed(1), target)
                 .unwrap_or_else(|error| panic!("{}: {error}", plan.name));
             let (before, after) = (shrunk.before.oddities(), shrunk.draft.size().oddities());
@@ -441,11 +442,12 @@ fn shrinking_reports_an_invalid_scenario_as_a_load_error_and_not_as_nondetermini
     let (seed, target) = failures(&plan_without, "atomic_commit.agreement", 1)
         .pop()
         .expect("some seed finds the bug");
-    let mut frozen = freeze(&plan_without, &CapturedRun::of(&plan_without, seed, &catch).run);
+    let mut frozen =
+        freeze(&plan_without, &CapturedRun::of(&plan_without, seed, &run_uncaught).run);
     let twice = frozen.faults[0].clone();
     frozen.faults.push(twice);
     let registry = Registry::built_in();
-    let context = ShrinkContext { registry: &registry, catch: &catch, runs_max: 10 };
+    let context = ShrinkContext { registry: &registry, catch: &run_uncaught, runs_max: 10 };
     let refused =
         shrink_draft(context, frozen, &target).expect_err("duplicate fault ids are rejected");
     assert!(matches!(refused, ShrinkError::NotLoaded(_)), "{refused}");
@@ -458,7 +460,8 @@ fn shrinking_removes_an_irrelevant_scripted_fsync_latency() {
     let (seed, target) = failures(&plan_without, "atomic_commit.agreement", 1)
         .pop()
         .expect("some seed finds the bug");
-    let mut frozen = freeze(&plan_without, &CapturedRun::of(&plan_without, seed, &catch).run);
+    let mut frozen =
+        freeze(&plan_without, &CapturedRun::of(&plan_without, seed, &run_uncaught).run);
     frozen.script.syncs.push(ScriptedDuration {
         node: "c".to_owned(),
         label: "ForceDecision".to_owned(),
@@ -466,7 +469,7 @@ fn shrinking_removes_an_irrelevant_scripted_fsync_latency() {
         takes: Duration::from_millis(3),
     });
     let registry = Registry::built_in();
-    let context = ShrinkContext { registry: &registry, catch: &catch, runs_max: 5_000 };
+    let context = ShrinkContext { registry: &registry, catch: &run_uncaught, runs_max: 5_000 };
     let shrunk = shrink_draft(context, frozen, &target).expect("the failure can be shrunk");
     assert_eq!(shrunk.draft.script.syncs, []);
 }

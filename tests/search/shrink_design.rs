@@ -265,7 +265,7 @@ fn shrinking_does_not_replace_a_partition_with_a_timer_that_outlasts_the_lease()
 
 #[test]
 fn shrinking_does_not_replace_random_backoffs_with_synchronized_ones() {
-    let registry = Registry::built_in().with_protocol::<backoff::Station>();
+    let registry = Registry::built_in().with_protocol::<backoff::BackoffNode>();
     let text = r#"Scenario(
         title: "collisions",
         protocol: Stations(),

@@ -9,7 +9,7 @@
 //! An estimated share may be off by four standard deviations; a deterministic value must be exact.
 //! Threads, files and signals are handled by the binary, so those tests start it.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use splitbrain::{
     base::text::diagnostic::position,
@@ -251,12 +251,18 @@ fn measure_study(study: &Study, seeds: u64) -> (Vec<GridCell>, Vec<CellResult>) 
         panic!("{:?}", wrong.mistakes.iter().map(|m| &m.message).collect::<Vec<_>>())
     });
     let wanted: Vec<usize> = (0..cells.len()).collect();
-    let catch = |function: &mut dyn FnMut()| {
+    let run_uncaught = |function: &mut dyn FnMut()| {
         function();
         Ok(())
     };
-    let order =
-        StudyRequest { study, cells: &cells, wanted: &wanted, first: 1, seeds, catch: &catch };
+    let order = StudyRequest {
+        study,
+        cells: &cells,
+        wanted: &wanted,
+        first: 1,
+        seeds,
+        catch: &run_uncaught,
+    };
     let mut all = Vec::new();
     run(&order, &SequentialExecutor, &mut |_, cell| all.push(cell), &mut || {}).unwrap();
     (cells, all)
@@ -686,7 +692,7 @@ fn a_study_with_a_missing_scenario_or_an_overflowing_seed_range_is_rejected() {
     let output = call(&["study", &study, "--start", "18446744073709551615"]);
     assert_eq!(output.status.code(), Some(2));
     let output = call(&["study", "scenarios/two_phase_commit/happy_path.ron"]);
-    assert_eq!(output.status.code(), Some(2), "a scenario is rejected as a study");
+    assert_eq!(output.status.code(), Some(2), "`study` must reject a plain scenario file");
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn run_sweep(
     executor: &dyn JobExecutor,
 ) -> (SweepResult, Vec<(u64, SweepStats)>) {
     let seeds = Seeds::range(1, seeds).expect("the range is not empty");
-    let catch = |run: &mut dyn FnMut()| {
+    let run_uncaught = |run: &mut dyn FnMut()| {
         run();
         Ok(())
     };
@@ -88,7 +88,7 @@ fn run_sweep(
         slice,
         failures_max: Some(1),
         known: &[],
-        catch: &catch,
+        catch: &run_uncaught,
     };
     let mut blocks = Vec::new();
     let result = sweep(&params, executor, &mut |index, stats| blocks.push((index, stats.clone())));

@@ -22,8 +22,8 @@ use splitbrain::{
 };
 
 /// Runs `work` without catching panics, so that a panic fails the test.
-#[expect(clippy::unnecessary_wraps, reason = "what catches panics may say so")]
-fn catch(work: &mut dyn FnMut()) -> Result<(), String> {
+#[expect(clippy::unnecessary_wraps, reason = "the callback type requires a `Result`")]
+fn run_uncaught(work: &mut dyn FnMut()) -> Result<(), String> {
     work();
     Ok(())
 }
@@ -58,10 +58,10 @@ fn run_counterfactuals(
     seed: Seed,
     alternatives: &[Alternative],
 ) -> (Fingerprint, Vec<Counterfactual>) {
-    let found = CapturedRun::of(plan, seed, &catch).fingerprints();
+    let found = CapturedRun::of(plan, seed, &run_uncaught).fingerprints();
     let fingerprint = found.into_iter().next().expect("the run fails");
     let registry = Registry::built_in();
-    let context = ShrinkContext { registry: &registry, catch: &catch, runs_max: 5_000 };
+    let context = ShrinkContext { registry: &registry, catch: &run_uncaught, runs_max: 5_000 };
     let shrunk = shrink(context, plan, seed, &fingerprint)
         .unwrap_or_else(|error| panic!("{fingerprint}@{seed}: {error}"));
     let changed = counterfactuals(context, &shrunk, &fingerprint, alternatives);
@@ -144,7 +144,7 @@ fn why_identifies_a_delay_as_the_cause_and_reports_its_exact_threshold() {
     let limit = what.strip_prefix("with Decide about t1 from c to p1 delayed by less than ");
     let limit: Duration = limit.expect(what).parse().expect("the limit is a duration");
     let fails = |span: Duration| {
-        CapturedRun::of(&late(&span.to_string()), Seed(1), &catch).fails_with(&wanted)
+        CapturedRun::of(&late(&span.to_string()), Seed(1), &run_uncaught).fails_with(&wanted)
     };
     assert!(fails(limit), "{limit}");
     assert!(!fails(limit - Duration::from_millis(1)), "{limit}");
@@ -196,7 +196,7 @@ fn rerun_with_alternative(
         edited.set(&path, value, alternative.called).expect("the protocol has this setting");
     }
     let plan = load(&Registry::built_in(), "by_hand", &edited).expect("the edited scenario loads");
-    let found = CapturedRun::of(&plan, seed, &catch).fingerprints();
+    let found = CapturedRun::of(&plan, seed, &run_uncaught).fingerprints();
     if found.contains(fingerprint) {
         CounterfactualOutcome::StillViolated
     } else if found.is_empty() {

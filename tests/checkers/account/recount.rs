@@ -32,17 +32,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// When something happened: the instant, the number of further calls that its process had made in
 /// that instant, and whether it is a completion.
-type Moment = (u64, u32, bool);
+type Timestamp = (u64, u32, bool);
 
 /// A call of the exported history.
 struct Call {
     reads: bool,
     writes: bool,
     key: Json,
-    asked: Moment,
+    invoked: Timestamp,
     value: Json,
     /// The time, the outcome and the result of its completion.
-    end: Option<(Moment, String, Json)>,
+    end: Option<(Timestamp, String, Json)>,
 }
 
 /// A run as it is exported.
@@ -52,7 +52,7 @@ pub(crate) struct ExportedRun<'r> {
     facts: Vec<(u64, NodeId, Fact)>,
 }
 
-type Parts = Vec<String>;
+type TitleParts = Vec<String>;
 
 impl<'r> ExportedRun<'r> {
     /// Collects a run's client calls and node events, from which chart statistics are recomputed.
@@ -66,7 +66,7 @@ impl<'r> ExportedRun<'r> {
 
     /// Recomputes a chart's statistics from the trace, and returns the substrings that its title
     /// should contain, or `None` if the trace does not determine them.
-    pub(crate) fn expected_title_parts(&self, chart: &str) -> Option<Parts> {
+    pub(crate) fn expected_title_parts(&self, chart: &str) -> Option<TitleParts> {
         let all = self.calls.len();
         let (ok, failed) = (self.count_outcomes("ok"), self.count_outcomes("fail"));
         let unknown = all - ok - failed;
@@ -127,7 +127,7 @@ impl<'r> ExportedRun<'r> {
 
     fn max_ok_latency(&self) -> String {
         let took = self.calls.iter().filter_map(|call| match &call.end {
-            Some((end, kind, _)) if kind == "ok" => Some(end.0 - call.asked.0),
+            Some((end, kind, _)) if kind == "ok" => Some(end.0 - call.invoked.0),
             _ => None,
         });
         format_rounded(took.max().unwrap_or(0))
@@ -139,7 +139,7 @@ impl<'r> ExportedRun<'r> {
 
     /// Returns the counts that the title of the message chart or the disk sync chart should
     /// contain.
-    fn message_or_sync_counts(&self, chart: &str) -> Parts {
+    fn message_or_sync_counts(&self, chart: &str) -> TitleParts {
         let of = |kinds: &[TraceKind]| {
             self.run.entries.iter().filter(|entry| kinds.contains(&entry.kind)).count()
         };
@@ -157,7 +157,7 @@ impl<'r> ExportedRun<'r> {
 
     /// Returns the substrings that the staleness chart's title should contain. A read misses a
     /// write that began after the value read was known to exist and completed before the read.
-    fn staleness(&self) -> Parts {
+    fn staleness(&self) -> TitleParts {
         let (mut reads, mut stale, mut worst) = (0, 0, 0);
         // A key with any other operation is not a register.
         let is_register = |call: &&Call| {
@@ -185,9 +185,9 @@ impl<'r> ExportedRun<'r> {
             let was_written = of_key().any(|call| call.writes && call.value == *seen);
             let there = of_key().filter(has_it).filter_map(ended).min();
             let missed = of_key().filter(|write| write.writes && write.value != *seen);
-            let missed = missed.filter(|write| ended(write).is_some_and(|end| end < read.asked));
+            let missed = missed.filter(|write| ended(write).is_some_and(|end| end < read.invoked));
             let missed = missed
-                .filter(|write| !was_written || there.is_some_and(|there| there < write.asked));
+                .filter(|write| !was_written || there.is_some_and(|there| there < write.invoked));
             let missed = missed.count();
             (reads, worst) = (reads + 1, worst.max(missed));
             stale += usize::from(missed > 0);
@@ -265,7 +265,7 @@ impl<'r> ExportedRun<'r> {
 
     /// Returns the substrings that the title of the outbox chart should contain. The chart shows
     /// events that are committed but not yet published.
-    fn outbox_backlog(&self) -> Parts {
+    fn outbox_backlog(&self) -> TitleParts {
         let first = |event_id: u64, event_of: fn(Fact) -> Option<u64>, from: u64| {
             let at = |&&(at, _, fact): &&(u64, NodeId, Fact)| {
                 at >= from && event_of(fact) == Some(event_id)
@@ -291,7 +291,7 @@ impl<'r> ExportedRun<'r> {
     }
 
     /// Formats the peak concurrency, longest duration and number of `waits` as in a chart title.
-    fn wait_summary(&self, waits: &[(u64, Option<u64>)], noun: &str) -> Parts {
+    fn wait_summary(&self, waits: &[(u64, Option<u64>)], noun: &str) -> TitleParts {
         let (most, longest) = (max_concurrent(waits), self.longest_wait(waits));
         let waited =
             format!("At most {most} {noun}{} waited at once, the longest for", plural(most));
@@ -306,7 +306,7 @@ impl<'r> ExportedRun<'r> {
     }
 
     /// Returns the substrings that the title of the replication lag chart should contain.
-    fn replication_lag(&self) -> Parts {
+    fn replication_lag(&self) -> TitleParts {
         if self.facts.iter().any(|(.., fact)| matches!(fact, Fact::Logged { .. })) {
             return vec![sample_size(self.count_facts(|fact| matches!(fact, Fact::Applied(_))))];
         }
@@ -369,7 +369,7 @@ impl<'r> ExportedRun<'r> {
     }
 
     /// Returns the saga counts that the title of `chart` should contain.
-    fn saga_counts(&self, chart: &str) -> Parts {
+    fn saga_counts(&self, chart: &str) -> TitleParts {
         let planned = self.facts.iter().filter_map(|(.., fact)| match fact {
             Fact::Planned { saga, .. } => Some(*saga),
             _ => None,
@@ -422,7 +422,7 @@ fn parse_calls(history: &str) -> Vec<Call> {
             let (reads, writes) = (is("read"), is("write") || is("cas"));
             let written = if is("cas") { &line["value"][1] } else { &line["value"] };
             let (key, value) = (line["key"].clone(), written.clone());
-            calls.push(Call { reads, writes, key, asked: moment, value, end: None });
+            calls.push(Call { reads, writes, key, invoked: moment, value, end: None });
         }
     }
     calls

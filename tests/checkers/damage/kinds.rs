@@ -34,16 +34,16 @@ const CONTINUATION: u32 = 1 << 31;
 pub(super) enum Damage {
     Drop,
     /// Drops every report of a stored value, at all nodes.
-    Erase,
+    DropEverywhere,
     Repeat,
     /// Changes one field of a fact, or the outcome of an operation.
     Change,
     /// Turns an answered write into a compare-and-set that expects a value written only later.
     Condition,
     /// Repeats the effect with one field changed.
-    Contradict,
+    RepeatChanged,
     /// Repeats the effect at another node.
-    Spread,
+    RepeatOnOtherNode,
     /// Moves the effect behind the next few with the same label.
     Reorder,
     /// Moves the effect, and all later ones of its node, to the end of the run.
@@ -104,12 +104,12 @@ fn label(fact: Fact, catalog: &Catalog) -> String {
 impl Damage {
     pub(super) const ALL: [Self; 12] = [
         Self::Condition,
-        Self::Erase,
+        Self::DropEverywhere,
         Self::Drop,
         Self::Repeat,
         Self::Change,
-        Self::Contradict,
-        Self::Spread,
+        Self::RepeatChanged,
+        Self::RepeatOnOtherNode,
         Self::Reorder,
         Self::Delay,
         Self::Wipe,
@@ -131,15 +131,17 @@ impl Damage {
             (Self::Condition, _) => with_write_as_cas(all, start).into_iter().collect(),
             (_, None) => Vec::new(),
             (Self::Drop, _) => vec![replaced_by(&[])],
-            (Self::Erase, _) => without_stored_value(all, &effect[0]).into_iter().collect(),
+            (Self::DropEverywhere, _) => {
+                without_stored_value(all, &effect[0]).into_iter().collect()
+            }
             (Self::Repeat, _) => vec![followed_by(effect)],
             (Self::Change, _) => {
                 mutated_effects(effect).iter().map(|one| replaced_by(one)).collect()
             }
-            (Self::Contradict, _) => {
+            (Self::RepeatChanged, _) => {
                 mutated_effects(effect).iter().map(|one| followed_by(one)).collect()
             }
-            (Self::Spread, Some(node)) => {
+            (Self::RepeatOnOtherNode, Some(node)) => {
                 let other = NodeId((node.0 + 1) % run.catalog.nodes.len() as u16);
                 vec![followed_by(&moved_to_node(effect, other))]
             }

@@ -5,7 +5,7 @@
 //!   file ──splitbrain judge──▶ exit code · screen · JSON · picture
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use serde_json::Value as Json;
 use splitbrain::checkers::history::{

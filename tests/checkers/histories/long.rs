@@ -32,7 +32,7 @@ struct Database {
 enum Client {
     Idle,
     /// Keys, each with the value to write.
-    Asked(Vec<(usize, Option<u64>)>),
+    Invoked(Vec<(usize, Option<u64>)>),
     Committed(String),
 }
 
@@ -63,9 +63,9 @@ impl Database {
                 Client::Idle => {
                     let steps = database.random_steps(lines.len() as u64);
                     lines.push(line(processes[client], "invoke", &format_steps(&steps, |_| None)));
-                    Client::Asked(steps)
+                    Client::Invoked(steps)
                 }
-                Client::Asked(steps) => Client::Committed(database.commit(steps)),
+                Client::Invoked(steps) => Client::Committed(database.commit(steps)),
                 Client::Committed(_) if database.numbers.below(100) == 0 => {
                     processes[client] += 10;
                     Client::Idle

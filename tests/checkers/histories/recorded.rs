@@ -4,7 +4,7 @@
 //!   recorded/*.jsonl · short logs written here ──judge──▶ exit code + a part of the screen
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use super::files::{file, judge};
 use std::path::{Path, PathBuf};

@@ -124,17 +124,17 @@ fn assert_minimal_witness(ops: &[Op], witness: &Proof) {
         !is_linearizable(&part),
         "the counterexample must not be linearizable: {witness:#?} of {ops:#?}"
     );
-    for spared in 0..kept {
+    for omitted in 0..kept {
         let mut less = part.clone();
-        if less[spared].what.is_observer() {
-            less.remove(spared);
+        if less[omitted].what.is_observer() {
+            less.remove(omitted);
         } else {
-            less[spared].ended = None;
-            less[spared].what = less[spared].what.indeterminate();
+            less[omitted].ended = None;
+            less[omitted].what = less[omitted].what.indeterminate();
         }
         assert!(
             is_linearizable(&less),
-            "the witness must be minimal, but call {spared} is redundant: {witness:#?} of {ops:#?}"
+            "the witness must be minimal, but call {omitted} is redundant: {witness:#?} of {ops:#?}"
         );
     }
     let last = witness

@@ -5,7 +5,7 @@
 //!   legal calls ──▶ skewed clocks · coarse clocks ──▶ never violated
 //! ```
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use super::{
     files::{file, judge},
@@ -21,8 +21,8 @@ struct Call {
     process: u64,
     f: &'static str,
     key: Json,
-    asked: Json,
-    answered: Json,
+    argument: Json,
+    returned: Json,
     outcome: &'static str,
     /// Milliseconds; no two events of a history have the same time.
     times: [u64; 2],
@@ -45,7 +45,7 @@ fn random_calls(rng: &mut Lcg, is_transactional: bool, stale_tenths: u64) -> Vec
         let key = rng.below(2) as usize;
         let (is_write, known) = (rng.below(2) == 0, &mut versions[key]);
         let outcome = ["fail", "info", "ok", "ok", "ok", "ok"][rng.below(6) as usize];
-        let (f, asked, answered) = if is_write {
+        let (f, argument, returned) = if is_write {
             known.extend((outcome != "fail").then(|| json!(step + 1)));
             ("write", json!(step + 1), json!(step + 1))
         } else {
@@ -54,10 +54,11 @@ fn random_calls(rng: &mut Lcg, is_transactional: bool, stale_tenths: u64) -> Vec
         };
         let (key, times) = (json!(["x", "y"][key]), [start + step, end + 50 + step]);
         calls.push(if is_transactional {
-            let [asked, answered] = [asked, answered].map(|value| json!([[&f[..1], key, value]]));
-            Call { process, f: "txn", key: Json::Null, asked, answered, outcome, times }
+            let [argument, returned] =
+                [argument, returned].map(|value| json!([[&f[..1], key, value]]));
+            Call { process, f: "txn", key: Json::Null, argument, returned, outcome, times }
         } else {
-            Call { process, f, key, asked, answered, outcome, times }
+            Call { process, f, key, argument, returned, outcome, times }
         });
     }
     calls
@@ -67,7 +68,7 @@ fn random_calls(rng: &mut Lcg, is_transactional: bool, stale_tenths: u64) -> Vec
 fn events(calls: &[Call]) -> Vec<Json> {
     let both = |call: &Call| {
         let Call { process, f, key, times, .. } = call;
-        [("invoke", &call.asked, times[0]), (call.outcome, &call.answered, times[1])].map(
+        [("invoke", &call.argument, times[0]), (call.outcome, &call.returned, times[1])].map(
             |(kind, value, time)| {
                 json!({"time_ms": time, "process": process, "type": kind, "f": f, "key": key, "value": value})
             },
@@ -181,7 +182,8 @@ fn formats(calls: &[Call], rng: &mut Lcg) -> Vec<Format> {
     });
     let whole = |call: &Call| {
         json!({
-            "client": call.process, "op": call.f, "key": call.key, "input": call.asked, "output": call.answered,
+            "client": call.process, "op": call.f, "key": call.key,
+            "input": call.argument, "output": call.returned,
             "status": call.outcome, "start": EPOCH_MS + call.times[0], "end": EPOCH_MS + call.times[1],
         })
     };

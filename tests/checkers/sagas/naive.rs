@@ -22,7 +22,7 @@ pub(crate) const PROPERTIES: [&str; 7] = [
 pub(crate) enum EffectKind {
     Do,
     Undo,
-    Bar,
+    Tombstone,
 }
 use EffectKind::*;
 
@@ -49,7 +49,7 @@ impl Plan {
 
 /// Returns whether the step was executed and not compensated afterwards.
 fn is_in_effect(sequence: &[Effect], step: u16) -> bool {
-    let mut step_effects = sequence.iter().filter(|(kind, of)| *of == step && *kind != Bar);
+    let mut step_effects = sequence.iter().filter(|(kind, of)| *of == step && *kind != Tombstone);
     step_effects.next_back() == Some(&(Do, step))
 }
 
@@ -71,7 +71,9 @@ pub(crate) fn violated(
     let violations = [
         violates_termination(plan, sequence, end),
         violates_reverse_order(plan, sequence),
-        sequence.iter().any(|&(kind, step)| kind != Bar && 1 < occurrences(sequence, (kind, step))),
+        sequence
+            .iter()
+            .any(|&(kind, step)| kind != Tombstone && 1 < occurrences(sequence, (kind, step))),
         has_orphan_effect(sequence),
         skips_compensation(plan, sequence, end),
         violates_forward_recovery(plan, sequence, end),
@@ -109,7 +111,8 @@ fn violates_reverse_order(plan: &Plan, sequence: &[Effect]) -> bool {
         kind == Undo
             && (0..3).filter(dependent).any(|dependent| {
                 let rest = &sequence[index..];
-                let next = rest.iter().find(|(kind, step)| *step == dependent && *kind != Bar);
+                let next =
+                    rest.iter().find(|(kind, step)| *step == dependent && *kind != Tombstone);
                 plan.kind(dependent) != Kept || next == Some(&(Undo, dependent))
             })
     };
@@ -122,8 +125,8 @@ fn has_orphan_effect(sequence: &[Effect]) -> bool {
         let before = &sequence[..index];
         match sequence[index] {
             (Undo, step) => !has(before, (Do, step)),
-            (Do, step) => has(before, (Bar, step)),
-            (Bar, _) => false,
+            (Do, step) => has(before, (Tombstone, step)),
+            (Tombstone, _) => false,
         }
     })
 }

@@ -116,7 +116,7 @@ fn the_solution_of_one_exercise_passes_and_its_wrong_answers_fail_under_20_salts
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
-#[expect(clippy::disallowed_methods, reason = "the developer selects the size")]
+#[expect(clippy::disallowed_methods, reason = "an environment variable sets the test size")]
 fn every_solution_passes_and_every_wrong_answer_fails_under_every_salt() {
     let is_full = std::env::var("SPLITBRAIN_TRIALS").is_ok_and(|trials| trials == "full");
     for exercise in &course().exercises {
@@ -148,11 +148,12 @@ fn a_rarely_failing_answer_fails_in_verify_and_under_every_salt() {
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn verify_accepts_solved_exercise_files_from_earlier_releases() {
     let registry = Registry::built_in();
-    let catch = |run: &mut dyn FnMut()| -> Result<(), String> {
+    let run_uncaught = |run: &mut dyn FnMut()| -> Result<(), String> {
         run();
         Ok(())
     };
-    let env = RunEnvironment { registry: &registry, workers: &SequentialExecutor, catch: &catch };
+    let env =
+        RunEnvironment { registry: &registry, workers: &SequentialExecutor, catch: &run_uncaught };
     for exercise in course().exercises.iter().filter(|exercise| exercise.number <= LAST_RELEASED) {
         for part in exercise.file.parts() {
             let seeds = Seeds::HeldOut { salt: "released", count: 2 };

@@ -6,7 +6,7 @@
 //! ```
 
 use super::{
-    rpc_host::{Config, HedgeTo, How, RpcHost, Step},
+    rpc_host::{Config, HedgeTo, LoggedOutcome, RpcHost, Step},
     weather::{Appends, crashing, fault_free, lossy},
 };
 use splitbrain::{
@@ -62,7 +62,7 @@ pub(crate) fn label(name: &str) -> usize {
 #[derive(Default)]
 pub(crate) struct FinalState {
     pub(crate) accepted: BTreeSet<CallId>,
-    pub(crate) ended: BTreeMap<CallId, How>,
+    pub(crate) ended: BTreeMap<CallId, LoggedOutcome>,
     pub(crate) letters: usize,
     /// Across all servers.
     pub(crate) effects: BTreeMap<CallId, Vec<i64>>,
@@ -76,7 +76,9 @@ pub(crate) fn final_state(world: &World<RpcHost>, config: &Config) -> FinalState
         match world.state(NodeId(node)) {
             RpcHost::Caller(calling) => {
                 state.accepted.extend(calling.accepted.keys().copied());
-                state.ended.extend(calling.ended.iter().map(|(id, how)| (*id, *how)));
+                state
+                    .ended
+                    .extend(calling.ended.iter().map(|(id, call_outcome)| (*id, *call_outcome)));
                 state.letters += calling.letters.iter().count();
             }
             RpcHost::Server(serving) => {
@@ -98,8 +100,10 @@ impl FinalState {
         if self.effects.keys().any(|id| !self.accepted.contains(id)) {
             return Some("no_stranger");
         }
-        let answered = |id: &CallId| matches!(self.ended.get(id), Some(How::Answered(_)));
-        let refused = |(id, how): (&CallId, &How)| *how == How::NeverSent && effect(id) > 0;
+        let answered = |id: &CallId| matches!(self.ended.get(id), Some(LoggedOutcome::Answered(_)));
+        let refused = |(id, call_outcome): (&CallId, &LoggedOutcome)| {
+            *call_outcome == LoggedOutcome::NeverSent && effect(id) > 0
+        };
         let not_done =
             |(id, ending): &(CallId, OpOutcome)| *ending == OpOutcome::NotDone && effect(id) > 0;
         if self.ended.iter().any(refused) || self.clients.iter().any(not_done) {
@@ -109,9 +113,9 @@ impl FinalState {
             return Some("at_most_once");
         }
         let agree = |id: &CallId, answer: i64| self.effects.get(id).is_some_and(|a| *a == [answer]);
-        let agrees = |(id, how): (&CallId, &How)| match how {
-            How::Answered(answer) => agree(id, *answer),
-            How::NeverSent => true,
+        let agrees = |(id, call_outcome): (&CallId, &LoggedOutcome)| match call_outcome {
+            LoggedOutcome::Answered(answer) => agree(id, *answer),
+            LoggedOutcome::NeverSent => true,
         };
         let client_agrees = |(id, ending): &(CallId, OpOutcome)| match ending {
             OpOutcome::Ok(answer) => agree(id, answer.expect("a response carries the sum")),
@@ -177,7 +181,11 @@ fn no_call_has_two_effects_or_two_responses_under_loss_duplication_and_crashes()
         let state = final_state(&world, &config);
         assert_eq!((state.violated_property(), state.letters), (None, 0), "seed {seed}");
         accepted += state.accepted.len() as u64;
-        refused += state.ended.values().filter(|how| **how == How::NeverSent).count() as u64;
+        refused += state
+            .ended
+            .values()
+            .filter(|call_outcome| **call_outcome == LoggedOutcome::NeverSent)
+            .count() as u64;
         crashes += world.counters().nodes.crashes;
         requests += world.counters().messages_of(0, label("Call.Request")).sent;
     }

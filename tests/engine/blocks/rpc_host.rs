@@ -90,7 +90,7 @@ impl Default for Config {
 
 impl Config {
     /// The server for a request, and the server for its hedged copy.
-    fn targets(&self, request: Ask) -> Targets {
+    fn targets(&self, request: RequestBody) -> Targets {
         let server = |key: u32| NodeId(self.callers + (key % u32::from(self.servers)) as u16);
         let hedge = match self.hedge {
             HedgeTo::Same => server(request.key),
@@ -102,28 +102,28 @@ impl Config {
 
 /// The payload of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Ask {
+pub(crate) struct RequestBody {
     pub(crate) key: u32,
     pub(crate) value: i64,
 }
 
 /// The outcome of a call, as it is logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum How {
+pub(crate) enum LoggedOutcome {
     Answered(i64),
     NeverSent,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Message {
-    Call(rpc::Message<Ask, i64>),
+    Call(rpc::Message<RequestBody, i64>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Record {
-    Accepted(CallId, Ask),
-    Ended(CallId, How),
-    Letter(AbandonedCall<Ask>),
+    Accepted(CallId, RequestBody),
+    Ended(CallId, LoggedOutcome),
+    Letter(AbandonedCall<RequestBody>),
     Took(CallId, i64, Option<CachedResponse<i64>>),
     Remembered(CachedResponse<i64>),
 }
@@ -134,24 +134,24 @@ pub(crate) enum Timer {
     Redrive,
 }
 
-splitbrain::embed!(rpc::Message<Ask, i64> as Message::Call);
+splitbrain::embed!(rpc::Message<RequestBody, i64> as Message::Call);
 splitbrain::embed!(rpc::Timer as Timer::Call);
 
 type Ctx<'a> = context::Ctx<'a, RpcHost>;
 
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Calling {
+pub(crate) struct CallerState {
     // Replayed from the log.
-    pub(crate) accepted: BTreeMap<CallId, Ask>,
-    pub(crate) ended: BTreeMap<CallId, How>,
-    pub(crate) letters: DeadLetterQueue<Ask>,
+    pub(crate) accepted: BTreeMap<CallId, RequestBody>,
+    pub(crate) ended: BTreeMap<CallId, LoggedOutcome>,
+    pub(crate) letters: DeadLetterQueue<RequestBody>,
     // Lost in a crash.
-    pub(crate) caller: Caller<Ask>,
+    pub(crate) caller: Caller<RequestBody>,
     pub(crate) given_up: Vec<(CallId, AbandonReason, u16)>,
 }
 
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Serving {
+pub(crate) struct ServerState {
     // Replayed from the log.
     pub(crate) effects: Vec<(CallId, i64)>,
     pub(crate) sum: i64,
@@ -162,8 +162,8 @@ pub(crate) struct Serving {
 
 #[derive(Clone, Debug, Serialize)]
 pub(crate) enum RpcHost {
-    Caller(Calling),
-    Server(Serving),
+    Caller(CallerState),
+    Server(ServerState),
 }
 
 impl Protocol for RpcHost {
@@ -186,7 +186,7 @@ impl Protocol for RpcHost {
 
     fn new(config: &Config, me: NodeId) -> Self {
         if me.0 < config.callers {
-            return Self::Caller(Calling {
+            return Self::Caller(CallerState {
                 accepted: BTreeMap::new(),
                 ended: BTreeMap::new(),
                 letters: DeadLetterQueue::default(),
@@ -195,7 +195,7 @@ impl Protocol for RpcHost {
             });
         }
         let server = Server::new(config.window);
-        Self::Server(Serving { effects: Vec::new(), sum: 0, server, arrivals: Vec::new() })
+        Self::Server(ServerState { effects: Vec::new(), sum: 0, server, arrivals: Vec::new() })
     }
 
     fn on_boot(&mut self, ctx: &mut Ctx<'_>) {
@@ -207,10 +207,10 @@ impl Protocol for RpcHost {
             !calling.ended.contains_key(id) && calling.letters.iter().all(|l| l.id != *id)
         };
         let open = calling.accepted.iter().filter(|(id, _)| is_open(id));
-        let open: Vec<_> = open.map(|(id, ask)| (*id, *ask)).collect();
+        let open: Vec<_> = open.map(|(id, body)| (*id, *body)).collect();
         if !open.is_empty() && ctx.step(Step::Resume) {
-            for (id, ask) in open {
-                self.resume(id, ask, ctx);
+            for (id, body) in open {
+                self.resume(id, body, ctx);
             }
         }
     }
@@ -219,11 +219,11 @@ impl Protocol for RpcHost {
         let Operation::Append { key, value } = operation else {
             panic!("the workload only appends")
         };
-        let (id, ask) = (CallId(op.0.into()), Ask { key, value });
-        self.apply(ctx.force(Step::ForceAccept, Record::Accepted(id, ask)));
+        let (id, body) = (CallId(op.0.into()), RequestBody { key, value });
+        self.apply(ctx.force(Step::ForceAccept, Record::Accepted(id, body)));
         let Self::Caller(calling) = self else { return };
         let config = ctx.config();
-        let ended = calling.caller.call(id, (config.targets(ask), ask), &config.calls, ctx);
+        let ended = calling.caller.call(id, (config.targets(body), body), &config.calls, ctx);
         self.on_call_completed(ended, ctx);
     }
 
@@ -257,8 +257,8 @@ impl Protocol for RpcHost {
                 ctx.set_timer(ctx.config().redrive, Timer::Redrive);
                 let letters: Vec<_> = calling.letters.iter().map(|l| (l.id, l.body)).collect();
                 if !letters.is_empty() && ctx.step(Step::Redrive) {
-                    for (id, ask) in letters {
-                        self.resume(id, ask, ctx);
+                    for (id, body) in letters {
+                        self.resume(id, body, ctx);
                     }
                 }
             }
@@ -267,11 +267,11 @@ impl Protocol for RpcHost {
 
     fn apply(&mut self, record: Logged<Record>) {
         match (self, record.into_inner()) {
-            (Self::Caller(calling), Record::Accepted(id, ask)) => {
-                calling.accepted.insert(id, ask);
+            (Self::Caller(calling), Record::Accepted(id, body)) => {
+                calling.accepted.insert(id, body);
             }
-            (Self::Caller(calling), Record::Ended(id, how)) => {
-                calling.ended.insert(id, how);
+            (Self::Caller(calling), Record::Ended(id, call_outcome)) => {
+                calling.ended.insert(id, call_outcome);
                 calling.letters.take(id);
             }
             (Self::Caller(calling), Record::Letter(letter)) => calling.letters.keep(letter),
@@ -297,7 +297,7 @@ impl Protocol for RpcHost {
 }
 
 impl RpcHost {
-    fn resume(&mut self, id: CallId, request: Ask, ctx: &mut Ctx<'_>) {
+    fn resume(&mut self, id: CallId, request: RequestBody, ctx: &mut Ctx<'_>) {
         let Self::Caller(calling) = self else { return };
         let config = ctx.config();
         let ended =
@@ -307,12 +307,16 @@ impl RpcHost {
 
     /// Handles a completed call. A response is written without an fsync: if a crash loses it, the
     /// call is repeated.
-    fn on_call_completed(&mut self, completed: Option<CompletedCall<Ask, i64>>, ctx: &mut Ctx<'_>) {
+    fn on_call_completed(
+        &mut self,
+        completed: Option<CompletedCall<RequestBody, i64>>,
+        ctx: &mut Ctx<'_>,
+    ) {
         let Some(CompletedCall { id, outcome }) = completed else { return };
         let op = OpId(id.0 as u32);
         match outcome {
             CallOutcome::Answered(answer) => {
-                self.apply(ctx.write(Record::Ended(id, How::Answered(answer))));
+                self.apply(ctx.write(Record::Ended(id, LoggedOutcome::Answered(answer))));
                 ctx.reply(op, Answer::Value(answer));
             }
             CallOutcome::Unknown(letter) => {
@@ -321,14 +325,20 @@ impl RpcHost {
                 self.apply(ctx.write(Record::Letter(letter)));
             }
             CallOutcome::NeverSent(_) => {
-                let record = Record::Ended(id, How::NeverSent);
+                let record = Record::Ended(id, LoggedOutcome::NeverSent);
                 self.apply(ctx.force(Step::ForceRefusal, record));
                 ctx.reply(op, Answer::NotDone);
             }
         }
     }
 
-    fn execute_request(&mut self, from: NodeId, id: CallId, request: Ask, ctx: &mut Ctx<'_>) {
+    fn execute_request(
+        &mut self,
+        from: NodeId,
+        id: CallId,
+        request: RequestBody,
+        ctx: &mut Ctx<'_>,
+    ) {
         let Self::Server(serving) = self else { return };
         let answer = serving.sum + request.value;
         let answered = serving.server.answered(id, answer, ctx);
@@ -339,6 +349,6 @@ impl RpcHost {
             self.apply(ctx.force(Step::ForceEffect, Record::Took(id, request.value, None)));
             self.apply(ctx.force(Step::ForceEffect, Record::Remembered(answered)));
         }
-        ctx.send(from, rpc::Message::<Ask, i64>::Response { id, answer });
+        ctx.send(from, rpc::Message::<RequestBody, i64>::Response { id, answer });
     }
 }

@@ -7,7 +7,7 @@
 
 use super::{
     rpc::{config, final_state, label, run, set_loss, world},
-    rpc_host::{Config, HedgeTo, How, RpcHost},
+    rpc_host::{Config, HedgeTo, LoggedOutcome, RpcHost},
     weather::sampler,
 };
 use splitbrain::{
@@ -273,8 +273,12 @@ fn a_breaker_opens_at_its_failure_threshold_and_closes_after_a_probe() {
     ];
     assert_eq!(breaker_transitions(&mut world), expected);
     let state = final_state(&world, &config);
-    let refused: Vec<_> =
-        state.ended.iter().filter(|(_, how)| **how == How::NeverSent).map(|(id, _)| id.0).collect();
+    let refused: Vec<_> = state
+        .ended
+        .iter()
+        .filter(|(_, call_outcome)| **call_outcome == LoggedOutcome::NeverSent)
+        .map(|(id, _)| id.0)
+        .collect();
     assert_eq!(refused, [4, 6, 7, 9]);
     let ends: Vec<_> = world.history().iter().map(|entry| entry.ending.map(|end| end.1)).collect();
     let not_done = ends.iter().filter(|ending| **ending == Some(OpOutcome::NotDone)).count();

@@ -21,14 +21,14 @@ use std::collections::BTreeMap;
 pub(super) type Examples = &'static [(&'static str, &'static [&'static str])];
 
 /// The draws of one combination.
-pub(super) struct Drawing {
+pub(super) struct Sampler {
     draws: Draws,
     examples: Examples,
     /// The default of each setting, by path.
     defaults: BTreeMap<String, String>,
 }
 
-impl Drawing {
+impl Sampler {
     /// Creates a seeded generator. `defaults` has the protocol's default settings, one per line.
     pub(super) fn new(seed: u64, defaults: &str, examples: Examples) -> Self {
         Self { draws: Draws::new(Seed(seed)), examples, defaults: parse_settings(defaults) }

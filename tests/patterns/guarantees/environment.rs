@@ -6,7 +6,7 @@
 //!
 //! `coverage.rs` fails if a setting of these sections is missing here.
 
-use super::{Stage, drawing::Drawing};
+use super::{Stage, drawing::Sampler};
 
 /// A section, one of its fields, the odds against drawing it, and its values.
 const FIELDS: &[(&str, &str, usize, &[&str])] = &[
@@ -39,22 +39,22 @@ const RETRIES: [&str; 5] = [
 
 /// Generates random network, disk and clock settings as scenario fields, and sometimes client
 /// retries and shuffled ordering of simultaneous events.
-pub(super) fn draw_sections(drawing: &Drawing) -> Vec<String> {
+pub(super) fn draw_sections(sampler: &Sampler) -> Vec<String> {
     let section = |section: &str| {
         let drawn = FIELDS.iter().filter(|(of, field, odds, _)| {
-            *of == section && drawing.chance(&format!("{section}.{field}?"), *odds)
+            *of == section && sampler.chance(&format!("{section}.{field}?"), *odds)
         });
         let written = drawn.map(|(_, field, _, values)| {
-            format!("{field}: {}", drawing.pick(&format!("{section}.{field}"), values))
+            format!("{field}: {}", sampler.pick(&format!("{section}.{field}"), values))
         });
         format!("{section}: ({})", written.collect::<Vec<_>>().join(", "))
     };
     let mut sections = ["network", "disk", "clocks"].map(section).to_vec();
-    if drawing.chance("ties", 4) {
+    if sampler.chance("ties", 4) {
         sections.push("ties: Shuffled".to_owned());
     }
-    if drawing.chance("clients", 4) {
-        let (server, retry) = (drawing.pick("server", &SERVERS), drawing.pick("retry", &RETRIES));
+    if sampler.chance("clients", 4) {
+        let (server, retry) = (sampler.pick("server", &SERVERS), sampler.pick("retry", &RETRIES));
         sections.push(format!(
             r#"clients: (server: {server}, timeout: "60ms", attempts_max: 1000, retry: {retry})"#
         ));
@@ -64,7 +64,7 @@ pub(super) fn draw_sections(drawing: &Drawing) -> Vec<String> {
 
 /// Returns the protocol's usual workload at `rate`, or sometimes a random list of requests that
 /// write the same two values repeatedly, which the usual workload never does.
-pub(super) fn draw_workload(drawing: &Drawing, stage: &Stage, rate: &str) -> String {
+pub(super) fn draw_workload(sampler: &Sampler, stage: &Stage, rate: &str) -> String {
     let operations: &[&str] = match stage.workload.split('(').next() {
         Some("Appends") => &["Append"],
         Some("Rows") if stage.workload.contains(r#"appends: "100%""#) => &["Append"],
@@ -72,15 +72,15 @@ pub(super) fn draw_workload(drawing: &Drawing, stage: &Stage, rate: &str) -> Str
         Some("Registers") => &["Write", "Read"],
         _ => &[],
     };
-    if operations.is_empty() || !drawing.chance("repeated values", 6) {
+    if operations.is_empty() || !sampler.chance("repeated values", 6) {
         return stage.workload.replace("RATE", rate);
     }
     let request = |nth: usize| {
-        let operation = *drawing.pick(&format!("operation {nth}"), operations);
-        let key = drawing.one_of(&format!("key {nth}"), 2);
+        let operation = *sampler.pick(&format!("operation {nth}"), operations);
+        let key = sampler.one_of(&format!("key {nth}"), 2);
         let value = match operation {
             "Write" | "Append" => {
-                format!(", value: {}", 1 + drawing.one_of(&format!("value {nth}"), 2))
+                format!(", value: {}", 1 + sampler.one_of(&format!("value {nth}"), 2))
             }
             _ => String::new(),
         };

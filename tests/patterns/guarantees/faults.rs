@@ -8,7 +8,7 @@
 //! Each variant of a fault's choices is a kind of its own, so a new fault or mode is drawn as soon
 //! as it exists. A field for which no value is known here is a panic.
 
-use super::drawing::Drawing;
+use super::drawing::Sampler;
 use splitbrain::{
     base::settings::{Described as _, FieldSchema, SettingsSchema, VariantSchema},
     engine::api::guarantees::CLIENT_RETRIES,
@@ -74,11 +74,11 @@ impl FaultKind {
 
     /// Generates a RON fault rule that injects this fault, with a random trigger and random
     /// arguments.
-    fn rule(&self, drawing: &Drawing, nodes: &[String]) -> String {
+    fn rule(&self, sampler: &Sampler, nodes: &[String]) -> String {
         let (name, label) = (self.fault.name, self.label());
         let has = |name: &str| fault_fields(self.fault).iter().any(|field| field.name == name);
         let is_for_message = !["node", "groups", "from"].into_iter().any(has);
-        let trigger = match (name, drawing.one_of(&format!("{label} when"), 4)) {
+        let trigger = match (name, sampler.one_of(&format!("{label} when"), 4)) {
             _ if is_for_message => r#"EachMessage(chance: "3%")"#,
             _ if self.is_destructive() => r#"Times(count: (1, 2), within: ("0s", "900ms"))"#,
             ("Crash", 0 | 1) if !label.contains("cut:") => r#"EachEffect(chance: "0.4%")"#,
@@ -87,12 +87,12 @@ impl FaultKind {
             _ => r#"Times(count: (1, 3), within: ("0s", "900ms"))"#,
         };
         let target = if trigger.starts_with("Each") { "Actor" } else { "Any" };
-        let node = format!("Nodes([{:?}])", drawing.pick(&format!("{label} node"), nodes));
+        let node = format!("Nodes([{:?}])", sampler.pick(&format!("{label} node"), nodes));
         let value = |field: &FieldSchema| {
             let pick = |values: &[&str]| {
-                Some((*drawing.pick(&format!("{label} {}", field.name), values)).to_owned())
+                Some((*sampler.pick(&format!("{label} {}", field.name), values)).to_owned())
             };
-            let is_inbound = drawing.chance(&format!("{label} inbound"), 2);
+            let is_inbound = sampler.chance(&format!("{label} inbound"), 2);
             match (field.name, &self.mode) {
                 (name, Some((mode, value))) if name == *mode => Some(value.clone()),
                 ("node", _) => Some(target.to_owned()),
@@ -124,15 +124,15 @@ impl FaultKind {
 }
 
 /// Generates a random set of RON fault rules, without their `id` fields.
-pub(super) fn draw_rules(drawing: &Drawing, nodes: &[String]) -> Vec<String> {
+pub(super) fn draw_rules(sampler: &Sampler, nodes: &[String]) -> Vec<String> {
     let (destructive, ordinary): (Vec<_>, Vec<_>) =
         all_fault_kinds().into_iter().partition(FaultKind::is_destructive);
     // A power failure is what exposes most disk faults.
     let odds = |kind: &FaultKind| if kind.label() == "Crash()" { 2 } else { 7 };
-    let ordinary = ordinary.iter().filter(|kind| drawing.chance(&kind.label(), odds(kind)));
+    let ordinary = ordinary.iter().filter(|kind| sampler.chance(&kind.label(), odds(kind)));
     let destructive =
-        drawing.chance("destructive", 3).then(|| drawing.pick("destructive kind", &destructive));
-    ordinary.chain(destructive).map(|kind| kind.rule(drawing, nodes)).collect()
+        sampler.chance("destructive", 3).then(|| sampler.pick("destructive kind", &destructive));
+    ordinary.chain(destructive).map(|kind| kind.rule(sampler, nodes)).collect()
 }
 
 /// Returns whether a scenario's text contains the named fault. A name of the form `A with B`

@@ -7,7 +7,7 @@
 
 use super::{
     Stage,
-    drawing::Drawing,
+    drawing::Sampler,
     environment::{draw_sections, draw_workload},
     faults::{draw_rules, has_fault},
 };
@@ -64,19 +64,19 @@ impl Trial {
         let protocol = protocol.expect("the protocol is built in");
         // Stages draw independently, so that a small slice still covers many faults.
         let seed = name_hash(stage.protocol) ^ name_hash(stage.workload).rotate_left(1) ^ number;
-        let drawing = Drawing::new(seed, &protocol.default_settings(), stage.examples);
+        let sampler = Sampler::new(seed, &protocol.default_settings(), stage.examples);
         let name = format!("{}_{number}_{:02x}", stage.protocol, name_hash(stage.workload) % 256);
         let load = |text: &str| load(registry, &name, &EditedText::new(text));
-        let fixed = fixed_sections(registry, stage, protocol, &drawing);
+        let fixed = fixed_sections(registry, stage, protocol, &sampler);
         let fault_free = [
-            format!("workload: {}", draw_workload(&drawing, stage, "60/s")),
+            format!("workload: {}", draw_workload(&sampler, stage, "60/s")),
             run_section(stage.span.div_ceil(2).max(3)),
         ];
         let plan = load(&scenario_text(&fixed, &fault_free)).ok()?;
-        if drawing.chance("fault-free", 8) {
+        if sampler.chance("fault-free", 8) {
             return Some(Self { plan });
         }
-        let text = scenario_text(&fixed, &faulty_sections(stage, &drawing, &plan));
+        let text = scenario_text(&fixed, &faulty_sections(stage, &sampler, &plan));
         let plan = load(&text).unwrap_or_else(|error| panic!("{:?}\n{text}", error.mistakes));
         Some(Self { plan })
     }
@@ -156,9 +156,9 @@ fn fixed_sections(
     registry: &Registry,
     stage: &Stage,
     protocol: &dyn ProtocolFactory,
-    drawing: &Drawing,
+    sampler: &Sampler,
 ) -> [String; 4] {
-    let settings = drawing.settings(protocol.settings().expect("the settings have a schema"));
+    let settings = sampler.settings(protocol.settings().expect("the settings have a schema"));
     let guaranteed = protocol.promises().properties;
     let checks = registry.checks().iter().filter(|check| {
         check.properties.iter().any(|property| guaranteed.contains(&property.name))
@@ -173,16 +173,16 @@ fn fixed_sections(
 
 /// Generates the remaining scenario fields: random faults on the nodes of `fault_free`, the
 /// environment, the workload and the duration.
-fn faulty_sections(stage: &Stage, drawing: &Drawing, fault_free: &Plan) -> Vec<String> {
-    let mut rules = draw_rules(drawing, &fault_free.catalog.nodes);
+fn faulty_sections(stage: &Stage, sampler: &Sampler, fault_free: &Plan) -> Vec<String> {
+    let mut rules = draw_rules(sampler, &fault_free.catalog.nodes);
     let wipes = rules.iter().any(|rule| rule.contains("Wipe"));
-    let own_rules = stage.faults.iter().filter(|rule| drawing.chance(rule, 2));
+    let own_rules = stage.faults.iter().filter(|rule| sampler.chance(rule, 2));
     rules.extend(own_rules.map(|rule| (*rule).to_owned()));
     let rules = rules.iter().enumerate();
     let rules: Vec<_> = rules.map(|(nth, rule)| format!(r#"(id: "f{nth}", {rule})"#)).collect();
-    let mut sections = draw_sections(drawing);
+    let mut sections = draw_sections(sampler);
     sections.extend([
-        format!("workload: {}", draw_workload(drawing, stage, "20/s")),
+        format!("workload: {}", draw_workload(sampler, stage, "20/s")),
         format!("faults: [\n        {}\n    ]", rules.join(",\n        ")),
         "swarm: PerSeed".to_owned(),
         run_section(stage.span),

@@ -58,7 +58,7 @@ pub(crate) struct Config {
     /// Whether it reads its clock, at boot and when a timer fires.
     pub(crate) clock: bool,
     /// Which effect comes first on a client request.
-    pub(crate) first: First,
+    pub(crate) first: EffectOrder,
 }
 
 /// What a node records about the messages that it receives.
@@ -73,7 +73,7 @@ pub(crate) enum Memory {
 
 /// The order of two effects that a planted bug swaps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-pub(crate) enum First {
+pub(crate) enum EffectOrder {
     /// The correct order.
     #[default]
     Force,
@@ -161,11 +161,11 @@ impl Protocol for Toy {
 
     fn on_request(&mut self, op: OpId, _: Operation, ctx: &mut Ctx<'_>) {
         self.apply(ctx.force(Step::ForceDone, Record::Promised(op.into())));
-        if ctx.config().first == First::Answer {
+        if ctx.config().first == EffectOrder::Answer {
             ctx.reply(op, Answer::Done);
         }
         self.apply(ctx.force(Step::ForceDone, Record::Done(op.into())));
-        if ctx.config().first == First::Force {
+        if ctx.config().first == EffectOrder::Force {
             ctx.reply(op, Answer::Done);
         }
     }

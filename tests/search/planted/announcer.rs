@@ -36,7 +36,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 splitbrain::steps! {
     /// The protocol's fsyncs.
-    #[expect(clippy::enum_variant_names, reason = "a step that is no force is not needed")]
+    #[expect(clippy::enum_variant_names, reason = "every step is an fsync")]
     pub(crate) enum Step {
         /// The vote is on disk before it is sent.
         ForcePrepared => "durability",

@@ -34,7 +34,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 splitbrain::steps! {
     /// The protocol's fsyncs.
-    #[expect(clippy::enum_variant_names, reason = "a step that is no force is not needed")]
+    #[expect(clippy::enum_variant_names, reason = "every step is an fsync")]
     pub(crate) enum Step {
         /// The coordinator logs a transaction before it requests votes.
         ForceBegan => "atomic_commit.termination",
@@ -49,7 +49,7 @@ splitbrain::steps! {
 
 /// How many votes make a commit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-pub(crate) enum Needs {
+pub(crate) enum CommitQuorum {
     /// All of them.
     #[default]
     All,
@@ -61,7 +61,7 @@ pub(crate) enum Needs {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Config {
-    needs: Needs,
+    needs: CommitQuorum,
 }
 
 /// The messages.
@@ -209,8 +209,8 @@ impl Majority {
         let votes = self.votes.entry(txn).or_default();
         votes.insert(from);
         let needed = match ctx.config().needs {
-            Needs::All => participants().len(),
-            Needs::Half => participants().len() / 2,
+            CommitQuorum::All => participants().len(),
+            CommitQuorum::Half => participants().len() / 2,
         };
         if votes.len() >= needed {
             ctx.cancel_timer(Timer::Deadline(txn));

@@ -34,20 +34,20 @@ pub(super) enum Timer {
     SlotOver,
 }
 
-/// One station.
+/// A node that backs off after a collision.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(super) struct Station {
+pub(super) struct BackoffNode {
     other: u16,
     is_claiming: bool,
     collisions: u32,
 }
 
-fn back_off(ctx: &mut Ctx<'_, Station>) {
+fn back_off(ctx: &mut Ctx<'_, BackoffNode>) {
     let delay = Delay::Between(Duration::from_millis(10), Duration::from_millis(20));
     ctx.set_timer(delay, Timer::Backoff);
 }
 
-impl Protocol for Station {
+impl Protocol for BackoffNode {
     const NAME: &'static str = "Stations";
     const SUMMARY: &'static str = "random backoff on a shared channel";
     type Config = Config;

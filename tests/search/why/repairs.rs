@@ -6,7 +6,7 @@
 //!
 //! The faults are varied here, by other code and other draws than in `why`.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use super::commands::{json, scratch, shell, stdout};
 use crate::amount::amount;

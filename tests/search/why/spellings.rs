@@ -2,7 +2,7 @@
 //!
 //! Each spelling is applied to every statement of a failing scenario's handlers.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot continue fails")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use super::repairs::why_of_copy;
 use crate::model::{failing_sql_scenarios, nodes_within};

@@ -24,7 +24,7 @@ pub(super) struct Design {
 }
 
 /// A service with one handler. It has its own table, topic and external operation.
-#[expect(clippy::struct_excessive_bools, reason = "independent choices")]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent options")]
 pub(super) struct Stage {
     pub(super) index: usize,
     pub(super) trigger: Trigger,
