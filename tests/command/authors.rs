@@ -96,7 +96,7 @@ impl Protocol for Unfinished {
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_, Self>) {
         match message {
             Message::Ask(op) => {
-                assert!(!self.config.panics, "there is no shelf for {op}");
+                assert!(!self.config.panics, "injected panic for {op}");
                 ctx.send(from, Message::Here(op));
             }
             Message::Here(op) => ctx.reply(op, Answer::Done),
@@ -147,8 +147,7 @@ fn a_panic_names_the_protocol_and_its_handler() {
     let output = run_command("panics.ron", "panics: true", "run FILE");
     let printed = text(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{printed}");
-    for words in
-        ["Unfinished panicked in `b", "Ask(o1)", "no shelf for o1", "authors.rs", "shop run"]
+    for words in ["Unfinished panicked in `b", "Ask(o1)", "panic for o1", "authors.rs", "shop run"]
     {
         assert!(printed.contains(words), "{words} is not in {printed}");
     }

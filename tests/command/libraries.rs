@@ -98,7 +98,7 @@ impl Protocol for Relay {
 
     fn on_request(&mut self, op: OpId, _: Operation, ctx: &mut Ctx<'_, Self>) {
         if ctx.config().bug == Bug::PanicsOnRareDraw {
-            assert!(ctx.rng("id", Topic::NONE).random_range(0..200) != 0, "a rare draw");
+            assert!(ctx.rng("id", Topic::NONE).random_range(0..200) != 0, "injected panic");
         }
         ctx.send(NodeId(1), Message::Item(op.0));
         ctx.reply(op, Answer::Value(0));
@@ -279,13 +279,13 @@ fn a_failing_test_sweep_returns_the_seed_and_a_shrunk_regression_scenario() {
     let seed = failure.seed();
     assert_eq!(failure.property(), "panic");
     let again = [format!(".seeds({seed}..={seed})"), format!("--seed {seed} --set protocol.bug=")];
-    assert_contains(&error.to_string(), &["a rare draw", "libraries.rs:", &again[0], &again[1]]);
+    assert_contains(&error.to_string(), &["injected panic", "libraries.rs:", &again[0], &again[1]]);
     assert_eq!(sweep.seeds(seed..=seed).run().unwrap_err().failures().len(), 1);
     let regression = Sweep::text(&registry, failure.shrunk().unwrap()).seeds(77..=77);
     assert_eq!(regression.run().unwrap_err().failures()[0].message(), failure.message());
     regression.set("protocol.bug", "Absent").require_exercised(0).assert();
     let saved = fs::read_dir(folder.join("x")).unwrap().next().unwrap().unwrap().path();
-    assert_contains(&fs::read_to_string(saved.join("report.html")).unwrap(), &["a rare draw"]);
+    assert_contains(&fs::read_to_string(saved.join("report.html")).unwrap(), &["injected panic"]);
     assert_eq!(fs::read_to_string(saved.join("scenario.ron")).unwrap(), failure.shrunk().unwrap());
 }
 

@@ -144,7 +144,7 @@ fn backoff_without_jitter_waits_exactly_the_configured_delays() {
         assert!(backoffs(retry, 3, 7).iter().all(|pauses| *pauses == expected), "{retry:?}");
     }
     let never = backoffs(Retry::Immediate, 2, 1);
-    assert!(never.iter().all(Vec::is_empty), "no call must be retried: {never:?}");
+    assert!(never.iter().all(Vec::is_empty), "calls must not be retried: {never:?}");
 }
 
 /// Full jitter is uniform from zero to the backoff, equal jitter from half of it to all of it.
