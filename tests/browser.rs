@@ -788,9 +788,9 @@ fn the_failure_summary_is_shown_first_and_clicking_a_step_selects_its_event() {
         assert!(shown.number("document.documentElement.scrollWidth") <= 400);
         shown.browser.size(1280, 800);
         assert!(edge(".steps", "right") <= edge(".drawing", "left"));
-        assert!(
-            200 < edge(".drawing", "height") && edge("#opening", "bottom") <= edge(".scrub", "top")
-        );
+        let natural = shown.number("document.querySelector('.drawing svg').viewBox.baseVal.height");
+        assert!(natural * 95 <= edge(".drawing", "height") * 100, "the picture must not shrink");
+        assert!(edge("#opening", "bottom") <= edge(".scrub", "top"));
         shown.click_element(".steps .fault button");
         let selected = &shown.run.entries[shown.selected() as usize - 1];
         assert_eq!(selected.kind, TraceKind::Crash, "{scenario}");
