@@ -6,6 +6,7 @@
 //! ```
 //!
 //! Needs chromedriver. With `SPLITBRAIN_SITE`, it also measures the static build in that folder.
+//! `--brief` takes every hundredth scenario.
 
 #![expect(
     clippy::disallowed_types,
@@ -92,6 +93,7 @@ fn print_percentiles(action: &str, mut times: Vec<(f64, &str)>) {
 }
 
 fn main() {
+    let stride = if std::env::args().any(|argument| argument == "--brief") { 100 } else { 10 };
     on_each_back_end(|page| {
         page.open("");
         page.click("#choose");
@@ -103,7 +105,7 @@ fn main() {
             .expect("the value is an array")
             .iter()
             .filter_map(|name| name.as_str());
-        let names = names.step_by(10);
+        let names = names.step_by(stride);
         print_percentiles(
             "crash",
             names.clone().filter_map(|name| Some((measure_crash(page, name)?, name))).collect(),
