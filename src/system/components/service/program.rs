@@ -172,6 +172,7 @@ impl Service {
             &mut |ctx, name, effect| self.perform_effect(name, effect, ctx),
         );
         self.host().instance = Some(instance);
+        // The effects have counted their own work; this only checks the limit.
         ctx.spend(0)
     }
 
