@@ -33,7 +33,7 @@ use super::{
 use crate::{
     base::{
         ids::ClientId,
-        text::{diagnostic::position, plural::plural},
+        text::{line_index::LineIndex, plural::plural},
     },
     blueprint::coverage::{ModelCoverage, findings::ModelFinding, situations::Situations},
     engine::{
@@ -213,13 +213,14 @@ impl Gap {
         Self { severity, kind, property, seed: None, code: None, line: None, message, help }
     }
 
-    fn of(plan: &Plan, warning: &Diagnostic) -> Self {
-        Self {
+    fn of_warnings(plan: &Plan, warnings: &[Diagnostic]) -> impl Iterator<Item = Self> {
+        let lines = LineIndex::new(&plan.text);
+        warnings.iter().map(move |warning| Self {
             code: Some(warning.code.as_str()),
-            line: Some(position(&plan.text, warning.span.start).0),
+            line: Some(lines.line(warning.span.start)),
             help: warning.help.clone(),
             ..Self::new(Severity::Warning, GapKind::Scenario, None, warning.message.clone())
-        }
+        })
     }
 
     /// Returns the message with its property and its help, as one line.
@@ -240,7 +241,7 @@ impl Gap {
 impl Account {
     /// Returns what is known before a run.
     pub(crate) fn of(plan: &Plan) -> Self {
-        let gaps = plan.warnings.iter().map(|warning| Gap::of(plan, warning)).collect();
+        let gaps = Gap::of_warnings(plan, &plan.warnings).collect();
         Self { gaps, left_out: omissions(plan, &Situations::default()), model: None }
     }
 
@@ -267,7 +268,7 @@ impl Account {
     }
 
     pub(crate) fn add_untested(&mut self, plan: &Plan, untested: &Untested) {
-        self.gaps.extend(untested.warnings.iter().map(|warning| Gap::of(plan, warning)));
+        self.gaps.extend(Gap::of_warnings(plan, &untested.warnings));
         self.gaps.extend(untested.unfired.iter().map(|message| Gap {
             code: Some(Code::NeverFired.as_str()),
             ..Gap::new(Severity::Error, GapKind::Fault, None, message.clone())
@@ -283,8 +284,8 @@ impl Account {
             runner.judge(seed);
             let mut warnings = requests::cut_short(plan, runner.simulation());
             warnings.extend(follow_ups::unsent(plan, runner.simulation()));
-            let gap = |warning| Gap { seed: Some(seed.0), ..Gap::of(plan, warning) };
-            self.gaps.extend(warnings.iter().map(gap));
+            let with_seed = |gap| Gap { seed: Some(seed.0), ..gap };
+            self.gaps.extend(Gap::of_warnings(plan, &warnings).map(with_seed));
         }
     }
 
@@ -348,8 +349,8 @@ impl Account {
 
     /// Adds the warnings that loading leaves out of a scenario that expects a violation.
     pub(crate) fn add_model_warnings(&mut self, plan: &Plan) {
-        let gap = |warning| Gap { kind: GapKind::Model, ..Gap::of(plan, warning) };
-        self.gaps.extend(model::warnings(plan).iter().map(gap));
+        let of_model = |gap| Gap { kind: GapKind::Model, ..gap };
+        self.gaps.extend(Gap::of_warnings(plan, &model::warnings(plan)).map(of_model));
     }
 
     /// Adds a fault that had no effect in any seed of a sweep.

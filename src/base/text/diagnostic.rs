@@ -23,7 +23,7 @@ use std::ops::Range;
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 
 pub use self::code::Code;
-use super::source::Span;
+use super::{line_index::LineIndex, source::Span};
 
 /// An error or warning in a scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -170,28 +170,54 @@ pub fn render(diagnostics: &[Diagnostic], source: &Source, colour: Colour) -> St
         Colour::Never => Renderer::plain(),
         Colour::Always => Renderer::styled(),
     };
+    let lines = LineIndex::new(source.text);
     let mut rendered = String::new();
     for diagnostic in diagnostics {
         if !rendered.is_empty() {
             rendered.push('\n');
         }
-        rendered.push_str(renderer.render(&[group(diagnostic, source)]).trim_end());
+        let (first_line, bytes) = excerpt(diagnostic, &lines);
+        let group = group(diagnostic, source, first_line, bytes);
+        rendered.push_str(renderer.render(&[group]).trim_end());
         rendered.push('\n');
     }
     rendered
 }
 
-fn group<'a>(diagnostic: &'a Diagnostic, source: &Source<'a>) -> Group<'a> {
+/// Returns the first line and the bytes of the part of the source that a diagnostic needs. The
+/// renderer reads all that it is given, so whole files would make many diagnostics quadratic.
+fn excerpt(diagnostic: &Diagnostic, lines: &LineIndex) -> (usize, Range<usize>) {
+    let spans = diagnostic.secondary.iter().map(|label| label.span).chain([diagnostic.span]);
+    let (start, end) = spans.fold((usize::MAX, 0), |(start, end), span| {
+        (start.min(span.start), end.max(span.end).max(span.start))
+    });
+    // A span at a line break is drawn on a neighbouring line.
+    let first = (lines.line(start) - 1).max(1);
+    (first, lines.bytes(first, lines.line(end) + 1))
+}
+
+fn group<'a>(
+    diagnostic: &'a Diagnostic,
+    source: &Source<'a>,
+    first_line: usize,
+    bytes: Range<usize>,
+) -> Group<'a> {
+    let range = |span| {
+        let Range { start, end } = clamp_span(source.text, span);
+        start - bytes.start..end - bytes.start
+    };
     let level = match diagnostic.severity {
         Severity::Error => Level::ERROR,
         Severity::Warning => Level::WARNING,
     };
     let label = Some(diagnostic.label.as_str()).filter(|label| !label.is_empty());
-    let primary = AnnotationKind::Primary.span(clamp_span(source.text, diagnostic.span));
-    let secondary = diagnostic.secondary.iter().map(|other| {
-        AnnotationKind::Context.span(clamp_span(source.text, other.span)).label(other.text.as_str())
-    });
-    let snippet = Snippet::source(source.text)
+    let primary = AnnotationKind::Primary.span(range(diagnostic.span));
+    let secondary = diagnostic
+        .secondary
+        .iter()
+        .map(|other| AnnotationKind::Context.span(range(other.span)).label(other.text.as_str()));
+    let snippet = Snippet::source(&source.text[bytes.clone()])
+        .line_start(first_line)
         .path(source.name)
         .annotation(primary.label(label))
         .annotations(secondary);
@@ -314,6 +340,40 @@ mod tests {
         }
         let nothing = Source { name: "x.ron", text: "" };
         assert!(render(&[sample()], &nothing, Colour::Never).contains("SB0201"));
+    }
+
+    #[test]
+    fn an_excerpt_is_drawn_like_the_whole_source() {
+        let text = "a(\n\n é,\r\nb\nc\nd\ne\nf\ng\nh)\n\n";
+        for text in [text, text.trim_end()] {
+            let source = Source { name: "x.ron", text };
+            let offsets = || 0..=text.len() + 1;
+            for (start, end) in offsets().flat_map(|start| offsets().map(move |end| (start, end))) {
+                let alone = Diagnostic { span: Span { start, end }, ..sample() };
+                let paired = Diagnostic { span: Span { start, end: start + 1 }, ..sample() };
+                for diagnostic in [alone, paired.secondary(Span { start: end, end }, "here")] {
+                    let whole = group(&diagnostic, &source, 1, 0..text.len());
+                    let whole = Renderer::plain().render(&[whole]);
+                    let rendered = render(&[diagnostic], &source, Colour::Never);
+                    assert_eq!(rendered.trim_end(), whole.trim_end(), "{start}..{end}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn an_excerpt_does_not_grow_with_the_source() {
+        let text = "line\n".repeat(1000);
+        let diagnostic = Diagnostic { span: Span { start: 2500, end: 2504 }, ..sample() };
+        assert_eq!(excerpt(&diagnostic, &LineIndex::new(&text)), (500, 2495..2510));
+    }
+
+    #[test]
+    fn the_line_index_finds_the_same_positions() {
+        let text = "aé\n\nüb\n";
+        for offset in 0..=text.len() + 1 {
+            assert_eq!(LineIndex::new(text).position(offset), position(text, offset), "{offset}");
+        }
     }
 
     #[test]

@@ -17,6 +17,8 @@ pub mod diagnostic;
 
 pub mod encoding;
 
+pub(crate) mod line_index;
+
 pub(crate) mod plural;
 
 pub mod sanitize;

@@ -17,7 +17,8 @@ use super::{
 };
 use crate::{
     base::text::{
-        diagnostic::{Code as MistakeCode, Colour, Diagnostic, Severity, Source, position, render},
+        diagnostic::{Code as MistakeCode, Colour, Diagnostic, Severity, Source, render},
+        line_index::LineIndex,
         plural::plural,
         source::{EditedText, PathError, Span, SyntaxTree},
     },
@@ -411,13 +412,13 @@ impl Environment<'_> {
         error: &LoadError,
         collected: &mut Vec<serde_json::Value>,
     ) {
+        let lines = LineIndex::new(&error.text);
         for mistake in error.mistakes.iter().filter(|it| it.severity == Severity::Error) {
-            let (line, _) = position(&error.text, mistake.span.start);
             let help: String = mistake.help.iter().map(|it| format!("\nhelp: {it}")).collect();
             let message = format!("{}: {}{help}", mistake.code.as_str(), mistake.message);
-            self.ci.add_error(Some((name, line)), &message);
+            self.ci.add_error(Some((name, lines.line(mistake.span.start))), &message);
         }
-        let objects = error.mistakes.iter().map(|one| diagnostic_json(name, &error.text, one));
+        let objects = error.mistakes.iter().map(|one| diagnostic_json(name, &lines, one));
         match self.format {
             Format::Human => {
                 let source = Source { name, text: &error.text };
@@ -478,8 +479,8 @@ fn stderr_colour() -> Colour {
 }
 
 /// Converts a diagnostic to JSON.
-fn diagnostic_json(name: &str, text: &str, diagnostic: &Diagnostic) -> serde_json::Value {
-    let (line, column) = position(text, diagnostic.span.start);
+fn diagnostic_json(name: &str, lines: &LineIndex, diagnostic: &Diagnostic) -> serde_json::Value {
+    let (line, column) = lines.position(diagnostic.span.start);
     let severity = match diagnostic.severity {
         Severity::Error => "error",
         Severity::Warning => "warning",

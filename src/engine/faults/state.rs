@@ -46,6 +46,8 @@ pub(crate) struct FaultState {
     disk_wipes: u16,
     /// Whether the final fault-free period has begun.
     healed: bool,
+    /// Whether any rule has had an effect.
+    has_effect: bool,
     /// Whether any node is down permanently.
     has_permanent_crash: bool,
     /// Whether the checkers were told that faults ended, in a run without a final fault-free
@@ -70,6 +72,7 @@ impl FaultState {
             chaos: None,
             disk_wipes: 0,
             healed: false,
+            has_effect: false,
             has_permanent_crash: false,
             ended: false,
         }
@@ -82,6 +85,7 @@ impl FaultState {
         self.each_effect_rules.clear();
         self.each_force_rules.clear();
         self.disk_wipes = 0;
+        self.has_effect = false;
         (self.healed, self.has_permanent_crash, self.ended) = (false, false, false);
     }
 
@@ -214,6 +218,7 @@ impl FaultState {
 
     /// Counts an observable effect. Returns whether it is the fault rule's first.
     pub(super) fn count_effect(&mut self, rule: u16) -> bool {
+        self.has_effect = true;
         let counts = &mut self.rule_mut(rule).counts;
         counts.effects += 1;
         counts.effects == 1
@@ -255,7 +260,7 @@ impl FaultState {
 
     /// Returns whether a fault rule has had an effect and faults have not ended since.
     pub(super) fn is_disturbed(&self) -> bool {
-        !self.is_healed() && !self.ended && self.rules.iter().any(|rule| rule.counts.effects > 0)
+        !self.is_healed() && !self.ended && self.has_effect
     }
 
     pub(crate) fn mark_ended(&mut self) {
