@@ -315,3 +315,30 @@ def test_a_commit_that_no_rule_could_see_is_inconclusive(splitbrain):
     assert "committed several times" in splitbrain(
         "run", splitbrain.write("s.ron", text), program=written, code=3
     )
+
+
+# As on a busy machine, each new thread gets ahead of the scheduler that has started it.
+SLOW_SCHEDULER = """
+from splitbrain.app.scheduler import Real
+def start_slowly(*arguments, start=Real.start_thread):
+    start(*arguments)
+    pause = Real.allocate_lock()
+    pause.acquire()
+    pause.acquire(timeout=0.05)
+Real.start_thread = start_slowly
+"""
+
+
+def test_a_run_does_not_depend_on_how_fast_the_scheduler_is(splitbrain):
+    file = splitbrain.write("test.ron", scenario(clients=6))
+    work = """
+        if ctx.fields["order"] % 2:
+            with psycopg.connect(app.database_url()) as connection:
+                connection.execute("UPDATE t SET n = n + 1")
+    """
+
+    def trace(top):
+        output = splitbrain("run", file, program=program(splitbrain, work, top=top))
+        return output.partition(" · trace ")[2].split()[0]
+
+    assert trace("import psycopg" + SLOW_SCHEDULER) == trace("import psycopg")

@@ -131,14 +131,20 @@ class Scheduler:
             after_each(worker)
 
     def _resume(self, worker: Worker) -> None:
-        if worker.real_ident:
-            worker.gate.release()
-        else:
-            Real.start_thread(self._run_thread, (worker,))
+        # The worker's state is read only while it waits at its gate.
         if not worker.has_returned:
+            if worker.real_ident:
+                worker.gate.release()
+            else:
+                Real.start_thread(self._run_thread, (worker,))
             self._await_baton(worker)
-        # A thread's local variables are freed after it returns, which may close connections.
-        while worker.has_returned and os.path.exists(f"/proc/self/task/{worker.native_id}"):
+        if worker.has_returned:
+            self._await_exit(worker)
+
+    def _await_exit(self, worker: Worker) -> None:
+        """Lets a thread free its local variables, which may close connections or park it again."""
+        worker.gate.release()
+        while os.path.exists(f"/proc/self/task/{worker.native_id}"):
             if self._baton.acquire(timeout=0.00005):
                 return
 
@@ -163,6 +169,7 @@ class Scheduler:
         del worker.body
         worker.has_returned = True
         self._baton.release()
+        worker.gate.acquire()
 
 
 def _activity(worker: Worker) -> str:
