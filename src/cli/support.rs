@@ -4,6 +4,7 @@
 
 pub(super) mod address;
 pub(super) mod ci;
+mod diagnostics;
 pub(super) mod divergence;
 pub(super) mod embedded;
 pub(super) mod file_io;

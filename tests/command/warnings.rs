@@ -107,6 +107,22 @@ fn a_fault_without_effect_gives_exactly_one_warning() {
 }
 
 #[test]
+fn only_the_first_hundred_warnings_of_a_code_are_printed() {
+    let file = idle_clients_file("many");
+    let fault = r#"SlowLink(from: Nodes(["m1"]), to: Nodes(["m2"]), factor: 2, for: "1us")"#;
+    let rule = |id| format!(r#"(id: "x{id}", when: At("200ms"), do: {fault}),"#);
+    let faults = format!("faults=[{}]", (0..130).map(rule).collect::<Vec<_>>().join("\n"));
+    let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
+        .args(["run", &file, "--set", &faults, "--set", "checks=[Progress]", "--format", "json"])
+        .output()
+        .unwrap();
+    let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+    assert_eq!(stderr.matches("warning[SB0501]").count(), 100, "{stderr}");
+    assert!(stderr.contains("has 130 warnings SB0501; only the first 100 are shown"), "{stderr}");
+    assert_eq!(stdout.matches("had no effect in this run").count(), 130, "{stdout}");
+}
+
+#[test]
 #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
 fn shipped_scenarios_have_no_warnings() {
     assert_eq!(warnings("check", "scenarios", &[]), [""; 0]);

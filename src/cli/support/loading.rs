@@ -8,6 +8,7 @@
 //! All files are loaded before any is run, so an invalid file does not leave partial results.
 
 use super::{
+    diagnostics::beside,
     embedded::{self, ROOT},
     file_io,
     lookup::find,
@@ -17,8 +18,7 @@ use super::{
 };
 use crate::{
     base::text::{
-        diagnostic::{Code as MistakeCode, Colour, Diagnostic, Severity, Source, render},
-        line_index::LineIndex,
+        diagnostic::{Code as MistakeCode, Diagnostic},
         plural::plural,
         source::{EditedText, PathError, Span, SyntaxTree},
     },
@@ -33,7 +33,6 @@ use crate::{
     },
     search::recording::RecordedRun,
 };
-use anstream::AutoStream;
 use std::path::{Path, PathBuf};
 
 /// The name of the root struct of a study file.
@@ -50,7 +49,7 @@ pub(crate) struct LoadedScenario {
     pub(crate) path: PathBuf,
     pub(crate) plan: Plan,
     /// The text of the file, without the edits of flags and of chaos.
-    written: String,
+    pub(super) written: String,
 }
 
 /// Resolves paths and names to scenario files. A directory expands to all scenarios under it,
@@ -329,29 +328,6 @@ impl Environment<'_> {
         (!paths.is_empty()).then(|| format!("did you mean the path {}?", paths.join(" or ")))
     }
 
-    /// Prints warnings about a scenario to stderr.
-    pub(crate) fn print_warnings(&self, file: &LoadedScenario, warnings: &[Diagnostic]) {
-        let name = file.path.display().to_string();
-        self.print_diagnostics(&name, [&file.plan.text, &file.written], warnings);
-    }
-
-    /// Quotes the file as it is written, unless a diagnostic is about an edit.
-    fn print_diagnostics(&self, name: &str, [edited, written]: [&str; 2], all: &[Diagnostic]) {
-        let files = if all.is_empty() { Vec::new() } else { EmbeddedFile::all(edited) };
-        for diagnostic in all {
-            let in_file =
-                files.iter().find_map(|file| Some((file.adopt(edited, diagnostic)?, file)));
-            let (diagnostic, name, text) = match (in_file, diagnostic.before_edits(edited, written))
-            {
-                (Some((moved, file)), _) => (moved, beside(name, &file.name), &*file.text),
-                (None, Some(moved)) => (moved, name.to_owned(), written),
-                (None, None) => (diagnostic.clone(), name.to_owned(), edited),
-            };
-            let rendered = render(&[diagnostic], &Source { name: &name, text }, stderr_colour());
-            self.eprint(&format!("{rendered}\n"));
-        }
-    }
-
     /// Loads the scenario embedded in a recorded run, and prints any errors.
     pub(crate) fn load_recorded(
         &self,
@@ -404,35 +380,6 @@ impl Environment<'_> {
         self.ci.add_error(None, message);
         Code::Usage
     }
-
-    /// Prints diagnostics or, with `--format json`, collects them for a single document.
-    fn show_diagnostics(
-        &self,
-        name: &str,
-        error: &LoadError,
-        collected: &mut Vec<serde_json::Value>,
-    ) {
-        let lines = LineIndex::new(&error.text);
-        for mistake in error.mistakes.iter().filter(|it| it.severity == Severity::Error) {
-            let help: String = mistake.help.iter().map(|it| format!("\nhelp: {it}")).collect();
-            let message = format!("{}: {}{help}", mistake.code.as_str(), mistake.message);
-            self.ci.add_error(Some((name, lines.line(mistake.span.start))), &message);
-        }
-        let objects = error.mistakes.iter().map(|one| diagnostic_json(name, &lines, one));
-        match self.format {
-            Format::Human => {
-                let source = Source { name, text: &error.text };
-                let rendered = render(&error.mistakes, &source, stderr_colour());
-                self.eprint(&format!("{rendered}\n"));
-            }
-            Format::Json => collected.extend(objects),
-            Format::Jsonl => objects.for_each(|object| self.print(&format!("{object}\n"))),
-        }
-    }
-}
-
-fn beside(scenario: &str, name: &str) -> String {
-    Path::new(scenario).with_file_name(name).display().to_string()
 }
 
 /// Moves each error in a schema file, or in rules that `--rules` added, to its position in that file.
@@ -469,31 +416,4 @@ fn attribute_to_files(
     files.insert(0, (scenario.to_owned(), error));
     files.retain(|(_, error)| !error.mistakes.is_empty());
     files
-}
-
-fn stderr_colour() -> Colour {
-    match AutoStream::choice(&std::io::stderr()) {
-        anstream::ColorChoice::Never => Colour::Never,
-        _ => Colour::Always,
-    }
-}
-
-/// Converts a diagnostic to JSON.
-fn diagnostic_json(name: &str, lines: &LineIndex, diagnostic: &Diagnostic) -> serde_json::Value {
-    let (line, column) = lines.position(diagnostic.span.start);
-    let severity = match diagnostic.severity {
-        Severity::Error => "error",
-        Severity::Warning => "warning",
-    };
-    serde_json::json!({
-        "schema": "splitbrain.event/1",
-        "type": "mistake",
-        "file": name,
-        "line": line,
-        "column": column,
-        "code": diagnostic.code.as_str(),
-        "severity": severity,
-        "message": diagnostic.message,
-        "help": diagnostic.help,
-    })
 }

@@ -33,6 +33,7 @@ struct RuleState {
 
 /// The state of all fault rules in a run.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the run")]
 pub(crate) struct FaultState {
     trigger_mask: TriggerMask,
     rules: Vec<RuleState>,
