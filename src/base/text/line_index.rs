@@ -1,4 +1,6 @@
-//! Finds the lines of many offsets in one text, without reading the text again for each.
+//! Finds the lines of byte offsets in a text.
+//!
+//! `diagnostic::position` reads the text up to its offset, which is quadratic for many offsets.
 
 use std::ops::Range;
 

@@ -1,4 +1,6 @@
 //! Prints the errors and warnings of scenario files.
+//!
+//! Errors follow `--format`. Warnings always go to stderr as text, because a result lists them too.
 
 use super::loading::LoadedScenario;
 use crate::{
