@@ -1,6 +1,6 @@
 //! Prints the errors and warnings of scenario files.
 //!
-//! Errors follow `--format`. Warnings always go to stderr as text, because a result lists them too.
+//! Errors follow `--format`. Warnings always go to stderr as text.
 
 use super::loading::LoadedScenario;
 use crate::{
