@@ -261,13 +261,19 @@ impl LockMode {
 pub(super) struct Locking {
     pub(super) mode: LockMode,
     pub(super) when_locked: WhenLocked,
+    /// An `UPDATE` or `DELETE` gets its transaction an xid before it waits, and other locks after.
+    pub(super) is_write: bool,
 }
 
 impl Locking {
-    pub(super) const WRITE: Self = Self::waiting(LockMode::Update);
+    pub(super) const WRITE: Self = Self::writing(LockMode::Update);
 
     pub(super) const fn waiting(mode: LockMode) -> Self {
-        Self { mode, when_locked: WhenLocked::Wait }
+        Self { mode, when_locked: WhenLocked::Wait, is_write: false }
+    }
+
+    pub(super) const fn writing(mode: LockMode) -> Self {
+        Self { is_write: true, ..Self::waiting(mode) }
     }
 }
 

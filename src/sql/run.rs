@@ -347,7 +347,7 @@ impl<'a> Run<'a> {
             _ => return Ok(Value::Null),
         };
         let when_locked = if waits { WhenLocked::Wait } else { WhenLocked::Skip };
-        let how = Locking { mode: LockMode::Update, when_locked };
+        let how = Locking { when_locked, ..Locking::waiting(LockMode::Update) };
         let is_locked = self.store.lock(self.context.txn, target, how)?;
         Ok(if waits { Value::interned("") } else { Value::Bool(is_locked) })
     }

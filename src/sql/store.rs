@@ -17,8 +17,9 @@ mod serializable;
 mod waits;
 
 use self::{
+    locks::Grant,
     overlay::Overlay,
-    savepoints::Savepoint,
+    savepoints::{Savepoint, Xid},
     serializable::{Conflicts, Mark},
     waits::Waits,
 };
@@ -26,7 +27,7 @@ pub(super) use self::{
     pages::KeyRange,
     rows::Rows,
     serializable::{Probe, dependency_failure},
-    waits::Wanted,
+    waits::{Blocker, Wanted},
 };
 use super::{
     CommitNumber, Error, Interrupt, Isolation, Key, Row, RowChange, Table, TxnId, Value,
@@ -60,6 +61,7 @@ pub(super) struct Version {
     /// `None` for a deletion, and for a host key.
     pub(super) row: Option<Row>,
     pub(super) writer: TxnId,
+    pub(super) xid: Xid,
     /// Which of the writer's statements wrote it.
     pub(super) statement: u32,
     /// The time of its commit.
@@ -140,8 +142,9 @@ pub(super) struct Txn {
     pub(super) deferred: Deferred,
     pub(super) changes: Vec<RowChange>,
     pub(super) keys: Vec<Key>,
-    /// Each grant, with the mode that it replaced.
-    pub(super) locks: Vec<(Target, Option<LockMode>)>,
+    /// Each grant, and whether it strengthens an earlier one.
+    pub(super) locks: Vec<(Target, bool)>,
+    xid: Option<Xid>,
     /// The innermost is last.
     pub(super) savepoints: Vec<(Symbol, Savepoint)>,
     conflicts: Conflicts,
@@ -158,12 +161,13 @@ pub(super) struct Store {
     /// They are boxed, because the map would move them at each insertion and removal.
     txns: BTreeMap<TxnId, Box<Txn>>,
     last_txn: u32,
+    last_xid: u32,
     /// The steps since the host last asked.
     pub(super) work: u64,
     clock: u64,
     snapshots: BTreeSet<(u64, TxnId)>,
-    /// The holders, in the order of their first grant.
-    locks: BTreeMap<Target, Vec<(TxnId, LockMode)>>,
+    /// The grants of a holder are adjacent. Holders are in the order of their first grant.
+    locks: BTreeMap<Target, Vec<Grant>>,
     pub(super) waits: Waits,
     marks: BTreeSet<(Mark, TxnId)>,
     /// What can be dropped once every snapshot has reached the time.
@@ -296,9 +300,9 @@ impl Store {
         version.writer == id && version.statement == self.txn(id).statement
     }
 
-    fn new_version(&self, id: TxnId, row: Option<Row>) -> Version {
-        let statement = self.txn(id).statement;
-        Version { row, writer: id, statement, committed: None, number: 0, may_change_key: false }
+    fn new_version(&mut self, writer: TxnId, row: Option<Row>) -> Version {
+        let (xid, statement) = (self.xid(writer), self.txn(writer).statement);
+        Version { row, writer, xid, statement, committed: None, number: 0, may_change_key: false }
     }
 
     pub(super) fn write_row(&mut self, id: TxnId, change: RowChange) {
@@ -357,6 +361,7 @@ impl Store {
             }
         }
         self.unlock(id, 0);
+        self.waits.end(id);
         self.drop_snapshot(id);
         if self.is_serializable(id) {
             let conflicts = &mut self.txn_mut(id).conflicts;

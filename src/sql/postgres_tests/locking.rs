@@ -15,7 +15,7 @@ const TABLES: [&str; 2] = [
 ];
 
 #[rustfmt::skip]
-const CASES: [(&str, Isolation, &str); 14] = [
+const CASES: [(&str, Isolation, &str); 22] = [
     ("children share their parent with an update, but not with FOR UPDATE", ReadCommitted, "
         0 INSERT INTO b VALUES (2, 2)
         1 INSERT INTO b VALUES (3, 2)
@@ -36,6 +36,13 @@ const CASES: [(&str, Isolation, &str); 14] = [
         0 INSERT INTO b VALUES (2, 2)
         1 DELETE FROM a WHERE id = 2 => 1: waits
         0 COMMIT => 0: 0; 1: !40001"),
+    ("a new child fails on a deleted parent, although its key is in use again", RepeatableRead, "
+        0 SELECT n FROM a WHERE id = 2 => 0: 1 n (20)
+        1 DELETE FROM a WHERE id = 2
+        1 COMMIT
+        0 DELETE FROM b WHERE id = 1
+        0 UPDATE a SET id = 2 WHERE id = 1
+        0 INSERT INTO b VALUES (2, 2) => 0: !40001"),
     ("a deferred check waits in the commit", ReadCommitted, "
         0 INSERT INTO c VALUES (2, 2)
         1 DELETE FROM a WHERE id = 2
@@ -73,6 +80,67 @@ const CASES: [(&str, Isolation, &str); 14] = [
         0 ROLLBACK TO SAVEPOINT s
         0 COMMIT => 0: 0; 1: 1
         1 COMMIT => 1: 0; 2: 0"),
+    ("a wait for a released savepoint lasts until its transaction ends", ReadCommitted, "
+        0 SAVEPOINT outside
+        0 SAVEPOINT inside
+        0 UPDATE a SET n = 21 WHERE id = 2
+        0 RELEASE SAVEPOINT inside
+        1 UPDATE a SET n = 22 WHERE id = 2 => 1: waits
+        0 ROLLBACK TO SAVEPOINT outside
+        2 UPDATE a SET n = 23 WHERE id = 2
+        2 COMMIT
+        0 COMMIT => 0: 0; 1: 1"),
+    ("so does a wait for a key that began before the release", ReadCommitted, "
+        0 SAVEPOINT outside
+        0 SAVEPOINT inside
+        0 INSERT INTO a VALUES (3, 30)
+        1 INSERT INTO a VALUES (3, 31) => 1: waits
+        0 RELEASE SAVEPOINT inside
+        0 SELECT 1 / 0 => 0: !22012
+        0 ROLLBACK => 0: 0; 1: 1"),
+    ("a second waiter stays behind a wait that outlasts its lock", ReadCommitted, "
+        0 SAVEPOINT outside
+        0 SAVEPOINT inside
+        0 UPDATE a SET n = 21 WHERE id = 2
+        0 RELEASE SAVEPOINT inside
+        1 UPDATE a SET n = 22 WHERE id = 2 => 1: waits
+        2 UPDATE a SET n = 23 WHERE id = 2 => 2: waits
+        0 ROLLBACK TO SAVEPOINT outside
+        0 COMMIT => 0: 0; 1: 1
+        1 COMMIT => 1: 0; 2: 1"),
+    ("a rollback frees the advisory lock of a released savepoint", ReadCommitted, "
+        0 SAVEPOINT outside
+        0 SAVEPOINT inside
+        0 SELECT pg_try_advisory_xact_lock(1) AS got => 0: 1 got (t)
+        0 RELEASE SAVEPOINT inside
+        1 SELECT pg_advisory_xact_lock(1) AS got => 1: waits
+        0 ROLLBACK TO SAVEPOINT outside => 0: 0; 1: 1 got ()"),
+    ("a request waits first for the holder with the lowest xid", ReadCommitted, "
+        2 UPDATE a SET n = 11 WHERE id = 1
+        1 SELECT n FROM a WHERE id = 2 FOR SHARE => 1: 1 n (20)
+        2 SELECT n FROM a WHERE id = 2 FOR SHARE => 2: 1 n (20)
+        0 INSERT INTO a VALUES (3, 30)
+        0 DELETE FROM a WHERE id = 2 => 0: waits
+        1 INSERT INTO a VALUES (3, 31) => 1: waits
+        2 COMMIT => 0: !40P01; 1: 1; 2: 0"),
+    ("a failed insert has given its transaction an xid", ReadCommitted, "
+        2 SAVEPOINT s
+        2 INSERT INTO a VALUES (1, 0) => 2: !23505
+        2 ROLLBACK TO SAVEPOINT s
+        2 RELEASE SAVEPOINT s
+        1 SELECT n FROM a WHERE id = 2 FOR SHARE => 1: 1 n (20)
+        2 SELECT n FROM a WHERE id = 2 FOR SHARE => 2: 1 n (20)
+        0 INSERT INTO a VALUES (3, 30)
+        0 DELETE FROM a WHERE id = 2 => 0: waits
+        1 INSERT INTO a VALUES (3, 31) => 1: waits"),
+    ("a lock under a savepoint has the xid of its subtransaction", ReadCommitted, "
+        2 UPDATE a SET n = 11 WHERE id = 1
+        1 SELECT n FROM a WHERE id = 2 FOR SHARE => 1: 1 n (20)
+        2 SAVEPOINT s
+        2 SELECT n FROM a WHERE id = 2 FOR SHARE => 2: 1 n (20)
+        0 INSERT INTO a VALUES (3, 30)
+        0 DELETE FROM a WHERE id = 2 => 0: waits
+        1 INSERT INTO a VALUES (3, 31) => 1: !40P01"),
     ("NOT EXISTS is not tested again after a wait", ReadCommitted, "
         0 UPDATE b SET n = 2 WHERE id = 1
         1 DELETE FROM b WHERE NOT EXISTS (SELECT 1 FROM a WHERE a.id = b.n) => 1: waits

@@ -101,18 +101,20 @@ impl Store {
             let newest = self.chain(Target::Row(change.table, change.id)).last();
             let newest = newest.and_then(|version| version.row.as_ref());
             let row = change.after.as_ref().expect("a deleted row references nothing");
+            // A snapshot may show two parents: the transaction's own, and an older one whose key has
+            // since changed. PostgreSQL meets the older one first, and fails on it.
             let is_met = !newest.is_some_and(|newest| Row::ptr_eq(newest, row))
-                || self.finds(id, schema, &plans.parents, &values_of(row, &key.columns))?;
+                || self.finds(id, schema, &plans.parents, &values_of(row, &key.columns), 2)?;
             return if is_met { Ok(()) } else { Err(violation("insert or update", name, key)) };
         };
         self.use_latest_snapshot(id);
         let before = change.before.as_ref().expect("a new row is not referenced");
         let mut values = values_of(before, &key.parent_columns);
-        if action == NoAction && self.finds(id, schema, &plans.parents, &values)? {
+        if action == NoAction && self.finds(id, schema, &plans.parents, &values, 1)? {
             return Ok(());
         }
         if matches!(action, NoAction | Restrict) {
-            let is_referenced = self.finds(id, schema, &plans.children, &values)?;
+            let is_referenced = self.finds(id, schema, &plans.children, &values, 1)?;
             return if is_referenced {
                 Err(violation("update or delete", name, key))
             } else {
@@ -125,15 +127,17 @@ impl Store {
         self.with_run(id, schema, &values, chooser, &|run| Ok(run.write(write)?.count)).map(drop)
     }
 
+    /// Locks at most `limit` rows.
     fn finds(
         &mut self,
         id: TxnId,
         schema: &Schema,
         select: &Select,
         values: &[Value],
+        limit: usize,
     ) -> Result<bool, Interrupt> {
         let count = self.with_run(id, schema, values, &mut None, &|run| {
-            Ok(run.rows(select, 1)?.len() as u64)
+            Ok(run.rows(select, limit)?.len() as u64)
         })?;
         Ok(count > 0)
     }

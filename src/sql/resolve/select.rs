@@ -409,7 +409,7 @@ impl Resolver<'_, '_> {
             Some(ast::NonBlock::SkipLocked) => WhenLocked::Skip,
             Some(ast::NonBlock::Nowait) => WhenLocked::Fail,
         };
-        Ok(Some(Locking { mode, when_locked }))
+        Ok(Some(Locking { when_locked, ..Locking::waiting(mode) }))
     }
 
     /// Sets `outer` and `is_cached`, and returns its index. Its own slots begin at `first_slot`.

@@ -35,6 +35,9 @@ impl Run<'_> {
             if self.store.chain(target).last().is_some_and(|v| self.store.is_current(txn, v)) {
                 return Ok(false);
             }
+            if how.is_write {
+                self.store.xid(txn);
+            }
             let (newer, how) = self.conflicting_version(target, how);
             if newer.is_some() && self.store.txn(txn).isolation != Isolation::ReadCommitted {
                 return Err(concurrent_update().into());

@@ -14,15 +14,15 @@ use crate::sql::{
     plan::{Assignments, CHECKED_SLOT, Change, LockMode, NewRows, OnConflict, Upsert, Write},
     prelude::*,
     schema::{UniqueIndex, objects::Use},
-    store::{Probe, ROW_IDS, Version, Wanted, concurrent_update},
+    store::{Blocker, Probe, ROW_IDS, Version, Wanted, concurrent_update},
 };
 
 /// The lock that an update of these columns takes. A foreign key may reference any full unique key.
-fn update_lock(table: &Table, is_changed: impl Fn(usize) -> bool) -> Locking {
+fn update_lock(table: &Table, is_changed: impl Fn(usize) -> bool) -> LockMode {
     let keys = table.unique.iter().filter(|index| index.predicate.is_none());
     let mut columns = keys.flat_map(|index| &table.lookups[index.lookup]);
     let changes_key = columns.any(|column| is_changed(*column));
-    Locking::waiting(if changes_key { LockMode::Update } else { LockMode::NoKeyUpdate })
+    if changes_key { LockMode::Update } else { LockMode::NoKeyUpdate }
 }
 
 impl<'a> Run<'a> {
@@ -205,7 +205,7 @@ impl<'a> Run<'a> {
                 }
                 let target = Target::Row(table, id);
                 let is_assigned = |column| assignments.iter().any(|(own, _)| *own == column);
-                let how = update_lock(&self.context.tables[table], is_assigned);
+                let how = Locking::waiting(update_lock(&self.context.tables[table], is_assigned));
                 let locked = self.store.lock(txn, target, how);
                 self.store.txn_mut(txn).awaited = locked.is_err().then_some(target);
                 locked?;
@@ -250,8 +250,8 @@ impl<'a> Run<'a> {
     ) -> Step<Option<Row>> {
         let (Bound { row: old, id, .. }, table) = (self.target_row(write), write.table);
         let row = self.build(table, Some(&old), assignments)?;
-        let how = update_lock(&self.context.tables[table], |column| old[column] != row[column]);
-        if !self.lock_rows(select, how)? {
+        let mode = update_lock(&self.context.tables[table], |column| old[column] != row[column]);
+        if !self.lock_rows(select, Locking::writing(mode))? {
             return Ok(None);
         }
         if !Row::ptr_eq(&self.target_row(write).row, &old) {
@@ -265,14 +265,16 @@ impl<'a> Run<'a> {
     fn update(&mut self, write: &Write, assignments: &Assignments) -> Step<Row> {
         let (Bound { row: old, id, .. }, table) = (self.target_row(write), write.table);
         let row = self.build(table, Some(&old), assignments)?;
-        let how = update_lock(&self.context.tables[table], |column| old[column] != row[column]);
-        self.store.lock(self.context.txn, Target::Row(table, id), how)?;
+        let mode = update_lock(&self.context.tables[table], |column| old[column] != row[column]);
+        self.store.lock(self.context.txn, Target::Row(table, id), Locking::writing(mode))?;
         self.store_change(RowChange { table, id, before: Some(old), after: Some(row.clone()) })?;
         Ok(row)
     }
 
     fn store_change(&mut self, change: RowChange) -> Step<()> {
         let (txn, table) = (self.context.txn, &self.context.tables[change.table]);
+        // A write that fails has also been given its xid.
+        self.store.xid(txn);
         self.store.check_write(txn, Target::Row(change.table, change.id))?;
         self.store.check_ranges(txn, &change)?;
         if let Some(row) = &change.after {
@@ -342,7 +344,11 @@ impl<'a> Run<'a> {
             let versions = chain[first..chain.len() - usize::from(is_unindexed)]
                 .iter()
                 .filter(|v| v.row.as_ref().is_some_and(has_key));
-            rivals.extend(versions.map(|v| (id, v.clone(), is_open.then_some(last.writer))));
+            let writer = |v: &Version| {
+                let open = if v.committed.is_some() { &chain[first + 1] } else { v };
+                Blocker { txn: open.writer, xid: Some(open.xid) }
+            };
+            rivals.extend(versions.map(|v| (id, v.clone(), is_open.then(|| writer(v)))));
         }
         if rivals.is_empty() || !self.is_indexed(index, row)? {
             return Ok(None);

@@ -7,11 +7,19 @@
 //!
 //! A savepoint holds the lengths of its transaction's logs. Snapshots, sequence values and the reads
 //! of a serializable transaction outlast a rollback to it, as in PostgreSQL.
+//!
+//! Each savepoint begins a subtransaction, and a wait for a row is a wait for the subtransaction that
+//! locked or wrote it. Once that is released, the wait lasts until the whole transaction ends.
 
 use crate::sql::{Error, SavepointVerb, TxnId, prelude::*, references::DeferredLengths};
 
+/// Numbers transactions and subtransactions in the order in which they first lock or write a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::sql) struct Xid(u32);
+
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::sql) struct Savepoint {
+    xid: Option<Xid>,
     changes: usize,
     keys: usize,
     locks: usize,
@@ -19,6 +27,23 @@ pub(in crate::sql) struct Savepoint {
 }
 
 impl Store {
+    /// The xid of the innermost subtransaction. Those around it get theirs first.
+    pub(in crate::sql) fn xid(&mut self, id: TxnId) -> Xid {
+        let txn = self.txns.get_mut(&id).expect("the transaction has not ended");
+        let mut assign = |xid: &mut Option<Xid>| {
+            *xid.get_or_insert_with(|| {
+                self.last_xid += 1;
+                Xid(self.last_xid)
+            })
+        };
+        let mut innermost = assign(&mut txn.xid);
+        let numbered = txn.savepoints.partition_point(|(_, savepoint)| savepoint.xid.is_some());
+        for (_, savepoint) in &mut txn.savepoints[numbered.saturating_sub(1)..] {
+            innermost = assign(&mut savepoint.xid);
+        }
+        innermost
+    }
+
     pub(in crate::sql) fn savepoint(
         &mut self,
         id: TxnId,
@@ -29,18 +54,30 @@ impl Store {
         if verb == SavepointVerb::Define {
             let (changes, keys, locks) = (txn.changes.len(), txn.keys.len(), txn.locks.len());
             let deferred = txn.deferred.lengths();
-            txn.savepoints.push((name, Savepoint { changes, keys, locks, deferred }));
+            txn.savepoints.push((name, Savepoint { xid: None, changes, keys, locks, deferred }));
             return Ok(());
         }
         let Some(position) = txn.savepoints.iter().rposition(|(own, _)| *own == name) else {
             return Err(Error::new("3B001", format!("savepoint \"{name}\" does not exist")));
         };
-        let (_, savepoint) = txn.savepoints[position];
-        txn.savepoints.truncate(position + usize::from(verb == SavepointVerb::RollBackTo));
         if verb == SavepointVerb::RollBackTo {
-            self.undo_since(id, savepoint);
+            self.roll_back_to(id, position);
+        } else {
+            txn.savepoints.truncate(position);
         }
         Ok(())
+    }
+
+    /// Aborts the subtransactions from `position`, and begins that one again.
+    fn roll_back_to(&mut self, id: TxnId, position: usize) {
+        let savepoints = &mut self.txn_mut(id).savepoints;
+        let aborted: Vec<_> =
+            savepoints[position..].iter().filter_map(|(_, own)| own.xid).collect();
+        savepoints.truncate(position + 1);
+        savepoints[position].1.xid = None;
+        let (_, savepoint) = savepoints[position];
+        self.undo_since(id, savepoint);
+        self.waits.abort_subtransactions(id, &aborted);
     }
 
     /// Drops the writes and locks since the innermost savepoint, or all of them. The transaction
@@ -48,13 +85,14 @@ impl Store {
     pub(in crate::sql) fn fail(&mut self, id: TxnId) {
         let txn = self.txn_mut(id);
         txn.has_failed = true;
-        let innermost = txn.savepoints.last().map(|(_, savepoint)| *savepoint);
-        self.undo_since(id, innermost.unwrap_or_default());
-        if innermost.is_none() {
-            self.drop_snapshot(id);
-            self.drop_conflicts(id);
-            self.prune();
+        if let Some(innermost) = txn.savepoints.len().checked_sub(1) {
+            return self.roll_back_to(id, innermost);
         }
+        self.undo_since(id, Savepoint::default());
+        self.waits.end(id);
+        self.drop_snapshot(id);
+        self.drop_conflicts(id);
+        self.prune();
     }
 
     fn undo_since(&mut self, id: TxnId, savepoint: Savepoint) {

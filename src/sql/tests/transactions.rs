@@ -223,6 +223,45 @@ fn a_deadlock_through_a_parked_waiter_is_found() {
 }
 
 #[test]
+fn a_deadlock_through_a_parked_waiter_is_found_after_its_row_gets_a_new_holder() {
+    let mut server = Server::new();
+    let [first, second, waiters @ .., parked] =
+        [ReadCommitted; 20].map(|level| server.engine.begin(level));
+    let lock = |item, mode| format!("SELECT 1 FROM stock WHERE item = {item} FOR {mode}");
+    server.run(first, &lock(1, "SHARE"));
+    server.run(second, &lock(1, "SHARE"));
+    server.run(parked, &lock(2, "UPDATE"));
+    for txn in waiters.into_iter().chain([parked]) {
+        assert_eq!(server.run(txn, &lock(1, "UPDATE")), "waits");
+    }
+    assert_eq!(server.run(second, &lock(2, "UPDATE")), "waits");
+    assert_eq!([parked, second].map(|txn| server.engine.detect_deadlock(txn, None)), [None, None]);
+    server.commit(first).unwrap();
+    while let Some(txn) = server.engine.next_ready() {
+        assert_eq!(server.run(txn, &lock(1, "UPDATE")), "waits");
+    }
+    assert_eq!(server.engine.detect_deadlock(waiters[0], None).unwrap().0, parked);
+    assert_eq!(server.engine.next_ready(), Some(second));
+}
+
+#[test]
+fn a_new_waiter_queues_behind_a_wait_that_outlasts_its_lock() {
+    let mut server = Server::new();
+    let [old, early, new, late] = [ReadCommitted; 4].map(|level| server.engine.begin(level));
+    let update = |item| format!("UPDATE stock SET free = 0 WHERE item = {item}");
+    for sql in ["SAVEPOINT a", "SAVEPOINT b", &update(2), "RELEASE b"] {
+        server.run(old, sql);
+    }
+    server.run(late, &update(1));
+    assert_eq!(server.run(early, &update(2)), "waits");
+    server.run(old, "ROLLBACK TO a");
+    assert_eq!(server.run(new, &update(2)), "1 rows");
+    assert_eq!([server.run(late, &update(2)), server.run(old, &update(1))], ["waits"; 2]);
+    assert_eq!(server.engine.blocker(late), Some(early));
+    assert_eq!(server.engine.detect_deadlock(old, None).unwrap().0, old);
+}
+
+#[test]
 fn a_rollback_to_a_savepoint_frees_host_keys() {
     let (mut engine, name) = (Server::new().engine, Symbol::new("a"));
     let key = (Symbol::new("doctors"), Scalar::Int(1));
