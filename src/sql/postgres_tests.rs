@@ -239,7 +239,11 @@ fn a_live_server_gives_the_same_answers() {
         record(&mut server);
     }
     let mut failures = Vec::new();
-    for level in LEVELS {
+    let only = variable("POSTGRES_LEVEL");
+    let is_selected =
+        |level: &Isolation| only.as_ref().is_none_or(|only| *only == format!("{level:?}"));
+    assert!(LEVELS.iter().any(is_selected), "the level must be one of {LEVELS:?}");
+    for level in LEVELS.into_iter().filter(is_selected) {
         let mut tally = Tally::new();
         for seed in first..first + count {
             let schedule = draw_schedule(level, seed);

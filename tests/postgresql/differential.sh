@@ -4,7 +4,8 @@
 #   tests/postgresql/differential.sh [COUNT] [CARGO_FLAG...]
 #
 # COUNT is the number of schedules per isolation level. SPLITBRAIN_POSTGRES_FIRST_SEED selects other
-# seeds. SPLITBRAIN_BLESS=1 also rewrites recorded.txt, which `cargo test` replays without a server.
+# seeds, and SPLITBRAIN_POSTGRES_LEVEL one level, such as ReadCommitted. SPLITBRAIN_BLESS=1 also
+# rewrites recorded.txt, which `cargo test` replays without a server.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 

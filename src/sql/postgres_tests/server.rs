@@ -20,6 +20,8 @@ const SETTINGS: &str = "SET TimeZone = 'UTC'; SET deadlock_timeout = '1ms'; SET 
 
 /// `TRUNCATE` is slow, but it must come before a page is full and its free slots are reused.
 const REUSES_PER_TRUNCATE: usize = 5;
+/// Without `VACUUM`, the catalog rows of dropped tables slow every later schedule.
+const SCHEDULES_PER_VACUUM: usize = 500;
 
 struct Session {
     client: Client,
@@ -37,6 +39,7 @@ pub(super) struct Server {
     level: Isolation,
     /// How many schedules have reused the tables.
     reuses: usize,
+    schedules: usize,
 }
 
 impl Server {
@@ -62,15 +65,29 @@ impl Server {
             tables: Vec::new(),
             level: Isolation::ReadCommitted,
             reuses: 0,
+            schedules: 0,
         }
     }
 
     /// Runs a schedule on PostgreSQL from its initial rows, and returns one result line per step.
     pub(super) fn run(&mut self, schedule: &Schedule) -> Vec<String> {
+        self.schedules += 1;
+        if self.schedules.is_multiple_of(SCHEDULES_PER_VACUUM) {
+            self.drop_tables();
+            self.monitor.query("VACUUM");
+        }
         self.reset(schedule);
         let lines = schedule.run(self).lines;
         self.roll_back();
         lines
+    }
+
+    fn drop_tables(&mut self) {
+        if !self.tables.is_empty() {
+            self.monitor.query(&format!("DROP TABLE {}", self.tables.join(", ")));
+        }
+        self.tables.clear();
+        self.definitions.clear();
     }
 
     /// Restores the schedule's initial rows, recreating the tables if the schema or level changed.
@@ -86,8 +103,8 @@ impl Server {
             empty + "SELECT setval(seqrelid, 1, false) FROM pg_sequence;"
         } else {
             self.reuses = 0;
-            let drop = (!tables.is_empty()).then(|| format!("DROP TABLE {tables};"));
-            drop.unwrap_or_default() + &schedule.definitions
+            self.drop_tables();
+            schedule.definitions.clone()
         };
         self.definitions.clone_from(&schedule.definitions);
         self.tables.clone_from(&schedule.tables);
