@@ -110,9 +110,7 @@ impl Resolver<'_, '_> {
             };
             let targets = || stored.iter().filter(|own| own.parameter == index);
             let column = |own: &Stored| &schema.tables()[own.table].columns[own.column];
-            let kinds = uses().filter_map(converted);
-            let kinds: Vec<Type> =
-                kinds.chain(targets().map(|own| column(own).declared.base())).collect();
+            let kinds: Vec<Type> = uses().filter_map(converted).collect();
             match kinds.first() {
                 Some(&kind) if kinds.iter().all(|own| own.is_integer()) => {
                     self.add_bind_step(BindStep::Integer(index, kind));
@@ -152,16 +150,16 @@ fn two_types(name: Symbol, range: &Range<usize>) -> Problem {
 }
 
 /// A parameter that is written to a column as it is.
-struct Stored {
-    parameter: usize,
-    table: usize,
-    column: usize,
+pub(super) struct Stored {
+    pub(super) parameter: usize,
+    pub(super) table: usize,
+    pub(super) column: usize,
     /// Whether it is an output of `INSERT … SELECT`.
     is_selected: bool,
 }
 
 impl Statement {
-    fn stored_parameters(&self) -> Vec<Stored> {
+    pub(super) fn stored_parameters(&self) -> Vec<Stored> {
         let Command::Write(Write { table, change, .. }) = &self.command else { return Vec::new() };
         let mut stored = Vec::new();
         let mut add = |column: usize, value: &Expr, is_selected| {

@@ -11,6 +11,7 @@ use super::{
     Expression, Query, Schema, Statement, Table, Value,
     plan::{Assignments, CHECKED_SLOT, Change, NewRows, Plan, Source, Write},
     prelude::*,
+    types::with_offset_colon,
 };
 use std::{cmp::Ordering, collections::BTreeSet, ops::Range};
 
@@ -37,7 +38,9 @@ pub(crate) struct Conversion(pub(super) Type);
 impl Conversion {
     /// Returns the message of the error that the text causes.
     pub(crate) fn error(self, text: Symbol) -> Option<String> {
-        self.0.coerce(Value::text(text.as_str())).err().map(|error| error.message)
+        let bound = with_offset_colon(text.as_str()).filter(|_| self.0 == Type::Timestamp);
+        let value = Value::text(bound.as_deref().unwrap_or(text.as_str()));
+        self.0.coerce(value).err().map(|error| error.message)
     }
 }
 
@@ -70,6 +73,11 @@ impl Statement {
                 let flow = (name(cascade.table, own), TextSource::Name(name(*source, other)));
                 walk.texts.flows.push(flow);
             }
+        }
+        for stored in self.stored_parameters() {
+            let kind = schema.tables()[stored.table].columns[stored.column].declared.base();
+            let name = self.parameters()[stored.parameter].0;
+            walk.texts.parameters.push((name, ParameterUse::Converted(Conversion(kind))));
         }
         walk.texts.stored = walk.texts.flows.clone();
         self.columns().iter().zip(outputs).for_each(|(name, value)| walk.flow(*name, value));

@@ -328,6 +328,8 @@ fn one_wrong_entry_of_the_workload_gets_a_warning_beside_a_right_one() {
     };
     let text = entry(r#""ride": Is("one")"#);
     assert_warning(&[("Calls([", &text)], &["line 22", "`ride`", "integer"], "api.accept.Sql");
+    let text = entry(r#""ride": Is(1)"#).replace("Unique", r#"Is("ann")"#);
+    assert_warning(&[("Calls([", &text)], &["line 22", "`driver`", "integer"], "api.accept.Sql2");
     let by_status = [
         ("$ride FOR", "$ride AND status = $wanted FOR"),
         (r#""ride": Is(1)"#, r#""ride": Is(1), "wanted": Is("open")"#),
