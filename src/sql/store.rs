@@ -150,6 +150,12 @@ pub(super) struct Txn {
     conflicts: Conflicts,
 }
 
+impl Txn {
+    fn statement_snapshot(&self) -> Option<u64> {
+        self.replay.latest.or(self.snapshot)
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Store {
     pub(super) version: ModelVersion,
@@ -272,7 +278,7 @@ impl Store {
 
     pub(super) fn view(&self, id: TxnId) -> View {
         let txn = self.txn(id);
-        let snapshot = txn.replay.latest.or(txn.snapshot).expect("a statement has begun");
+        let snapshot = txn.statement_snapshot().expect("a statement has begun");
         View { txn: id, statement: txn.statement, snapshot }
     }
 

@@ -15,7 +15,7 @@ const TABLES: [&str; 2] = [
 ];
 
 #[rustfmt::skip]
-const CASES: [(&str, Isolation, &str); 22] = [
+const CASES: [(&str, Isolation, &str); 24] = [
     ("children share their parent with an update, but not with FOR UPDATE", ReadCommitted, "
         0 INSERT INTO b VALUES (2, 2)
         1 INSERT INTO b VALUES (3, 2)
@@ -71,6 +71,20 @@ const CASES: [(&str, Isolation, &str); 22] = [
         1 COMMIT
         0 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 0: 1 n (20)
         0 SELECT n FROM a WHERE id = 2 FOR SHARE => 0: !40001"),
+    ("a replaced version keeps its KeyShare lock, which delays 40001", RepeatableRead, "
+        0 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 0: 1 n (20)
+        2 SELECT n FROM a WHERE id = 2 => 2: 1 n (20)
+        1 UPDATE a SET n = 21 WHERE id = 2
+        1 COMMIT
+        2 SELECT n FROM a WHERE id = 2 FOR UPDATE SKIP LOCKED => 2: 0
+        2 DELETE FROM a WHERE id = 2 => 2: waits
+        0 COMMIT => 0: 0; 2: !40001"),
+    ("a KeyShare lock on a later version does not", RepeatableRead, "
+        2 SELECT n FROM a WHERE id = 2 => 2: 1 n (20)
+        1 UPDATE a SET n = 21 WHERE id = 2
+        1 COMMIT
+        0 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 0: 1 n (21)
+        2 DELETE FROM a WHERE id = 2 => 2: !40001"),
     ("a waiter stays behind an earlier one for a stronger lock", ReadCommitted, "
         0 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 0: 1 n (20)
         0 SAVEPOINT s

@@ -40,7 +40,8 @@ impl Run<'_> {
             }
             let (newer, how) = self.conflicting_version(target, how);
             if newer.is_some() && self.store.txn(txn).isolation != Isolation::ReadCommitted {
-                return Err(concurrent_update().into());
+                let is_reached = self.store.await_replaced(txn, target, how)?;
+                return if is_reached { Err(concurrent_update().into()) } else { Ok(false) };
             }
             let is_deleted = newer.as_ref().is_some_and(|version| version.row.is_none());
             if is_deleted || !self.claim(target, how)? {

@@ -22,6 +22,8 @@ use crate::sql::{
 pub(super) struct Grant {
     holder: Blocker,
     mode: LockMode,
+    /// The lock is on the version that this snapshot shows, and on all later ones.
+    snapshot: Option<u64>,
 }
 
 impl Store {
@@ -39,6 +41,52 @@ impl Store {
         if self.is_corrected() { rivals.min_by_key(|rival| rival.xid) } else { rivals.next() }
     }
 
+    /// Precedes the 40001 for a replaced version, which keeps the `KeyShare` locks of those that saw
+    /// it. Returns `false` if it has one and is to be skipped.
+    pub(in crate::sql) fn await_replaced(
+        &mut self,
+        id: TxnId,
+        target: Target,
+        Locking { mode, when_locked, .. }: Locking,
+    ) -> Result<bool, Interrupt> {
+        if !self.is_corrected() || mode != LockMode::Update {
+            return Ok(true);
+        }
+        if self.has_skipped(id, target, when_locked) {
+            return Ok(false);
+        }
+        let chain = self.chain(target);
+        let next = self.view(id).position(chain).and_then(|own| chain.get(own + 1));
+        let replaced = next.filter(|next| !next.may_change_key).and_then(|next| next.committed);
+        let grants = self.locks.get(&target).into_iter().flatten();
+        let rivals = grants.filter(|own| {
+            own.holder.txn != id && own.mode == LockMode::KeyShare && own.snapshot < replaced
+        });
+        match (rivals.map(|own| own.holder).min_by_key(|holder| holder.xid), when_locked) {
+            (None, _) => Ok(true),
+            // It does not queue with the waiters for the current version.
+            (Some(holder), WhenLocked::Wait) => {
+                Err(Interrupt::Waiting(self.waits.wait(id, holder, None)))
+            }
+            (Some(_), _) => self.give_up(id, target, when_locked),
+        }
+    }
+
+    fn has_skipped(&self, id: TxnId, target: Target, when_locked: WhenLocked) -> bool {
+        when_locked == WhenLocked::Skip && self.txn(id).replay.skipped.contains(&target)
+    }
+
+    /// Ends a request with `NOWAIT` or `SKIP LOCKED` for a lock that is taken.
+    fn give_up(&mut self, id: TxnId, target: Target, how: WhenLocked) -> Result<bool, Interrupt> {
+        if how == WhenLocked::Fail {
+            return Err(Error::new("55P03", "could not obtain lock on row").into());
+        }
+        if self.is_corrected() {
+            self.txn_mut(id).replay.skipped.insert(target);
+        }
+        Ok(false)
+    }
+
     /// Returns `false` if the lock is taken and is to be skipped.
     pub(in crate::sql) fn lock(
         &mut self,
@@ -46,22 +94,14 @@ impl Store {
         target: Target,
         Locking { mode, when_locked, .. }: Locking,
     ) -> Result<bool, Interrupt> {
-        if when_locked == WhenLocked::Skip && self.txn(id).replay.skipped.contains(&target) {
+        if self.has_skipped(id, target, when_locked) {
             return Ok(false);
         }
         let wanted = Wanted { target, mode: Some(mode) };
         match (self.rival(id, target, mode), when_locked) {
             (None, _) => {}
             (Some(holder), WhenLocked::Wait) => return Err(self.must_wait(id, holder, wanted)),
-            (Some(_), WhenLocked::Fail) => {
-                return Err(Error::new("55P03", "could not obtain lock on row").into());
-            }
-            (Some(_), WhenLocked::Skip) => {
-                if self.is_corrected() {
-                    self.txn_mut(id).replay.skipped.insert(target);
-                }
-                return Ok(false);
-            }
+            (Some(_), _) => return self.give_up(id, target, when_locked),
         }
         if let Some(earlier) = self.waits.ahead_of(id, wanted, || self.last_commit(target)) {
             return Err(self.must_wait(id, Blocker { txn: earlier, xid: None }, wanted));
@@ -71,10 +111,11 @@ impl Store {
         }
         let is_advisory = matches!(target, Target::Advisory(..));
         let xid = (!is_advisory).then(|| self.xid(id));
+        let snapshot = self.txn(id).statement_snapshot();
         let grants = self.locks.entry(target).or_default();
         let weaker = grants.iter().rposition(|grant| grant.holder.txn == id);
         let position = weaker.map_or(grants.len(), |position| position + 1);
-        grants.insert(position, Grant { holder: Blocker { txn: id, xid }, mode });
+        grants.insert(position, Grant { holder: Blocker { txn: id, xid }, mode, snapshot });
         self.txn_mut(id).locks.push((target, weaker.is_some()));
         Ok(true)
     }
