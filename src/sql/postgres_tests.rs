@@ -8,8 +8,10 @@
 //! `tests/postgresql/differential.sh` starts a server and runs the live test; with
 //! `SPLITBRAIN_BLESS=1` it also records the answers that the other tests replay.
 //!
-//! Where two waiting sessions resume together, either may go first. The choices of the engine are
-//! off. A comparison ends early where the server's answer depends on its timing or its plan:
+//! Where two waiting sessions resume together, either may go first, and likewise where two begin to
+//! wait together. The choices of the engine are off.
+//!
+//! A comparison ends early where the server's answer depends on its timing or its plan:
 //! - Two statements resume together, one of them takes several locks, and neither order fits.
 //! - A statement without `ORDER BY` writes or locks several rows, the server may visit them in
 //!   another order (after an update or in a join), and it waits, fails or changes a unique key.
@@ -65,7 +67,8 @@ fn check(schedule: &Schedule, theirs: &[String], tally: &mut Tally) -> Result<()
         let (ours, model) = std::panic::catch_unwind(run).map_err(|_| "the engine panicked")?;
         let is_serializable = schedule.level == Isolation::Serializable;
         if is_serializable && !model.has_serial_order(schedule.tables.len()) {
-            return Err(schedule.describe(&ours, theirs) + "no serial order gives these answers");
+            return Err(schedule.describe(&ours, theirs, usize::MAX)
+                + "no serial order gives these answers");
         }
         let agreeing = ours.lines.iter().zip(theirs).take_while(|(a, b)| a == b).count();
         contests = if agreeing == theirs.len() { 0 } else { contests.max(model.contests) };
@@ -112,7 +115,7 @@ fn compare(
                     end = "cut: race".into();
                     break;
                 }
-                return Err(schedule.describe(ours, theirs));
+                return Err(schedule.describe(ours, theirs, number + 1));
             }
             let side = if victims(line).is_empty() { "the server" } else { "the engine" };
             end = format!("cut: 40001 from {side}");

@@ -127,20 +127,53 @@ impl Model {
         let index = call.step.session;
         let txn = self.sessions[index].txn.unwrap();
         let commits = self.sessions[index].is_autocommit || call.statement.is_none();
+        let releases = call.statement.is_none() && self.engine.savepoint_count(txn) > 0;
         let mut result = self.run_statement(&call, txn);
         if commits && result.is_ok() {
             result = self.engine.check_commit(txn, None).and(result);
         }
-        let mut result = match result {
-            Ok(answer) => Ok(answer),
-            Err(Interrupt::Failed(error)) => Err(error),
+        match result {
+            Ok(answer) => self.finish(&call, Ok(answer), effect),
+            Err(Interrupt::Failed(error)) => self.finish(&call, Err(error), effect),
             Err(Interrupt::Yielded) => unreachable!("random choices are disabled"),
-            Err(Interrupt::Waiting(_)) => match self.engine.detect_deadlock(txn, None) {
-                Some((_, error)) => Err(error),
-                None => return self.sessions[index].waiting = Some(call),
-            },
+            Err(Interrupt::Waiting(_)) => {
+                self.sessions[index].waiting = Some(call);
+                self.check_deadlock(txn, releases, effect);
+            }
+        }
+    }
+
+    /// Fails a transaction that has begun to wait, if it is in a deadlock. A `COMMIT` that `releases`
+    /// savepoints restarts the waits for them, so such a waiter may find the deadlock first.
+    fn check_deadlock(&mut self, txn: TxnId, releases: bool, effect: &mut Effect) {
+        let is_rival = |other: &TxnId| {
+            releases
+                && self.engine.blocker(*other) == Some(txn)
+                && self.engine.clone().detect_deadlock(*other, None).is_some()
         };
-        if commits {
+        let rival = self.sessions.iter().filter_map(|session| session.txn).find(is_rival);
+        let first = rival.filter(|_| self.is_overtaken()).unwrap_or(txn);
+        if let Some((victim, error)) = self.engine.detect_deadlock(first, None) {
+            let call = self.take_waiting(victim);
+            self.finish(&call, Err(error), effect);
+        }
+    }
+
+    fn take_waiting(&mut self, txn: TxnId) -> Rc<Call> {
+        let session = self.sessions.iter_mut().find(|own| own.txn == Some(txn)).unwrap();
+        session.waiting.take().expect("the session has a blocked statement")
+    }
+
+    /// Returns whether the second of two racing sessions goes first, from the next bit of `overtakes`.
+    fn is_overtaken(&mut self) -> bool {
+        self.contests += 1;
+        self.overtakes >> (self.contests - 1) & 1 == 1
+    }
+
+    /// Stores a statement's result in `effect`, and ends its transaction if it is the last one.
+    fn finish(&mut self, call: &Call, mut result: Result<String, Error>, effect: &mut Effect) {
+        let index = call.step.session;
+        if self.sessions[index].is_autocommit || call.statement.is_none() {
             result = self.end(index, result.is_ok()).and(result);
         }
         effect.answers[index] = Some(result.unwrap_or_else(|error| format!("!{}", error.code)));
@@ -188,15 +221,11 @@ impl Model {
         let mut ready: Vec<Rc<Call>> = Vec::new();
         loop {
             while let Some(txn) = self.engine.next_ready() {
-                let session = self.sessions.iter_mut().find(|own| own.txn == Some(txn)).unwrap();
-                ready.push(
-                    session.waiting.take().expect("a resumed session has a blocked statement"),
-                );
+                ready.push(self.take_waiting(txn));
             }
             if ready.len() > 1 {
                 effect.is_race |= ready.iter().any(|call| !call.step.takes_one_lock);
-                ready.rotate_left((self.overtakes >> self.contests & 1) as usize);
-                self.contests += 1;
+                ready.rotate_left(usize::from(self.is_overtaken()));
             }
             if ready.is_empty() {
                 return;

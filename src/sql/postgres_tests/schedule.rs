@@ -148,17 +148,17 @@ impl Schedule {
         transcript
     }
 
-    /// Formats a failure report: each statement with the engine's result, up to the first result
-    /// that differs from `expected`.
-    pub(super) fn describe(&self, ours: &Transcript, expected: &[String]) -> String {
+    /// Formats a failure report: the first `count` statements with the engine's results, and
+    /// those of `expected` that differ.
+    pub(super) fn describe(&self, ours: &Transcript, expected: &[String], count: usize) -> String {
         let mut text = format!("{}\n{}\n", self.definitions, self.seed_rows);
-        for (number, (index, line)) in ours.order.iter().zip(&ours.lines).enumerate() {
+        for (number, (index, line)) in ours.order.iter().zip(&ours.lines).enumerate().take(count) {
             let step = &self.steps[*index];
             let begin = if step.begins.is_some() { "BEGIN; " } else { "" };
             let values = step.parameters.join(", ");
             text += &format!("[{}] {begin}{}  {values}\n      {line}\n", step.session, step.sql);
             if let Some(other) = expected.get(number).filter(|other| *other != line) {
-                return text + &format!("      {other}   <- PostgreSQL\n");
+                text += &format!("      {other}   <- PostgreSQL\n");
             }
         }
         text
