@@ -573,21 +573,36 @@ fn every_shipped_study_runs_and_its_charts_show_every_cell() {
         assert_eq!(files["table.csv"].lines().count(), 1 + cells, "{path}");
         for nth in 0..study.charts.len() {
             let name = if nth == 0 { "chart.svg".into() } else { format!("chart-{}.svg", nth + 1) };
-            assert_chart(&files[&name], &study, nth, cells, &path);
+            let drawn = count_points(&files["table.csv"], &study, nth);
+            assert_chart(&files[&name], &study, nth, drawn, &path);
         }
     }
 }
 
+/// Returns how many cells of a study's CSV table belong to a chart and have a value for it.
+fn count_points(table: &str, study: &Study, chart_index: usize) -> usize {
+    let (chart, mut rows) = (&study.charts[chart_index], table.lines());
+    // Columns are counted from the end, because the value of an axis may contain a comma.
+    let mut names = rows.next().unwrap().rsplit(',');
+    let column = names.position(|name| name == study.measures[chart.y].name).unwrap();
+    let is_shown = |cell: usize| {
+        chart.only.iter().all(|&(axis, point)| {
+            let stride: usize = study.axes[axis + 1..].iter().map(|own| own.points.len()).product();
+            cell / stride % study.axes[axis].points.len() == point
+        })
+    };
+    let has_value = |row: &str| !row.rsplit(',').nth(column).unwrap().is_empty();
+    rows.enumerate().filter(|(cell, row)| is_shown(*cell) && has_value(row)).count()
+}
+
 /// Asserts that an SVG chart has the study's conclusion as its title, and a marker for each data
 /// point.
-fn assert_chart(svg: &str, study: &Study, chart_index: usize, cells: usize, path: &str) {
+fn assert_chart(svg: &str, study: &Study, chart_index: usize, drawn: usize, path: &str) {
     let document = roxmltree::Document::parse(svg).unwrap();
     let chart = &study.charts[chart_index];
     let finding = chart.finding.as_ref().unwrap_or(&study.finding);
     let title = document.descendants().find(|node| node.has_tag_name("title")).unwrap();
     assert_eq!(title.text(), Some(finding.as_str()), "{path}");
-    let fixed = chart.only.iter().map(|(axis, _)| study.axes[*axis].points.len());
-    let drawn = cells / fixed.product::<usize>();
     let is_mark = |node: &roxmltree::Node<'_, '_>| {
         // Marks are circles, filled triangles and squares, and crosses of two strokes.
         node.has_tag_name("circle")
@@ -598,7 +613,10 @@ fn assert_chart(svg: &str, study: &Study, chart_index: usize, cells: usize, path
     let strokes = document.descendants().filter(|node| node.attribute("stroke-width") == Some("2"));
     let crosses = strokes.count() / 2;
     let lines = document.descendants().filter(|node| node.has_tag_name("text")).count();
-    assert!(drawn <= marks + crosses && 4 < lines, "{path}: {drawn} cells, {marks} + {crosses}");
+    assert!(
+        (1..=marks + crosses).contains(&drawn) && 4 < lines,
+        "{path}: {drawn} cells, {marks} + {crosses}"
+    );
     let dashed = study.measures[chart.y].closed_form.is_some();
     assert_eq!(svg.contains("closed form"), dashed, "{path}");
 }
