@@ -365,7 +365,7 @@ impl Engine {
             Target::Advisory(key, None) => format!("advisory key {key}"),
             Target::Advisory(first, Some(second)) => format!("advisory key ({first}, {second})"),
         };
-        let grants = self.store.txn(txn).locks.iter().filter(|(_, is_upgrade)| !is_upgrade);
+        let grants = self.store.txn(txn).locks.iter().filter(|(_, is_repeated)| !is_repeated);
         grants.map(|(target, _)| describe(target)).collect()
     }
 

@@ -142,7 +142,7 @@ pub(super) struct Txn {
     pub(super) deferred: Deferred,
     pub(super) changes: Vec<RowChange>,
     pub(super) keys: Vec<Key>,
-    /// Each grant, and whether it strengthens an earlier one.
+    /// Each grant, and whether it follows another for the same target.
     pub(super) locks: Vec<(Target, bool)>,
     xid: Option<Xid>,
     /// The innermost is last.

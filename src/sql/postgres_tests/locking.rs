@@ -15,7 +15,7 @@ const TABLES: [&str; 2] = [
 ];
 
 #[rustfmt::skip]
-const CASES: [(&str, Isolation, &str); 24] = [
+const CASES: [(&str, Isolation, &str); 25] = [
     ("children share their parent with an update, but not with FOR UPDATE", ReadCommitted, "
         0 INSERT INTO b VALUES (2, 2)
         1 INSERT INTO b VALUES (3, 2)
@@ -112,6 +112,14 @@ const CASES: [(&str, Isolation, &str); 24] = [
         0 RELEASE SAVEPOINT inside
         0 SELECT 1 / 0 => 0: !22012
         0 ROLLBACK => 0: 0; 1: 1"),
+    ("but not if the outer savepoint has since written the row", ReadCommitted, "
+        0 SAVEPOINT outside
+        0 SAVEPOINT inside
+        0 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: 1 n (20)
+        0 RELEASE SAVEPOINT inside
+        0 UPDATE a SET n = 21 WHERE id = 2
+        1 UPDATE a SET n = 22 WHERE id = 2 => 1: waits
+        0 ROLLBACK TO SAVEPOINT outside => 0: 0; 1: 1"),
     ("a second waiter stays behind a wait that outlasts its lock", ReadCommitted, "
         0 SAVEPOINT outside
         0 SAVEPOINT inside

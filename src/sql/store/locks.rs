@@ -29,8 +29,11 @@ pub(super) struct Grant {
 impl Store {
     /// The mode in which the transaction holds the lock.
     pub(in crate::sql) fn held(&self, id: TxnId, target: Target) -> Option<LockMode> {
-        let mut grants = self.locks.get(&target)?.iter();
-        grants.rfind(|grant| grant.holder.txn == id).map(|grant| grant.mode)
+        self.grants_of(id, target).map(|grant| grant.mode).max()
+    }
+
+    fn grants_of(&self, id: TxnId, target: Target) -> impl Iterator<Item = &Grant> {
+        self.locks.get(&target).into_iter().flatten().filter(move |grant| grant.holder.txn == id)
     }
 
     /// The holder for which a request must wait first.
@@ -92,7 +95,7 @@ impl Store {
         &mut self,
         id: TxnId,
         target: Target,
-        Locking { mode, when_locked, .. }: Locking,
+        Locking { mode, when_locked, is_write }: Locking,
     ) -> Result<bool, Interrupt> {
         if self.has_skipped(id, target, when_locked) {
             return Ok(false);
@@ -106,17 +109,20 @@ impl Store {
         if let Some(earlier) = self.waits.ahead_of(id, wanted, || self.last_commit(target)) {
             return Err(self.must_wait(id, Blocker { txn: earlier, xid: None }, wanted));
         }
-        if self.held(id, target) >= Some(mode) {
+        // A write adds its own xid to a lock of a released savepoint, and waiters meet that first.
+        let writer = is_write.then(|| self.xid(id));
+        let covers = |own: &Grant| own.mode >= mode && (!is_write || own.holder.xid <= writer);
+        if self.grants_of(id, target).any(covers) {
             return Ok(true);
         }
         let is_advisory = matches!(target, Target::Advisory(..));
         let xid = (!is_advisory).then(|| self.xid(id));
         let snapshot = self.txn(id).statement_snapshot();
         let grants = self.locks.entry(target).or_default();
-        let weaker = grants.iter().rposition(|grant| grant.holder.txn == id);
-        let position = weaker.map_or(grants.len(), |position| position + 1);
+        let earlier = grants.iter().rposition(|grant| grant.holder.txn == id);
+        let position = earlier.map_or(grants.len(), |position| position + 1);
         grants.insert(position, Grant { holder: Blocker { txn: id, xid }, mode, snapshot });
-        self.txn_mut(id).locks.push((target, weaker.is_some()));
+        self.txn_mut(id).locks.push((target, earlier.is_some()));
         Ok(true)
     }
 
@@ -141,8 +147,8 @@ impl Store {
     pub(super) fn unlock(&mut self, id: TxnId, kept: usize) {
         for (target, _) in self.txn_mut(id).locks.split_off(kept) {
             let grants = self.locks.entry(target).or_default();
-            let strongest = grants.iter().rposition(|grant| grant.holder.txn == id);
-            grants.remove(strongest.expect("the transaction holds what it has locked"));
+            let latest = grants.iter().rposition(|grant| grant.holder.txn == id);
+            grants.remove(latest.expect("the transaction holds what it has locked"));
             if grants.is_empty() {
                 self.locks.remove(&target);
             }
