@@ -233,6 +233,8 @@ pub(super) struct SortKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WhenLocked {
     Wait,
+    /// Waits for the holder of a later version. The row's other waiters are not in its way.
+    WaitUnqueued,
     Skip,
     Fail,
 }

@@ -69,6 +69,8 @@ pub(super) struct Version {
     pub(super) number: CommitNumber,
     /// Whether its writer held the row in the mode `Update`, which `KeyShare` cannot ignore.
     pub(super) may_change_key: bool,
+    /// That mode came from a lock that is recorded apart from the write, and ends with the commit.
+    pub(super) has_separate_lock: bool,
 }
 
 /// What a statement sees.
@@ -308,15 +310,27 @@ impl Store {
 
     fn new_version(&mut self, writer: TxnId, row: Option<Row>) -> Version {
         let (xid, statement) = (self.xid(writer), self.txn(writer).statement);
-        Version { row, writer, xid, statement, committed: None, number: 0, may_change_key: false }
+        Version {
+            row,
+            writer,
+            xid,
+            statement,
+            committed: None,
+            number: 0,
+            may_change_key: false,
+            has_separate_lock: false,
+        }
     }
 
     pub(super) fn write_row(&mut self, id: TxnId, change: RowChange) {
         let values = change.after.as_ref().map_or(0, |row| row.len() as u64);
         self.work += STEPS_PER_WRITE + STEPS_PER_VALUE * values;
         let mut version = self.new_version(id, change.after.clone());
-        version.may_change_key = change.before.is_some()
-            && self.held(id, Target::Row(change.table, change.id)) == Some(LockMode::Update);
+        let target = Target::Row(change.table, change.id);
+        if change.before.is_some() && self.held(id, target) == Some(LockMode::Update) {
+            version.may_change_key = true;
+            version.has_separate_lock = self.has_separate_lock(id, target, version.xid);
+        }
         Arc::make_mut(&mut self.tables[change.table]).push(change.id, version);
         self.txn_mut(id).changes.push(change);
     }

@@ -6,7 +6,7 @@
 use super::{hermitage::parse, schedule::Schedule};
 use crate::sql::Isolation::{self, ReadCommitted, RepeatableRead};
 
-const TABLES: [&str; 2] = [
+pub(super) const TABLES: [&str; 2] = [
     "CREATE TABLE a (id int PRIMARY KEY, n int);
      CREATE TABLE b (id int PRIMARY KEY, k int REFERENCES a ON DELETE CASCADE, n int);
      CREATE TABLE c (id int PRIMARY KEY, k int REFERENCES a DEFERRABLE INITIALLY DEFERRED);",
@@ -15,7 +15,7 @@ const TABLES: [&str; 2] = [
 ];
 
 #[rustfmt::skip]
-const CASES: [(&str, Isolation, &str); 25] = [
+const CASES: [(&str, Isolation, &str); 30] = [
     ("children share their parent with an update, but not with FOR UPDATE", ReadCommitted, "
         0 INSERT INTO b VALUES (2, 2)
         1 INSERT INTO b VALUES (3, 2)
@@ -71,6 +71,40 @@ const CASES: [(&str, Isolation, &str); 25] = [
         1 COMMIT
         0 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 0: 1 n (20)
         0 SELECT n FROM a WHERE id = 2 FOR SHARE => 0: !40001"),
+    ("and stops at a later update under FOR UPDATE", ReadCommitted, "
+        0 UPDATE a SET n = 21 WHERE id = 2
+        0 SAVEPOINT s
+        0 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: 1 n (21)
+        0 UPDATE a SET n = 22 WHERE id = 2
+        1 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 1: waits
+        0 COMMIT => 0: 0; 1: 1 n (22)"),
+    ("unless another subtransaction has locked the row", ReadCommitted, "
+        0 UPDATE a SET n = 21 WHERE id = 2
+        0 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: 1 n (21)
+        0 SAVEPOINT s
+        0 UPDATE a SET n = 22 WHERE id = 2
+        1 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 1: waits
+        0 COMMIT => 0: 0; 1: 1 n (20)"),
+    ("it stops at a new key even then", ReadCommitted, "
+        0 UPDATE a SET n = 21 WHERE id = 2
+        0 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: 1 n (21)
+        0 SAVEPOINT s
+        0 UPDATE a SET id = 3 WHERE id = 2
+        1 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 1: waits
+        0 COMMIT => 0: 0; 1: 0"),
+    ("and at the first update in any case", ReadCommitted, "
+        0 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: 1 n (20)
+        0 SAVEPOINT s
+        0 UPDATE a SET n = 21 WHERE id = 2
+        1 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 1: waits
+        0 COMMIT => 0: 0; 1: 1 n (21)"),
+    ("FOR KEY SHARE waits for a later version outside the row's queue", ReadCommitted, "
+        0 UPDATE a SET n = 21 WHERE id = 2
+        1 DELETE FROM a WHERE id = 2 => 1: waits
+        0 SAVEPOINT s
+        0 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: 1 n (21)
+        2 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 2: waits
+        0 ROLLBACK TO SAVEPOINT s => 0: 0; 2: 1 n (20)"),
     ("a replaced version keeps its KeyShare lock, which delays 40001", RepeatableRead, "
         0 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 0: 1 n (20)
         2 SELECT n FROM a WHERE id = 2 => 2: 1 n (20)

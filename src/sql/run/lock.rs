@@ -8,9 +8,9 @@
 //! PostgreSQL turns `EXISTS`, `NOT EXISTS` and `IN` into joins. Their second test therefore sees only
 //! the row of the subquery that the first test has matched.
 
-use super::{Bound, Step};
+use super::{Bound, Step, write::update_lock};
 use crate::sql::{
-    Isolation, Value,
+    Isolation, Table, Value,
     plan::{LockMode, Source, WhenLocked},
     prelude::*,
     store::{Version, concurrent_update},
@@ -38,7 +38,7 @@ impl Run<'_> {
             if how.is_write {
                 self.store.xid(txn);
             }
-            let (newer, how) = self.conflicting_version(target, how);
+            let (newer, how) = self.conflicting_version(table, target, how);
             if newer.is_some() && self.store.txn(txn).isolation != Isolation::ReadCommitted {
                 let is_reached = self.store.await_replaced(txn, target, how)?;
                 return if is_reached { Err(concurrent_update().into()) } else { Ok(false) };
@@ -74,18 +74,26 @@ impl Run<'_> {
 
     /// Returns the newest committed version if the lock must take note of it. `KeyShare` passes over
     /// updates that keep the key, and then waits even with `NOWAIT` or `SKIP LOCKED`.
-    fn conflicting_version(&self, target: Target, mut how: Locking) -> (Option<Version>, Locking) {
+    fn conflicting_version(
+        &self,
+        table: usize,
+        target: Target,
+        mut how: Locking,
+    ) -> (Option<Version>, Locking) {
         let txn = self.context.txn;
         let mut newer = self.store.newer_version(txn, target);
         if how.mode == LockMode::KeyShare {
             let chain = self.store.chain(target);
             let later = &chain[self.store.view(txn).position(chain).map_or(0, |own| own + 1)..];
             if later.first().is_some_and(|version| !version.may_change_key) {
-                how.when_locked = WhenLocked::Wait;
+                let table = &self.context.tables[table];
+                newer = newer.filter(|_| {
+                    later.windows(2).any(|pair| is_committed_key_update(table, &pair[0], &pair[1]))
+                });
+                if newer.is_none() {
+                    how.when_locked = WhenLocked::WaitUnqueued;
+                }
             }
-            let is_final =
-                |version: &Version| version.may_change_key && version.committed.is_some();
-            newer = newer.filter(|_| later.iter().any(is_final));
         }
         (newer.cloned(), how)
     }
@@ -157,6 +165,17 @@ impl Run<'_> {
         }
         Ok(holds)
     }
+}
+
+/// Whether a `KeyShare` lock that follows a row's updates stops at the one from `old` to `new`.
+fn is_committed_key_update(table: &Table, old: &Version, new: &Version) -> bool {
+    let changes_key = || match (&old.row, &new.row) {
+        (Some(old), Some(new)) => {
+            update_lock(table, |column| old[column] != new[column]) == LockMode::Update
+        }
+        _ => true,
+    };
+    new.committed.is_some() && new.may_change_key && (!new.has_separate_lock || changes_key())
 }
 
 /// Whether PostgreSQL turns `EXISTS` of this subquery into a join.

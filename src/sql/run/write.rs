@@ -18,7 +18,7 @@ use crate::sql::{
 };
 
 /// The lock that an update of these columns takes. A foreign key may reference any full unique key.
-fn update_lock(table: &Table, is_changed: impl Fn(usize) -> bool) -> LockMode {
+pub(super) fn update_lock(table: &Table, is_changed: impl Fn(usize) -> bool) -> LockMode {
     let keys = table.unique.iter().filter(|index| index.predicate.is_none());
     let mut columns = keys.flat_map(|index| &table.lookups[index.lookup]);
     let changes_key = columns.any(|column| is_changed(*column));

@@ -11,7 +11,10 @@
 //! A request for a row waits for one conflicting holder at a time, by ascending xid. A deadlock with a
 //! later holder is therefore found only after the earlier ones have ended, as in PostgreSQL.
 
-use super::waits::{Blocker, Wanted};
+use super::{
+    savepoints::Xid,
+    waits::{Blocker, Wanted},
+};
 use crate::sql::{
     Error, Interrupt, TxnId,
     plan::{LockMode, WhenLocked},
@@ -22,6 +25,7 @@ use crate::sql::{
 pub(super) struct Grant {
     holder: Blocker,
     mode: LockMode,
+    is_write: bool,
     /// The lock is on the version that this snapshot shows, and on all later ones.
     snapshot: Option<u64>,
 }
@@ -30,6 +34,12 @@ impl Store {
     /// The mode in which the transaction holds the lock.
     pub(in crate::sql) fn held(&self, id: TxnId, target: Target) -> Option<LockMode> {
         self.grants_of(id, target).map(|grant| grant.mode).max()
+    }
+
+    /// Whether another of the transaction's subtransactions has locked the row without writing it.
+    /// PostgreSQL then records locks and writes apart, and otherwise as one of the strongest mode.
+    pub(super) fn has_separate_lock(&self, id: TxnId, target: Target, writer: Xid) -> bool {
+        self.grants_of(id, target).any(|own| !own.is_write && own.holder.xid != Some(writer))
     }
 
     fn grants_of(&self, id: TxnId, target: Target) -> impl Iterator<Item = &Grant> {
@@ -104,6 +114,9 @@ impl Store {
         match (self.rival(id, target, mode), when_locked) {
             (None, _) => {}
             (Some(holder), WhenLocked::Wait) => return Err(self.must_wait(id, holder, wanted)),
+            (Some(holder), WhenLocked::WaitUnqueued) => {
+                return Err(Interrupt::Waiting(self.waits.wait(id, holder, None)));
+            }
             (Some(_), _) => return self.give_up(id, target, when_locked),
         }
         if let Some(earlier) = self.waits.ahead_of(id, wanted, || self.last_commit(target)) {
@@ -121,7 +134,8 @@ impl Store {
         let grants = self.locks.entry(target).or_default();
         let earlier = grants.iter().rposition(|grant| grant.holder.txn == id);
         let position = earlier.map_or(grants.len(), |position| position + 1);
-        grants.insert(position, Grant { holder: Blocker { txn: id, xid }, mode, snapshot });
+        let holder = Blocker { txn: id, xid };
+        grants.insert(position, Grant { holder, mode, is_write, snapshot });
         self.txn_mut(id).locks.push((target, earlier.is_some()));
         Ok(true)
     }
