@@ -398,7 +398,7 @@ impl Engine {
     pub(crate) fn check_commit(
         &mut self,
         txn: TxnId,
-        chooser: Chooser<'_>,
+        mut chooser: Chooser<'_>,
     ) -> Result<(), Interrupt> {
         self.attempt(txn, |store, schema| {
             let state = store.txn_mut(txn);
@@ -407,8 +407,8 @@ impl Engine {
                 state.set_constraints(&[None], false, schema);
             }
             if state.checks.is_some() {
-                // Without a chooser, so that a commit never yields.
-                store.run_checks(txn, schema, &mut None)?;
+                // Deferred checks write nothing, so a commit never yields.
+                store.run_checks(txn, schema, &mut chooser)?;
             }
             let Some(choose) = chooser else { return Ok(()) };
             let table = store.page_conflict(txn).map(|table| schema.tables()[table].name);

@@ -9,7 +9,8 @@
 //! `SPLITBRAIN_BLESS=1` it also records the answers that the other tests replay.
 //!
 //! Where two waiting sessions resume together, either may go first, and likewise where two begin to
-//! wait together. The choices of the engine are off.
+//! wait together. A deferred check may meet referencing rows in any order. The engine's other
+//! choices are off.
 //!
 //! A comparison ends early where the server's answer depends on its timing or its plan:
 //! - Two statements resume together, one of them takes several locks, and neither order fits.
@@ -55,13 +56,13 @@ const SHOWN_MAX: usize = 5;
 /// How often each outcome occurred.
 type Tally = BTreeMap<String, usize>;
 
-/// Checks that the SQL engine reproduces PostgreSQL's results (`theirs`) for some order of waking
-/// blocked sessions. At the serializable level, also checks that its commits are serializable.
+/// Checks that the SQL engine reproduces PostgreSQL's results (`theirs`) for some of the decisions
+/// that the server is free to make. At the serializable level, its commits must also be serializable.
 fn check(schedule: &Schedule, theirs: &[String], tally: &mut Tally) -> Result<(), String> {
-    let (mut overtakes, mut contests, mut best) = (0, 0, None);
-    while overtakes < 1 << contests {
+    let (mut bits, mut bit_count, mut best) = (0, 0, None);
+    while bits < 1 << bit_count {
         let run = || {
-            let mut model = Model::new(schedule, overtakes);
+            let mut model = Model::new(schedule, bits);
             (schedule.run(&mut model), model)
         };
         let (ours, model) = std::panic::catch_unwind(run).map_err(|_| "the engine panicked")?;
@@ -71,14 +72,14 @@ fn check(schedule: &Schedule, theirs: &[String], tally: &mut Tally) -> Result<()
                 + "no serial order gives these answers");
         }
         let agreeing = ours.lines.iter().zip(theirs).take_while(|(a, b)| a == b).count();
-        contests = if agreeing == theirs.len() { 0 } else { contests.max(model.contests) };
+        bit_count = if agreeing == theirs.len() { 0 } else { bit_count.max(model.decisions.used) };
         if best.as_ref().is_none_or(|(most, _, _)| agreeing > *most) {
-            best = Some((agreeing, model.contests, ours));
+            best = Some((agreeing, model.decisions.races, ours));
         }
-        overtakes += 1;
+        bits += 1;
     }
-    let (_, contests, ours) = best.expect("the engine has run");
-    *tally.entry("two resume".into()).or_default() += contests as usize;
+    let (_, races, ours) = best.expect("the engine has run");
+    *tally.entry("two resume".into()).or_default() += races;
     compare(schedule, &ours, theirs, tally)
 }
 
@@ -214,6 +215,19 @@ fn an_ignored_insert_reads_the_row_that_it_conflicts_with() {
         0 UPDATE a SET n = 21 WHERE id = 2 => 0: !40001";
     let (schedule, expected) = hermitage::parse(Isolation::Serializable, hermitage::TABLE, script);
     assert_eq!(schedule.run(&mut Model::new(&schedule, 0)).lines, expected);
+}
+
+#[test]
+fn a_check_meets_a_locked_or_a_free_referencing_row_first() {
+    let script = "
+        0 INSERT INTO c VALUES (2, 1)
+        0 COMMIT
+        1 SELECT k FROM c WHERE id = 1 FOR UPDATE
+        0 DELETE FROM a WHERE id = 1
+        0 COMMIT";
+    let (schedule, _) = hermitage::parse(Isolation::ReadCommitted, locking::TABLES, script);
+    let commit = |bits| schedule.run(&mut Model::new(&schedule, bits)).lines.pop().unwrap();
+    assert_eq!([commit(0), commit(1)], ["0: waits", "0: !23503"]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use super::schedule::{Database, Effect, SESSIONS, Scan, Schedule, Step, unquoted
 use crate::{
     base::{fields::Fields, fields::Scalar, symbol::Symbol},
     sql::{
-        CommitNumber, Engine, Environment, Error, Interrupt, Isolation, Outcome, Row,
+        Choice, CommitNumber, Engine, Environment, Error, Interrupt, Isolation, Outcome, Row,
         SavepointVerb, Schema, Statement, TxnId,
     },
 };
@@ -62,16 +62,39 @@ pub(super) struct Model {
     /// Row versions that updates created. The server stores them after all earlier rows.
     moved: Vec<Row>,
     now: i64,
-    /// One bit for each time that two sessions resume together: whether the later waiter goes first.
-    overtakes: u32,
-    /// How many of those bits it has used.
-    pub(super) contests: u32,
+    pub(super) decisions: Decisions,
+}
+
+/// One bit for each decision that the server is free to make, such as which of two waiters goes first.
+pub(super) struct Decisions {
+    bits: u32,
+    pub(super) used: u32,
+    /// How many of those were between two sessions.
+    pub(super) races: usize,
+}
+
+impl Decisions {
+    fn next(&mut self) -> bool {
+        self.used += 1;
+        self.bits >> (self.used - 1) & 1 == 1
+    }
+
+    /// Whether the second of two racing sessions goes first.
+    fn is_overtaken(&mut self) -> bool {
+        self.races += 1;
+        self.next()
+    }
+
+    /// Answers the engine in a deferred check, where the server's plan decides the order of rows.
+    fn choose(&mut self, choice: Choice, bound: u64) -> u64 {
+        let bit_count = if choice == Choice::RowOrder { bound.ilog2() } else { 0 };
+        (0..bit_count).fold(0, |answer, _| answer << 1 | u64::from(self.next()))
+    }
 }
 
 impl Model {
-    /// Creates an engine with the schedule's tables. Bit n of `overtakes` decides whether the later
-    /// waiter runs first the nth time that two sessions are unblocked together.
-    pub(super) fn new(schedule: &Schedule, overtakes: u32) -> Self {
+    /// Creates an engine with the schedule's tables. Bit n of `bits` is the nth decision.
+    pub(super) fn new(schedule: &Schedule, bits: u32) -> Self {
         let text = format!("{} {}", schedule.definitions, schedule.seed_rows);
         let parsed =
             Schema::parse(&text).unwrap_or_else(|error| panic!("{}: {text}", error.message));
@@ -84,8 +107,7 @@ impl Model {
             committed: Vec::new(),
             moved: Vec::new(),
             now: 0,
-            overtakes,
-            contests: 0,
+            decisions: Decisions { bits, used: 0, races: 0 },
         }
     }
 
@@ -130,12 +152,13 @@ impl Model {
         let releases = call.statement.is_none() && self.engine.savepoint_count(txn) > 0;
         let mut result = self.run_statement(&call, txn);
         if commits && result.is_ok() {
-            result = self.engine.check_commit(txn, None).and(result);
+            let choose = &mut |choice, bound| self.decisions.choose(choice, bound);
+            result = self.engine.check_commit(txn, Some(choose)).and(result);
         }
         match result {
             Ok(answer) => self.finish(&call, Ok(answer), effect),
             Err(Interrupt::Failed(error)) => self.finish(&call, Err(error), effect),
-            Err(Interrupt::Yielded) => unreachable!("random choices are disabled"),
+            Err(Interrupt::Yielded) => unreachable!("no statement is told to pause"),
             Err(Interrupt::Waiting(_)) => {
                 self.sessions[index].waiting = Some(call);
                 self.check_deadlock(txn, releases, effect);
@@ -152,7 +175,7 @@ impl Model {
                 && self.engine.clone().detect_deadlock(*other, None).is_some()
         };
         let rival = self.sessions.iter().filter_map(|session| session.txn).find(is_rival);
-        let first = rival.filter(|_| self.is_overtaken()).unwrap_or(txn);
+        let first = rival.filter(|_| self.decisions.is_overtaken()).unwrap_or(txn);
         if let Some((victim, error)) = self.engine.detect_deadlock(first, None) {
             let call = self.take_waiting(victim);
             self.finish(&call, Err(error), effect);
@@ -162,12 +185,6 @@ impl Model {
     fn take_waiting(&mut self, txn: TxnId) -> Rc<Call> {
         let session = self.sessions.iter_mut().find(|own| own.txn == Some(txn)).unwrap();
         session.waiting.take().expect("the session has a blocked statement")
-    }
-
-    /// Returns whether the second of two racing sessions goes first, from the next bit of `overtakes`.
-    fn is_overtaken(&mut self) -> bool {
-        self.contests += 1;
-        self.overtakes >> (self.contests - 1) & 1 == 1
     }
 
     /// Stores a statement's result in `effect`, and ends its transaction if it is the last one.
@@ -187,7 +204,9 @@ impl Model {
         if let Some((_, answer)) = session.history.last().filter(|(own, _)| Rc::ptr_eq(own, call)) {
             return Ok(answer.clone());
         }
-        let outcome = self.engine.execute(txn, statement, &call.environment, None)?;
+        let choose = &mut |choice, bound| self.decisions.choose(choice, bound);
+        let chooser = call.step.sql.starts_with("SET CONSTRAINTS").then_some(choose as _);
+        let outcome = self.engine.execute(txn, statement, &call.environment, chooser)?;
         let answer = call.answer(&outcome);
         let updates = outcome.changes.into_iter().filter(|change| change.before.is_some());
         self.moved.extend(updates.filter_map(|change| change.after));
@@ -225,7 +244,7 @@ impl Model {
             }
             if ready.len() > 1 {
                 effect.is_race |= ready.iter().any(|call| !call.step.takes_one_lock);
-                ready.rotate_left(usize::from(self.is_overtaken()));
+                ready.rotate_left(usize::from(self.decisions.is_overtaken()));
             }
             if ready.is_empty() {
                 return;

@@ -8,10 +8,12 @@
 //!
 //! Referencing rows are found with a new snapshot at every level, so that none is left behind.
 //! The host chooses the row order and the pauses of a cascade, as it does for any other write.
+//! It also chooses which referencing row a check meets first, since only some may be locked.
 
 use super::Check;
 use crate::sql::{
-    Chooser, Error, ForeignKey, Interrupt, ReferentialAction, Row, Schema, Table, TxnId, Value,
+    Choice, Chooser, Error, ForeignKey, Interrupt, ReferentialAction, Row, Schema, Table, TxnId,
+    Value,
     choice::reborrow,
     plan::{Access, Change, LockMode, Plan, Source, Write},
     prelude::*,
@@ -101,20 +103,21 @@ impl Store {
             let newest = self.chain(Target::Row(change.table, change.id)).last();
             let newest = newest.and_then(|version| version.row.as_ref());
             let row = change.after.as_ref().expect("a deleted row references nothing");
+            let values = values_of(row, &key.columns);
             // A snapshot may show two parents: the transaction's own, and an older one whose key has
             // since changed. PostgreSQL meets the older one first, and fails on it.
             let is_met = !newest.is_some_and(|newest| Row::ptr_eq(newest, row))
-                || self.finds(id, schema, &plans.parents, &values_of(row, &key.columns), 2)?;
+                || self.finds(id, schema, &plans.parents, &values, 2, &mut None)?;
             return if is_met { Ok(()) } else { Err(violation("insert or update", name, key)) };
         };
         self.use_latest_snapshot(id);
         let before = change.before.as_ref().expect("a new row is not referenced");
         let mut values = values_of(before, &key.parent_columns);
-        if action == NoAction && self.finds(id, schema, &plans.parents, &values, 1)? {
+        if action == NoAction && self.finds(id, schema, &plans.parents, &values, 1, &mut None)? {
             return Ok(());
         }
         if matches!(action, NoAction | Restrict) {
-            let is_referenced = self.finds(id, schema, &plans.children, &values, 1)?;
+            let is_referenced = self.finds(id, schema, &plans.children, &values, 1, chooser)?;
             return if is_referenced {
                 Err(violation("update or delete", name, key))
             } else {
@@ -127,7 +130,7 @@ impl Store {
         self.with_run(id, schema, &values, chooser, &|run| Ok(run.write(write)?.count)).map(drop)
     }
 
-    /// Locks at most `limit` rows.
+    /// Locks at most `limit` rows, without a pause.
     fn finds(
         &mut self,
         id: TxnId,
@@ -135,8 +138,13 @@ impl Store {
         select: &Select,
         values: &[Value],
         limit: usize,
+        chooser: &mut Chooser<'_>,
     ) -> Result<bool, Interrupt> {
-        let count = self.with_run(id, schema, values, &mut None, &|run| {
+        let mut choose_order = chooser.as_mut().map(|choose| {
+            move |choice, bound| if choice == Choice::RowOrder { choose(choice, bound) } else { 0 }
+        });
+        let mut chooser: Chooser<'_> = choose_order.as_mut().map(|choose| choose as _);
+        let count = self.with_run(id, schema, values, &mut chooser, &|run| {
             Ok(run.rows(select, limit)?.len() as u64)
         })?;
         Ok(count > 0)
