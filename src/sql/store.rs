@@ -110,6 +110,8 @@ pub(super) struct Replay {
     redraw: BTreeMap<usize, Vec<i64>>,
     /// The locks that it has found taken.
     skipped: BTreeSet<Target>,
+    /// The row for whose open update a locking read has waited, with no other holder in its way.
+    awaited_update: Option<Target>,
     /// By position, the new rows that `DO NOTHING` has dropped, each with the commit of its rival.
     pub(super) ignored: BTreeMap<usize, CommitNumber>,
     /// The host's choice.

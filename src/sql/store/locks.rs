@@ -69,14 +69,18 @@ impl Store {
             return Ok(false);
         }
         let chain = self.chain(target);
-        let next = self.view(id).position(chain).and_then(|own| chain.get(own + 1));
-        let replaced = next.filter(|next| !next.may_change_key).and_then(|next| next.committed);
+        let later = self.view(id).position(chain).map_or(&[][..], |own| &chain[own + 1..]);
+        let replaced = later.first().filter(|v| !v.may_change_key).and_then(|v| v.committed);
+        // Such a read goes on to the next version, and meets its holders and its writer by xid.
+        let has_waited = self.txn(id).replay.awaited_update == Some(target);
+        let next_writer = later.get(1).filter(|v| has_waited && v.committed.is_some());
         let grants = self.locks.get(&target).into_iter().flatten();
         let rivals = grants.filter(|own| {
             own.holder.txn != id && own.mode == LockMode::KeyShare && own.snapshot < replaced
         });
         match (rivals.map(|own| own.holder).min_by_key(|holder| holder.xid), when_locked) {
             (None, _) => Ok(true),
+            (Some(holder), _) if next_writer.is_some_and(|v| Some(v.xid) < holder.xid) => Ok(true),
             // It does not queue with the waiters for the current version.
             (Some(holder), WhenLocked::Wait) => {
                 Err(Interrupt::Waiting(self.waits.wait(id, holder, None)))
@@ -113,7 +117,12 @@ impl Store {
         let wanted = Wanted { target, mode: Some(mode) };
         match (self.rival(id, target, mode), when_locked) {
             (None, _) => {}
-            (Some(holder), WhenLocked::Wait) => return Err(self.must_wait(id, holder, wanted)),
+            (Some(holder), WhenLocked::Wait) => {
+                if !is_write && self.is_held_only_by_writer(target) {
+                    self.txn_mut(id).replay.awaited_update = Some(target);
+                }
+                return Err(self.must_wait(id, holder, wanted));
+            }
             (Some(holder), WhenLocked::WaitUnqueued) => {
                 return Err(Interrupt::Waiting(self.waits.wait(id, holder, None)));
             }
@@ -138,6 +147,11 @@ impl Store {
         grants.insert(position, Grant { holder, mode, is_write, snapshot });
         self.txn_mut(id).locks.push((target, earlier.is_some()));
         Ok(true)
+    }
+
+    fn is_held_only_by_writer(&self, target: Target) -> bool {
+        let open = self.chain(target).last().filter(|version| version.committed.is_none());
+        open.is_some_and(|open| self.locks[&target].iter().all(|own| own.holder.txn == open.writer))
     }
 
     /// The time of the newest committed version.
