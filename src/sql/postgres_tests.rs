@@ -9,7 +9,7 @@
 //! `SPLITBRAIN_BLESS=1` it also records the answers that the other tests replay.
 //!
 //! Where two waiting sessions resume together, either may go first, and likewise where two begin to
-//! wait together. A deferred check may meet referencing rows in any order. The engine's other
+//! wait together. A foreign key may meet referencing rows in any order. The engine's other
 //! choices are off.
 //!
 //! A comparison ends early where the server's answer depends on its timing or its plan:
@@ -20,6 +20,7 @@
 //!   column, so a statement fails that would wait or write no row.
 //! - At serializable, only one side reports 40001. What the engine commits must still equal a
 //!   serial order, so this level draws no sequences, `SKIP LOCKED` or `pg_try_advisory_xact_lock`.
+//!   A reused unique key excuses that, because the server has this anomaly too (see `locking`).
 //!
 //! The generator avoids other results that depend on the plan: an error inside a condition, `LIMIT`
 //! without a total order, and the choice among equal values such as 1.0 and 1.00.
@@ -66,7 +67,7 @@ fn check(schedule: &Schedule, theirs: &[String], tally: &mut Tally) -> Result<()
             (schedule.run(&mut model), model)
         };
         let (ours, model) = std::panic::catch_unwind(run).map_err(|_| "the engine panicked")?;
-        let is_serializable = schedule.level == Isolation::Serializable;
+        let is_serializable = schedule.level == Isolation::Serializable && !model.has_reused_key;
         if is_serializable && !model.has_serial_order(schedule.tables.len()) {
             return Err(schedule.describe(&ours, theirs, usize::MAX)
                 + "no serial order gives these answers");
@@ -236,7 +237,15 @@ fn write_skew_has_no_serial_order() {
         hermitage::cases().find(|case| case.0.ends_with("skew commits")).unwrap();
     let mut model = Model::new(&schedule, 0);
     schedule.run(&mut model);
-    assert!(!model.has_serial_order(0));
+    assert!(!model.has_serial_order(0) && !model.has_reused_key);
+}
+
+#[test]
+fn a_reused_key_has_no_serial_order() {
+    let (schedule, expected) = locking::reused_key();
+    let mut model = Model::new(&schedule, 0);
+    assert_eq!(schedule.run(&mut model).lines, expected);
+    assert!(!model.has_serial_order(0) && model.has_reused_key);
 }
 
 #[test]
@@ -252,6 +261,8 @@ fn a_live_server_gives_the_same_answers() {
     for (name, schedule, expected) in hermitage::cases().chain(locking::cases()) {
         assert_eq!(server.run(&schedule), expected, "{name}");
     }
+    let (schedule, expected) = locking::reused_key();
+    assert_eq!(server.run_with_indexes(&schedule), expected, "a reused key");
     if variable("BLESS").is_some() {
         record(&mut server);
     }

@@ -4,7 +4,7 @@
 //! rows 1 and 2. `b` and `c` each have a row 1 that references the row 1 of `a`.
 
 use super::{hermitage::parse, schedule::Schedule};
-use crate::sql::Isolation::{self, ReadCommitted, RepeatableRead};
+use crate::sql::Isolation::{self, ReadCommitted, RepeatableRead, Serializable};
 
 pub(super) const TABLES: [&str; 2] = [
     "CREATE TABLE a (id int PRIMARY KEY, n int);
@@ -15,7 +15,7 @@ pub(super) const TABLES: [&str; 2] = [
 ];
 
 #[rustfmt::skip]
-const CASES: [(&str, Isolation, &str); 30] = [
+const CASES: [(&str, Isolation, &str); 32] = [
     ("children share their parent with an update, but not with FOR UPDATE", ReadCommitted, "
         0 INSERT INTO b VALUES (2, 2)
         1 INSERT INTO b VALUES (3, 2)
@@ -119,6 +119,20 @@ const CASES: [(&str, Isolation, &str); 30] = [
         1 COMMIT
         0 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 0: 1 n (21)
         2 DELETE FROM a WHERE id = 2 => 2: !40001"),
+    ("nor does one that follows the wait for two updates", RepeatableRead, "
+        1 UPDATE a SET n = 21 WHERE id = 2
+        1 UPDATE a SET n = 22 WHERE id = 2
+        2 SELECT n FROM a WHERE id = 2 FOR UPDATE => 2: waits
+        0 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 0: 1 n (20)
+        1 COMMIT => 1: 0; 2: !40001"),
+    ("unless its holder has the lower xid", RepeatableRead, "
+        0 UPDATE a SET n = 11 WHERE id = 1
+        1 UPDATE a SET n = 21 WHERE id = 2
+        1 UPDATE a SET n = 22 WHERE id = 2
+        2 SELECT n FROM a WHERE id = 2 FOR UPDATE => 2: waits
+        0 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 0: 1 n (20)
+        1 COMMIT
+        0 COMMIT => 0: 0; 2: !40001"),
     ("a waiter stays behind an earlier one for a stronger lock", ReadCommitted, "
         0 SELECT n FROM a WHERE id = 2 FOR KEY SHARE => 0: 1 n (20)
         0 SAVEPOINT s
@@ -229,4 +243,21 @@ pub(super) fn cases() -> impl Iterator<Item = (&'static str, Schedule, Vec<Strin
         let (schedule, lines) = parse(level, TABLES, script);
         (name, schedule, lines)
     })
+}
+
+/// An anomaly at the serializable level: a transaction sees a deleted row and reuses its unique key.
+/// The server has it only with index scans, and if the two transactions use different index pages.
+pub(super) fn reused_key() -> (Schedule, Vec<String>) {
+    let table = [
+        "CREATE TABLE a (id int PRIMARY KEY, k int UNIQUE);",
+        "INSERT INTO a SELECT i, i FROM generate_series(1, 1000) AS i;",
+    ];
+    let script = "
+        0 SELECT k FROM a WHERE id = 1 => 0: 1 k (1)
+        1 DELETE FROM a WHERE id = 1
+        1 COMMIT
+        0 INSERT INTO a VALUES (1001, 1)
+        0 SELECT id FROM a WHERE k = 1 => 0: 2 id (1) (1001)
+        0 COMMIT";
+    parse(Serializable, table, script)
 }

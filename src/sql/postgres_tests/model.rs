@@ -10,7 +10,7 @@ use crate::{
     base::{fields::Fields, fields::Scalar, symbol::Symbol},
     sql::{
         Choice, CommitNumber, Engine, Environment, Error, Interrupt, Isolation, Outcome, Row,
-        SavepointVerb, Schema, Statement, TxnId,
+        RowChange, SavepointVerb, Schema, Statement, TxnId,
     },
 };
 use std::{rc::Rc, sync::Arc};
@@ -51,6 +51,8 @@ struct Session {
     history: History,
     /// The length of `history` at each savepoint.
     savepoints: Vec<usize>,
+    /// What other sessions have committed since its transaction began.
+    concurrent: Vec<RowChange>,
 }
 
 pub(super) struct Model {
@@ -63,6 +65,8 @@ pub(super) struct Model {
     moved: Vec<Row>,
     now: i64,
     pub(super) decisions: Decisions,
+    /// A committed row has a unique key that a concurrent transaction freed.
+    pub(super) has_reused_key: bool,
 }
 
 /// One bit for each decision that the server is free to make, such as which of two waiters goes first.
@@ -85,7 +89,7 @@ impl Decisions {
         self.next()
     }
 
-    /// Answers the engine in a deferred check, where the server's plan decides the order of rows.
+    /// Answers the engine where the server's plan decides the order of referencing rows.
     fn choose(&mut self, choice: Choice, bound: u64) -> u64 {
         let bit_count = if choice == Choice::RowOrder { bound.ilog2() } else { 0 };
         (0..bit_count).fold(0, |answer, _| answer << 1 | u64::from(self.next()))
@@ -108,6 +112,7 @@ impl Model {
             moved: Vec::new(),
             now: 0,
             decisions: Decisions { bits, used: 0, races: 0 },
+            has_reused_key: false,
         }
     }
 
@@ -205,7 +210,7 @@ impl Model {
             return Ok(answer.clone());
         }
         let choose = &mut |choice, bound| self.decisions.choose(choice, bound);
-        let chooser = call.step.sql.starts_with("SET CONSTRAINTS").then_some(choose as _);
+        let chooser = call.step.visits_children.then_some(choose as _);
         let outcome = self.engine.execute(txn, statement, &call.environment, chooser)?;
         let answer = call.answer(&outcome);
         let updates = outcome.changes.into_iter().filter(|change| change.before.is_some());
@@ -226,13 +231,30 @@ impl Model {
         let session = std::mem::take(&mut self.sessions[session]);
         let txn = session.txn.unwrap();
         if commits {
-            self.engine.prepare(txn)?;
+            let changes = self.engine.prepare(txn)?.rows;
+            let reuses = |own| session.concurrent.iter().any(|old| self.reuses_key(own, old));
+            self.has_reused_key |= changes.iter().any(reuses);
+            for other in self.sessions.iter_mut().filter(|other| other.txn.is_some()) {
+                other.concurrent.extend_from_slice(&changes);
+            }
             self.committed.push(session.history);
             self.engine.commit(txn, Some(self.committed.len() as CommitNumber));
         } else {
             self.engine.rollback(txn);
         }
         Ok(())
+    }
+
+    /// Whether `new` gives a row a unique key that another row had before `old`.
+    fn reuses_key(&self, new: &RowChange, old: &RowChange) -> bool {
+        let (Some(after), Some(before)) = (&new.after, &old.before) else { return false };
+        let table = &self.schema.tables()[new.table];
+        let is_equal = |column: &usize| {
+            !after[*column].is_null() && after[*column].normalized() == before[*column].normalized()
+        };
+        new.table == old.table
+            && new.id != old.id
+            && table.unique.iter().any(|index| table.lookups[index.lookup].iter().all(is_equal))
     }
 
     /// Resumes the statements that are no longer blocked on a lock.

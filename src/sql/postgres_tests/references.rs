@@ -54,7 +54,8 @@ impl Generator<'_> {
         // A cascade visits the referencing rows in the order of the table.
         let query = format!("SELECT * FROM {child} WHERE k = {id}");
         let scan = Some(Scan { query, is_planned: false, changes_keys: false });
-        let cascading = |sql| Step { scan: scan.clone(), ..plain(sql) };
+        let checking = |sql| Step { visits_children: true, ..plain(sql) };
+        let cascading = |sql| Step { scan: scan.clone(), ..checking(sql) };
         match random.below(20) {
             0..5 => {
                 let conflict = random.choose(
@@ -75,7 +76,7 @@ impl Generator<'_> {
                 takes_one_lock: true,
                 ..plain(format!("SELECT * FROM {table} t {row}{}", self.lock_clause()))
             },
-            18 => plain(format!("SET CONSTRAINTS ALL {}", random.choose("DEFERRED|IMMEDIATE"))),
+            18 => checking(format!("SET CONSTRAINTS ALL {}", random.choose("DEFERRED|IMMEDIATE"))),
             _ => plain(format!("SELECT * FROM {table}")),
         }
     }

@@ -48,6 +48,8 @@ pub(super) struct Step {
     pub(super) scan: Option<Scan>,
     /// It locks at most one row, so the server runs it as one step.
     pub(super) takes_one_lock: bool,
+    /// It may check or change referencing rows, in an order that the server's plan decides.
+    pub(super) visits_children: bool,
 }
 
 /// The rows that a statement writes or locks in an order that it does not state.

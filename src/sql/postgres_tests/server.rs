@@ -82,6 +82,20 @@ impl Server {
         lines
     }
 
+    /// Like `run`, but lets the planner use index scans.
+    pub(super) fn run_with_indexes(&mut self, schedule: &Schedule) -> Vec<String> {
+        self.configure("SET enable_indexscan = on");
+        let lines = self.run(schedule);
+        self.configure(SETTINGS);
+        lines
+    }
+
+    fn configure(&mut self, settings: &str) {
+        for session in &mut self.sessions {
+            session.client.query(settings);
+        }
+    }
+
     fn drop_tables(&mut self) {
         if !self.tables.is_empty() {
             self.monitor.query(&format!("DROP TABLE {}", self.tables.join(", ")));

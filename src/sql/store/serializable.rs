@@ -8,7 +8,8 @@
 //! that it cannot see, and a writer from the marks that readers leave.
 //!
 //! Limits: an index lookup marks its key, whereas PostgreSQL marks an index page and so aborts more.
-//! `pages` finds those aborts.
+//! `pages` finds those aborts. As in PostgreSQL, a unique index is checked outside the snapshot and adds
+//! no edge, so a transaction can read a row and also reuse the key that its concurrent deletion frees.
 
 use super::{KeyRange, Txn, Version};
 use crate::sql::{CommitNumber, Error, Isolation, Key, Row, RowChange, TxnId, Value, prelude::*};
