@@ -71,7 +71,7 @@ crate::settings! {
         ReadCommitted,
         /// A transaction sees one snapshot, and fails if it writes a row that has changed since.
         RepeatableRead,
-        /// Also fails a transaction whose reads could fit no serial order.
+        /// Also fails on read/write dependencies, as PostgreSQL does.
         Serializable,
     }
 
