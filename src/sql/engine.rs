@@ -407,7 +407,7 @@ impl Engine {
                 state.set_constraints(&[None], false, schema);
             }
             if state.checks.is_some() {
-                // Deferred checks write nothing, so a commit never yields.
+                // Only cascades yield, and those are never deferred.
                 store.run_checks(txn, schema, &mut chooser)?;
             }
             let Some(choose) = chooser else { return Ok(()) };

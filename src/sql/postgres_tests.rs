@@ -20,7 +20,7 @@
 //!   column, so a statement fails that would wait or write no row.
 //! - At serializable, only one side reports 40001. What the engine commits must still equal a
 //!   serial order, so this level draws no sequences, `SKIP LOCKED` or `pg_try_advisory_xact_lock`.
-//!   A reused unique key excuses that, because the server has this anomaly too (see `locking`).
+//!   A schedule that reuses a freed unique key needs none (see `locking::reused_key`).
 //!
 //! The generator avoids other results that depend on the plan: an error inside a condition, `LIMIT`
 //! without a total order, and the choice among equal values such as 1.0 and 1.00.
@@ -75,12 +75,13 @@ fn check(schedule: &Schedule, theirs: &[String], tally: &mut Tally) -> Result<()
         let agreeing = ours.lines.iter().zip(theirs).take_while(|(a, b)| a == b).count();
         bit_count = if agreeing == theirs.len() { 0 } else { bit_count.max(model.decisions.used) };
         if best.as_ref().is_none_or(|(most, _, _)| agreeing > *most) {
-            best = Some((agreeing, model.decisions.races, ours));
+            best = Some((agreeing, model, ours));
         }
         bits += 1;
     }
-    let (_, races, ours) = best.expect("the engine has run");
-    *tally.entry("two resume".into()).or_default() += races;
+    let (_, model, ours) = best.expect("the engine has run");
+    *tally.entry("two resume".into()).or_default() += model.decisions.races;
+    *tally.entry("reused key".into()).or_default() += usize::from(model.has_reused_key);
     compare(schedule, &ours, theirs, tally)
 }
 
@@ -229,6 +230,20 @@ fn a_check_meets_a_locked_or_a_free_referencing_row_first() {
     let (schedule, _) = hermitage::parse(Isolation::ReadCommitted, locking::TABLES, script);
     let commit = |bits| schedule.run(&mut Model::new(&schedule, bits)).lines.pop().unwrap();
     assert_eq!([commit(0), commit(1)], ["0: waits", "0: !23503"]);
+}
+
+#[test]
+fn a_check_has_no_choice_unless_a_referencing_row_is_locked() {
+    let script = "
+        0 INSERT INTO c VALUES (2, 1), (3, 2)
+        0 COMMIT
+        1 DELETE FROM c WHERE id = 3
+        0 DELETE FROM a WHERE id = 1
+        0 COMMIT";
+    let (schedule, _) = hermitage::parse(Isolation::ReadCommitted, locking::TABLES, script);
+    let mut model = Model::new(&schedule, 0);
+    assert_eq!(schedule.run(&mut model).lines.pop().unwrap(), "0: !23503");
+    assert_eq!(model.decisions.used, 0);
 }
 
 #[test]

@@ -69,7 +69,7 @@ pub(super) struct Version {
     pub(super) number: CommitNumber,
     /// Whether its writer held the row in the mode `Update`, which `KeyShare` cannot ignore.
     pub(super) may_change_key: bool,
-    /// That mode came from a lock that is recorded apart from the write, and ends with the commit.
+    /// With `may_change_key`: another subtransaction of the writer had also locked the row.
     pub(super) has_separate_lock: bool,
 }
 

@@ -15,7 +15,7 @@ pub(super) const TABLES: [&str; 2] = [
 ];
 
 #[rustfmt::skip]
-const CASES: [(&str, Isolation, &str); 32] = [
+const CASES: [(&str, Isolation, &str); 33] = [
     ("children share their parent with an update, but not with FOR UPDATE", ReadCommitted, "
         0 INSERT INTO b VALUES (2, 2)
         1 INSERT INTO b VALUES (3, 2)
@@ -46,6 +46,13 @@ const CASES: [(&str, Isolation, &str); 32] = [
     ("a deferred check waits in the commit", ReadCommitted, "
         0 INSERT INTO c VALUES (2, 2)
         1 DELETE FROM a WHERE id = 2
+        0 COMMIT => 0: waits
+        1 COMMIT => 0: !23503; 1: 0"),
+    ("it goes on to the next child if the first has moved away", ReadCommitted, "
+        0 INSERT INTO c VALUES (2, 1)
+        0 COMMIT
+        1 UPDATE c SET id = 3, k = 2 WHERE id = 1
+        0 DELETE FROM a WHERE id = 1
         0 COMMIT => 0: waits
         1 COMMIT => 0: !23503; 1: 0"),
     ("a rollback to a savepoint defers a check again", ReadCommitted, "

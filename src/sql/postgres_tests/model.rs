@@ -157,7 +157,10 @@ impl Model {
         let releases = call.statement.is_none() && self.engine.savepoint_count(txn) > 0;
         let mut result = self.run_statement(&call, txn);
         if commits && result.is_ok() {
-            let choose = &mut |choice, bound| self.decisions.choose(choice, bound);
+            let choose = &mut |choice, bound| {
+                assert_ne!(choice, Choice::Yield, "a commit cannot pause");
+                self.decisions.choose(choice, bound)
+            };
             result = self.engine.check_commit(txn, Some(choose)).and(result);
         }
         match result {

@@ -8,7 +8,7 @@
 //!
 //! Referencing rows are found with a new snapshot at every level, so that none is left behind.
 //! The host chooses the row order and the pauses of a cascade, as it does for any other write.
-//! It also chooses which referencing row a check meets first, since only some may be locked.
+//! It also chooses which referencing row a check meets first, if one of them is locked.
 
 use super::Check;
 use crate::sql::{
@@ -117,6 +117,8 @@ impl Store {
             return Ok(());
         }
         if matches!(action, NoAction | Restrict) {
+            let can_wait = chooser.is_some() && self.can_wait_for_child(id, key, &values);
+            let chooser = if can_wait { chooser } else { &mut None };
             let is_referenced = self.finds(id, schema, &plans.children, &values, 1, chooser)?;
             return if is_referenced {
                 Err(violation("update or delete", name, key))
@@ -128,6 +130,15 @@ impl Store {
         let write = if change.after.is_some() { &plans.on_update } else { &plans.on_delete };
         let write = write.as_ref().expect("the other actions write");
         self.with_run(id, schema, &values, chooser, &|run| Ok(run.write(write)?.count)).map(drop)
+    }
+
+    /// Whether the order of referencing rows matters to a check. It keeps its order after a wait.
+    fn can_wait_for_child(&self, id: TxnId, key: &ForeignKey, values: &[Value]) -> bool {
+        let references = |row: &Row| {
+            let mut pairs = key.columns.iter().zip(values);
+            pairs.all(|(column, value)| row[*column].normalized() == value.normalized())
+        };
+        self.txn(id).replay.row_order.is_some() || self.is_any_row_taken(id, key.table, &references)
     }
 
     /// Locks at most `limit` rows, without a pause.

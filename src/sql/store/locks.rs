@@ -16,7 +16,7 @@ use super::{
     waits::{Blocker, Wanted},
 };
 use crate::sql::{
-    Error, Interrupt, TxnId,
+    Error, Interrupt, Row, TxnId,
     plan::{LockMode, WhenLocked},
     prelude::*,
 };
@@ -40,6 +40,22 @@ impl Store {
     /// PostgreSQL then records locks and writes apart, and otherwise as one of the strongest mode.
     pub(super) fn has_separate_lock(&self, id: TxnId, target: Target, writer: Xid) -> bool {
         self.grants_of(id, target).any(|own| !own.is_write && own.holder.xid != Some(writer))
+    }
+
+    /// Whether another transaction holds a row in the mode `Update`, and `accepts` a version of it.
+    pub(in crate::sql) fn is_any_row_taken(
+        &self,
+        id: TxnId,
+        table: usize,
+        accepts: &dyn Fn(&Row) -> bool,
+    ) -> bool {
+        let is_taken = |holder, target| {
+            matches!(target, Target::Row(own, _) if own == table)
+                && self.held(holder, target) == Some(LockMode::Update)
+                && self.chain(target).iter().filter_map(|version| version.row.as_ref()).any(accepts)
+        };
+        let mut others = self.txns.iter().filter(|(other, _)| **other != id);
+        others.any(|(other, txn)| txn.locks.iter().any(|(target, _)| is_taken(*other, *target)))
     }
 
     fn grants_of(&self, id: TxnId, target: Target) -> impl Iterator<Item = &Grant> {
@@ -71,7 +87,8 @@ impl Store {
         let chain = self.chain(target);
         let later = self.view(id).position(chain).map_or(&[][..], |own| &chain[own + 1..]);
         let replaced = later.first().filter(|v| !v.may_change_key).and_then(|v| v.committed);
-        // Such a read goes on to the next version, and meets its holders and its writer by xid.
+        // A read that has waited for an update follows it, and meets the holders and the writer of
+        // the next version by ascending xid.
         let has_waited = self.txn(id).replay.awaited_update == Some(target);
         let next_writer = later.get(1).filter(|v| has_waited && v.committed.is_some());
         let grants = self.locks.get(&target).into_iter().flatten();
