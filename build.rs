@@ -1,9 +1,9 @@
-//! Embeds the scenarios, exercises, book and pages' files, and tells the code if it is optimized.
+//! Embeds the scenarios, exercises, book, pages and Python SDK, and tells the code if it is optimized.
 //!
 //! ```text
 //!   scenarios/**  ──▶  OUT_DIR/scenarios.rs: [("cdc/swarm.ron", "…"), …], and so for each folder
 //!   OPT_LEVEL=0   ──▶  cfg(unoptimized)
-//!   dev profile   ──▶  cfg(live_assets)
+//!   dev profile   ──▶  cfg(live_assets), also in the profiles that inherit from it
 //! ```
 //!
 //! A release build is repeated when a file in these folders is added, changed or removed. A
@@ -14,17 +14,23 @@ mod read;
 
 use std::{env, fs, io, path::Path};
 
-/// Only `explain` reads the book, so the WebAssembly build omits it.
 const BOOK: &str = "book/src";
+const SDK: &str = "sdk/python/splitbrain";
+const TEMPLATES: &str = "sdk/python/templates";
+
+/// Only commands read these folders, so the WebAssembly build omits them.
+const NATIVE_ONLY: [&str; 3] = [BOOK, SDK, TEMPLATES];
 
 /// The static site serves this folder's scripts as files, so the WebAssembly build omits them.
 const REPORT: &str = "src/report/page";
 
 /// Each folder, and the table that it becomes.
-const FOLDERS: [(&str, &str); 6] = [
+const FOLDERS: [(&str, &str); 8] = [
     ("book/course", "course.rs"),
     (BOOK, "book.rs"),
     ("scenarios", "scenarios.rs"),
+    (SDK, "sdk.rs"),
+    (TEMPLATES, "templates.rs"),
     ("src/playground/page", "playground.rs"),
     ("src/report/architecture", "architecture.rs"),
     (REPORT, "report.rs"),
@@ -44,7 +50,7 @@ fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=build.rs");
     let out = env::var_os("OUT_DIR").ok_or(io::ErrorKind::NotFound)?;
     for (folder, table) in FOLDERS {
-        let is_omitted = is_wasm && folder == BOOK;
+        let is_omitted = is_wasm && NATIVE_ONLY.contains(&folder);
         if !is_live && !is_omitted {
             println!("cargo::rerun-if-changed={folder}");
         }

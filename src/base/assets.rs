@@ -1,4 +1,4 @@
-//! The text files that are part of the program: scenarios, exercises, the book and page scripts.
+//! The text files that are part of the program: scenarios, exercises, the book, pages and the SDK.
 //!
 //! ```text
 //!   release build, WebAssembly ──────────────────────────────▶ the copy that `build.rs` embedded
@@ -36,6 +36,12 @@ pub(crate) static BOOK: Assets = assets!("book.rs");
 pub(crate) static COURSE: Assets = assets!("course.rs");
 /// The shipped scenarios and studies.
 pub(crate) static SCENARIOS: Assets = assets!("scenarios.rs");
+/// The Python package that `new` copies into a project.
+#[cfg(not(target_family = "wasm"))]
+pub(crate) static PYTHON_SDK: Assets = assets!("sdk.rs");
+/// The Python projects that `new` writes, each in a folder.
+#[cfg(not(target_family = "wasm"))]
+pub(crate) static PYTHON_TEMPLATES: Assets = assets!("templates.rs");
 /// The playground's page.
 pub(crate) static PLAYGROUND: Assets = assets!("playground.rs");
 /// The style sheet of a report's architecture section.
@@ -83,10 +89,14 @@ impl Assets {
         self.files().iter().find(|(known, _)| *known == path).map(|(_, text)| *text)
     }
 
+    /// Returns the text of a file that the code names.
+    pub(crate) fn text(&self, path: &str) -> &'static str {
+        self.get(path).unwrap_or_else(|| panic!("{}/{path} is not among the assets", self.folder))
+    }
+
     /// Concatenates files that the code names.
     pub(crate) fn concat(&self, paths: &[&str]) -> String {
-        let missing = |path| panic!("{}/{path} is not among the assets", self.folder);
-        paths.iter().map(|path| self.get(path).unwrap_or_else(|| missing(path))).collect()
+        paths.iter().map(|path| self.text(path)).collect()
     }
 }
 
@@ -104,7 +114,8 @@ mod tests {
         assert_eq!(assets.files_in(&root), [("a.ron", "embedded")]);
 
         fs::create_dir_all(root.join("folder/new")).unwrap();
-        for name in ["a.ron", "new/b.ron", "a.ron~", ".a.ron.swp", "code.rs"] {
+        fs::create_dir_all(root.join("folder/__pycache__")).unwrap();
+        for name in ["a.ron", "new/b.ron", "a.ron~", ".a.ron.swp", "code.rs", "__pycache__/c.pyc"] {
             fs::write(root.join("folder").join(name), "edited").unwrap();
         }
         assert_eq!(assets.files_in(&root), [("a.ron", "edited"), ("new/b.ron", "edited")]);

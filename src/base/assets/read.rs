@@ -9,8 +9,8 @@ use std::{
 
 /// Returns the relative path, with `/`, and the text of each file below `folder`, sorted by path.
 ///
-/// Rust sources, hidden files, editors' backups, and the book's pictures and generated pages are left
-/// out.
+/// Rust sources, hidden files, editors' backups, Python's bytecode, and the book's pictures and
+/// generated pages are left out.
 pub(super) fn files_below(folder: &Path) -> io::Result<Vec<(String, String)>> {
     let mut paths = Vec::new();
     gather(folder, &mut paths)?;
@@ -35,7 +35,7 @@ fn gather(folder: &Path, paths: &mut Vec<PathBuf>) -> io::Result<()> {
         let entry = entry?;
         let (path, name) = (entry.path(), entry.file_name());
         let name = name.to_string_lossy();
-        if name.starts_with('.') || name.ends_with('~') {
+        if name.starts_with('.') || name.ends_with('~') || name == "__pycache__" {
             continue;
         }
         if path.is_dir() {
