@@ -5,10 +5,9 @@
 //!                      └──────── expected values, computed from the trace ─┘
 //! ```
 //!
-//! The tests are skipped without a browser, unless `SPLITBRAIN_BROWSER_TESTS=1` requires one. The
-//! page's causal cones, sequences, intervals and states are compared with a naive computation from
-//! the run. Fonts differ between machines, so the tests query the layout and sample single pixels
-//! instead of comparing screenshots.
+//! The page's causal cones, sequences, intervals and states are compared with a naive computation
+//! from the run. Fonts differ between machines, so the tests query the layout and sample single
+//! pixels instead of comparing screenshots.
 
 #![expect(
     clippy::disallowed_types,
@@ -93,19 +92,19 @@ fn plan_of(path: &str, sets: &[(&str, &str)]) -> Plan {
 }
 
 /// Runs seed 1, writes its HTML report, and opens it in a browser with the URL fragment `hash`.
-fn open_report(plan: Plan, options: &PageOptions, hash: &str) -> Option<ReportPage> {
-    let browser = Browser::open()?;
+fn open_report(plan: Plan, options: &PageOptions, hash: &str) -> ReportPage {
+    let browser = Browser::open();
     let run = plan.runner().run(Seed(1), Recording::Full);
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("browser");
     std::fs::create_dir_all(&folder).expect("the folder can be created");
     let path = folder.join(format!("{}-{}.html", plan.name, std::process::id()));
     std::fs::write(&path, page(&run, &plan, options)).expect("the file is writable");
     browser.open_file(&path, hash);
-    Some(ReportPage { browser, plan, run, path })
+    ReportPage { browser, plan, run, path }
 }
 
 /// Opens the HTML report of the scenario file `WINDOW`, with the URL fragment `hash`.
-fn open_window_scenario(hash: &str) -> Option<ReportPage> {
+fn open_window_scenario(hash: &str) -> ReportPage {
     open_report(plan_of(WINDOW, &[]), &PageOptions::default(), hash)
 }
 
@@ -182,9 +181,10 @@ fn numbers(value: &Value) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_report_page_loads_without_console_errors_or_network_requests() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("") else { return };
+    let shown = open_window_scenario("");
     shown.assert_console_empty();
     let requested =
         shown.evaluate("performance.getEntriesByType('resource').map((one) => one.name)");
@@ -211,9 +211,10 @@ fn a_report_page_loads_without_console_errors_or_network_requests() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_report_shows_the_same_in_doubt_intervals_as_the_trace() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("#f=") else { return };
+    let shown = open_window_scenario("#f=");
     // Computed from the signals, independently of the report: from the first yes to the decision.
     let mut since: BTreeMap<(NodeId, String), u64> = BTreeMap::new();
     let mut expected: BTreeSet<(String, String, u64, u64)> = BTreeSet::new();
@@ -274,9 +275,10 @@ fn the_report_shows_the_same_in_doubt_intervals_as_the_trace() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_blocked_participant_is_shaded_for_its_whole_in_doubt_interval() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("#f=t15&s=time") else { return };
+    let shown = open_window_scenario("#f=t15&s=time");
     shown.browser.wait_for_render();
     // On the time-proportional axis, each participant is shaded as in doubt for 5 of the 7 s.
     let script = "const pen = document.getElementById('canvas').getContext('2d'), height = document.getElementById('canvas').height; \
@@ -297,9 +299,10 @@ fn a_blocked_participant_is_shaded_for_its_whole_in_doubt_interval() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_overview_shows_each_blocked_node_with_its_transaction_and_interval() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("") else { return };
+    let shown = open_window_scenario("");
     shown.browser.wait_for_render();
     let bars = shown.evaluate("window.__sb.bars()");
     let of = |what: &str| -> Vec<Value> {
@@ -336,9 +339,10 @@ fn the_overview_shows_each_blocked_node_with_its_transaction_and_interval() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn every_event_has_exactly_one_row_in_the_event_table() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("#f=") else { return };
+    let shown = open_window_scenario("#f=");
     let all: Vec<u64> = shown.run.entries.iter().map(|entry| u64::from(entry.event.0)).collect();
     let layout = shown.layout();
     assert_eq!(numbers(&layout["shown"]), all);
@@ -383,9 +387,10 @@ fn every_event_has_exactly_one_row_in_the_event_table() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn selecting_a_cited_event_updates_the_table_panels_and_diagram() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("") else { return };
+    let shown = open_window_scenario("");
     let cited = shown.evaluate("[...document.querySelectorAll('.evidence button')].map((one) => Number(one.dataset.event))");
     let cited = numbers(&cited);
     assert!(cited.len() >= 2);
@@ -479,9 +484,10 @@ impl<'a> HappensBefore<'a> {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn event_search_and_causal_history_follow_the_happens_before_order_of_the_trace() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("#f=") else { return };
+    let shown = open_window_scenario("#f=");
     let (order, words) = (HappensBefore::of(&shown.run), EventFormatter::of(&shown.run));
     let lines: Vec<String> = shown.run.entries.iter().map(|entry| words.line(entry)).collect();
     let with = |word: &str| -> BTreeSet<usize> {
@@ -541,9 +547,10 @@ fn event_search_and_causal_history_follow_the_happens_before_order_of_the_trace(
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_state_panel_matches_the_simulated_node_state_at_each_event() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("#f=&tab=state") else { return };
+    let shown = open_window_scenario("#f=&tab=state");
     let mut stepper = Stepper::new(&shown.plan, Seed(1));
     let nodes = shown.run.catalog.nodes.len() as u16;
     let read = "const fields = {}; for (const row of document.querySelectorAll('#panel .state tr')) { \
@@ -593,9 +600,10 @@ fn the_state_panel_matches_the_simulated_node_state_at_each_event() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn keyboard_shortcuts_navigate_filter_zoom_and_search_the_report() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("#f=") else { return };
+    let shown = open_window_scenario("#f=");
     let press = |keys: &str| {
         shown.browser.keys(keys);
         shown.selected()
@@ -652,9 +660,10 @@ fn keyboard_shortcuts_navigate_filter_zoom_and_search_the_report() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn filters_update_the_event_count_and_keep_causal_arrows_across_hidden_nodes() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("#f=") else { return };
+    let shown = open_window_scenario("#f=");
     let all = shown.run.entries.len();
     assert!(shown.text("#count").contains(&format!("all {all} events")));
     shown.click_element("#kinds input[value=Step]");
@@ -694,10 +703,11 @@ fn arrivals(layout: &Value, kind: &str) -> BTreeSet<u64> {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn lost_and_duplicated_messages_have_their_own_arrow_styles() {
     let _alone = lock_browser();
     let plan = plan_of(LATE, &[]);
-    let Some(shown) = open_report(plan, &PageOptions::default(), "#f=") else { return };
+    let shown = open_report(plan, &PageOptions::default(), "#f=");
     let mut seen = BTreeSet::new();
     let arrived = shown
         .run
@@ -708,7 +718,7 @@ fn lost_and_duplicated_messages_have_their_own_arrow_styles() {
     let copies: BTreeSet<u64> = copies.map(|one| u64::from(one.event.0)).collect();
     assert!(!copies.is_empty());
     assert_eq!(arrivals(&shown.layout(), "copy"), copies);
-    let Some(shown) = open_window_scenario("#f=") else { return };
+    let shown = open_window_scenario("#f=");
     let lost = shown.run.entries.iter().filter(|one| matches!(one.kind, TraceKind::Lose(_)));
     let lost: BTreeSet<u64> = lost.map(|one| u64::from(one.event.0)).collect();
     assert!(!lost.is_empty());
@@ -716,11 +726,12 @@ fn lost_and_duplicated_messages_have_their_own_arrow_styles() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn votes_that_arrive_after_the_coordinator_timeout_are_drawn_as_late() {
     let _alone = lock_browser();
     // A message can take 100 ms in each direction, so many votes miss a shorter deadline.
     let plan = plan_of(LATE, &[("protocol.vote_deadline", "\"60ms\"")]);
-    let Some(shown) = open_report(plan, &PageOptions::default(), "#f=") else { return };
+    let shown = open_report(plan, &PageOptions::default(), "#f=");
     let run = &shown.run;
     let mut gave_up: BTreeMap<(u16, String), u64> = BTreeMap::new();
     for signal in &run.signals {
@@ -747,10 +758,11 @@ fn votes_that_arrive_after_the_coordinator_timeout_are_drawn_as_late() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_report_initially_shows_the_events_and_nodes_that_caused_the_violation() {
     let _alone = lock_browser();
     let plan = plan_of("scenarios/primary_replica/a_deposed_primary_answers_reads.ron", &[]);
-    let Some(shown) = open_report(plan, &PageOptions::default(), "") else { return };
+    let shown = open_report(plan, &PageOptions::default(), "");
     let nodes_in_view = || {
         shown.browser.wait_for_render();
         let width = shown.number("document.getElementById('scroller').clientWidth");
@@ -771,12 +783,11 @@ fn a_report_initially_shows_the_events_and_nodes_that_caused_the_violation() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_failure_summary_is_shown_first_and_clicking_a_step_selects_its_event() {
     let _alone = lock_browser();
     for scenario in [WINDOW, "scenarios/system/dual_write.ron"] {
-        let Some(shown) = open_report(plan_of(scenario, &[]), &PageOptions::default(), "") else {
-            return;
-        };
+        let shown = open_report(plan_of(scenario, &[]), &PageOptions::default(), "");
         let edge = |selector: &str, side: &str| {
             shown.browser.wait_for_render();
             shown.number(&format!(
@@ -800,10 +811,11 @@ fn the_failure_summary_is_shown_first_and_clicking_a_step_selects_its_event() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn delivered_messages_are_solid_arrows_labelled_with_the_unwrapped_message_name() {
     let _alone = lock_browser();
     let plan = plan_of("scenarios/data_sync/small_data_sync.ron", &[]);
-    let Some(shown) = open_report(plan, &PageOptions::default(), "#f=") else { return };
+    let shown = open_report(plan, &PageOptions::default(), "#f=");
     shown.browser.wait_for_render();
     let layout = shown.layout();
     let labels = layout["labels"].as_array().expect("the value is an array");
@@ -816,9 +828,10 @@ fn delivered_messages_are_solid_arrows_labelled_with_the_unwrapped_message_name(
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_view_is_restored_from_the_url_fragment() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("#f=") else { return };
+    let shown = open_window_scenario("#f=");
     for hash in [
         "#e=1071&f=t15&r=0&tab=state&n=p2",
         "#e=100&f=&q=Prepare+-%3E+Yes&only=1&hide=p1%2Cclient1&kinds=Step%2CTimer&s=order",
@@ -840,6 +853,7 @@ fn the_view_is_restored_from_the_url_fragment() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn html_in_names_is_rendered_as_text_and_never_executed() {
     let _alone = lock_browser();
     let registry = Registry::built_in().with_protocol::<hostile::Hostile>();
@@ -859,7 +873,7 @@ fn html_in_names_is_rendered_as_text_and_never_executed() {
         expected: hostile::ATTRIBUTE_INJECTION.to_owned(),
         ..PageOptions::default()
     };
-    let Some(shown) = open_report(plan, &options, "") else { return };
+    let shown = open_report(plan, &options, "");
     assert_eq!(shown.text("h1"), hostile::SCRIPT_INJECTION, "the text is displayed literally");
     let names = shown.evaluate("window.__sb.layout().columns");
     assert!(
@@ -894,9 +908,10 @@ fn html_in_names_is_rendered_as_text_and_never_executed() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_report_supports_light_and_dark_themes_and_narrow_windows() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("") else { return };
+    let shown = open_window_scenario("");
     let ground = || shown.evaluate("getComputedStyle(document.body).backgroundColor").to_string();
     let canvas = || {
         shown.evaluate("[...document.getElementById('canvas').getContext('2d').getImageData(3, 40, 1, 1).data].slice(0, 3).join()").to_string()
@@ -929,9 +944,10 @@ fn the_report_supports_light_and_dark_themes_and_narrow_windows() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_print_layout_shows_verdicts_and_hides_controls() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("") else { return };
+    let shown = open_window_scenario("");
     shown.browser.print_media();
     let seen = |selector: &str| {
         shown.evaluate(&format!("document.querySelector('{selector}').getClientRects().length > 0"))
@@ -946,9 +962,10 @@ fn the_print_layout_shows_verdicts_and_hides_controls() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn screen_readers_get_the_event_table_labelled_controls_and_the_selection() {
     let _alone = lock_browser();
-    let Some(shown) = open_window_scenario("#f=") else { return };
+    let shown = open_window_scenario("#f=");
     shown.browser.keys("j");
     shown.browser.wait_for_render();
     let nodes = shown.browser.accessibility_tree();
@@ -984,13 +1001,14 @@ fn screen_readers_get_the_event_table_labelled_controls_and_the_selection() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_report_with_50_000_events_opens_in_under_three_seconds() {
     let _alone = lock_browser();
     let sets =
         [("workload.rate", "\"900/s\""), ("workload.until", "\"10s\""), ("run.for", "\"12s\"")];
     let plan = plan_of(HAPPY, &sets);
     let options = PageOptions { events_max: 50_000, ..PageOptions::default() };
-    let Some(shown) = open_report(plan, &options, "#f=") else { return };
+    let shown = open_report(plan, &options, "#f=");
     let all = shown.run.entries.len();
     assert!(all > 50_000, "{all}");
     let opened = shown.load_time();
@@ -1012,7 +1030,7 @@ fn a_report_with_50_000_events_opens_in_under_three_seconds() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "needs Chromium"]
 fn a_report_of_200_000_events_shows_the_window_around_the_violation() {
     let _alone = lock_browser();
     let sets = [
@@ -1024,7 +1042,7 @@ fn a_report_of_200_000_events_shows_the_window_around_the_violation() {
         ("faults.weather.do.for", "\"5ms\""),
     ];
     let plan = plan_of(WINDOW, &sets);
-    let Some(shown) = open_report(plan, &PageOptions::default(), "#f=") else { return };
+    let shown = open_report(plan, &PageOptions::default(), "#f=");
     let all = shown.run.entries.len();
     assert!(all > 200_000, "{all}");
     let opened = shown.load_time();

@@ -18,6 +18,8 @@ mod decimal;
 mod logarithm;
 
 #[cfg(test)]
+pub(crate) mod amount;
+#[cfg(test)]
 pub(crate) mod property_tests;
 
 pub mod time;

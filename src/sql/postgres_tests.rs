@@ -42,7 +42,10 @@ mod tables;
 mod transactions;
 
 use super::Isolation;
-use crate::base::digest::hash_text;
+use crate::base::{
+    amount::{amount, has_fixed_seeds, rng_seed},
+    digest::hash_text,
+};
 use model::Model;
 use schedule::{LEVELS, Schedule, Step, Transcript};
 use server::Server;
@@ -264,20 +267,18 @@ fn a_reused_key_has_no_serial_order() {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "the script passes the server and the amount")]
+#[ignore = "needs PostgreSQL; run tests/postgresql/differential.sh"]
+#[expect(clippy::disallowed_methods, reason = "the script passes the server")]
 fn a_live_server_gives_the_same_answers() {
     let variable = |name: &str| std::env::var(format!("SPLITBRAIN_{name}")).ok();
-    let Some(url) = variable("POSTGRES_URL") else {
-        return println!("skipped: no server; run tests/postgresql/differential.sh");
-    };
-    let number = |name| variable(name).map_or(0, |text| text.parse::<u64>().expect(name));
-    let (first, count) = (number("POSTGRES_FIRST_SEED"), number("POSTGRES_SCHEDULES"));
+    let url = variable("POSTGRES_URL").expect("tests/postgresql/differential.sh starts a server");
+    let first = rng_seed(0);
+    let count = variable("POSTGRES_SCHEDULES")
+        .map_or(amount(150, 1_000), |text| text.parse().expect("the count is a number"));
     let mut server = Server::connect(&url);
-    for (name, schedule, expected) in hermitage::cases().chain(locking::cases()) {
-        assert_eq!(server.run(&schedule), expected, "{name}");
+    if has_fixed_seeds() {
+        assert_scripted_cases(&mut server);
     }
-    let (schedule, expected) = locking::reused_key();
-    assert_eq!(server.run_with_indexes(&schedule), expected, "a reused key");
     if variable("BLESS").is_some() {
         record(&mut server);
     }
@@ -300,6 +301,15 @@ fn a_live_server_gives_the_same_answers() {
         println!("{level:?}, {count} schedules: {tally:?}");
     }
     assert!(failures.is_empty(), "{} schedules differ: {failures:?}", failures.len());
+}
+
+/// Asserts that the server gives the answers that the scripted cases expect.
+fn assert_scripted_cases(server: &mut Server) {
+    for (name, schedule, expected) in hermitage::cases().chain(locking::cases()) {
+        assert_eq!(server.run(&schedule), expected, "{name}");
+    }
+    let (schedule, expected) = locking::reused_key();
+    assert_eq!(server.run_with_indexes(&schedule), expected, "a reused key");
 }
 
 /// Runs the generated schedules on PostgreSQL, and saves the results for the offline tests.

@@ -19,6 +19,7 @@ fn with_playground(body: impl Fn(&Page<'_>)) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn two_leaders_are_drawn_and_no_card_overflows() {
     with_playground(|page| {
         let roles = "$$('.node').map((node) => node.dataset.role)";
@@ -38,6 +39,7 @@ fn two_leaders_are_drawn_and_no_card_overflows() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_one_way_partition_is_labelled_with_its_direction() {
     with_playground(|page| {
         page.open("#scenario=wal/a_lease_is_counted_from_before_it_was_asked_for&t=300000000");
@@ -52,6 +54,7 @@ fn a_one_way_partition_is_labelled_with_its_direction() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn html_on_a_node_card_is_rendered_as_text() {
     with_playground(|page| {
         page.open("#scenario=saga_orchestration/happy_path");

@@ -17,9 +17,6 @@ use std::{
     time::Duration,
 };
 
-/// If this is set, a missing browser is a failure and not a reason to skip.
-const MANDATORY: &str = "SPLITBRAIN_BROWSER_TESTS";
-
 /// The timeout for a response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -31,31 +28,14 @@ pub(crate) struct Browser {
 }
 
 impl Browser {
-    /// Starts a browser. If there is no driver, prints the reason and returns `None`.
-    ///
-    /// # Panics
-    /// If there is no driver and `SPLITBRAIN_BROWSER_TESTS` requires one.
-    pub(crate) fn open() -> Option<Self> {
-        let must = std::env::var(MANDATORY).is_ok_and(|value| value != "0");
-        if cfg!(unoptimized) && !must {
-            eprintln!("skipped: slow; run it with --profile full");
-            return None;
-        }
-        let started = Command::new("chromedriver")
+    /// Starts a browser.
+    pub(crate) fn open() -> Self {
+        let mut driver = Command::new("chromedriver")
             .arg("--port=0")
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
-            .spawn();
-        let mut driver = match started {
-            Ok(driver) => driver,
-            Err(error) => {
-                assert!(!must, "{MANDATORY} is set, and chromedriver does not start: {error}");
-                eprintln!(
-                    "skipped: chromedriver does not start ({error}); install chromium-driver"
-                );
-                return None;
-            }
-        };
+            .spawn()
+            .expect("this test needs chromedriver, as in Debian's package chromium-driver");
         let mut lines = BufReader::new(driver.stdout.take().expect("stdout is piped")).lines();
         let port = loop {
             let line =
@@ -87,7 +67,7 @@ impl Browser {
             .expect("the response has a session id")
             .clone_into(&mut browser.session);
         browser.size(1280, 1000);
-        Some(browser)
+        browser
     }
 
     /// Sends an HTTP request to chromedriver, and returns the `value` of its JSON response.

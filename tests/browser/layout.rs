@@ -125,10 +125,11 @@ impl<'a> Inspector<'a> {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_inspection_finds_each_kind_of_fault_and_accepts_a_sound_page() {
     const LONG: &str = "a label that is much wider than its box";
     let _alone = lock_browser();
-    let Some(browser) = Browser::open() else { return };
+    let browser = Browser::open();
     let narrow =
         |style: &str| format!("<p style='width: 50px; white-space: nowrap; {style}'>{LONG}</p>");
     let drawing = |second_y: u32| {
@@ -165,9 +166,10 @@ fn the_inspection_finds_each_kind_of_fault_and_accepts_a_sound_page() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_gallery_and_a_sweep_report_fit_every_screen() {
     let _alone = lock_browser();
-    let Some(browser) = Browser::open() else { return };
+    let browser = Browser::open();
     let folder = output_folder();
     let scenarios = ["system/lost_deposit", "two_phase_commit/swarm", "raft/figure_8"];
     let mut sweep = Command::new(PROGRAM);
@@ -181,9 +183,10 @@ fn the_gallery_and_a_sweep_report_fit_every_screen() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_report_of_a_failure_of_each_pattern_fits_every_screen() {
     let _alone = lock_browser();
-    let Some(browser) = Browser::open() else { return };
+    let browser = Browser::open();
     let (mut inspector, mut protocols) = (Inspector::new(&browser), BTreeSet::new());
     for name in FAILURES {
         let plan = plan_of(&format!("scenarios/{name}.ron"), &[]);
@@ -219,6 +222,7 @@ const COVERING: &str = "$$('.message:not(.unlabelled) rect').filter((label) => \
     card.getBoundingClientRect()))).map((label) => label.parentNode.dataset.message)";
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_playground_of_a_failure_of_each_pattern_fits_every_screen() {
     with_playground(|page| {
         let mut inspector = Inspector::new(page.browser);
@@ -249,6 +253,7 @@ fn the_playground_of_a_failure_of_each_pattern_fits_every_screen() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_contents_of_a_large_system_are_not_cut_and_cover_no_component() {
     with_playground(|page| {
         page.open("#scenario=system/checkout&t=1500000000");
@@ -277,6 +282,7 @@ fn the_contents_of_a_large_system_are_not_cut_and_cover_no_component() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_playground_fills_a_projector_and_shows_its_picture_on_a_phones_first_screen() {
     with_playground(|page| {
         let number =

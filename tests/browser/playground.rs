@@ -39,6 +39,7 @@ pub(crate) fn open_tab(page: &Page<'_>, tab: &str) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn crashing_the_coordinator_blocks_the_participants() {
     with_playground(|page| {
         page.open(TWO_PHASE_COMMIT);
@@ -87,6 +88,7 @@ fn crashing_the_coordinator_blocks_the_participants() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn messages_are_dropped_links_are_cut_and_nodes_are_paused_by_clicking() {
     with_playground(|page| {
         page.open(TWO_PHASE_COMMIT);
@@ -120,6 +122,7 @@ fn messages_are_dropped_links_are_cut_and_nodes_are_paused_by_clicking() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn omitting_a_step_leads_to_a_failing_seed_that_can_be_shrunk() {
     with_playground(|page| {
         page.open("");
@@ -158,6 +161,7 @@ fn omitting_a_step_leads_to_a_failing_seed_that_can_be_shrunk() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn raising_the_request_rate_makes_the_retry_storm_outlast_the_outage() {
     with_playground(|page| {
         page.open("#scenario=retry_storm/the_outage_ends_and_the_storm_stays");
@@ -180,6 +184,7 @@ fn raising_the_request_rate_makes_the_retry_storm_outlast_the_outage() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_fault_is_drawn_from_the_response_of_its_run_without_further_requests() {
     with_playground(|page| {
         page.open(TWO_PHASE_COMMIT);
@@ -193,6 +198,7 @@ fn a_fault_is_drawn_from_the_response_of_its_run_without_further_requests() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn crashing_the_checkout_database_primary_promotes_a_standby() {
     with_playground(|page| {
         page.open(CHECKOUT);
@@ -210,6 +216,7 @@ fn crashing_the_checkout_database_primary_promotes_a_standby() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_link_and_the_downloaded_file_reproduce_the_run() {
     with_playground(|page| {
         page.open(TWO_PHASE_COMMIT);
@@ -270,6 +277,7 @@ fn the_link_and_the_downloaded_file_reproduce_the_run() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_scenario_error_is_highlighted_in_the_editor() {
     with_playground(|page| {
         page.open(TWO_PHASE_COMMIT);
@@ -297,6 +305,7 @@ fn a_scenario_error_is_highlighted_in_the_editor() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn html_in_a_shared_link_is_escaped_and_no_external_resource_is_loaded() {
     with_playground(|page| {
         page.open(TWO_PHASE_COMMIT);
@@ -340,6 +349,7 @@ fn html_in_a_shared_link_is_escaped_and_no_external_resource_is_loaded() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn playback_stepping_crashes_and_undo_work_by_keyboard() {
     with_playground(|page| {
         let tab_to = |selector: &str| {
@@ -388,6 +398,7 @@ fn playback_stepping_crashes_and_undo_work_by_keyboard() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_seed_search_shows_progress_and_can_be_cancelled() {
     with_playground(|page| {
         // No seed of this scenario fails, and searching them all takes many minutes.
@@ -445,6 +456,7 @@ fn intercept(page: &Page<'_>, function: &str) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_layout_fits_a_phone_screen_and_follows_the_colour_scheme() {
     with_playground(|page| {
         page.browser.size(400, 800);

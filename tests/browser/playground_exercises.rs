@@ -52,6 +52,7 @@ fn assert_same_as_command_line(page: &Page<'_>, folder: &str, code: i32) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn an_exercise_solved_in_the_browser_gets_the_same_results_as_exercise_verify() {
     with_playground(|page| {
         page.open("");
@@ -106,6 +107,7 @@ fn paste(page: &Page<'_>, selector: &str, text: &str) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn unfinished_work_survives_a_reload_and_verification_can_be_cancelled() {
     with_playground(|page| {
         let handler = "textarea[data-path]";
@@ -137,6 +139,7 @@ fn unfinished_work_survives_a_reload_and_verification_can_be_cancelled() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn html_in_exercise_instructions_answers_and_rejected_edits_is_rendered_as_text() {
     with_playground(|page| {
         page.open("#exercise=hello_drop");

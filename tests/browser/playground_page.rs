@@ -99,7 +99,7 @@ pub(crate) struct Page<'a> {
 /// Calls `visit` with the playground served by `splitbrain play`, then with the static build if
 /// `SPLITBRAIN_SITE` is set. Asserts that the page logs no error.
 pub(crate) fn on_each_back_end(visit: impl Fn(&Page<'_>)) {
-    let Some(browser) = Browser::open() else { return };
+    let browser = Browser::open();
     let (_server, address) = Server::start();
     let site = std::env::var_os("SPLITBRAIN_SITE").map(|folder| serve_folder(folder.into()));
     for (address, is_static) in [(address, false)].into_iter().chain(site.map(|site| (site, true)))

@@ -21,6 +21,7 @@ fn involved_nodes(page: &Page<'_>) -> String {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_failing_run_opens_at_its_failure_summary_and_can_play_its_steps() {
     with_playground(|page| {
         page.open(BLOCKED);
@@ -55,6 +56,7 @@ fn a_failing_run_opens_at_its_failure_summary_and_can_play_its_steps() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn adding_a_late_fault_extends_the_run_and_searching_seeds_adds_random_faults() {
     with_playground(|page| {
         page.open(HAPPY);
@@ -82,6 +84,7 @@ fn adding_a_late_fault_extends_the_run_and_searching_seeds_adds_random_faults() 
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn tables_show_a_lost_update_and_clicking_a_row_follows_its_key() {
     with_playground(|page| {
         page.open(LOST_DEPOSIT);
@@ -113,6 +116,7 @@ fn tables_show_a_lost_update_and_clicking_a_row_follows_its_key() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_shared_link_keeps_the_followed_key() {
     with_playground(|page| {
         page.open(LOST_DEPOSIT);
@@ -133,6 +137,7 @@ fn a_shared_link_keeps_the_followed_key() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_violation_is_stated_once_in_the_words_of_its_rule() {
     with_playground(|page| {
         page.open(LOST_DEPOSIT);
@@ -150,6 +155,7 @@ fn the_violation_is_stated_once_in_the_words_of_its_rule() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn traffic_outside_the_story_is_dimmed_and_idle_time_is_folded() {
     with_playground(|page| {
         page.open("#scenario=saga_orchestration/dirty_read");
@@ -179,6 +185,7 @@ fn traffic_outside_the_story_is_dimmed_and_idle_time_is_folded() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_checkout_system_is_laid_out_by_component_in_data_flow_order() {
     with_playground(|page| {
         page.open("#scenario=system/checkout");
@@ -204,6 +211,7 @@ fn the_checkout_system_is_laid_out_by_component_in_data_flow_order() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn html_in_a_value_is_rendered_as_text_in_tables_summaries_and_waterfalls() {
     with_playground(|page| {
         page.open(LOST_DEPOSIT);

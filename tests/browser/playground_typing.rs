@@ -21,6 +21,7 @@ fn move_cursor_after(page: &Page<'_>, text: &str) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_editor_numbers_its_lines_and_highlights_their_syntax() {
     let _alone = lock_browser();
     on_each_back_end(|page| {
@@ -45,6 +46,7 @@ fn the_editor_numbers_its_lines_and_highlights_their_syntax() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn editor_completion_and_docs_work_by_keyboard_and_escape_html() {
     let _alone = lock_browser();
     on_each_back_end(|page| {

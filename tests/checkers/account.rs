@@ -11,6 +11,7 @@
 
 mod recount;
 
+use crate::repository::read_file;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::{Verdict, history::recorder::read_lags},
@@ -75,7 +76,7 @@ pub(super) fn runs() -> impl Iterator<Item = (PathBuf, Plan, Run)> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn chart_titles_agree_with_the_history_and_the_trace() {
     let (mut seen, mut wrong) = (BTreeSet::new(), Vec::new());
     for (path, plan, run) in runs() {
@@ -99,7 +100,7 @@ fn chart_titles_agree_with_the_history_and_the_trace() {
 
 #[test]
 fn the_lag_chart_and_the_lag_check_report_the_same_maximum() {
-    let text = include_str!("../../scenarios/cdc/copy_is_behind.ron");
+    let text = &read_file("scenarios/cdc/copy_is_behind.ron");
     let (plan, run) = run_scenario(text.to_owned(), 1);
     let lag = charts::all(&run, &plan).into_iter().find(|(name, _)| *name == "lag");
     let (_, lag) = lag.expect("the run has a replication lag chart");
@@ -112,8 +113,8 @@ fn the_lag_chart_and_the_lag_check_report_the_same_maximum() {
 #[test]
 fn a_queue_without_dequeue_events_gets_no_chart() {
     for (text, queue) in [
-        (include_str!("../../scenarios/cdc/copy_is_behind.ron"), "unpublished"),
-        (include_str!("../../scenarios/idempotency_key/owner_dies.ron"), "backlog"),
+        (&read_file("scenarios/cdc/copy_is_behind.ron"), "unpublished"),
+        (&read_file("scenarios/idempotency_key/owner_dies.ron"), "backlog"),
     ] {
         let (plan, run) = run_scenario(text.to_owned(), 1);
         let mut drawn = charts::all(&run, &plan).into_iter();
@@ -181,7 +182,7 @@ fn expected_bank_exit_code(run: &Run) -> i32 {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn judging_an_exported_history_gives_the_verdict_of_its_run_or_a_usage_hint() {
     let mut counts = BTreeMap::new();
     let sets = [("checks", "[Linearizable, Idempotency]"), ("expect", "Holds")];

@@ -150,7 +150,7 @@ fn assert_all_violated(
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_property_detects_some_mutation_of_a_passing_run() {
     // The properties of `Rules` are the user's, and `rules.rs` violates each kind.
     let fixed = checkers::all().into_iter().filter(|entry| entry.name != "Rules");
@@ -163,7 +163,7 @@ fn every_property_detects_some_mutation_of_a_passing_run() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_documented_deadline_is_violated_by_an_injected_delay() {
     let has_deadline = |info: &&checkers::PropertyInfo| {
         ["at most `within`", "at the latest `within`"]
@@ -239,7 +239,7 @@ const ALWAYS_DETECTED: &[(&str, &str, Damage, &str, &str)] = &[
 ];
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn checkers_detect_a_corrupted_trace_event_wherever_it_occurs() {
     let mut missed = Vec::new();
     for &(scenario, check, damage, label, property) in ALWAYS_DETECTED {

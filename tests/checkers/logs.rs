@@ -7,6 +7,7 @@
 //! ```
 
 use super::account::runs;
+use crate::repository::read_file;
 use splitbrain::{
     checkers::{CheckResult, Verdict, history::parse::facts},
     report,
@@ -45,7 +46,7 @@ fn each_sample_node_log_passes_but_fails_after_a_one_line_edit() {
     // A log, an edit to it, and the properties that are then violated; the first with its message.
     let cases: [(&str, [&str; 2], &[&str], &str); 5] = [
         (
-            include_str!("../../book/samples/nodes/commit.jsonl"),
+            &read_file("book/samples/nodes/commit.jsonl"),
             [
                 r#""bank","states":{"Decided":["order-7","Commit"]}"#,
                 r#""bank","states":{"Decided":["order-7","Abort"]}"#,
@@ -54,20 +55,20 @@ fn each_sample_node_log_passes_but_fails_after_a_one_line_edit() {
             "shop decided to commit order-7 at 3ms, but bank decided to abort order-7 at 9ms",
         ),
         (
-            include_str!("../../book/samples/nodes/saga.jsonl"),
+            &read_file("book/samples/nodes/saga.jsonl"),
             [r#"["trip-1","Compensated"]"#, r#"["trip-1","Done"]"#],
             &["saga.termination"],
             "saga trip-1 ended as completed at 30ms, but its step 0 was compensated",
         ),
         (
-            include_str!("../../book/samples/nodes/outbox.jsonl"),
+            &read_file("book/samples/nodes/outbox.jsonl"),
             [r#""number":1"#, r#""number":3"#],
             &["publication.order"],
             "mail applied the events of key order-7 out of commit order: event e-1 (commit 3) at \
              8ms, then event e-2 (commit 2) at 9ms",
         ),
         (
-            include_str!("../../book/samples/nodes/charges.jsonl"),
+            &read_file("book/samples/nodes/charges.jsonl"),
             [
                 r#""api-2","states":{"Accepted":"r-2"}"#,
                 r#""api-2","states":{"Charges":{"key":"order-7","amount":40}}"#,
@@ -77,7 +78,7 @@ fn each_sample_node_log_passes_but_fails_after_a_one_line_edit() {
              40 at 5ms",
         ),
         (
-            include_str!("../../book/samples/nodes/recovery.jsonl"),
+            &read_file("book/samples/nodes/recovery.jsonl"),
             [r#""Recovered":1"#, r#""Recovered":0"#],
             &["recovery.prefix", "recovery.acknowledged"],
             "store recovered up to LSN 0 at 7ms; key x holds blue, but the log has no write \
@@ -170,7 +171,7 @@ fn a_misspelt_name_is_reported_with_its_line_and_a_suggestion() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn judging_the_exported_node_logs_reproduces_the_verdicts_of_every_run() {
     let mut violated = 0;
     for (path, plan, run) in runs() {

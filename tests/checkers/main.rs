@@ -6,7 +6,7 @@
 //! ```
 
 mod account;
-#[path = "../common/amount.rs"]
+#[path = "../../src/base/amount.rs"]
 mod amount;
 mod damage;
 mod histories;
@@ -15,6 +15,8 @@ mod node_logs;
 #[path = "../../src/base/property_tests.rs"]
 mod property_tests;
 mod query_rules;
+#[path = "../common/repository.rs"]
+mod repository;
 mod rules;
 mod saga_histories;
 mod sagas;

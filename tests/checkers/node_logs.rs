@@ -8,6 +8,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+use crate::repository::read_file;
 use serde_json::{Value as Json, json};
 use std::{
     collections::BTreeMap,
@@ -102,7 +103,7 @@ fn work_in_progress_at_the_end_of_a_truncated_log_is_not_a_violation() {
     assert_eq!(cut.code, 0);
     judge(&format!("{CUT}{ENDED}"), &[]).assert(TERMINATION, "VIOLATED", &[]);
 
-    let saga: Vec<&str> = include_str!("../../book/samples/nodes/saga.jsonl").lines().collect();
+    let saga: Vec<&str> = read_file("book/samples/nodes/saga.jsonl").lines().collect();
     judge(&saga[..5].join("\n"), &[]).assert("saga.termination", "not exercised", &["never ended"]);
     let delivery = fact_line(1, "a", &json!({"Accepted": 7}));
     judge(&delivery, &[]).assert("delivery.at_least_once", "not exercised", &[]);
@@ -115,7 +116,7 @@ fn a_truncated_log_still_reports_missed_deadlines_and_wrong_outcomes() {
     within("1s").assert(TERMINATION, "VIOLATED", &[]);
     assert_ne!(within("6s").verdicts[TERMINATION], "VIOLATED");
 
-    let saga = include_str!("../../book/samples/nodes/saga.jsonl").replace(ENDED, "");
+    let saga = read_file("book/samples/nodes/saga.jsonl").replace(ENDED, "");
     assert!(!saga.contains("\"ended\""));
     let wrong = saga.replace("\"Compensated\"", "\"Done\"");
     judge(&wrong, &[]).assert("saga.termination", "VIOLATED", &["was compensated"]);

@@ -5,6 +5,7 @@
 //! ```
 
 use crate::amount::amount;
+use crate::repository::read_file;
 use splitbrain::{
     base::ids::Seed,
     checkers::{CheckResult, Verdict, Witness, check_log},
@@ -193,7 +194,7 @@ fn query_rules_do_not_see_commits_lost_in_a_failover() {
     let plans = [always_rule(COUNTED), finally_rule(COUNTED), finally_rule(KEPT)]
         .map(|rule| plan(&scenario, &rule));
     let mut runners = plans.each_ref().map(Plan::runner);
-    for seed in (1..=amount(2, 10, 20)).map(Seed) {
+    for seed in (1..=amount(2, 20)).map(Seed) {
         let verdicts = runners.each_mut().map(|runner| runner.judge(seed).1[0].verdict.word());
         assert_eq!(verdicts, ["holds", "holds", "violated"], "{seed}");
     }
@@ -255,7 +256,7 @@ fn an_invalid_query_reports_one_error_at_its_position() {
 
 #[test]
 fn a_finally_rule_can_query_the_events_of_a_built_in_protocol() {
-    let scenario = include_str!("../../scenarios/rules/a_paid_order_ships_late.ron")
+    let scenario = read_file("scenarios/rules/a_paid_order_ships_late.ron")
         .replace("shipped_or_refunded", "r");
     let slower_than = |limit| {
         finally_rule(&format!(

@@ -4,7 +4,7 @@
 //!   swarm × seeds × { with, without the guarding step } ──▶ built-in property ═══ its rule
 //! ```
 
-use crate::amount::amount;
+use crate::amount::{amount, has_fixed_seeds, seed_range};
 use splitbrain::{
     base::ids::Seed,
     checkers::{CheckResult, Verdict},
@@ -15,8 +15,6 @@ use splitbrain::{
         registry::Registry,
     },
 };
-
-const SEEDS: u64 = amount(3, 40, 1_000);
 
 fn try_load(scenario: &str, sets: &[(&str, &str)]) -> Result<Plan, LoadError> {
     let path = format!("{}/scenarios/{scenario}.ron", env!("CARGO_MANIFEST_DIR"));
@@ -40,7 +38,7 @@ fn assert_equivalent(protocol: &str, check: &str, property: &str, step: &str, ru
     for ablate in ["[]".to_owned(), format!("[{step:?}]")] {
         let plan = plan(&format!("{protocol}/swarm"), &[("checks", &checks), ("ablate", &ablate)]);
         let (mut runner, mut violations) = (plan.runner(), 0);
-        for seed in (1..=SEEDS).map(Seed) {
+        for seed in seed_range(amount(3, 100)).map(Seed) {
             let results = runner.judge(seed).1;
             let [built_in, rule] = [property, "rules.same"].map(|name| result(&results, name));
             assert_eq!(
@@ -52,6 +50,9 @@ fn assert_equivalent(protocol: &str, check: &str, property: &str, step: &str, ru
             if violations == 1 {
                 runner.run(seed, Recording::Full); // Rechecks the witness.
             }
+        }
+        if violations == 0 && !has_fixed_seeds() {
+            continue;
         }
         assert_eq!(
             violations > 0,

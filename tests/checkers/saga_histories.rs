@@ -142,7 +142,7 @@ fn an_orchestrated_saga_produces_every_valid_history_and_no_other() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn two_orchestrated_sagas_produce_every_valid_interleaving_and_no_other() {
     let steps = r#"[(name: "a", service: Order), (name: "b", service: Payment, after: ["a"])]"#;
     let expected = two_saga_histories(&complete::of_chain(2));
@@ -170,7 +170,7 @@ fn choreography_plan(steps: usize, orders: u64) -> Plan {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_choreographed_saga_produces_every_valid_history_and_no_other() {
     for steps in 2..=4 {
         let expected = single_saga_histories(&choreography_histories(steps));
@@ -184,7 +184,7 @@ fn a_choreographed_saga_produces_every_valid_history_and_no_other() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn two_choreographed_sagas_produce_every_valid_interleaving_and_no_other() {
     let expected = two_saga_histories(&choreography_histories(2));
     assert_eq!(expected.len(), 4 * 6);

@@ -152,13 +152,13 @@ fn compare_with_definitions(
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_saga_checker_matches_the_definition_on_all_histories_of_up_to_six_events() {
     compare_with_definitions(&[Do, Undo], 6, &[None, Some(Compensated)]);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_saga_checker_matches_the_definition_with_blocked_steps_and_every_outcome() {
     let violation_counts = compare_with_definitions(&[Do, Undo, Tombstone], 4, &ENDS);
     assert!(

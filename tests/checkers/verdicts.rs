@@ -4,6 +4,7 @@
 //!   several copies · a node that is down for good · deadlines · repeated values · pauses
 //! ```
 
+use crate::repository::read_file;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::{
@@ -108,14 +109,14 @@ fn violated_in(text: &str, replacements: &[(&str, &str)], seed: u64) -> Vec<&'st
 
 #[test]
 fn a_violation_is_confirmed_even_if_one_event_emits_several_similar_facts() {
-    let text = include_str!("../../scenarios/event_sourcing/swarm_partitions.ron");
+    let text = &read_file("scenarios/event_sourcing/swarm_partitions.ron");
     let violated = violated_in(text, &[("checks:", r#"ablate: ["CheckVersion"], checks:"#)], 1);
     assert!(violated.contains(&"event_streams.rules"), "{violated:?}");
 }
 
 #[test]
 fn a_log_shipping_violation_is_confirmed_in_a_replicated_log_with_terms() {
-    let text = include_str!("../../scenarios/primary_replica/swarm.ron");
+    let text = &read_file("scenarios/primary_replica/swarm.ron");
     let wipes = [
         (r#"down: "20ms..400ms""#, r#"down: "20ms..400ms", disk: Wipe"#),
         (r#"down: "20ms..300ms""#, r#"down: "20ms..300ms", disk: Wipe"#),

@@ -54,7 +54,7 @@ const CASES: [Case; 28] = [
 ];
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn corrections_suggested_by_error_messages_are_valid_input() {
     for (command, typed, [before, after]) in CASES {
         let with =

@@ -9,6 +9,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+use crate::subprocess;
 use serde::{Deserialize, Serialize};
 use splitbrain::{
     base::{
@@ -111,17 +112,6 @@ impl Protocol for Unfinished {
     fn facts((): &(), _: &mut Facts) {}
 }
 
-/// The command line with this protocol registered; the tests below start it as a subprocess.
-#[test]
-#[ignore = "it ends its process"]
-#[expect(clippy::disallowed_methods, reason = "the parent process passes the arguments")]
-fn program_with_an_unfinished_protocol() {
-    let registry = Registry::built_in().with_protocol::<Unfinished>();
-    let line = std::env::var("SPLITBRAIN_TEST_ARGUMENTS").unwrap();
-    let arguments = ["shop"].into_iter().chain(line.split(' ')).map(Into::into);
-    std::process::exit(i32::from(splitbrain::cli::call(&registry, arguments) as u8));
-}
-
 /// Runs a CLI command in a subprocess, on a scenario that uses the `Unfinished` test protocol with
 /// `settings`. `FILE` in the command stands for the scenario's path.
 fn run_command(name: &str, settings: &str, command: &str) -> Output {
@@ -133,9 +123,8 @@ fn run_command(name: &str, settings: &str, command: &str) -> Output {
     );
     fs::write(&path, text).unwrap();
     let line = command.replace("FILE", path.to_str().unwrap());
-    let mut program = Command::new(std::env::current_exe().unwrap());
-    program.args(["--exact", "authors::program_with_an_unfinished_protocol", "--ignored"]);
-    program.arg("--nocapture").env("SPLITBRAIN_TEST_ARGUMENTS", line).output().unwrap()
+    let host = "authors::a_panic_names_the_protocol_and_its_handler";
+    subprocess::command(host, &line).output().unwrap()
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -144,6 +133,7 @@ fn text(bytes: &[u8]) -> String {
 
 #[test]
 fn a_panic_names_the_protocol_and_its_handler() {
+    subprocess::serve("shop", &Registry::built_in().with_protocol::<Unfinished>());
     let output = run_command("panics.ron", "panics: true", "run FILE");
     let printed = text(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{printed}");
@@ -155,7 +145,7 @@ fn a_panic_names_the_protocol_and_its_handler() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_zero_length_timer_is_reported_with_its_handler() {
     let output = run_command("restless.ron", r#"interval: Some("0s")"#, "run FILE");
     let printed = text(&output.stderr);
@@ -166,7 +156,7 @@ fn a_zero_length_timer_is_reported_with_its_handler() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_custom_protocol_failure_shrinks_to_one_lost_message_without_message_topics() {
     let output = run_command("waits.ron", "", "shrink FILE@1 -o -");
     let (printed, scenario) = (text(&output.stderr), text(&output.stdout));

@@ -60,7 +60,7 @@ fn check_stops_a_long_run_and_points_to_run() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "takes 100 million steps for each case")]
+#[ignore = "slow"]
 fn loops_scans_and_inserts_stop_at_the_limit_on_work() {
     for actions in [
         for_each(&for_each(r#"Emit("x")"#)),
@@ -75,7 +75,7 @@ fn loops_scans_and_inserts_stop_at_the_limit_on_work() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "takes 100 million steps")]
+#[ignore = "slow"]
 fn a_rule_that_rereads_large_tables_is_unknown_at_the_limit_on_work() {
     let actions = r#"Sql("INSERT INTO t (n) SELECT 1 FROM generate_series(1, 10) AS j"),
         ForEach(rows: "SELECT i FROM generate_series(1, 100) AS i", do: [Sql("INSERT INTO t (n) VALUES (1)")])"#;

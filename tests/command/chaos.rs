@@ -30,7 +30,7 @@ fn printed_command<'a>(output: &'a str, part: &str) -> Vec<&'a str> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_violation_found_with_chaos_is_reproduced_explained_and_shrunk() {
     let folder = folder("chaos_workflow");
     let sweep = folder.expect(1, &["sweep", "s.ron", "--chaos", "-n", "300"]);
@@ -77,7 +77,7 @@ fn the_chaos_flag_and_the_chaos_section_give_the_same_trace_hash() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_chaos_sweep_gives_the_same_results_for_any_thread_count() {
     let folder = folder("chaos_threads");
     let sweep =
@@ -135,7 +135,7 @@ fn the_chaos_aimed_flag_equals_the_scenario_setting_and_is_kept_in_suggested_com
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_violation_found_with_aimed_chaos_is_explained_and_shrunk() {
     let folder = folder("chaos_aimed_workflow");
     let flags = ["--chaos=aimed", "--set", "faults=[]"];

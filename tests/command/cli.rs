@@ -11,6 +11,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use crate::faulty;
+use crate::subprocess;
 use serde_json::Value;
 use splitbrain::scenario::registry::Registry;
 use std::{
@@ -154,7 +155,7 @@ fn a_run_that_exercises_no_check_exits_with_3() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_scenario_can_expect_named_violations_and_allow_additional_ones() {
     const STALE: &str = "scenarios/quorum/partial_quorums_are_stale.ron";
     let expecting = |command: &str, expect: &str| {
@@ -222,7 +223,7 @@ fn one_invalid_file_prevents_all_given_scenarios_from_running() {
 // Determinism.
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn run_output_is_identical_for_the_same_seed_and_differs_for_another() {
     for format in ["human", "json", "jsonl"] {
         let run =
@@ -233,7 +234,7 @@ fn run_output_is_identical_for_the_same_seed_and_differs_for_another() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn all_shipped_scenarios_pass_verify_determinism() {
     succeeds(&["run", "scenarios", "--verify-determinism"]);
 }
@@ -286,7 +287,7 @@ fn assert_check_schema(check: &Value) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn jsonl_output_has_one_object_per_run() {
     let lines = succeeds(&["run", "scenarios", "--format", "jsonl"]);
     let runs: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -354,7 +355,7 @@ fn the_until_flag_stops_a_run_early() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn reports_are_written_to_the_requested_location() {
     let out = folder("reports");
     let stdout = succeeds(&["run", HAPPY, "--report", "--out", out.to_str().unwrap()]);
@@ -365,7 +366,7 @@ fn reports_are_written_to_the_requested_location() {
 // Lists.
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn list_prints_every_category_as_text_and_as_json() {
     for kind in ["scenarios", "protocols", "workloads", "checks", "mistakes"] {
         let listed = succeeds(&["list", kind]);
@@ -411,7 +412,7 @@ fn protocols() -> Vec<String> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_starter_scenario_of_every_protocol_is_valid_and_passes() {
     let folder = folder("starters");
     for protocol in protocols() {
@@ -429,7 +430,7 @@ fn the_starter_scenario_of_every_protocol_is_valid_and_passes() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn each_starter_scenario_fails_with_a_step_ablated_and_why_names_the_step() {
     let folder = folder("starter_fails");
     // The bug of a system is in its architecture: see `system.rs`.
@@ -462,7 +463,7 @@ fn each_starter_scenario_fails_with_a_step_ablated_and_why_names_the_step() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn shrink_guard_writes_a_regression_scenario_that_fails_until_the_bug_is_fixed() {
     let folder = folder("guards");
     let guard = folder.join("guard.ron");
@@ -503,7 +504,7 @@ fn running_several_scenarios_ends_with_a_summary_of_the_failed_ones() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_commented_out_fault_rules_in_starter_scenarios_are_valid() {
     let folder = folder("starter_rules");
     for protocol in protocols() {
@@ -516,7 +517,7 @@ fn the_commented_out_fault_rules_in_starter_scenarios_are_valid() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_settings_that_explain_prints_can_be_written_into_a_scenario() {
     for protocol in protocols() {
         let page = succeeds(&["explain", &protocol]);
@@ -585,7 +586,7 @@ fn head(arguments: &[&str]) -> (String, CommandOutput) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_closed_pipe_ends_the_program_without_a_panic() {
     for arguments in [
         &["run", "scenarios/two_phase_commit", "--trace", "--seed", "3"][..],
@@ -604,7 +605,7 @@ fn a_closed_pipe_ends_the_program_without_a_panic() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_closed_pipe_changes_neither_the_exit_code_nor_the_saved_files() {
     let artifacts = folder("left_early").join("finds");
     let out = folder("left_early_out");
@@ -682,22 +683,16 @@ mod shaky {
     }
 }
 
-/// The command line with a panicking protocol registered; the next test starts it as a subprocess.
-#[test]
-#[ignore = "it ends its process"]
-fn program_with_a_shaky_protocol() {
-    let path = folder("shaky").join("shaky.ron");
-    fs::write(&path, r#"Scenario(title: "x", protocol: Shaky, run: (for: "1s"))"#).unwrap();
-    let registry = Registry::built_in().with_protocol::<shaky::PanickingTopology>();
-    let arguments = ["splitbrain".into(), "check".into(), path.into_os_string()];
-    std::process::exit(i32::from(splitbrain::cli::call(&registry, arguments) as u8));
-}
-
 #[test]
 fn an_uncaught_panic_exits_with_70_and_asks_for_a_bug_report() {
-    let mut program = Command::new(std::env::current_exe().unwrap());
-    program.args(["--exact", "cli::program_with_a_shaky_protocol", "--ignored", "--nocapture"]);
-    let output: CommandOutput = program.output().unwrap().into();
+    let registry = Registry::built_in().with_protocol::<shaky::PanickingTopology>();
+    subprocess::serve("splitbrain", &registry);
+    let home = folder("shaky");
+    let scenario = r#"Scenario(title: "x", protocol: Shaky, run: (for: "1s"))"#;
+    fs::write(home.join("shaky.ron"), scenario).unwrap();
+    let host = "cli::an_uncaught_panic_exits_with_70_and_asks_for_a_bug_report";
+    let mut program = subprocess::command(host, "check shaky.ron");
+    let output: CommandOutput = program.current_dir(home).output().unwrap().into();
     assert_eq!(output.code, Some(70), "{}{}", output.stdout, output.stderr);
     for words in ["there is no such place", "a bug in splitbrain", "please report it"] {
         assert!(output.stderr.contains(words), "{words} is not in {}", output.stderr);

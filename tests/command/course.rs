@@ -96,7 +96,7 @@ fn replace(path: &Path, old: &str, new: &str) {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn in_every_exercise_the_solution_passes_and_the_starter_and_wrong_answers_fail() {
     let (code, stdout, stderr) = call(&folder("audit"), &["audit", "--seeds", "200"]);
     assert_eq!(code, Some(0), "{stdout}{stderr}");
@@ -104,7 +104,7 @@ fn in_every_exercise_the_solution_passes_and_the_starter_and_wrong_answers_fail(
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn audit_detects_a_failing_solution_and_a_passing_starter_or_wrong_answer() {
     let root = folder("audit_of_bad_ones");
     for (path, text) in built_in() {
@@ -212,7 +212,7 @@ fn verify_reports_a_scenario_error_with_its_line_number() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn verify_prints_a_violation_and_a_reproduce_command_for_a_wrong_answer() {
     let course_dir = course_folder("story");
     replace(
@@ -246,7 +246,7 @@ fn exercise_hint_reveals_three_hints_one_at_a_time() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn exercise_watch_verifies_on_save_and_exits_when_all_exercises_are_solved() {
     let course_dir = course_folder("watch");
     let mut ids: Vec<String> = course().exercises.into_iter().map(|one| one.id).collect();
@@ -262,7 +262,7 @@ fn exercise_watch_verifies_on_save_and_exits_when_all_exercises_are_solved() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn grade_awards_points_per_part_and_gives_the_same_result_for_the_same_salt() {
     let course_dir = course_folder("grade");
     write_solution(&course_dir, "two_phase_blocking");
@@ -300,7 +300,7 @@ fn grade_awards_points_per_part_and_gives_the_same_result_for_the_same_salt() {
 
 #[cfg(unix)]
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_interrupted_grade_keeps_finished_parts_and_marks_the_rest_not_graded() {
     let course_dir = course_folder("interrupted");
     write_solution(&course_dir, "two_phase_blocking");
@@ -334,7 +334,7 @@ fn an_interrupted_grade_keeps_finished_parts_and_marks_the_rest_not_graded() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_answer_that_passes_only_the_visible_seeds_gets_no_points() {
     // A course of one exercise with a single visible seed, which a fixed time can hit by luck.
     let root = folder("lucky");

@@ -80,7 +80,7 @@ fn built_in_scenarios_and_studies_work_in_an_empty_folder() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn run_prints_an_identifier_that_reproduces_the_run_and_suggests_the_next_command() {
     let home = folder("addresses");
     let last = |text: &str| text.lines().last().unwrap().to_owned();
@@ -143,7 +143,7 @@ fn built_in_studies_stay_available_after_a_local_scenario_is_created() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn shrink_backs_up_the_input_scenario_before_overwriting_it() {
     let home = folder("onto");
     succeeds(&home, "new scenario mine.ron --from two_phase_commit/partition");

@@ -67,7 +67,7 @@ fn cells(line: &str) -> impl Iterator<Item = String> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn explain_has_a_page_for_every_term_in_ablate_and_matrix_tables() {
     let ablated = call(&["ablate", "two_phase_commit", "-n", "5", "--step", "RestoreLocks"]).1;
     let heading = ablated.lines().find(|line| line.contains("omitted step")).unwrap();
@@ -84,7 +84,7 @@ fn explain_has_a_page_for_every_term_in_ablate_and_matrix_tables() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn explain_has_a_page_with_an_example_for_every_output_label() {
     let window = "two_phase_commit/coordinator_dies_in_the_window";
     let happy = "two_phase_commit/happy_path";
@@ -164,7 +164,7 @@ fn topics() -> Vec<(String, Vec<String>)> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_term_that_explain_lists_has_a_page() {
     let topics = topics();
     let kinds: Vec<&str> = topics.iter().map(|(kind, _)| kind.as_str()).collect();
@@ -229,7 +229,7 @@ fn assert_documented(page: &str, schema: SettingsSchema, seen: &mut Vec<&'static
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn explain_prints_the_meaning_of_every_setting() {
     let registry = Registry::built_in();
     let described = |protocol: &dyn ProtocolFactory| {
@@ -258,7 +258,7 @@ fn explain_prints_the_meaning_of_every_setting() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn explain_suggests_a_correction_for_a_misspelt_term() {
     let missed = usage_error(&["explain", "no_blokcing"]);
     assert!(missed.contains("did you mean `NoBlocking`?"));
@@ -268,7 +268,7 @@ fn explain_suggests_a_correction_for_a_misspelt_term() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn explain_falls_back_to_search_and_suggests_only_valid_commands() {
     assert_eq!(succeeds(&["explain", "split", "brain"]), succeeds(&["explain", "split brain"]));
     for (term, command) in [

@@ -164,7 +164,7 @@ fn space_units(text: &str) -> Vec<u8> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn input_files_give_the_same_result_for_any_encoding_and_line_ending() {
     let home = folder("same");
     let typed: [Encoding; 2] = [
@@ -231,7 +231,7 @@ fn unreadable_input_is_reported_with_its_cause_and_position() {
 // Names.
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn suggested_commands_quote_file_names_for_the_shell() {
     let home = folder("names");
     let mut paths = vec![Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap().to_owned()];
@@ -271,7 +271,7 @@ fn a_command_suggested_by_sweep_escapes_a_file_name_that_starts_with_a_dash() {
 // Terminal control characters.
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn bidi_overrides_and_escape_codes_in_user_text_are_not_printed() {
     let home = folder("turned");
     let turned = "a\u{202e}b\u{1b}[31m";
@@ -311,7 +311,7 @@ fn shrink_output_starts_with_the_violation_selected_by_keep() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_shrunk_scenario_is_reported_even_if_it_cannot_be_written() {
     let home = folder("unwritable");
     let window = "scenarios/two_phase_commit/coordinator_dies_in_the_window.ron";
@@ -379,7 +379,7 @@ fn unreadable_exercise_and_progress_files_are_backed_up_before_replacement() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn grade_writes_gradescope_results_even_for_invalid_submissions() {
     let home = folder("gradescope");
     let course = Course::read(&built_in()).map_err(|error| error.file).unwrap();

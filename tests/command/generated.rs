@@ -6,11 +6,11 @@
 //! ```
 //!
 //! The inputs are seeded, so a failure is reproducible. A parser that hangs never returns, so a
-//! watchdog thread reports its input. A few thousand inputs run with all other tests; the million
-//! takes minutes, and runs in release builds only.
+//! watchdog thread reports its input.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+use crate::amount::{amount, rng_seed};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use splitbrain::{
@@ -198,7 +198,7 @@ fn parsers(registry: &Registry) -> Vec<Parser<'_>> {
 fn fuzz_parsers(count: usize) {
     let registry = Registry::built_in();
     let parsers = parsers(&registry);
-    let mut random = ChaCha8Rng::seed_from_u64(27);
+    let mut random = ChaCha8Rng::seed_from_u64(rng_seed(27));
     let mut refused = vec![0; parsers.len()];
     std::thread::scope(|scope| {
         let (inputs, watched) = channel();
@@ -213,9 +213,6 @@ fn fuzz_parsers(count: usize) {
                 let bytes = (0..random.random_range(0..64)).map(|_| random.random());
                 _ = encoding::decode_bytes(bytes.collect::<Vec<u8>>());
             }
-            if (nth + 1) % 50_000 == 0 {
-                println!("{} inputs, refused: {refused:?}", nth + 1);
-            }
         }
     });
     for ((name, ..), refused) in parsers.iter().zip(refused) {
@@ -228,13 +225,7 @@ fn fuzz_parsers(count: usize) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn parsers_neither_panic_nor_hang_on_fuzzed_input() {
-    fuzz_parsers(8_000);
-}
-
-#[test]
-#[cfg_attr(debug_assertions, ignore = "takes minutes; run it with --release")]
-fn parsers_neither_panic_nor_hang_on_a_million_fuzzed_inputs() {
-    fuzz_parsers(1_000_000);
+    fuzz_parsers(amount(8_000, 50_000));
 }

@@ -1,26 +1,23 @@
 //! A node in JavaScript, which uses the program interface without an SDK.
 //!
-//! The test uses `node` and is skipped without it. `SPLITBRAIN_NODE` names another interpreter,
-//! and forbids skipping. `tests/javascript/check.sh` lints and type-checks the node.
+//! The test needs `node`, or the interpreter that `SPLITBRAIN_NODE` names.
+//! `tests/javascript/check.sh` lints and type-checks the node.
 
 #![cfg(unix)]
 
 use crate::programs::{Folder, assert_contains};
 use splitbrain::search::summary::shell_quote;
-use std::{io::Write as _, process::Command};
+use std::process::Command;
 
 #[test]
+#[ignore = "needs Node.js"]
 fn the_example_register_written_in_javascript_is_linearizable() {
-    let required = std::env::var_os("SPLITBRAIN_NODE");
+    let node = std::env::var_os("SPLITBRAIN_NODE").unwrap_or("node".into());
     // The interpreter's own path starts faster than a version manager's wrapper.
     let probe = "assert(parseInt(process.versions.node) >= 18); process.execPath";
-    let mut node = Command::new(required.as_deref().unwrap_or("node".as_ref()));
-    let output = node.args(["-p", probe]).output().ok().filter(|one| one.status.success());
-    let Some(output) = output else {
-        assert!(required.is_none(), "SPLITBRAIN_NODE is not Node 18 or newer");
-        _ = writeln!(std::io::stderr(), "skipped: the JavaScript register needs node, 18 or newer");
-        return;
-    };
+    let output = Command::new(node).args(["-p", probe]).output().ok();
+    let output = output.filter(|output| output.status.success());
+    let output = output.expect("this test needs Node.js 18 or newer");
     let node = shell_quote(String::from_utf8_lossy(&output.stdout).trim());
     let folder = Folder::new("javascript");
     folder.expect(0, &["new", "node", "."]);

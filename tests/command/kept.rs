@@ -43,7 +43,7 @@ fn files(folder: &Path) -> BTreeSet<String> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn scenarios_with_the_same_name_get_separate_output_folders() {
     let out = folder("names");
     let output =
@@ -68,7 +68,7 @@ fn histories(folder: &Path) -> usize {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_new_run_replaces_old_report_files_and_keeps_user_files() {
     let run = |out: &Path, more: &[&str]| {
         let output = call(&[&["run", "--out", out.to_str().unwrap()], more].concat());
@@ -96,7 +96,7 @@ fn a_new_run_replaces_old_report_files_and_keeps_user_files() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn sweep_failed_finds_saved_seeds_for_any_spelling_of_the_scenario_path() {
     let out = folder("failed");
     let broken = ["--set", "ablate=[\"ForceDecision\"]", "-f", "json", "--out"];
@@ -130,7 +130,7 @@ fn sweep_failed_finds_saved_seeds_for_any_spelling_of_the_scenario_path() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_quarantine_file_from_the_first_release_still_matches_its_failures() {
     let out = folder("released");
     let arguments = [

@@ -8,6 +8,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+use crate::subprocess;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use splitbrain::{engine::observe::trace::Recording, prelude::*, testing::Sweep};
@@ -133,15 +134,6 @@ fn scenario(settings: &str) -> String {
     )
 }
 
-#[test]
-#[ignore = "it ends its process"]
-#[expect(clippy::disallowed_methods, reason = "the parent process passes the arguments")]
-fn program() {
-    let line = std::env::var("SPLITBRAIN_TEST_ARGUMENTS").unwrap();
-    let arguments = ["relay"].into_iter().chain(line.split(' ')).map(Into::into);
-    std::process::exit(i32::from(splitbrain::cli::call(&registry(), arguments) as u8));
-}
-
 /// Creates an empty folder with the scenario `x.ron`.
 fn folder(name: &str, settings: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("libraries").join(name);
@@ -154,10 +146,8 @@ fn folder(name: &str, settings: &str) -> PathBuf {
 /// Runs a command, checks its exit code and returns its output.
 #[track_caller]
 fn call(folder: &Path, command: &str, code: i32) -> String {
-    let mut program = Command::new(std::env::current_exe().unwrap());
-    program.args(["--exact", "libraries::program", "--ignored", "--nocapture"]);
-    program.current_dir(folder).env("SPLITBRAIN_TEST_ARGUMENTS", command);
-    let output = program.output().unwrap();
+    let host = "libraries::replay_restores_the_state_of_a_wrapped_library_at_any_event";
+    let output = subprocess::command(host, command).current_dir(folder).output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{command}: {text}");
     text
@@ -172,6 +162,7 @@ fn assert_contains(text: &str, parts: &[&str]) {
 
 #[test]
 fn replay_restores_the_state_of_a_wrapped_library_at_any_event() {
+    subprocess::serve("relay", &registry());
     let folder = folder("replay", "");
     let items = |time: &str| {
         let text = call(&folder, &format!("replay x.ron@1 --to {time}"), 0);

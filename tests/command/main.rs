@@ -9,7 +9,7 @@
 
 mod accounting;
 mod advice;
-#[path = "../common/amount.rs"]
+#[path = "../../src/base/amount.rs"]
 mod amount;
 mod authors;
 mod bounded_runs;
@@ -42,11 +42,14 @@ mod raft_downtime;
 mod recipes;
 mod released_runs;
 mod replay;
+#[path = "../common/repository.rs"]
+mod repository;
 mod rules;
 mod schema_files;
 mod scripted_raft;
 mod signals;
 mod story;
+mod subprocess;
 mod sweep;
 mod system;
 mod warnings;

@@ -108,7 +108,7 @@ fn check_file(path: &Path) -> Result<(), String> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_malformed_scenario_is_rejected_with_errors_at_the_marked_tokens() {
     let files = files();
     assert!(files.len() >= 20, "expected at least 20 files, got {}", files.len());

@@ -13,7 +13,6 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
-use crate::amount::amount;
 use serde_json::Value;
 use std::{
     fs,
@@ -80,16 +79,17 @@ fn build(home: &Path, arguments: &[&str]) -> String {
 fn crate_and_binary() -> &'static (PathBuf, PathBuf) {
     static BUILT: OnceLock<(PathBuf, PathBuf)> = OnceLock::new();
     BUILT.get_or_init(|| {
-        let profile = amount("dev", "full", "release");
-        build(root(), &["--example", "box_office", "--profile", profile]);
-        let program = format!("box_office{}", std::env::consts::EXE_SUFFIX);
         let folder = Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap();
+        // Each profile has a folder of its name, except for `dev`.
+        let profile = folder.file_name().unwrap().to_str().unwrap().replace("debug", "dev");
+        build(root(), &["--example", "box_office", "--profile", &profile]);
+        let program = format!("box_office{}", std::env::consts::EXE_SUFFIX);
         (generate_crate("built"), folder.join("examples").join(program))
     })
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "compiles the library once more; run it with --release")]
+#[ignore = "slow"]
 fn the_generated_crate_builds_standalone_without_warnings() {
     let home = generate_crate("alone");
     fs::copy(root().join("Cargo.lock"), home.join("Cargo.lock")).unwrap();
@@ -215,7 +215,7 @@ fn the_example_protocol_writes_reports_and_passes_under_faults() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn ablate_detects_each_omitted_step_of_the_example_protocol() {
     let json = succeeds(&["ablate", "box_office", "-n", "300", "-f", "json"]);
     for (step, property) in
@@ -226,7 +226,7 @@ fn ablate_detects_each_omitted_step_of_the_example_protocol() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_bug_in_the_example_protocol_is_found_shrunk_explained_and_fixed() {
     let seed = planted_bug_seed();
     let address = format!("{PLANTED}@{seed}");
@@ -255,7 +255,7 @@ fn explore_finds_the_example_bug_and_no_violation_after_the_fix() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_commands_in_the_extending_chapter_find_the_example_bug_and_its_fix() {
     let page = fs::read_to_string(root().join("book/src/extending.md")).unwrap();
     let (_, commands) = page.split_once("```sh\n").unwrap();

@@ -124,7 +124,7 @@ fn assert_valid_junit(report: &Document<'_>) {
 // Test reports.
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_violation_is_a_junit_failure_with_a_trace_and_a_reproduce_command() {
     let home = folder("violated");
     let junit = path(&home, "deep/report.xml");
@@ -166,7 +166,7 @@ fn a_violation_is_a_junit_failure_with_a_trace_and_a_reproduce_command() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn junit_reports_are_identical_across_thread_counts_and_merged_shards() {
     let home = folder("merged");
     let fixed = ["sweep", SWARM, "-n", "600", "--vary", "network.loss=0%,5%"];
@@ -200,7 +200,7 @@ fn junit_reports_are_identical_across_thread_counts_and_merged_shards() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_junit_report_has_a_failure_exactly_when_the_exit_code_is_nonzero() {
     let home = folder("red");
     let junit = path(&home, "report.xml");
@@ -252,7 +252,7 @@ fn the_junit_failure_of_a_run_includes_its_terminal_output() {
 // GitHub.
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn each_distinct_failure_gets_one_github_annotation_and_a_step_summary_entry() {
     let home = folder("github");
     let summary = path(&home, "summary.md");
@@ -282,7 +282,7 @@ fn each_distinct_failure_gets_one_github_annotation_and_a_step_summary_entry() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_github_format_equals_plain_output_if_nothing_fails() {
     let home = folder("quiet");
     let plain = call(&home, &["sweep", WINDOW, "-n", "100"]);
@@ -309,7 +309,7 @@ fn user_text_cannot_inject_a_github_workflow_command() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn file_names_and_titles_cannot_inject_workflow_commands_on_stdout_or_stderr() {
     let home = folder("obeyed");
     let scenario = path(&home, "::error::c.ron");
@@ -363,7 +363,7 @@ fn file_names_and_titles_cannot_inject_workflow_commands_on_stdout_or_stderr() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_unwritable_output_file_does_not_hide_a_violation() {
     let home = folder("beside");
     fs::write(home.join("taken"), "a file, and no folder").unwrap();
@@ -398,7 +398,7 @@ fn write_settings(home: &Path, text: &str) -> String {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_profile_supplies_the_options_that_the_command_line_omits() {
     let home = folder("profile");
     let text = r#"Pipelines(profiles: [
@@ -479,7 +479,7 @@ fn errors_in_the_config_file_are_reported_with_their_positions() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn require_exercised_exits_with_3_if_unmet_and_with_2_for_an_unknown_name() {
     let home = folder("floors");
     let sweep =
@@ -501,7 +501,7 @@ fn require_exercised_exits_with_3_if_unmet_and_with_2_for_an_unknown_name() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_quarantined_failure_is_ignored_until_its_expiry_date_has_passed() {
     let home = folder("quarantine");
     let fixed = ["sweep", SWARM, "-n", "300", BROKEN[0], BROKEN[1]];

@@ -23,7 +23,7 @@ fn run(name: &str, sets: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn presets_provide_the_documented_guarantees_and_overrides_break_them() {
     let riak = "protocol=Quorum(preset: \"riak\", quorum: Strict, coordinators: 1)";
     let (no_anti_entropy, no_repair) = ("protocol.anti_entropy=Never", "protocol.read_repair=Off");
@@ -76,7 +76,7 @@ fn run_and_explain_list_the_behaviour_that_a_preset_does_not_model() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn shrinking_keeps_a_message_order_setting_that_overrides_the_preset() {
     let shrunk = format!("{}/presets_shrunk.ron", env!("CARGO_TARGET_TMPDIR"));
     let failing = "tests/command/presets/kafka_2_without_faults.ron@1";

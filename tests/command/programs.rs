@@ -184,7 +184,7 @@ fn a_program_that_fails_to_start_is_a_usage_error() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_invalid_program_reply_stops_the_sweep_and_names_the_seed() {
     let zero_timer = r#"echo '[{"do":"set_timer","type":"tick","after":0}]'"#;
     let many = r#"yes '{"do":"print","text":""},' | head -n 10001 | tr -d '\n' | sed 's/^/[/; s/,$/]/'; echo"#;
@@ -249,7 +249,7 @@ fn a_program_exit_fails_only_its_seed_and_the_suggested_command_reproduces_it() 
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_short_sweep_uses_all_threads_and_its_output_is_independent_of_their_count() {
     let folder = Folder::with_script("threads", "", &format!("echo $$ >> pids; {ANSWER}"));
     let sweep = |more: &[&str]| folder.expect_with_script(0, &[&["sweep", "s.ron"], more].concat());

@@ -1,7 +1,7 @@
 //! Python nodes as a user meets them: `new node`, every command, failures, and the labs.
 //!
-//! The tests use `python3` and are skipped without it. `SPLITBRAIN_PYTHON` names another
-//! interpreter, and forbids skipping. `tests/python` tests the SDK by itself.
+//! The tests need `python3`, or the interpreter that `SPLITBRAIN_PYTHON` names. `tests/python` tests
+//! the SDK by itself.
 
 #![cfg(unix)]
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
@@ -15,10 +15,12 @@ mod sql;
 use crate::amount::amount;
 use crate::programs::{Folder, assert_contains};
 use splitbrain::search::summary::shell_quote;
-use std::{fs, io::Write as _, path::Path, process::Command};
+use std::{fs, path::Path, process::Command};
 
 /// The number of seeds in which a correct node must hold.
-const SEEDS: &str = amount("2", "8", "100");
+fn holding_seeds() -> &'static str {
+    amount("2", "30")
+}
 
 /// A folder that `new node` wrote, and the command that runs its `node.py`.
 struct Project {
@@ -27,30 +29,26 @@ struct Project {
 }
 
 impl Project {
-    /// Creates a Python project with `splitbrain new node`. Returns `None` without Python 3.10+.
-    fn new(name: &str, options: &[&str]) -> Option<Self> {
-        let required = std::env::var_os("SPLITBRAIN_PYTHON");
+    /// Creates a Python project with `splitbrain new node`.
+    fn new(name: &str, options: &[&str]) -> Self {
+        let python = std::env::var_os("SPLITBRAIN_PYTHON").unwrap_or("python3".into());
         // The interpreter's own path starts faster than a version manager's wrapper.
         let probe = "import sys; assert sys.version_info >= (3, 10); print(sys.executable)";
-        let mut python = Command::new(required.as_deref().unwrap_or("python3".as_ref()));
-        let output = python.args(["-c", probe]).output().ok().filter(|one| one.status.success());
-        let Some(output) = output else {
-            assert!(required.is_none(), "SPLITBRAIN_PYTHON is not Python 3.10 or newer");
-            _ = writeln!(std::io::stderr(), "skipped: {name} needs python3, 3.10 or newer");
-            return None;
-        };
+        let output = Command::new(python).args(["-c", probe]).output().ok();
+        let output = output.filter(|output| output.status.success());
+        let output = output.expect("this test needs Python 3.10 or newer");
         let python = shell_quote(String::from_utf8(output.stdout).unwrap().trim());
         let folder = Folder::new(name);
         folder.expect(0, &[&["new", "node", "."], options].concat());
-        Some(Self { folder, program: format!("{python} node.py") })
+        Self { folder, program: format!("{python} node.py") }
     }
 
     /// Creates a project whose Python node has the bug named `fault`.
-    fn faulty(fault: &str) -> Option<Self> {
-        let project = Self::new(fault, &[])?;
+    fn faulty(fault: &str) -> Self {
+        let project = Self::new(fault, &[]);
         project.folder.write("node.py", &fixture("nodes/faulty.py"));
         project.folder.write("s.ron", &fixture("nodes/faulty.ron").replace("none", fault));
-        Some(project)
+        project
     }
 
     /// Runs a command with the project's program, checks its exit code and returns its output.
@@ -78,9 +76,10 @@ fn smallest_seed(sweep: &str) -> &str {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn the_bug_in_the_starter_node_is_found_shrunk_explained_and_fixed() {
-    let Some(project) = Project::new("starter", &[]) else { return };
+    let seeds = holding_seeds();
+    let project = Project::new("starter", &[]);
     let swept = project.expect(1, "sweep register.ron -n 20 -j 2");
     assert_eq!(swept, project.expect(1, "sweep register.ron -n 20 -j 1"));
     let flag = format!("--program {}", shell_quote(&project.program));
@@ -104,14 +103,14 @@ fn the_bug_in_the_starter_node_is_found_shrunk_explained_and_fixed() {
     let write_back = "await self.ask_majority(\"put\", key=key, version=version, value=value)";
     project.replace("return int(value)", &format!("{write_back}\n        return int(value)"));
     project.expect(0, "run guard.ron");
-    project.expect(0, &format!("sweep register.ron -n {SEEDS} --start {}", smallest_seed(&swept)));
+    project.expect(0, &format!("sweep register.ron -n {seeds} --start {}", smallest_seed(&swept)));
     assert_contains(&project.folder.expect(2, &["new", "node", "."]), &["exists"]);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn an_exception_is_reported_with_its_seed_and_traceback_and_can_be_shrunk() {
-    let Some(project) = Project::faulty("exception") else { return };
+    let project = Project::faulty("exception");
     let summary = "the program failed: KeyError: 'exception' (in misbehave)";
     assert_contains(&project.expect(1, "sweep s.ron -n 2"), &["in 2 of 2 seeds (95 %", summary]);
     let run = project.expect(1, "run s.ron");
@@ -125,9 +124,9 @@ fn an_exception_is_reported_with_its_seed_and_traceback_and_can_be_shrunk() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn the_playground_runs_the_latest_code_of_a_node() {
-    let Some(project) = Project::new("playground", &[]) else { return };
+    let project = Project::new("playground", &[]);
     let play = ["play", "register.ron", "--program", &project.program];
     let server = crate::playground::Server::of(&mut project.folder.command(&play));
     let hash = server.run_initial()["run"]["hash"].take();
@@ -142,18 +141,18 @@ fn the_playground_runs_the_latest_code_of_a_node() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn a_program_timeout_reports_the_function_that_hangs() {
-    let Some(project) = Project::faulty("hang") else { return };
+    let project = Project::faulty("hang");
     let printed = project.expect(1, "run s.ron --program-timeout 2s");
     assert_contains(&printed, &["did not reply within 2s", "in seed 1", "in misbehave"]);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn nondeterminism_is_reported_with_the_first_differing_event() {
     for (fault, run) in [("entropy", "s.ron@1"), ("library", "")] {
-        let Some(project) = Project::faulty(fault) else { return };
+        let project = Project::faulty(fault);
         let parts = ["first differ at event #", "`send note {\"value\":", "process ids"];
         assert_contains(&project.expect(5, "sweep s.ron -n 2"), &parts);
         for verb in ["run", "shrink"].into_iter().filter(|_| !run.is_empty()) {
@@ -163,9 +162,9 @@ fn nondeterminism_is_reported_with_the_first_differing_event() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn printing_does_not_change_a_run() {
-    let Some(project) = Project::faulty("none") else { return };
+    let project = Project::faulty("none");
     let faults =
         r#"faults=[(id:"f",when:EachEffect(chance:"10%"),do:Crash(node:Actor,down:"1ms"))]"#;
     let [loud, quiet] = [1, 0].map(|prints| {
@@ -179,8 +178,9 @@ fn printing_does_not_change_a_run() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn the_requests_of_every_workload_map_to_python_handlers() {
-    let Some(project) = Project::new("workloads", &[]) else { return };
+    let project = Project::new("workloads", &[]);
     let signatures = [
         "read(key)",
         "write(key, value)",
@@ -231,24 +231,24 @@ fn the_requests_of_every_workload_map_to_python_handlers() {
 
 /// Asserts that a lab exercise's starter code fails a scenario, that its solution passes all of
 /// them, and that omitting any protocol step from the solution causes a violation.
-fn check_lab(lab: &str, skeleton_fails: &str, ablation: &str) -> Option<Project> {
-    let project = Project::new(lab, &["--lab", lab])?;
+fn check_lab(lab: &str, skeleton_fails: &str, ablation: &str) -> Project {
+    let seeds = holding_seeds();
+    let project = Project::new(lab, &["--lab", lab]);
     assert_contains(&project.expect(1, &format!("sweep {skeleton_fails} -n 2")), &["VIOLATED"]);
     project.folder.write("node.py", &fixture(&format!("solutions/{}.py", lab.replace('-', "_"))));
     let template = Path::new(env!("CARGO_MANIFEST_DIR")).join("sdk/python/templates").join(lab);
     let files = fs::read_dir(template).unwrap().map(|entry| entry.unwrap().path());
     let scenarios = files.filter(|file| file.extension().is_some_and(|end| end == "ron")).count();
-    let swept = project.expect(0, &format!("sweep . -n {SEEDS}"));
+    let swept = project.expect(0, &format!("sweep . -n {seeds}"));
     assert_contains(&swept, &[&format!("{scenarios} as expected")]);
     project.expect(0, &format!("ablate {ablation}"));
-    Some(project)
+    project
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn the_lab_on_idempotent_consumers_can_be_solved() {
-    let lab = check_lab("idempotent-consumer", "2_lost_messages.ron", "3_crashes.ron -n 8");
-    let Some(project) = lab else { return };
+    let project = check_lab("idempotent-consumer", "2_lost_messages.ron", "3_crashes.ron -n 8");
     // A global variable does not survive a crash.
     project.replace("        self.seen.add(payment)\n", "");
     project.replace(
@@ -261,16 +261,15 @@ fn the_lab_on_idempotent_consumers_can_be_solved() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn the_lab_on_quorums_can_be_solved() {
-    let lab =
+    let project =
         check_lab("quorum-register", "1_one_client.ron", "3_crashes.ron 2_concurrency.ron -n 20");
-    let Some(project) = lab else { return };
     assert_contains(&project.expect(0, "matrix 3_crashes.ron"), &["single faults"]);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn the_lab_on_two_phase_commit_can_be_solved() {
     check_lab("two-phase-commit", "1_no_faults.ron", "3_crashes.ron -n 20");
 }

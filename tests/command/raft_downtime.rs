@@ -4,6 +4,7 @@
 //!   no randomness: no leader ──more randomness──▶ one round ──shorter timeouts──▶ faster, up to a limit
 //! ```
 
+use crate::repository::read_file;
 use crate::scripted_raft;
 use splitbrain::{
     search::sweep::SequentialExecutor,
@@ -68,9 +69,9 @@ fn leader_downtime_lasts_from_a_crash_to_the_next_election_or_the_run_end() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_downtime_study_reproduces_figure_16_of_the_raft_paper() {
-    let results = measure(include_str!("../../scenarios/studies/raft_downtime.ron"), 40);
+    let results = measure(&read_file("scenarios/studies/raft_downtime.ron"), 40);
     for disk in ["15 ms per sync", "15 ms per election", "fitted"] {
         let median = |timeout: &str| results[&format!("{disk}, {timeout}")][0];
         let longest = |timeout: &str| results[&format!("{disk}, {timeout}")][2];

@@ -61,7 +61,7 @@ fn unsharded_report(folder: &Path) -> String {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_slurm_recipe_writes_the_same_report_as_a_single_machine() {
     let home = folder("slurm");
     fs::create_dir(home.join("tools")).unwrap();
@@ -85,7 +85,7 @@ fn the_slurm_recipe_writes_the_same_report_as_a_single_machine() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_slurm_recipe_merges_the_partial_results_of_killed_tasks() {
     let home = folder("ended");
     fs::create_dir(home.join("tools")).unwrap();
@@ -120,7 +120,7 @@ fn the_slurm_recipe_merges_the_partial_results_of_killed_tasks() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_kubernetes_recipe_writes_the_same_report_as_a_single_machine() {
     let home = folder("kubernetes");
     // Parts of an earlier run are in the same folder, and must not be merged into this one.
@@ -171,7 +171,7 @@ fn the_kubernetes_recipe_writes_the_same_report_as_a_single_machine() {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "it waits for another process")]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_kubernetes_recipe_forwards_sigterm_to_the_sweep() {
     let home = folder("terminated");
     let job = Yaml::deserialize(Deserializer::from_str(&recipe("kubernetes.yml")).next().unwrap());

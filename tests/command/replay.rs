@@ -166,7 +166,7 @@ fn verdict(run: &Run, property: &str) -> &'static str {
 // Identical replays.
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_recorded_scenario_replays_with_an_identical_trace() {
     let mut files = Vec::new();
     collect_scenarios(&Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"), &mut files);
@@ -188,7 +188,7 @@ fn a_recording_includes_the_set_and_until_flags() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn replay_exits_with_5_unless_the_given_trace_hash_matches() {
     let hash = format!("{:032x}", run(&plan(PARTITION, &[]), 7).hash);
     let address = |digits: &str| format!("partition@7-{digits}");
@@ -226,7 +226,7 @@ fn the_command_suggested_by_replay_reproduces_the_same_run() {
 // Diverging replays.
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_changed_scenario_diverges_at_the_first_event_that_differs() {
     for (nth, (path, value)) in
         [("network.loss", "2%"), ("network.latency", "Uniform(\"1ms\", \"4ms\")")]
@@ -310,7 +310,7 @@ fn replay_uses_the_recorded_scenario_and_notes_that_the_file_has_changed() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn invalid_recordings_and_run_addresses_are_rejected_with_a_reason() {
     let file = record_run("damaged.run", HELPS, &[]);
     let columns = tampered_copy(&file, "damaged1.run", |value| {
@@ -452,7 +452,7 @@ fn dropping_a_message_during_replay_changes_the_verdict_and_can_be_saved_as_a_sc
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_branch_diverges_from_the_original_run_only_after_the_changed_event() {
     let origin = plan(WINDOW, &[]);
     let was = run(&origin, 1);
@@ -521,7 +521,7 @@ fn a_branch_can_crash_a_node_right_after_a_send_step_delivery_or_boot() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_branch_can_make_an_in_flight_message_the_next_delivery() {
     let origin = plan(PARTITION, &[]);
     let was = run(&origin, 1);
@@ -623,7 +623,7 @@ fn saving_a_branch_does_not_overwrite_an_existing_file() {
 // Comparing.
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn diff_names_the_first_event_that_differs() {
     let edit = [("network.loss", "1%")];
     let (one, other) = (run(&plan(PARTITION, &[]), 1), run(&plan(PARTITION, &edit), 1));
@@ -649,7 +649,7 @@ fn diff_names_the_first_event_that_differs() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn diff_reports_equal_runs_as_equal_and_the_first_divergence_of_two_seeds() {
     let output = splitbrain(&["diff", "partition@4", PARTITION_AT_4]);
     assert!(output.stdout.contains("the same ") && output.stdout.contains("are equal"));
@@ -676,7 +676,7 @@ fn diff_exits_with_5_if_a_run_no_longer_matches_its_trace_hash() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn shrink_and_why_exit_with_5_if_a_recording_does_not_match_its_trace_hash() {
     let failing = "scenarios/two_phase_commit/coordinator_dies_in_the_window.ron";
     let file = record_run("shrunk.run", failing, &[]);

@@ -6,6 +6,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+use crate::repository::read_file;
 use serde_json::Value;
 use std::{
     collections::BTreeSet,
@@ -15,8 +16,13 @@ use std::{
 };
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
-const SHOP_RULES: &str = include_str!("../../book/samples/rules/shop.ron");
-const SHOP_LOG: &str = include_str!("../../book/samples/rules/shop.jsonl");
+fn shop_rules() -> String {
+    read_file("book/samples/rules/shop.ron")
+}
+
+fn shop_log() -> String {
+    read_file("book/samples/rules/shop.jsonl")
+}
 
 /// A new folder in which commands run.
 struct Folder(PathBuf);
@@ -73,7 +79,7 @@ fn next_command(output: &str) -> &str {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_listed_event_occurs_in_a_shipped_scenario_of_its_protocol() {
     let folder = Folder::new("listed");
     let general = ["request", "response", "node.crashed", "node.booted", "faults.ended"];
@@ -110,7 +116,7 @@ fn every_listed_event_occurs_in_a_shipped_scenario_of_its_protocol() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_judge_command_gives_exported_events_the_same_verdicts_as_the_run() {
     let folder = Folder::new("export");
     let scenario =
@@ -151,7 +157,7 @@ fn the_judge_command_gives_exported_events_the_same_verdicts_as_the_run() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn suggested_commands_keep_the_rules_flag_from_sweep_to_shrink() {
     let folder = Folder::new("commands");
     folder.write("ci.ron", r#"Rules({"one_each": AtMostOnce(event: "txn.voted", per: "node")})"#);
@@ -209,57 +215,63 @@ fn explore_checks_safety_rules_and_lists_the_rules_it_cannot_check() {
 
 #[test]
 fn a_log_gives_the_same_verdicts_in_every_encoding_and_layout() {
+    let shop_rules = &shop_rules();
+    let shop_log: &str = &shop_log();
     let folder = Folder::new("forms");
-    let reversed: String = SHOP_LOG.lines().rev().map(|line| format!("{line}\r\n\r\n")).collect();
+    let reversed: String = shop_log.lines().rev().map(|line| format!("{line}\r\n\r\n")).collect();
     let utf_16: Vec<u8> =
-        format!("\u{feff}{SHOP_LOG}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        format!("\u{feff}{shop_log}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let renamed =
-        SHOP_LOG.replace(r#""ts":"#, r#""m":{"at":"#).replace(r#","service""#, r#"},"who""#);
+        shop_log.replace(r#""ts":"#, r#""m":{"at":"#).replace(r#","service""#, r#"},"who""#);
     for (log, options) in [
-        (SHOP_LOG.into(), ""),
+        (shop_log.into(), ""),
         (format!("\u{feff}{reversed}").into_bytes(), ""),
         (utf_16, ""),
-        (format!("[{}]", SHOP_LOG.trim().replace('\n', ",\n")).into_bytes(), ""),
-        (format!("Starting\n{}", SHOP_LOG.replace("{\"ts", "app | {\"ts")).into_bytes(), ""),
-        (SHOP_LOG.replace("12:05:00.620Z", "13:05:00.620+01:00").into_bytes(), ""),
+        (format!("[{}]", shop_log.trim().replace('\n', ",\n")).into_bytes(), ""),
+        (format!("Starting\n{}", shop_log.replace("{\"ts", "app | {\"ts")).into_bytes(), ""),
+        (shop_log.replace("12:05:00.620Z", "13:05:00.620+01:00").into_bytes(), ""),
         (
             renamed.replace("event", "k").into_bytes(),
             "--time-field m.at --name-field k --node-field who",
         ),
-        (format!("Starting\n{SHOP_LOG}{{\"ts\":").into_bytes(), "--skip-invalid"),
+        (format!("Starting\n{shop_log}{{\"ts\":").into_bytes(), "--skip-invalid"),
     ] {
-        assert_eq!(folder.verdicts(SHOP_RULES, log, options), "holds violated holds", "{options}");
+        assert_eq!(folder.verdicts(shop_rules, log, options), "holds violated holds", "{options}");
     }
     let table =
         "TS;Event;order.id;amount\n2026-03-01 12:00;charged;7;1,50\n2026-03-01 12:05;shipped;7;1,5";
-    assert_eq!(folder.verdicts(SHOP_RULES, table, ""), "holds violated holds");
-    let one_cent_more = SHOP_LOG.replace("0.20", "0.21").replace("12:05", "12:00");
-    assert_eq!(folder.verdicts(SHOP_RULES, one_cent_more, ""), "holds holds violated");
+    assert_eq!(folder.verdicts(shop_rules, table, ""), "holds violated holds");
+    let one_cent_more = shop_log.replace("0.20", "0.21").replace("12:05", "12:00");
+    assert_eq!(folder.verdicts(shop_rules, one_cent_more, ""), "holds holds violated");
 }
 
 #[test]
 fn source_code_in_a_python_traceback_is_not_a_malformed_record() {
+    let shop_rules = &shop_rules();
+    let shop_log: &str = &shop_log();
     let folder = Folder::new("traceback");
     let log = |source: &str, after: &str| {
         format!(
-            "{SHOP_LOG}Traceback (most recent call last):\n  File \"x.py\", line 3, in f\n    \
+            "{shop_log}Traceback (most recent call last):\n  File \"x.py\", line 3, in f\n    \
              {source}\nValueError: not {{\"id\": None}}\n{after}"
         )
     };
     for source in [r#"post(url, json={"id": it.id})"#, r#"{"id": it.id}"#, r#"it = {"id": 1}"#] {
-        assert_eq!(folder.verdicts(SHOP_RULES, log(source, ""), ""), "holds violated holds");
+        assert_eq!(folder.verdicts(shop_rules, log(source, ""), ""), "holds violated holds");
     }
     let event = log(r#"log({"event": "charged", "id": it.id})"#, "");
-    assert!(folder.verdicts(SHOP_RULES, event, "").starts_with("unknown"));
-    folder.write("rules.ron", SHOP_RULES);
+    assert!(folder.verdicts(shop_rules, event, "").starts_with("unknown"));
+    folder.write("rules.ron", shop_rules);
     folder.write("log.jsonl", log("f()", r#"{"event":"charged","#));
     assert!(folder.expect(2, "judge log.jsonl --rules rules.ron").contains("log.jsonl:10: "));
 }
 
 #[test]
 fn a_malformed_log_line_is_an_error_with_its_line_number_and_a_fix() {
+    let shop_rules = &shop_rules();
+    let shop_log: &str = &shop_log();
     let folder = Folder::new("unreadable");
-    folder.write("rules.ron", SHOP_RULES);
+    folder.write("rules.ron", shop_rules);
     for (line, fix) in [
         (r#"{"event":"charged","#, "--skip-invalid"),
         (r#"{"event":"charged"}"#, "--time-field"),
@@ -267,7 +279,7 @@ fn a_malformed_log_line_is_an_error_with_its_line_number_and_a_fix() {
         (r#"{"event":"charged","ts":"01/03/2026"}"#, "2026-03-01T"),
         (r#"rged","ts":1500}"#, "`{` is missing"),
     ] {
-        folder.write("log.jsonl", format!("{SHOP_LOG}{line}\n"));
+        folder.write("log.jsonl", format!("{shop_log}{line}\n"));
         let error = folder.expect(2, "judge log.jsonl --rules rules.ron");
         assert!(error.contains("log.jsonl:6: ") && error.contains(fix), "{error}");
     }
@@ -275,6 +287,7 @@ fn a_malformed_log_line_is_an_error_with_its_line_number_and_a_fix() {
 
 #[test]
 fn a_rule_with_a_misspelt_event_or_field_is_inconclusive_on_a_log() {
+    let shop_log: &str = &shop_log();
     let folder = Folder::new("misspelt");
     for (rule, note) in [
         (
@@ -286,12 +299,12 @@ fn a_rule_with_a_misspelt_event_or_field_is_inconclusive_on_a_log() {
         (r#"AtMostOnce(event: "charged", per: "order")"#, "has no field `order`"),
     ] {
         let rules = format!(r#"{{"fine": Sometimes(event: "charged"), "r": {rule}}}"#);
-        folder.verdicts(&rules, SHOP_LOG, "");
+        folder.verdicts(&rules, shop_log, "");
         let output = folder.expect(3, "judge log.jsonl --rules rules.ron");
         assert!(output.contains(note), "{output}");
     }
     let trusting = r#"{"r": Never(event: "panic", trust_names: true)}"#;
-    assert_eq!(folder.verdicts(trusting, SHOP_LOG, ""), "holds");
+    assert_eq!(folder.verdicts(trusting, shop_log, ""), "holds");
 }
 
 #[test]
@@ -306,7 +319,7 @@ fn events_with_equal_timestamps_are_ordered_only_within_one_file() {
 
 #[test]
 fn the_ten_example_rules_in_the_book_hold_on_a_correct_log() {
-    let page = include_str!("../../book/src/rules.md");
+    let page = &read_file("book/src/rules.md");
     let recipes = page.split("```ron\n").nth(2).unwrap().split("```").next().unwrap();
     let line = |(time, event, order): (u32, &str, u32)| {
         let fields = r#""amount":5,"free":0,"term":1,"node":"n""#;

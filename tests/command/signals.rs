@@ -53,7 +53,7 @@ fn start_blocked() -> std::process::Child {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_duplicate_sigterm_does_not_suppress_the_report() {
     let child = start_blocked();
     send_signal("-TERM", &child);
@@ -104,7 +104,7 @@ fn run_and_interrupt(after: Duration, signal: &str, arguments: &[&str]) -> (Opti
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_long_command_stops_promptly_and_reports_partial_results() {
     let (swept, studied, shrunk) =
         (output_path("swept"), output_path("studied"), output_path("shrunk.ron"));
@@ -151,7 +151,7 @@ fn sigterm_interrupts_why_with_exit_code_130() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_time_limit_interrupts_a_run_in_progress() {
     let out = output_path("limited");
     let began = Instant::now();
@@ -190,7 +190,7 @@ fn the_judge_command_reads_all_of_a_named_pipe() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_interrupted_system_does_not_report_its_commits_as_lost() {
     let workload =
         r#"workload=Calls([(to: "shop.checkout", think: "1s", fields: {"order": Unique})])"#;

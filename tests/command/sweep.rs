@@ -95,7 +95,7 @@ fn an_unoptimized_build_suggests_release_mode_once_for_a_large_sweep() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn sweep_output_is_identical_for_one_two_and_seven_threads() {
     for format in ["human", "json", "jsonl"] {
         let with = |threads| {
@@ -117,7 +117,7 @@ fn sweep_output_is_identical_for_one_two_and_seven_threads() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn three_merged_shards_give_the_same_output_as_an_unsharded_sweep() {
     let fixed = ["sweep", SWARM, HAPPY, "-n", THREE_BLOCKS, "--vary", "network.loss=0%,5%"];
     let fixed = [&fixed[..], &["--set", "ablate=[\"StayInDoubt\"]"]].concat();
@@ -188,7 +188,7 @@ fn merge_shows_the_error_of_a_shard_whose_scenario_did_not_load() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn merge_rejects_shards_of_different_sweeps() {
     let part = |name: &str, more: &[&str]| {
         let arguments = ["sweep", HAPPY, "-n", "300", "-f", "jsonl"];
@@ -240,7 +240,7 @@ fn merge_rejects_shards_of_different_sweeps() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_shard_without_seeds_exits_with_0() {
     for part in ["1", "2", "3", "4"] {
         let slice = format!("slice:{part}/4");
@@ -250,7 +250,7 @@ fn a_shard_without_seeds_exits_with_0() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn merge_rejects_a_corrupted_shard_and_names_the_line() {
     let sweep = ["sweep", SWARM, "-n", "300", "-f", "jsonl", "--set", "ablate=[\"HoldLocks\"]"];
     let text = call("damaged", &sweep).stdout;
@@ -365,7 +365,7 @@ fn a_property_that_too_few_seeds_exercise_is_inconclusive() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_passing_sweep_prints_a_failure_rate_bound_and_that_it_is_not_a_proof() {
     let output = call("bound", &["sweep", SWARM, "-n", "300"]);
     assert_eq!(output.code, Some(0), "{}", output.stdout);
@@ -376,7 +376,7 @@ fn a_passing_sweep_prints_a_failure_rate_bound_and_that_it_is_not_a_proof() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_last_line_reproduces_the_smallest_failing_seed() {
     let output = call("next", &[&["sweep", SWARM, "-n", "300"][..], &BROKEN].concat());
     let last = output.stdout.lines().last().unwrap();
@@ -388,7 +388,7 @@ fn the_last_line_reproduces_the_smallest_failing_seed() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn sweep_failed_reruns_the_saved_failing_seeds() {
     empty_folder("memory");
     let sweep =
@@ -428,7 +428,7 @@ fn saved_scenarios(folder: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_sweep_over_several_settings_saves_a_scenario_that_reproduces_each_failure() {
     let home = empty_folder("artifacts").join("finds");
     let vary = ["--vary", "protocol.presume=Abort,Nothing", "--artifacts", home.to_str().unwrap()];
@@ -531,7 +531,7 @@ fn a_sweep_stopped_by_the_time_limit_reports_its_completed_seeds() {
 
 #[cfg(unix)]
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_interrupted_sweep_prints_completed_results_and_exits_with_130() {
     let mut child = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))

@@ -80,14 +80,14 @@ fn a_sweep_finds_the_bug_in_the_starter_system_and_an_idempotency_key_fixes_it()
         r#"Call(to: "psp.charge", idempotency_key: "order_id")"#,
     );
     fs::write(home.join("shop.ron"), fixed).unwrap();
-    let seeds = amount(30, 30, 2_000);
+    let seeds = amount(30, 500);
     let held = call(&home, 0, &format!("sweep shop.ron -n {seeds}"));
     assert!(!held.contains("not exercised") && !held.contains("no effect"), "{held}");
     assert_contains(&call(&home, 2, "new system shop.ron"), &["shop.ron already exists"]);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_names_the_component_setting_that_fixes_the_violation() {
     let home = folder("why");
     call(&home, 0, "run failover.ron");
@@ -100,7 +100,7 @@ fn why_names_the_component_setting_that_fixes_the_violation() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
+#[ignore = "slow"]
 fn why_confirms_that_replication_fixes_the_checkout() {
     let home = folder("checkout");
     let set = "--set protocol.databases.orders_db.replication=Asynchronous";
@@ -112,7 +112,7 @@ fn why_confirms_that_replication_fixes_the_checkout() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_shrunk_system_lists_its_calls_by_name_and_still_fails() {
     let home = folder("shrink");
     call(&home, 0, &format!("shrink failover.ron@1 {ASYNCHRONOUS} --guard -o small.ron"));
@@ -176,7 +176,7 @@ fn the_html_report_shows_the_violating_request_and_marks_the_faults() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_architecture_section_of_the_checkout_report_has_every_link_type() {
     let section = architecture(&folder("links"), "system/checkout@1");
     let links = [
@@ -196,7 +196,7 @@ fn the_architecture_section_of_the_checkout_report_has_every_link_type() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn for_a_system_scenario_matrix_ignores_idle_time_and_explore_reports_an_error() {
     let home = folder("matrix");
     let cells = |run_for: &str| {

@@ -123,7 +123,7 @@ fn only_the_first_hundred_warnings_of_a_code_are_printed() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn shipped_scenarios_have_no_warnings() {
     assert_eq!(warnings("check", "scenarios", &[]), [""; 0]);
 }
@@ -184,7 +184,7 @@ fn inapplicable_checks_are_inconclusive_instead_of_false_positives() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn checks_reported_as_inapplicable_are_never_exercised_by_swarm_scenarios() {
     let with_settings = |name: &str| match name {
         "NoBlocking" | "CopyLag" => format!("{name}(limit: \"1s\")"),

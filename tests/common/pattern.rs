@@ -14,7 +14,7 @@
 
 #![allow(dead_code, reason = "each test binary uses only some helpers")]
 
-use crate::amount::amount;
+use crate::amount::{amount, has_fixed_seeds, seed_range};
 use splitbrain::{
     base::ids::Seed,
     checkers::{CheckResult, Verdict},
@@ -28,16 +28,18 @@ use splitbrain::{
 use std::{collections::BTreeMap, fs};
 
 /// The number of seeds to run for a swarm.
-pub(crate) const SEEDS: u64 = amount(25, 500, 10_000);
+pub(crate) fn swarm_seeds() -> u64 {
+    amount(25, 500)
+}
+
 /// Whether there are enough seeds to compare rates with a bound. The quick amount shows only that
 /// each property and most faults are exercised.
-pub(crate) const CHECKS_RATES: bool = amount(false, true, true);
+pub(crate) fn checks_rates() -> bool {
+    amount(false, has_fixed_seeds())
+}
+
 /// A step is considered unnecessary if omitting it causes no violation in this many seeds.
 const ABLATED_SEEDS_MAX: u64 = 3_000;
-/// The number of steps of each protocol that are omitted. Some omissions take thousands of seeds.
-const OMITTED_STEPS_MAX: usize = amount(2, usize::MAX, usize::MAX);
-/// The minimum number of seeds for a control run, however early the omission is detected.
-const CONTROL_SEEDS_MIN: u64 = amount(2, 50, 50);
 
 /// Returns the text of a scenario by its path below `scenarios/`, such as `wal/swarm`.
 pub(crate) fn text(path: &str) -> String {
@@ -82,7 +84,7 @@ pub(crate) struct Coverage {
     pub(crate) during_force: u64,
 }
 
-/// Runs seeds `1..=seeds` and returns coverage counts. Panics if a property is violated or its
+/// Runs this many seeds and returns coverage counts. Panics if a property is violated or its
 /// check is inconclusive.
 pub(crate) fn check_seeds(plan: &Plan, seeds: u64) -> Coverage {
     check_seeds_except(&[], plan, seeds, &mut ())
@@ -106,7 +108,7 @@ fn check_seeds_except(
 ) -> Coverage {
     let mut runner = plan.runner();
     let mut coverage = Coverage::default();
-    for seed in 1..=seeds {
+    for seed in seed_range(seeds) {
         let results = runner.judged_before(Seed(seed), sink).judgements;
         for result in &results {
             let is_allowed = match result.verdict {
@@ -130,11 +132,11 @@ fn check_seeds_except(
 
 impl Coverage {
     /// Asserts that `properties` properties were checked, each non-vacuously in more than
-    /// `seeds_above` seeds (in at least one, unless `CHECKS_RATES` is set).
+    /// `seeds_above` seeds (in at least one, unless `checks_rates`).
     pub(crate) fn assert_exercised(&self, properties: usize, seeds_above: u64) -> &Self {
         println!("exercised {:?}", self.exercised);
         assert_eq!(self.exercised.len(), properties, "{:?}", self.exercised);
-        let seeds_above = if CHECKS_RATES { seeds_above } else { 0 };
+        let seeds_above = if checks_rates() { seeds_above } else { 0 };
         let enough = self.exercised.values().all(|seeds| *seeds > seeds_above);
         assert!(
             enough,
@@ -145,11 +147,11 @@ impl Coverage {
     }
 
     /// Asserts that there are `rules` fault rules, and that each injected a fault in more than
-    /// `seeds_above` seeds. Without `CHECKS_RATES`, most rules must inject at least one.
+    /// `seeds_above` seeds. Without `checks_rates`, most rules must inject at least one.
     pub(crate) fn assert_effective(&self, rules: usize, seeds_above: u64) -> &Self {
         println!("effective {:?}", self.effective);
         assert_eq!(self.effective.len(), rules, "{:?}", self.effective);
-        let enough = match CHECKS_RATES {
+        let enough = match checks_rates() {
             true => self.effective.values().all(|seeds| *seeds > seeds_above),
             false => 2 * self.effective.values().filter(|seeds| **seeds > 0).count() > rules,
         };
@@ -166,13 +168,13 @@ impl Coverage {
     pub(crate) fn assert_crashes_inside(&self, handlers_above: u64, forces_above: u64) -> &Self {
         let Self { cut_handlers, during_force, .. } = self;
         println!("{cut_handlers} crashes between two effects, {during_force} during a force");
-        let handlers_above = if CHECKS_RATES { handlers_above } else { 0 };
+        let handlers_above = if checks_rates() { handlers_above } else { 0 };
         assert!(
             *cut_handlers > handlers_above,
             "expected over {handlers_above} crashes inside a handler, got {cut_handlers}"
         );
         assert!(
-            !CHECKS_RATES || *during_force > forces_above,
+            !checks_rates() || *during_force > forces_above,
             "expected over {forces_above} crashes during an fsync, got {during_force}"
         );
         self
@@ -203,9 +205,9 @@ impl Pattern {
         let registry = Registry::built_in();
         let protocol = registry.protocols().find(|protocol| protocol.name() == self.protocol);
         let mut missed = Vec::new();
-        for step in
-            protocol.expect("the protocol is built in").steps().iter().take(OMITTED_STEPS_MAX)
-        {
+        // Some omissions take thousands of seeds.
+        let steps_max = amount(2, usize::MAX);
+        for step in protocol.expect("the protocol is built in").steps().iter().take(steps_max) {
             let scenario_name = scenario_for(step.name);
             let Some(seed) = self.first_violating_seed(scenario_name, step) else {
                 missed.push(step.name);
@@ -215,7 +217,7 @@ impl Pattern {
                 "{:26} {:32} is first violated at {scenario_name}@{seed}",
                 step.name, step.guards
             );
-            self.assert_control_holds(scenario_name, step, seed.max(CONTROL_SEEDS_MIN));
+            self.assert_control_holds(scenario_name, step, seed.max(amount(2, 50)));
         }
         assert!(
             missed.is_empty(),

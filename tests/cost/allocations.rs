@@ -83,7 +83,7 @@ fn allocations_per_hundred_events(pattern: &str) -> u64 {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn no_swarm_scenario_exceeds_its_allocation_limit() {
     let (mut worse, mut swarms) = (Vec::new(), 0);
     let folders = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios"))

@@ -50,7 +50,7 @@ fn assert_linear_growth(label: &str, once: Cost, ten_times: Cost) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn memory_and_allocations_are_linear_in_run_length_and_client_count() {
     let length =
         |until: &str, end: &str| scenario_cost(&[("workload.until", until), ("run.for", end)]);
@@ -61,7 +61,7 @@ fn memory_and_allocations_are_linear_in_run_length_and_client_count() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn allocations_are_linear_in_run_length_for_every_protocol() {
     let folders = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios"))
         .expect("the folder is readable");

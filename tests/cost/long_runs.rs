@@ -36,7 +36,7 @@ fn run_within(megabytes: u64, scenario: &str, sets: &[&str], flags: &[&str]) -> 
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_pruned_trace_gives_the_same_output_as_a_full_recording() {
     for scenario in ["two_phase_commit/swarm", "wal/swarm", "raft/swarm"] {
         let mut crashes = 0;
@@ -70,13 +70,13 @@ fn one_minute_of_event_sourcing_fits_in_80_megabytes() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "replays 50 million events; release only")]
+#[ignore = "slow"]
 fn ten_minutes_of_event_sourcing_fit_in_300_megabytes() {
     assert_event_sourcing_fits_in_memory(300, 600);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn ten_thousand_choreographed_orders_fit_in_300_megabytes() {
     let sets = ["workload.until=255s", "run.for=258s"];
     let output = run_within(300, "saga_choreography/happy_path", &sets, &["--format", "jsonl"]);
@@ -87,7 +87,7 @@ fn ten_thousand_choreographed_orders_fit_in_300_megabytes() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn too_many_in_flight_messages_stop_the_run_with_exit_code_3() {
     let copies = "faults=[(id: \"copies\", when: EachMessage(chance: \"100%\"), \
                   do: Duplicate(copies: 200))]";

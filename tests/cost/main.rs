@@ -10,7 +10,7 @@
 //! This is a separate binary because it installs a counting allocator.
 
 mod allocations;
-#[path = "../common/amount.rs"]
+#[path = "../../src/base/amount.rs"]
 mod amount;
 #[path = "../common/counting.rs"]
 mod counting;

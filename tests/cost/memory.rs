@@ -73,7 +73,7 @@ fn assert_memory_independent_of_run_length() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn sweep_memory_does_not_grow_with_more_seeds_or_longer_runs() {
     assert_memory_independent_of_seed_count();
     assert_memory_independent_of_run_length();

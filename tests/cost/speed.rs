@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The bound is an order of magnitude above the time on a slow machine, so it does not flake; it
-//! catches only a gross regression. Debug builds run it without checking the bound.
+//! catches only a gross regression. Unoptimized builds run it without checking the bound.
 
 use crate::echo::{Config, Echo};
 use splitbrain::{
@@ -38,7 +38,7 @@ fn a_run_of_200_messages_costs_tens_of_microseconds() {
     let median = times[times.len() / 2];
     println!("median {median} ns for {} events", world.counters().events);
     assert!(world.counters().events >= 200);
-    if !cfg!(debug_assertions) {
+    if !cfg!(unoptimized) {
         assert!(median < 300_000, "200 messages must take under 300,000 ns, but took {median} ns");
     }
 }

@@ -85,7 +85,7 @@ def summary(outcomes: Counter[str]) -> str:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("binary", type=Path, help="a release build of splitbrain")
+    parser.add_argument("binary", type=Path, help="an optimized build of splitbrain")
     parser.add_argument("names", nargs="*", help="only the exercises and labs that start so")
     parser.add_argument("--mutants", type=int, help="a sample of this size per solution")
     parser.add_argument("--seed", default="1", help="the seed of the sample")

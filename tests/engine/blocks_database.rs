@@ -494,7 +494,7 @@ fn the_database_keeps_commits_atomic_and_durable_without_faults() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_database_keeps_commits_atomic_and_durable_despite_crashes() {
     for config in config_variants() {
         let mut world = world(config, crashing());
@@ -558,7 +558,7 @@ fn without_deadlock_detection_transfers_wait_forever() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn database_runs_are_deterministic() {
     for config in config_variants() {
         let (mut first, mut second) = (world(config, crashing()), world(config, crashing()));

@@ -195,7 +195,7 @@ fn assert_no_impossible_entries(run: &Run) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn time_is_monotonic_and_no_handler_runs_on_a_crashed_or_paused_node() {
     let plan = swarm();
     let mut runner = plan.runner();

@@ -9,7 +9,7 @@
 //! Two runs in one process detect state that leaks between runs; the golden file detects
 //! differences between profiles, machines and versions. A change of behaviour changes that file:
 //! review the diff, then bless it with
-//! `SPLITBRAIN_BLESS=1 cargo test --profile full --test engine`. Comparing recordings instead was
+//! `SPLITBRAIN_BLESS=1 .ci/run engine`. Comparing recordings instead was
 //! rejected: a hash covers the same data, and its prefixes locate the first difference.
 
 use crate::amount::amount;
@@ -31,7 +31,7 @@ const GOLDEN: &str = "tests/golden/hashes.txt";
 /// Loads a sample of the bundled scenarios (all of them in longer test runs), each with its name,
 /// such as `two_phase_commit/swarm`.
 fn scenarios() -> Vec<(String, Plan)> {
-    every_nth_scenario(amount(25, 1, 1))
+    every_nth_scenario(amount(25, 1))
 }
 
 fn every_nth_scenario(stride: usize) -> Vec<(String, Plan)> {
@@ -110,7 +110,7 @@ fn a_seed_gives_the_same_run_in_a_reused_fresh_or_recording_simulator() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn different_seeds_give_different_trace_hashes() {
     for (name, plan) in scenarios() {
         let mut hashes: Vec<u128> =
@@ -122,7 +122,7 @@ fn different_seeds_give_different_trace_hashes() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn no_state_leaks_between_runs() {
     for (name, plan) in scenarios() {
         let expected = run_in_fresh_simulation(&plan, 7);
@@ -182,11 +182,11 @@ fn swarm() -> (TypedProtocol<TwoPhaseCommit>, Plan) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_simulation_cloned_mid_run_ends_in_the_same_state_as_the_original() {
     let (protocol, plan) = swarm();
     let mut world = protocol.world(plan.setup.clone());
-    for seed in 1..=amount(2, 20, 20) {
+    for seed in 1..=amount(2, 20) {
         for at in [1, 50, 400, 1_000, 2_500] {
             world.reset(Seed(seed), Recording::HashOnly);
             let mut memory = SignalLog::default();
@@ -207,11 +207,11 @@ fn a_simulation_cloned_mid_run_ends_in_the_same_state_as_the_original() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn single_stepping_gives_the_same_trace_hash_as_running_to_the_end() {
     let (protocol, plan) = swarm();
     let mut world = protocol.world(plan.setup.clone());
-    for seed in 1..=amount(2, 20, 20) {
+    for seed in 1..=amount(2, 20) {
         let expected = run_in_fresh_simulation(&plan, seed);
         world.reset(Seed(seed), Recording::HashOnly);
         for step in 0..400 {

@@ -137,7 +137,7 @@ fn every_family(test: impl Fn(&mut Report, &str, &[u64])) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn random_values_derived_from_adjacent_keys_are_uniform() {
     every_family(|report, family, words| {
         let mut sorted: Vec<f64> = words.iter().map(|&word| to_unit_interval(word)).collect();
@@ -153,7 +153,7 @@ fn random_values_derived_from_adjacent_keys_are_uniform() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_byte_of_a_random_value_is_uniform() {
     every_family(|report, family, words| {
         for byte in 0..8 {
@@ -167,7 +167,7 @@ fn every_byte_of_a_random_value_is_uniform() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_bit_of_a_random_value_is_unbiased() {
     every_family(|report, family, words| {
         for bit in 0..64 {
@@ -184,7 +184,7 @@ fn every_bit_of_a_random_value_is_unbiased() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn random_values_derived_from_adjacent_keys_are_independent() {
     every_family(|report, family, words| {
         for lag in 1..=16 {
@@ -208,7 +208,7 @@ fn random_values_derived_from_adjacent_keys_are_independent() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn triples_of_random_values_from_adjacent_keys_are_uniform_in_three_dimensions() {
     every_family(|report, family, words| {
         let mut counts = [0; 512];
@@ -221,7 +221,7 @@ fn triples_of_random_values_from_adjacent_keys_are_uniform_in_three_dimensions()
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn differences_between_random_values_from_adjacent_keys_are_uniform() {
     every_family(|report, family, words| {
         for (what, combine) in [

@@ -4,7 +4,7 @@
 //!   draws · samplers ──▶ network, disks, clocks, faults ──▶ blocks ──▶ the same run, to the last bit
 //! ```
 
-#[path = "../common/amount.rs"]
+#[path = "../../src/base/amount.rs"]
 mod amount;
 mod blocks;
 mod blocks_database;

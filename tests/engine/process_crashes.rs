@@ -109,7 +109,7 @@ fn a_record_published_after_a_process_crash_is_not_lost() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_journal_syncs_the_files_that_it_recovers() {
     for (settings, seeds) in [("seal: Never", 100), ("", 700)] {
         let scenario = format!(

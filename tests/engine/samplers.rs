@@ -123,7 +123,7 @@ fn pareto_samples_match_their_distribution() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn mixture_samples_match_their_distribution_far_into_the_tail() {
     let sampler = sampler(MIXTURE);
     let exact = |x: f64| {

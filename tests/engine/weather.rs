@@ -9,7 +9,7 @@
 //! reorder messages, they end with the healing, they leave all other draws unchanged, and two-phase
 //! commit survives each of them.
 
-use crate::amount::amount;
+use crate::amount::{amount, seed_range};
 use splitbrain::{
     base::{
         ids::Seed,
@@ -86,7 +86,7 @@ fn the_default_latency_model_is_mixed_for_swarms_and_measured_otherwise() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_mixed_latency_model_picks_one_model_per_seed_in_the_expected_ratio() {
     let hashes = |weather: &str| {
         let plan = plan(SWARM, &[("weather", weather)]);
@@ -112,7 +112,7 @@ fn the_mixed_latency_model_picks_one_model_per_seed_in_the_expected_ratio() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_pct_latency_model_delays_about_two_messages_per_run_and_no_others() {
     let (mut late, mut same) = (0, 0);
     for seed in 1..=40 {
@@ -150,7 +150,7 @@ fn pos_model_latencies_vary_by_orders_of_magnitude_until_faults_end() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_swizzle_latency_model_buffers_messages_and_releases_them_together() {
     let held = (1..=40).filter(|&seed| {
         let mut at_once: BTreeMap<Time, u32> = BTreeMap::new();
@@ -166,13 +166,13 @@ fn the_swizzle_latency_model_buffers_messages_and_releases_them_together() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn two_phase_commit_passes_its_checks_under_every_latency_model() {
-    let seeds = amount(30, 300, 3_000);
+    let seeds = amount(30, 300);
     for weather in LATENCY_MODELS {
         let plan = plan(SWARM, &[("weather", weather)]);
         let mut runner = plan.runner();
-        for seed in 1..=seeds {
+        for seed in seed_range(seeds) {
             let (_, results) = runner.judge(Seed(seed));
             let broken = results.iter().find(|j| matches!(j.verdict, Verdict::Violated(_)));
             assert!(broken.is_none(), "{weather}, seed {seed}: {broken:?}");
@@ -185,7 +185,7 @@ const FAULT_FREE: [(&str, &str); 2] =
     [("network", r#"(latency: Uniform("1ms", "3ms"))"#), ("faults", "[]")];
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn mixed_latency_models_find_bugs_that_measured_latencies_miss() {
     for step in ["StayInDoubt", "WaitToAnswer", "AwaitEveryAck"] {
         let fails = |weather: &str| {

@@ -209,7 +209,7 @@ pub(crate) fn regenerate_transcripts(name: &str, page: &str) -> (String, usize) 
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_console_transcript_matches_the_output_of_its_command() {
     let (mut wrong, mut count) = (Vec::new(), 0);
     for name in files(".md").into_iter().filter(|name| !name.starts_with("reference/")) {
@@ -259,7 +259,7 @@ fn figures() -> Vec<(String, String, String, String)> {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn every_figure_matches_the_chart_generated_from_its_scenario() {
     let folder = folder("figures");
     let figures = figures();

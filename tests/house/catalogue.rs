@@ -4,6 +4,7 @@
 //!   GROUPS ──▶ the registry · list · list protocols · README.md · SUMMARY.md · the course overview
 //! ```
 
+use crate::repository::read_file;
 use splitbrain::{
     course::{
         load::{Course, built_in},
@@ -62,13 +63,13 @@ fn external_protocols_are_listed_last_in_their_given_order() {
 #[test]
 fn the_readme_and_the_book_summary_list_protocols_in_catalogue_order() {
     let mark = |name: &str| format!("protocols/{name}.md");
-    assert_grouped(include_str!("../../README.md"), mark);
+    assert_grouped(&read_file("README.md"), mark);
     // The book puts the reader's own system before the patterns, without the group's letter.
     let (own, patterns) = GROUPS.split_last().expect("there are groups");
     let (_, title) = own.title.split_once(". ").expect("a letter precedes the title");
     let patterns = patterns.iter().map(|group| (group.title, group.protocols));
     let groups = std::iter::once((title, own.protocols)).chain(patterns);
-    assert_in_order(include_str!("../../book/src/SUMMARY.md"), groups, mark);
+    assert_in_order(&read_file("book/src/SUMMARY.md"), groups, mark);
 }
 
 #[test]

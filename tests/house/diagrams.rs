@@ -81,7 +81,7 @@ impl Diagram {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_violation_diagram_fits_a_screen_and_shows_its_witness_and_cited_events() {
     for name in FAILURES {
         let diagram = Diagram::of(name);

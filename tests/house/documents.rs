@@ -13,6 +13,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+use crate::amount::amount;
 use splitbrain::{
     base::{
         settings::SettingsSchema,
@@ -171,10 +172,10 @@ fn the_first_readme_example_matches_the_actual_output() {
     let (before, rest) = readme.split_once("```text\n").unwrap();
     let (shown, after) = rest.split_once("```").unwrap();
     // `book.rs` does not rewrite the README, so that two tests never write one file.
-    // Unoptimized, its `why` takes too long.
-    let after = match cfg!(unoptimized) {
-        true => after.to_owned(),
-        false => crate::book::regenerate_transcripts("README.md", after).0,
+    // Its `why` takes too long for the quick amount.
+    let after = match amount(false, true) {
+        true => crate::book::regenerate_transcripts("README.md", after).0,
+        false => after.to_owned(),
     };
     assert!(
         after.contains("with FOR UPDATE on accounts"),

@@ -4,9 +4,10 @@
 //!   scenarios, studies ──▶ an index of stories and charts, reports ──equal?──▶ reports/gallery/
 //! ```
 //!
-//! `SPLITBRAIN_BLESS=1 cargo test --profile full --test house gallery` regenerates it; review the pictures afterwards.
+//! `SPLITBRAIN_BLESS=1 .ci/run figures` regenerates it; review the pictures afterwards.
 //! An unexplained change is a bug in the engine or in a chart. A file that is not generated also fails.
 
+use crate::repository::read_file;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     engine::{
@@ -615,13 +616,11 @@ fn add_study_files(files: &mut Files, study: &str, seeds: u32) -> String {
     card(&format!("study-{study}"), &picture, title, &text, &command, &links)
 }
 
-/// The report pages' style sheets, followed by that of the index.
-const STYLE: &str = concat!(
-    include_str!("../../src/report/page/page.css"),
-    include_str!("../../src/report/page/opening.css"),
-    include_str!("../../src/report/page/waterfall.css"),
-    include_str!("gallery.css")
-);
+/// Returns the report pages' style sheets, followed by that of the index.
+fn style() -> String {
+    let sheet = |name| read_file(&format!("src/report/page/{name}.css"));
+    ["page", "opening", "waterfall"].map(sheet).concat() + include_str!("gallery.css")
+}
 
 /// The index under construction.
 #[derive(Default)]
@@ -641,10 +640,11 @@ impl Index {
 
     fn html(&self) -> String {
         let Self { contents, sections } = self;
+        let style = style();
         format!(
             "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
              <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-             <title>splitbrain: gallery</title>\n<style>{STYLE}</style>\n</head>\n<body>\n\
+             <title>splitbrain: gallery</title>\n<style>{style}</style>\n</head>\n<body>\n\
              <header><h1>Gallery</h1><p class=\"address\">Failures of each protocol, with the \
              commands that reproduce them</p></header>\n\
              <nav><details><summary>Contents</summary><dl>\n{contents}</dl></details></nav>\n\
@@ -703,7 +703,7 @@ fn every_protocol_has_a_run_in_the_gallery() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_first_chart_of_every_protocol_names_its_violation_and_faults() {
     for (protocol, runs) in RUNS {
         let GalleryRun { scenario, seed, face, .. } = runs[0];
@@ -747,7 +747,7 @@ fn the_first_chart_of_every_protocol_names_its_violation_and_faults() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_gallery_is_up_to_date() {
     let made = gallery();
     let bytes: usize = made.values().map(String::len).sum();
@@ -787,7 +787,7 @@ fn the_gallery_is_up_to_date() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_staleness_chart_agrees_with_the_staleness_checker() {
     let (plan, mut stale_seeds) = (plan("scenarios/quorum/partial_quorums_are_stale.ron"), 0);
     for seed in 1..=5 {

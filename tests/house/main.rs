@@ -4,7 +4,7 @@
 //!   page ──▶ regenerate its transcripts, figures and tables ──▶ the same bytes
 //! ```
 
-#[path = "../common/amount.rs"]
+#[path = "../../src/base/amount.rs"]
 mod amount;
 mod book;
 mod catalogue;
@@ -14,4 +14,6 @@ mod documents;
 mod gallery;
 #[path = "../common/parallel.rs"]
 mod parallel;
+#[path = "../common/repository.rs"]
+mod repository;
 mod scenarios;

@@ -5,7 +5,7 @@
 //!   each repaired scenario ───────▶ holds, except for failures with a cause in EXEMPTIONS
 //! ```
 
-use crate::amount::amount;
+use crate::amount::{amount, seed_range};
 use crate::pattern::{is_violated, plan, scenario, text, violates};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
@@ -91,7 +91,7 @@ fn has_fault_class(plan: &Plan, class: &str) -> bool {
 
 #[test]
 fn aimed_chaos_finds_a_pause_longer_than_a_lease_in_5_percent_of_seeds() {
-    let seeds = amount(60, 300, 1_000);
+    let seeds = amount(60, 1_000);
     let failures = count_violating_seeds(&load_with_aimed_chaos(LEASE, &[]), "rules.unique", seeds);
     assert!(failures * 20 >= seeds, "only {failures} of {seeds} seeds fail");
 }
@@ -134,7 +134,7 @@ fn the_quiet_tail_waits_for_an_interval_in_sql_or_a_condition_and_for_a_delayed_
 fn at_least_half_of_the_operations_complete_under_aimed_chaos_in_the_median_run() {
     let median = |plan: Plan| {
         let mut runner = plan.runner();
-        let completed = (1..=amount(101, 101, 1_001)).map(|seed| {
+        let completed = (1..=amount(101, 1_001)).map(|seed| {
             runner.judge(Seed(seed));
             runner.simulation().counters().operations.ok
         });
@@ -166,7 +166,7 @@ fn aimed_chaos_does_not_duplicate_a_call_without_retries_by_default() {
         .replace("handlers:", "calls: (attempts_max: 1), handlers:")
         .replace(r#"Insert("orders", {})"#, r#"Call(to: "psp.charge")"#)
         .replace("orders.inserted", "psp.charge");
-    let seeds = amount(40, 200, 1_000);
+    let seeds = amount(40, 1_000);
     assert_eq!(count_violating_seeds(&load_with_aimed_chaos(&text, &[]), "rules.once", seeds), 0);
     let duplicates = |version| {
         let overrides = [("chaos.duplication", "true"), ("version", version)];
@@ -223,7 +223,7 @@ fn a_leads_to_deadline_counts_from_the_end_of_faults_and_is_still_enforced() {
         let run = r#"(for: "22s", quiet_tail: "2s")"#;
         load_with_aimed_chaos(SHOP, &[("checks", &rule), ("workload", workload), ("run", run)])
     };
-    let seeds = amount(30, 100, 300);
+    let seeds = amount(30, 300);
     assert_eq!(count_violating_seeds(&with_rule("orders.inserted", ""), "rules.prompt", seeds), 0);
     let strict = with_rule("orders.inserted", ", after_faults: false");
     assert!(count_violating_seeds(&strict, "rules.prompt", seeds) > 0);
@@ -245,7 +245,7 @@ fn an_aimed_chaos_run_saved_as_a_scenario_replays_every_delivery_and_outage() {
     for path in ["system/expired_lease", "system/lost_slot", "two_phase_commit/swarm"] {
         let plan = scenario(path, &AIMED);
         let mut reused = plan.runner();
-        for seed in 1..=amount(2, 15, 100) {
+        for seed in seed_range(amount(2, 15)) {
             let run = plan.runner().run(Seed(seed), Recording::Full);
             assert_eq!(reused.judge(Seed(seed)).0, run.hash, "{path}@{seed}");
             let text = EditedText::new(freeze(&plan, &run).text());
@@ -387,7 +387,7 @@ fn holds(result: &CheckResult) -> bool {
     matches!(result.verdict, Verdict::Holds | Verdict::NotExercised)
 }
 
-/// Runs seeds 1 to `seeds` of `system/{name}{suffix}.ron`, and yields for each whether it passed,
+/// Runs this many seeds of `system/{name}{suffix}.ron`, and yields for each whether it passed,
 /// failed, or failed in a way that `EXEMPTIONS` allows.
 fn seed_outcomes(
     (name, suffix): (&str, &str),
@@ -399,7 +399,7 @@ fn seed_outcomes(
     let mut overrides = overrides.to_vec();
     overrides.extend(rules.as_deref().map(|rules| ("--rules cause.ron", rules)));
     let plan = plan(name, &text(&format!("system/{name}{suffix}")), &overrides);
-    (1..=seeds).map(move |seed| {
+    seed_range(seeds).map(move |seed| {
         let mut results = plan.runner().judge(Seed(seed)).1;
         let has_cause = violates("rules.with_cause", &results);
         results.retain(|result| !holds(result) && result.property != "rules.with_cause");
@@ -443,7 +443,7 @@ fn repaired_systems_fail_under_aimed_chaos_only_with_an_exempt_cause() {
     let names: Vec<String> =
         files.filter_map(|file| Some(file.strip_suffix("_repaired.ron")?.to_owned())).collect();
     assert!(names.len() > 30);
-    let seeds = amount(1, 20, 1_000);
+    let seeds = amount(1, 20);
     let failures: Vec<String> =
         names.iter().filter_map(|name| first_failure((name, "_repaired"), seeds)).collect();
     assert!(failures.is_empty(), "{failures:#?}");

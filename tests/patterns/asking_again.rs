@@ -32,7 +32,7 @@ fn violated_with_overrides(pattern: &str, overrides: &[(&str, &str)]) -> BTreeSe
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn patterns_that_deduplicate_keep_every_guarantee_under_retries() {
     let patterns = [
         "backup_restore",
@@ -54,7 +54,7 @@ fn client_retries_in_the_outbox_violate_only_exactly_once() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_retried_write_violates_linearizability() {
     for pattern in ["quorum", "wal"] {
         let broken = violated_with_retries(pattern);
@@ -66,7 +66,7 @@ fn a_retried_write_violates_linearizability() {
 
 /// The source is an ordinary table: it applies a retried write again, and its copies follow.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_retried_cdc_write_violates_linearizability_but_no_replication_property() {
     let reads_too = [
         ("protocol.rows", "0"),

@@ -7,7 +7,7 @@
 //! ```
 
 use crate::amount::amount;
-use crate::pattern::{Pattern, SEEDS, check_seeds};
+use crate::pattern::{Pattern, check_seeds, swarm_seeds};
 use splitbrain::{
     base::{
         ids::Seed,
@@ -32,7 +32,7 @@ const BACKUP: Pattern = Pattern { folder: "backup_restore", protocol: "BackupRes
 /// Asserts that no seed of the random-fault scenario `name` violates a property, and that its
 /// checks and faults are exercised often enough.
 fn assert_swarm_holds(name: &str, fault_rules: usize) {
-    let seeds = amount(10, 150, SEEDS);
+    let seeds = amount(10, 150);
     let coverage = check_seeds(&BACKUP.scenario(name, &[]), seeds);
     coverage.assert_exercised(4, seeds * 6 / 10).assert_effective(fault_rules, seeds / 20);
     coverage.assert_crashes_inside(seeds / 4, seeds / 20);
@@ -58,9 +58,9 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    BACKUP.assert_scenarios_violate_only_expected(SEEDS / 10);
+    BACKUP.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 fn run(name: &str, overrides: &[(&str, &str)], seed: u64) -> Run {
@@ -120,7 +120,7 @@ fn recovery_time_is_downtime_plus_three_messages_plus_reading_the_backup() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_restore_loses_the_transfers_of_half_a_backup_interval_on_average() {
     let lost = r#"[(id: "lost", when: Times(count: (1, 1), within: ("200ms", "400ms")),
         do: Crash(node: Node("s1"), down: "1us", disk: Wipe, cut: Boundary))]"#;
@@ -181,19 +181,19 @@ fn states_and_depth(crashes: u16) -> (u32, u32) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn restored_ledgers_agree_in_every_interleaving() {
     assert_eq!(states_and_depth(0), (145_843, 30));
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn restored_ledgers_agree_in_every_interleaving_with_a_crash() {
     assert_eq!(states_and_depth(1), (1_807_933, 32));
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn restored_ledgers_can_diverge_without_fifo_delivery_or_channel_state() {
     for (step, property) in
         [("DeliverInOrder", "ledgers."), ("RestoreChannels", "ledgers.in_flight")]

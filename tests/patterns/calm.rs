@@ -12,7 +12,9 @@ use crate::amount::amount;
 use crate::pattern::{check_seeds, plan};
 use splitbrain::{engine::sim::runner::ProtocolFactory, scenario::registry::Registry};
 
-const SEEDS: u64 = amount(1, 3, 100);
+fn seed_count() -> u64 {
+    amount(1, 3)
+}
 
 /// Returns the text of a fault-free scenario that runs the protocol's example workload at `rate`
 /// requests per second, and checks all of its guarantees.
@@ -47,8 +49,10 @@ fn every_protocol_passes_its_checks_without_faults_at_any_request_rate() {
     {
         for (rate, seconds) in [("1", 10), ("10", 3), ("100", 1)] {
             let text = starter_scenario(protocol, rate, seconds);
-            let coverage =
-                check_seeds(&plan(&format!("{}_at_{rate}", protocol.name()), &text, &[]), SEEDS);
+            let coverage = check_seeds(
+                &plan(&format!("{}_at_{rate}", protocol.name()), &text, &[]),
+                seed_count(),
+            );
             assert!(coverage.exercised["progress"] > 0, "{text}");
         }
     }

@@ -7,11 +7,11 @@
 //!   replication lag · changes lost with the source · growth of the retained log
 //! ```
 //!
-//! A release build runs 10,000 seeds; other builds run fewer. Each omitted step has a control run:
-//! the same seeds must hold with the step kept. The golden state counts were recorded from a run,
-//! and change with the protocol and the broker. Update a count only if you can explain the change.
+//! Each omitted step has a control run: the same seeds must hold with the step kept. The golden
+//! state counts were recorded from a run, and change with the protocol and the broker. Update a
+//! count only if you can explain the change.
 
-use crate::pattern::{Pattern, SEEDS, check_seeds};
+use crate::pattern::{Pattern, check_seeds, swarm_seeds};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText, time::Time},
     engine::{
@@ -33,8 +33,9 @@ const CDC: Pattern = Pattern { folder: "cdc", protocol: "Cdc" };
 
 #[test]
 fn cdc_replicas_converge_to_the_source_under_random_faults() {
-    let coverage = check_seeds(&CDC.scenario("swarm", &[]), SEEDS);
-    coverage.assert_exercised(5, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
+    let seeds = swarm_seeds();
+    let coverage = check_seeds(&CDC.scenario("swarm", &[]), seeds);
+    coverage.assert_exercised(5, seeds * 9 / 10).assert_effective(7, seeds / 20);
 }
 
 #[test]
@@ -45,7 +46,7 @@ fn cdc_tolerates_faults_with_an_idempotent_producer_or_a_single_partition() {
     ];
     for overrides in settings {
         println!("{overrides:?}");
-        check_seeds(&CDC.scenario("swarm", overrides), SEEDS / 10);
+        check_seeds(&CDC.scenario("swarm", overrides), swarm_seeds() / 10);
     }
 }
 
@@ -55,9 +56,9 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties() {
-    CDC.assert_scenarios_violate_only_expected(SEEDS / 10);
+    CDC.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving and asserts no violation. Returns the number of distinct states, the
@@ -78,7 +79,7 @@ fn explore(overrides: &[(&str, &str)], operations: usize, bounds: [u16; 4]) -> (
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn cdc_of_a_small_table_is_safe_in_every_interleaving_with_a_crash() {
     assert_eq!(explore(&[], 1, [0, 0, 0, 0]), (1_601, 3_575, 32));
     assert_eq!(explore(&[], 2, [0, 0, 0, 0]), (68_581, 194_115, 45));
@@ -162,7 +163,7 @@ fn mean_and_variance(values: &[f64]) -> (f64, f64) {
 /// poll comes uniformly between 0 and T after a write starts. A poll that arrives during the forced
 /// write, of duration f, waits for the disk and sees it. So polling adds (T - f)²/2T on average.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn replication_lag_matches_the_analytical_formula_for_tailing_and_polling() {
     let calm = ("2/s", "500s", r#"run: (for: "505s")"#);
     let milliseconds = |story: &LagTracker| -> Vec<f64> {
@@ -196,7 +197,7 @@ fn replication_lag_matches_the_analytical_formula_for_tailing_and_polling() {
 /// Losing the source loses the changes in flight. At write rate r and lag L, their number is
 /// Poisson with mean and variance rL.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_number_of_changes_lost_with_the_source_database_is_poisson_distributed() {
     const TRIALS: u64 = 400;
     let polled = r#"capture: Polling(by: Version, every: "100ms"), batch_max: 1000,"#;
@@ -219,7 +220,7 @@ fn the_number_of_changes_lost_with_the_source_database_is_poisson_distributed() 
 
 /// While its reader is down, the log grows with every write. It is measured at the restart.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_retained_log_grows_by_write_rate_times_connector_downtime() {
     const TRIALS: u64 = 50;
     let kept = |down: &str| -> f64 {

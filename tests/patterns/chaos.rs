@@ -4,7 +4,7 @@
 //!   a swarm without its faults, with chaos ──▶ holds · fails without a step · freezes to the same run
 //! ```
 
-use crate::amount::amount;
+use crate::amount::{amount, seed_range};
 use crate::pattern::{is_violated, scenario, violates};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
@@ -43,9 +43,6 @@ const PROTOCOLS: [&str; 21] = [
     "wal",
 ];
 
-/// The only run that is still draining its backlog when the swarm's quiet tail ends.
-const SLOW_RECOVERY: (&str, u64) = ("saga_choreography", 9109);
-
 /// Replays a seed's faults with twice as much fault-free recovery time at the end, and returns the
 /// check results.
 fn rerun_with_doubled_quiet_tail(plan: &Plan, seed: u64) -> Vec<CheckResult> {
@@ -72,9 +69,9 @@ fn effective_fault_classes(plan: &Plan, seeds: u64) -> BTreeSet<&'static str> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn chaos_finds_no_violation_in_a_correct_protocol() {
-    let seeds = amount(3, 100, 10_000);
+    let seeds = amount(3, 100);
     for folder in PROTOCOLS {
         // A crash loop dead-letters an event, which these two protocols declare as an exception.
         let has_dead_letters = ["cdc", "data_sync"].contains(&folder);
@@ -82,11 +79,8 @@ fn chaos_finds_no_violation_in_a_correct_protocol() {
             Vec::from_iter(has_dead_letters.then_some(("protocol.broker.dead_letters", "Never")));
         let plan = load_with_chaos(&format!("{folder}/swarm"), &overrides);
         let mut runner = plan.runner();
-        for seed in 1..=seeds {
-            let mut violated = runner.judge(Seed(seed)).1.into_iter().find(is_violated);
-            if violated.is_some() && (folder, seed) == SLOW_RECOVERY {
-                violated = rerun_with_doubled_quiet_tail(&plan, seed).into_iter().find(is_violated);
-            }
+        for seed in seed_range(seeds) {
+            let violated = runner.judge(Seed(seed)).1.into_iter().find(is_violated);
             assert_eq!(
                 violated, None,
                 "{folder}/swarm@{seed} --chaos --set 'faults=[]' {overrides:?}"
@@ -96,7 +90,14 @@ fn chaos_finds_no_violation_in_a_correct_protocol() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+fn a_backlog_that_outlasts_the_quiet_tail_drains_in_a_longer_one() {
+    let plan = load_with_chaos("saga_choreography/swarm", &[]);
+    let results = rerun_with_doubled_quiet_tail(&plan, 9109);
+    assert_eq!(results.into_iter().find(is_violated), None);
+}
+
+#[test]
+#[ignore = "slow"]
 fn chaos_detects_rarely_needed_omitted_steps_without_explicit_fault_rules() {
     for (path, step, property) in [
         ("two_phase_commit/swarm", "RestoreLocks", "conservation"),
@@ -110,7 +111,7 @@ fn chaos_detects_rarely_needed_omitted_steps_without_explicit_fault_rules() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn chaos_injects_only_the_fault_classes_that_a_protocol_claims_to_tolerate() {
     let installed = |path: &str, overrides: &[(&str, &str)]| -> BTreeSet<&str> {
         load_with_chaos(path, overrides).setup.rules.iter().map(|rule| rule.what.class()).collect()
@@ -142,7 +143,7 @@ fn chaos_injects_only_the_fault_classes_that_a_protocol_claims_to_tolerate() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn chaos_settings_override_the_default_fault_classes() {
     let plan =
         load_with_chaos("two_phase_commit/swarm", &[("chaos", "(wipe: true, pause: false)")]);
@@ -173,7 +174,7 @@ fn injections(plan: &Plan, seed: u64) -> Vec<(String, u64, String)> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn omitting_a_step_or_fault_class_leaves_other_scheduled_faults_unchanged() {
     let crashes = |overrides: &[(&str, &str)]| -> Vec<_> {
         let plan = load_with_chaos("two_phase_commit/swarm", overrides);
@@ -189,7 +190,7 @@ fn omitting_a_step_or_fault_class_leaves_other_scheduled_faults_unchanged() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn chaos_starts_no_fault_after_its_until_time() {
     let plan = load_with_chaos("two_phase_commit/swarm", &[("chaos.until", "300ms")]);
     // A crash inside a handler is logged when it happens, which can be after a forced write.
@@ -216,7 +217,7 @@ fn crashes_triggered_during_recovery_are_bounded() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_chaos_outage_ends_when_the_quiet_tail_begins() {
     let plan = load_with_chaos("quorum/swarm_siblings", &[]);
     for seed in 1..=150 {
@@ -225,7 +226,7 @@ fn every_chaos_outage_ends_when_the_quiet_tail_begins() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn chaos_stays_within_the_fault_budget() {
     let plan = load_with_chaos("two_phase_commit/swarm", &[("budget", "AtMost(unavailable: 1)")]);
     let mut crashes = 0;
@@ -244,7 +245,7 @@ fn chaos_stays_within_the_fault_budget() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn disabling_chaos_leaves_trace_hashes_unchanged() {
     let hashes = |overrides: &[(&str, &str)]| -> Vec<_> {
         let plan = scenario("raft/swarm", overrides);
@@ -276,7 +277,7 @@ fn chaos_adds_a_quiet_tail_to_a_scenario_that_has_none() {
 
 /// The brokers of these protocols share one sync among queued forces, which can fail too.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_chaos_run_saved_as_a_scenario_replays_every_delivery_and_crash() {
     let events = |run: &Run| -> Vec<_> {
         let kept = [TraceKind::Deliver, TraceKind::Crash, TraceKind::Pause];

@@ -7,7 +7,7 @@
 //!   a view in real time, and in batches every T ──▶ a lag of d, and of (T − f)²/2T + d
 //! ```
 
-use crate::pattern::{Pattern, SEEDS, check_seeds};
+use crate::pattern::{Pattern, check_seeds, swarm_seeds};
 use splitbrain::{
     base::{ids::Seed, time::Time},
     engine::{
@@ -30,9 +30,10 @@ const CQRS: Pattern = Pattern { folder: "cqrs", protocol: "Cqrs" };
 
 #[test]
 fn cqrs_views_match_their_events_under_random_faults() {
-    let coverage = check_seeds(&CQRS.scenario("swarm", &[]), SEEDS);
-    coverage.assert_exercised(6, SEEDS * 9 / 10).assert_effective(6, SEEDS / 20);
-    coverage.assert_crashes_inside(SEEDS / 2, SEEDS / 20);
+    let seeds = swarm_seeds();
+    let coverage = check_seeds(&CQRS.scenario("swarm", &[]), seeds);
+    coverage.assert_exercised(6, seeds * 9 / 10).assert_effective(6, seeds / 20);
+    coverage.assert_crashes_inside(seeds / 2, seeds / 20);
 }
 
 #[test]
@@ -45,7 +46,8 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 
 #[test]
 fn cqrs_guarantees_hold_with_cached_command_results() {
-    check_seeds(&CQRS.scenario("swarm_results", &[]), SEEDS).assert_exercised(6, SEEDS * 8 / 10);
+    let seeds = swarm_seeds();
+    check_seeds(&CQRS.scenario("swarm_results", &[]), seeds).assert_exercised(6, seeds * 8 / 10);
 }
 
 /// The last read comes 390 ms before the next batch, and its client waits for 50 ms.
@@ -63,9 +65,9 @@ fn a_writer_reads_its_cached_result_without_waiting_for_the_view() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    CQRS.assert_scenarios_violate_only_expected(SEEDS / 10);
+    CQRS.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving of this many operations and crashes.
@@ -81,7 +83,7 @@ fn explore(omitted_steps: &str, operations: usize, crashes: u16) -> SearchReport
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_document_view_reflects_a_prefix_of_the_events_in_every_interleaving() {
     let counted = [(3, 0), (4, 0), (3, 1)].map(|(operations, crashes)| {
         let report = explore("[]", operations, crashes);
@@ -92,7 +94,7 @@ fn a_document_view_reflects_a_prefix_of_the_events_in_every_interleaving() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn exploration_finds_a_wrong_projection_when_a_step_is_omitted() {
     for step in ["WaitForGap", "RecogniseEvent", "UpdateCopies", "PositionWithView"] {
         let report = explore(&format!("[\"{step}\"]"), 4, 1);

@@ -8,11 +8,10 @@
 //!   a method × a staleness bound ──▶ holds, and a tighter bound is violated
 //! ```
 //!
-//! A release build runs 10,000 seeds; other builds run fewer. The golden state counts were recorded
-//! from a run, and change with the protocol and the broker.
+//! The golden state counts were recorded from a run, and change with the protocol and the broker.
 
 use crate::amount::amount;
-use crate::pattern::{Pattern, SEEDS, check_seeds, violates};
+use crate::pattern::{Pattern, check_seeds, swarm_seeds, violates};
 use splitbrain::{
     base::ids::Seed,
     explore::{
@@ -22,22 +21,19 @@ use splitbrain::{
 };
 use std::ops::ControlFlow;
 
-/// The divisor of the number of seeds. A quarter of them is enough in the `full` profile.
-const SEED_DIVISOR: u64 = amount(1, 4, 1);
-
 const DATA_SYNC: Pattern = Pattern { folder: "data_sync", protocol: "DataSync" };
 
 #[test]
 fn replicas_converge_to_the_owner_with_every_sync_method() {
-    let coverage = check_seeds(&DATA_SYNC.scenario("swarm", &[]), SEEDS / SEED_DIVISOR);
-    coverage
-        .assert_exercised(4, SEEDS / SEED_DIVISOR * 9 / 10)
-        .assert_effective(7, SEEDS / SEED_DIVISOR / 20);
+    let seeds = swarm_seeds();
+    let first_seeds = seeds / amount(1, 4);
+    let coverage = check_seeds(&DATA_SYNC.scenario("swarm", &[]), first_seeds);
+    coverage.assert_exercised(4, first_seeds * 9 / 10).assert_effective(7, first_seeds / 20);
     let queues = [("protocol.way", "Queue"), ("protocol.repair_every", "\"50ms\"")];
-    check_seeds(&DATA_SYNC.scenario("swarm", &queues), SEEDS / 20);
+    check_seeds(&DATA_SYNC.scenario("swarm", &queues), seeds / 20);
     for way in ["swarm_capture", "swarm_polling", "swarm_batch"] {
         println!("{way}");
-        check_seeds(&DATA_SYNC.scenario(way, &[]), SEEDS / 20).assert_exercised(4, SEEDS * 9 / 200);
+        check_seeds(&DATA_SYNC.scenario(way, &[]), seeds / 20).assert_exercised(4, seeds * 9 / 200);
     }
 }
 
@@ -53,9 +49,9 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 
 /// Runs every scenario of the pattern with far more seeds than its demonstration needs.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    DATA_SYNC.assert_scenarios_violate_only_expected(SEEDS / 10);
+    DATA_SYNC.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving and asserts no violation. Returns the number of distinct states, the
@@ -74,7 +70,7 @@ fn explore_and_count(operations: usize, [crashes, duplicates]: [u16; 2]) -> (u32
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn two_changes_sync_safely_in_every_interleaving_with_a_crash_or_a_duplicate() {
     assert_eq!(explore_and_count(2, [0, 0]), (2_065, 5_669, 25));
     assert_eq!(explore_and_count(2, [0, 1]), (27_124, 87_949, 28));

@@ -7,7 +7,7 @@
 //!   small_account.ron, small_partitions.ron ──explore──▶ exhausted, golden counts
 //! ```
 
-use crate::pattern::{Pattern, SEEDS, check_seeds, scenario};
+use crate::pattern::{Pattern, check_seeds, scenario, swarm_seeds};
 use splitbrain::{
     base::ids::Seed,
     engine::events::operations::OpOutcome,
@@ -22,15 +22,17 @@ const EVENT_SOURCING: Pattern = Pattern { folder: "event_sourcing", protocol: "E
 
 #[test]
 fn balances_equal_the_sum_of_their_events_under_random_faults() {
-    let coverage = check_seeds(&EVENT_SOURCING.scenario("swarm", &[]), SEEDS);
-    coverage.assert_exercised(10, SEEDS * 9 / 10).assert_effective(6, SEEDS / 20);
-    coverage.assert_crashes_inside(SEEDS / 2, SEEDS / 20);
+    let seeds = swarm_seeds();
+    let coverage = check_seeds(&EVENT_SOURCING.scenario("swarm", &[]), seeds);
+    coverage.assert_exercised(10, seeds * 9 / 10).assert_effective(6, seeds / 20);
+    coverage.assert_crashes_inside(seeds / 2, seeds / 20);
 }
 
 #[test]
 fn every_property_holds_while_partitions_are_added_and_clocks_are_set_back() {
-    let coverage = check_seeds(&EVENT_SOURCING.scenario("swarm_partitions", &[]), SEEDS);
-    coverage.assert_exercised(11, SEEDS * 8 / 10).assert_effective(7, SEEDS / 20);
+    let seeds = swarm_seeds();
+    let coverage = check_seeds(&EVENT_SOURCING.scenario("swarm_partitions", &[]), seeds);
+    coverage.assert_exercised(11, seeds * 8 / 10).assert_effective(7, seeds / 20);
 }
 
 #[test]
@@ -57,14 +59,15 @@ fn historical_balances_do_not_depend_on_snapshots_granularity_or_partitions() {
 
 #[test]
 fn each_repaired_event_sourcing_incident_passes_its_checks() {
+    let seeds = swarm_seeds();
     for (incident, property) in [
         ("a_subscription_skips_an_event", "publication.no_loss"),
         ("a_snapshot_outlives_its_schema", "event_streams.state"),
         ("a_projection_counts_an_event_twice", "read_models.projection"),
     ] {
         let coverage =
-            check_seeds(&scenario(&format!("incidents/{incident}_repaired"), &[]), SEEDS / 5);
-        assert_eq!(coverage.exercised[property], SEEDS / 5, "{incident}");
+            check_seeds(&scenario(&format!("incidents/{incident}_repaired"), &[]), seeds / 5);
+        assert_eq!(coverage.exercised[property], seeds / 5, "{incident}");
     }
 }
 
@@ -81,9 +84,9 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    EVENT_SOURCING.assert_scenarios_violate_only_expected(SEEDS / 10);
+    EVENT_SOURCING.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving of this many operations and crashes.
@@ -130,7 +133,7 @@ fn exploration_finds_a_stream_gap_or_overdraft_when_a_step_is_omitted() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn stream_migration_is_safe_in_every_interleaving_and_needs_each_step() {
     let explore = |omitted: &str| {
         let budgets = Budgets { crashes: 1, firings: Some(1), ..Budgets::default() };

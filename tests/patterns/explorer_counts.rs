@@ -166,7 +166,7 @@ fn atomic_commit_with_reliable_broadcast_never_blocks_and_has_4284_states() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn forwarding_a_decision_after_deciding_violates_agreement() {
     let report = explore_with_size("late_forward_commitment", 3);
     assert!(
@@ -177,7 +177,7 @@ fn forwarding_a_decision_after_deciding_violates_agreement() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "17 million transitions; release only")]
+#[ignore = "slow"]
 fn paxos_commit_has_1321761_states_at_depth_28() {
     let report = explore_with_size("paxos_commit", 2);
     assert_eq!((report.distinct, report.depth()), (1_321_761, 28));
@@ -383,7 +383,7 @@ fn unsupported_model_options_are_rejected_with_a_reason() {
 #[test]
 #[expect(clippy::disallowed_types, reason = "it measures wall-clock time")]
 fn exploring_two_phase_commit_generates_a_million_states_per_second() {
-    let size = amount(4, 5, 7);
+    let size = amount(4, 7);
     let mut best = 0;
     for _ in 0..5 {
         let begin = std::time::Instant::now();
@@ -393,7 +393,7 @@ fn exploring_two_phase_commit_generates_a_million_states_per_second() {
         assert_eq!(u64::from(report.distinct), sum_of_powers(size, [2, 4, 6]));
     }
     println!("two_phase, {size} resource managers: {best} generated states/s at best of 5");
-    if !cfg!(debug_assertions) {
+    if !cfg!(unoptimized) {
         // Well below what one core does, so that a busy machine does not fail it.
         assert!(
             best >= 1_000_000,

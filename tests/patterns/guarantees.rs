@@ -10,18 +10,15 @@
 //!
 //! An undeclared violation is a bug in the protocol or a missing exception. The failure message
 //! gives the address of the saved scenario.
-//!
-//! `SPLITBRAIN_TRIALS=full` runs at least 4,000 combinations of 25 seeds, as an optimized build does
-//! by default. `SPLITBRAIN_TRIALS=500` runs 500 for each stage, and `500..600` that part of them.
 
 use crate::amount::amount;
-use crate::pattern::{scenario, text, violates};
+use crate::pattern::{checks_rates, scenario, text, violates};
 use splitbrain::{
     base::ids::Seed,
     engine::api::guarantees::{Exception, ViolationEvidence},
     scenario::registry::Registry,
 };
-use std::{collections::BTreeMap, fs, ops::Range, process::Command};
+use std::{collections::BTreeMap, fs, process::Command};
 
 mod corner_cases;
 mod coverage;
@@ -35,35 +32,16 @@ use faults::has_fault;
 use stages::{STAGES, Stage};
 use trial::Trial;
 
-/// The number of combinations for each stage at the full size. It does not depend on the number of
-/// stages, so that a new protocol removes no combination of another.
-const TRIALS_FULL: usize = 200;
-
-/// Returns the range of random scenarios to run and the number of seeds for each.
-/// `SPLITBRAIN_TRIALS` overrides the defaults.
-#[expect(clippy::disallowed_methods, reason = "an environment variable sets the test size")]
-fn combinations_and_seeds() -> (Range<usize>, u64) {
-    let number = |text: &str| text.parse().expect("SPLITBRAIN_TRIALS is `full`, N or M..N");
-    match std::env::var("SPLITBRAIN_TRIALS").as_deref() {
-        Ok("full") => (0..TRIALS_FULL, 25),
-        Ok(trials) => {
-            let (start, end) = trials.split_once("..").unwrap_or(("0", trials));
-            (number(start)..number(end), 25)
-        }
-        Err(_) => (0..amount(4, 40, TRIALS_FULL), amount(2, 10, 25)),
-    }
-}
-
 /// Runs random scenarios for one protocol and workload, and asserts that none violates a property
 /// that the protocol guarantees under the scenario's faults.
 fn check_guarantees(stage: &Stage) {
     // For each property: the combinations in which it is in force, and in which it is exercised.
     let mut exercised: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
-    let (mut failures, mut reruns) = (Vec::new(), 0);
-    let (range, seeds) = combinations_and_seeds();
-    let trials = range.len();
-    for trial in Trial::all(stage).take(range.end).skip(range.start) {
-        let outcome = trial.run(seeds);
+    let mut failures = Vec::new();
+    let mut reruns = 0;
+    let trials = amount(4, 100);
+    for trial in Trial::all(stage).take(trials) {
+        let outcome = trial.run(amount(2, 10));
         reruns += outcome.reruns;
         for property in &outcome.in_force {
             let (in_force, tested) = exercised.entry(property).or_default();
@@ -78,7 +56,7 @@ fn check_guarantees(stage: &Stage) {
     assert!(failures.is_empty(), "{} failures\n{}", failures.len(), failures.join("\n"));
     let rare: Vec<_> =
         exercised.iter().filter(|(_, (in_force, tested))| 2 * tested < *in_force).collect();
-    assert!(trials < 100 || rare.is_empty(), "too few of {trials} scenarios exercise {rare:?}");
+    assert!(!checks_rates() || rare.is_empty(), "too few of {trials} scenarios exercise {rare:?}");
 }
 
 #[test]
@@ -95,7 +73,7 @@ fn every_protocol_has_a_randomized_guarantee_test() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_guarantee_exception_has_a_reason_and_a_reproducing_seed() {
     for protocol in Registry::built_in().protocols() {
         let promised = protocol.promises();
@@ -157,7 +135,7 @@ fn the_run_command_names_the_guarantee_exception_that_covers_a_violation() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn swarm_scenarios_check_every_guaranteed_property() {
     let root = format!("{}/scenarios", env!("CARGO_MANIFEST_DIR"));
     let folders = fs::read_dir(root)

@@ -7,11 +7,11 @@
 //!   lost requests and responses ──▶ sends, deliveries and double charges match the closed forms
 //! ```
 //!
-//! A release build runs 10,000 seeds; other builds run fewer. Each omitted step has a control run:
-//! the same seeds must hold with the step kept. The golden state counts were recorded from a run,
-//! and change with the protocol. Update a count only if you can explain the change.
+//! Each omitted step has a control run: the same seeds must hold with the step kept. The golden
+//! state counts were recorded from a run, and change with the protocol. Update a count only if you
+//! can explain the change.
 
-use crate::pattern::{Pattern, SEEDS, check_seeds, violates};
+use crate::pattern::{Pattern, check_seeds, swarm_seeds, violates};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     engine::observe::trace::Recording,
@@ -28,9 +28,10 @@ const KEYS: Pattern = Pattern { folder: "idempotency_key", protocol: "Idempotenc
 /// Asserts that no seed of the random-fault scenario `name` violates a property, and that its
 /// checks and faults are exercised often enough.
 fn assert_swarm_holds(name: &str) {
-    let coverage = check_seeds(&KEYS.scenario(name, &[]), SEEDS);
-    coverage.assert_exercised(7, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
-    coverage.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
+    let seeds = swarm_seeds();
+    let coverage = check_seeds(&KEYS.scenario(name, &[]), seeds);
+    coverage.assert_exercised(7, seeds * 9 / 10).assert_effective(7, seeds / 20);
+    coverage.assert_crashes_inside(seeds / 2, seeds / 10);
 }
 
 #[test]
@@ -65,7 +66,7 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 /// Runs every scenario of the pattern with far more seeds than its demonstration needs.
 #[test]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    KEYS.assert_scenarios_violate_only_expected(SEEDS / 10);
+    KEYS.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving and asserts no violation. Returns the number of distinct states, the
@@ -87,7 +88,7 @@ fn budgets(crashes: u16, firings: u32) -> Budgets {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn small_idempotency_key_configurations_are_safe_in_every_interleaving() {
     assert_eq!(explore("small_key", 3, budgets(0, 0)), (10_562, 24_408, 28));
     assert_eq!(explore("small_key", 2, budgets(1, 1)), (29_099, 96_931, 29));
@@ -96,7 +97,7 @@ fn small_idempotency_key_configurations_are_safe_in_every_interleaving() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn three_requests_are_safe_in_every_interleaving_with_a_crash() {
     assert_eq!(explore("small_key", 3, budgets(1, 0)), (2_220_168, 9_387_527, 40));
 }
@@ -172,7 +173,7 @@ fn request_counts(run: &Run) -> [u64; 3] {
 /// requests, of which 1/(1-b) arrive. Without a key each is a charge, so a fraction b is charged
 /// twice or more. With a key none is. The tolerance is four standard deviations.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn request_and_double_charge_counts_under_message_loss_match_their_expected_values() {
     const RUNS: u64 = 4_000;
     let n = RUNS as f64;

@@ -6,7 +6,7 @@
 //! ```
 
 use crate::amount::amount;
-use crate::pattern::{Pattern, SEEDS, check_seeds, plan};
+use crate::pattern::{Pattern, check_seeds, plan, swarm_seeds};
 use splitbrain::{
     base::ids::Seed,
     explore::{
@@ -19,10 +19,10 @@ use std::ops::ControlFlow;
 const LOCKING: Pattern = Pattern { folder: "locking", protocol: "Locking" };
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn transfers_are_serializable_under_every_concurrency_control_scheme() {
     for swarm in ["swarm", "swarm_locks", "swarm_leases"] {
-        let seeds = amount(SEEDS, SEEDS / 2, SEEDS);
+        let seeds = swarm_seeds() / amount(1, 2);
         let coverage = check_seeds(&LOCKING.scenario(swarm, &[]), seeds);
         coverage.assert_exercised(4, seeds / 4).assert_effective(6, seeds / 20);
         coverage.assert_crashes_inside(seeds / 4, seeds / 20);
@@ -111,7 +111,7 @@ fn pessimistic_locking_is_faster_than_optimistic_locking_only_under_contention()
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    LOCKING.assert_scenarios_violate_only_expected(SEEDS / 10);
+    LOCKING.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }

@@ -13,7 +13,10 @@ use crate::pattern::plan;
 use splitbrain::base::ids::Seed;
 
 /// The number of runs for each kind of backoff.
-const RUNS: u64 = amount(150, 150, 5_000);
+fn run_count() -> u64 {
+    amount(150, 5_000)
+}
+
 /// The published simulator averages this many runs for each entry of the table.
 const TABLE_RUNS: f64 = 100.0;
 
@@ -85,13 +88,14 @@ fn mean_and_standard_error(values: &[f64]) -> (f64, f64) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn call_counts_of_20_contending_clients_match_brookers_backoff_simulator() {
+    let runs = run_count();
     for (pause, published, backoff) in TABLE {
         let (mean, error) =
-            mean_and_standard_error(&calls_per_run(20, backoff, &normal_latency(), RUNS));
+            mean_and_standard_error(&calls_per_run(20, backoff, &normal_latency(), runs));
         // Both means are samples of one distribution, so their variances add.
-        let table_error = error * (RUNS as f64 / TABLE_RUNS).sqrt();
+        let table_error = error * (runs as f64 / TABLE_RUNS).sqrt();
         let error = (error.powi(2) + table_error.powi(2)).sqrt();
         println!("{pause:?}: {mean:.1} ± {error:.2}, published {published}");
         assert!((mean - published).abs() <= 4.0 * error, "{pause:?}: {mean} ± {error}");
@@ -174,14 +178,15 @@ fn reference_calls(clients: usize, backoff: BackoffKind, rng: &mut SplitMix64) -
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn call_counts_under_backoff_match_an_independent_reference_model() {
+    let runs = run_count();
     let mut dice = SplitMix64(7);
     for (clients, (pause, _, backoff)) in TABLE.into_iter().flat_map(|row| [(12, row), (20, row)]) {
         let (mean_here, error_here) =
-            mean_and_standard_error(&calls_per_run(clients, backoff, &normal_latency(), RUNS));
+            mean_and_standard_error(&calls_per_run(clients, backoff, &normal_latency(), runs));
         let loops: Vec<f64> =
-            (0..4 * RUNS).map(|_| reference_calls(clients as usize, pause, &mut dice)).collect();
+            (0..4 * runs).map(|_| reference_calls(clients as usize, pause, &mut dice)).collect();
         let (mean_there, error_there) = mean_and_standard_error(&loops);
         println!("{pause:?}: {mean_here:.1} ± {error_here:.2}, {mean_there:.1} ± {error_there:.2}");
         let error = error_here.hypot(error_there);

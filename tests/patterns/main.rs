@@ -8,7 +8,7 @@
 //! Most tests here choose their number of seeds with `amount`.
 
 mod aimed_chaos;
-#[path = "../common/amount.rs"]
+#[path = "../../src/base/amount.rs"]
 mod amount;
 mod asking_again;
 mod backup_restore;
@@ -40,6 +40,8 @@ mod quorum_swarm;
 mod raft;
 mod related_calls;
 mod replica_verdicts;
+#[path = "../common/repository.rs"]
+mod repository;
 mod retry_storm;
 mod saga_choreography;
 mod saga_orchestration;

@@ -7,7 +7,7 @@
 //!   small_move.ron ──explore──▶ exhausted, golden counts
 //! ```
 
-use crate::pattern::{CHECKS_RATES, Pattern, SEEDS, check_seeds, check_seeds_with_sink};
+use crate::pattern::{Pattern, check_seeds, check_seeds_with_sink, checks_rates, swarm_seeds};
 use splitbrain::{
     base::{ids::NodeId, time::Time},
     engine::{
@@ -53,17 +53,18 @@ impl SignalSink for CrashCounts {
 
 #[test]
 fn a_migration_is_invisible_to_clients_with_any_crash_in_any_phase() {
+    let seeds = swarm_seeds();
     let (decoder, crashes) = (FactDecoder::default(), BTreeMap::new());
     let mut struck = CrashCounts { decoder, phase: 1, last: Time::ZERO, crashes };
-    let coverage = check_seeds_with_sink(&mut struck, &MIGRATION.scenario("swarm", &[]), SEEDS);
-    coverage.assert_exercised(8, SEEDS * 8 / 10).assert_effective(6, SEEDS / 100);
-    coverage.assert_crashes_inside(SEEDS / 4, SEEDS / 20);
+    let coverage = check_seeds_with_sink(&mut struck, &MIGRATION.scenario("swarm", &[]), seeds);
+    coverage.assert_exercised(8, seeds * 8 / 10).assert_effective(6, seeds / 100);
+    coverage.assert_crashes_inside(seeds / 4, seeds / 20);
     println!("crashes by phase and node: {:?}", struck.crashes);
     for phase in 1..=7 {
         for node in (0..4).map(NodeId) {
             let crashes = struck.crashes.get(&(phase, node)).copied().unwrap_or(0);
             assert!(
-                !CHECKS_RATES || crashes > SEEDS / 1_000,
+                !checks_rates() || crashes > seeds / 1_000,
                 "too few crashes of {node} in phase {phase}: {crashes}"
             );
         }
@@ -72,12 +73,13 @@ fn a_migration_is_invisible_to_clients_with_any_crash_in_any_phase() {
 
 #[test]
 fn splitting_a_shared_database_by_events_is_invisible_to_clients() {
-    let coverage = check_seeds(&MIGRATION.scenario("swarm_events", &[]), SEEDS / 5);
-    coverage.assert_exercised(8, SEEDS * 8 / 50).assert_effective(5, SEEDS / 500);
+    let seeds = swarm_seeds();
+    let coverage = check_seeds(&MIGRATION.scenario("swarm_events", &[]), seeds / 5);
+    coverage.assert_exercised(8, seeds * 8 / 50).assert_effective(5, seeds / 500);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     MIGRATION.assert_every_step_is_necessary(|step| match step {
         "ForcePhase" => "a_phase_is_forgotten",
@@ -89,9 +91,9 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    MIGRATION.assert_scenarios_violate_only_expected(SEEDS / 10);
+    MIGRATION.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving of this many operations.
@@ -119,7 +121,7 @@ fn both_stores_agree_in_every_interleaving_of_a_write_and_a_migration() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn a_read_returns_the_last_write_in_every_interleaving_with_a_migration() {
     assert_eq!(states_and_depth(2), (94_050, 68));
 }

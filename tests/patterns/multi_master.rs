@@ -8,7 +8,7 @@
 //!
 //! Each step is checked in a scenario that needs it: for example, only last-write-wins has ties.
 
-use crate::pattern::{Pattern, SEEDS, check_seeds, scenario};
+use crate::pattern::{Pattern, check_seeds, scenario, swarm_seeds};
 use splitbrain::{
     base::ids::{NodeId, Seed},
     checkers::Verdict,
@@ -27,11 +27,12 @@ use std::ops::ControlFlow;
 const MULTI_MASTER: Pattern = Pattern { folder: "multi_master", protocol: "MultiMaster" };
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn replicated_sets_keep_every_guarantee_under_random_faults() {
-    let coverage = check_seeds(&MULTI_MASTER.scenario("swarm", &[]), SEEDS);
-    coverage.assert_exercised(6, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
-    coverage.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
+    let seeds = swarm_seeds();
+    let coverage = check_seeds(&MULTI_MASTER.scenario("swarm", &[]), seeds);
+    coverage.assert_exercised(6, seeds * 9 / 10).assert_effective(7, seeds / 20);
+    coverage.assert_crashes_inside(seeds / 2, seeds / 10);
 }
 
 /// Returns the name of a scenario that fails when the protocol step `step` is disabled.
@@ -51,13 +52,14 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    MULTI_MASTER.assert_scenarios_violate_only_expected(SEEDS / 10);
+    MULTI_MASTER.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 #[test]
 fn a_master_with_a_wiped_disk_reuses_no_version_number() {
+    let seeds = swarm_seeds();
     let lost = r#"[(id: "lost_disk", when: Times(count: (1, 2), within: ("100ms", "900ms")), do: Crash(node: Any, down: "20ms..300ms", disk: Wipe))]"#;
     let overrides = [
         ("faults", lost),
@@ -65,8 +67,8 @@ fn a_master_with_a_wiped_disk_reuses_no_version_number() {
         ("budget", "AtMost(unavailable: 65535, amnesia: 1)"),
         ("checks", "[StrongConvergence, ReplicasAgree, Progress]"),
     ];
-    check_seeds(&MULTI_MASTER.scenario("swarm", &overrides), SEEDS / 5)
-        .assert_effective(1, SEEDS / 10);
+    check_seeds(&MULTI_MASTER.scenario("swarm", &overrides), seeds / 5)
+        .assert_effective(1, seeds / 10);
 }
 
 /// Returns how many concurrent versions (siblings) node 0 stores at the end of seed 1.
@@ -87,7 +89,7 @@ fn dotted_version_vectors_avoid_a_false_sibling_that_plain_version_vectors_keep(
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn under_the_same_skew_physical_clocks_lose_writes_and_hybrid_clocks_do_not() {
     let lost = |clock| {
         let name = "multi_master/skewed_clocks_lose_the_later_write";

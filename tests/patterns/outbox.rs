@@ -7,11 +7,10 @@
 //!   dual writes ──shrink──▶ one crash      the id gap ──▶ one event, and `why` names the cursor
 //! ```
 //!
-//! A release build runs 10,000 seeds; other builds run fewer. The golden state counts were recorded
-//! from a run, and change with the protocol and its blocks. Update a count only if you can explain
-//! the change.
+//! The golden state counts were recorded from a run, and change with the protocol and its blocks.
+//! Update a count only if you can explain the change.
 
-use crate::pattern::{Pattern, SEEDS, check_seeds, is_violated};
+use crate::pattern::{Pattern, check_seeds, is_violated, swarm_seeds};
 use splitbrain::{
     base::ids::Seed,
     engine::{
@@ -38,12 +37,14 @@ const OUTBOX: Pattern = Pattern { folder: "outbox", protocol: "Outbox" };
 
 #[test]
 fn every_outbox_commit_takes_effect_exactly_once_under_random_faults() {
-    let coverage = check_seeds(&OUTBOX.scenario("swarm", &[]), SEEDS);
-    coverage.assert_exercised(6, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
+    let seeds = swarm_seeds();
+    let coverage = check_seeds(&OUTBOX.scenario("swarm", &[]), seeds);
+    coverage.assert_exercised(6, seeds * 9 / 10).assert_effective(7, seeds / 20);
 }
 
 #[test]
 fn alternative_safe_outbox_settings_tolerate_random_faults() {
+    let seeds = swarm_seeds();
     let settings = [
         ("protocol.publish", r#"Tailing(interval: "50ms")"#),
         ("protocol.share", "Everything"),
@@ -52,7 +53,7 @@ fn alternative_safe_outbox_settings_tolerate_random_faults() {
     ];
     for set in settings {
         println!("{set:?}");
-        check_seeds(&OUTBOX.scenario("swarm", &[set]), SEEDS / 10).assert_exercised(6, SEEDS / 11);
+        check_seeds(&OUTBOX.scenario("swarm", &[set]), seeds / 10).assert_exercised(6, seeds / 11);
     }
 }
 
@@ -63,9 +64,9 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 
 /// Runs every scenario of the pattern with far more seeds than its demonstration needs.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    OUTBOX.assert_scenarios_violate_only_expected(SEEDS / 10);
+    OUTBOX.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 fn explore(
@@ -101,7 +102,7 @@ fn a_small_outbox_is_safe_in_every_interleaving() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn two_orders_are_safe_in_every_interleaving_with_a_duplicate_or_a_crash() {
     assert_eq!(explore_and_count(2, [0, 1]), (174_868, 546_045, 36));
     assert_eq!(explore_and_count(2, [1, 0]), (550_232, 1_715_987, 42));
@@ -134,7 +135,7 @@ fn shrink_failure(plan: &Plan) -> (Fingerprint, ShrinkResult) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_dual_write_failure_shrinks_to_one_crash_between_the_two_writes() {
     for name in ["dual_write_database_first", "dual_write_broker_first"] {
         let plan = OUTBOX.scenario(name, &[]);
@@ -149,7 +150,7 @@ fn a_dual_write_failure_shrinks_to_one_crash_between_the_two_writes() {
 
 /// Untargeted random faults: in about one seed in three, a crash occurs between the two writes.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn reversing_a_dual_write_turns_lost_events_into_phantom_events() {
     let dual = |order: &str| format!("DualWrite(order: {order})");
     let faults = r#"[(id: "crashes", when: EachEffect(chance: "3%", nodes: Nodes(["orders"])),
@@ -225,7 +226,7 @@ fn a_gap_in_outbox_ids_loses_one_event_and_why_identifies_the_polling_cursor() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_outbox_stays_small_with_pruning_and_grows_without_it() {
     let longer = [("workload.until", "\"20s\""), ("run.for", "\"22s\"")];
     let pruned = track_outbox(&OUTBOX.scenario("happy_path", &longer));

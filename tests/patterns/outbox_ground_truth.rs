@@ -89,7 +89,7 @@ impl LagTracker {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn outbox_send_and_delivery_counts_under_message_loss_match_their_expected_values() {
     for (requests, answers) in [(10, 10), (30, 0), (0, 30), (20, 40)] {
         let lost = |id: &str, percent: u32, label: &str| {
@@ -153,7 +153,7 @@ const FORCE: f64 = 0.5;
 const THREE_MESSAGES_AND_TWO_FORCES: f64 = 3.0 + 2.0 * FORCE;
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn polling_adds_half_an_interval_of_lag_on_average() {
     for interval in [10_u32, 40, 100] {
         let lags = lags(&format!(r#"Polling(cursor: ByCommit, interval: "{interval}ms")"#));
@@ -181,7 +181,7 @@ fn log_tailing_adds_no_lag_beyond_messages_and_fsyncs() {
 
 /// The broker goes down, the service buffers what it cannot publish, and crashes L later.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_crash_loses_the_events_that_a_dual_write_has_buffered() {
     const SEEDS: u64 = 60;
     for lasts in [100_u32, 400] {

@@ -5,26 +5,25 @@
 //!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //!   incidents × seeds ──▶ the expected violation, and none with the repair
 //! ```
-//!
-//! A release build runs 10,000 seeds; other builds run fewer.
 
-use crate::pattern::{Pattern, SEEDS, check_seeds, violates};
+use crate::pattern::{Pattern, check_seeds, swarm_seeds, violates};
 use splitbrain::base::ids::Seed;
 
 const REPLICAS: Pattern = Pattern { folder: "primary_replica", protocol: "PrimaryReplica" };
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn no_acknowledged_write_is_lost_and_no_term_has_two_primaries() {
-    let coverage = check_seeds(&REPLICAS.scenario("swarm", &[]), SEEDS);
-    coverage.assert_exercised(6, SEEDS / 10).assert_effective(7, SEEDS / 10);
+    let seeds = swarm_seeds();
+    let coverage = check_seeds(&REPLICAS.scenario("swarm", &[]), seeds);
+    coverage.assert_exercised(6, seeds / 10).assert_effective(7, seeds / 10);
 }
 
 #[test]
 fn a_delayed_message_sent_before_a_crash_is_not_accepted_as_a_lease_or_heartbeat() {
     let coverage = check_seeds(&REPLICAS.scenario("an_old_response_is_no_lease", &[]), 3);
     assert_eq!(coverage.exercised["linearizable"], 3);
-    let seeds = SEEDS / 5;
+    let seeds = swarm_seeds() / 5;
     let coverage = check_seeds(&REPLICAS.scenario("late_copies_keep_no_primary_alive", &[]), seeds);
     assert_eq!(coverage.exercised["one_primary"], seeds, "in each seed another node takes over");
 }
@@ -43,7 +42,7 @@ fn ablation_scenario(step: &str) -> &'static str {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     REPLICAS.assert_every_step_is_necessary(ablation_scenario);
 }
@@ -67,20 +66,21 @@ const REPAIRS: [Repair; 6] = [
 ];
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn each_replication_incident_fails_without_its_repair_and_passes_with_it() {
+    let seeds = swarm_seeds();
     for (name, property, repair) in REPAIRS {
         let plan = REPLICAS.scenario(name, &[]);
         let mut broken = plan.runner();
         assert!(violates(property, &broken.judge(Seed(1)).1), "{name}");
         let repaired = [repair, &[("expect", "Holds")]].concat();
-        let coverage = check_seeds(&REPLICAS.scenario(name, &repaired), SEEDS / 5);
-        assert!(coverage.exercised[property] > SEEDS / 20, "{name}: {:?}", coverage.exercised);
+        let coverage = check_seeds(&REPLICAS.scenario(name, &repaired), seeds / 5);
+        assert!(coverage.exercised[property] > seeds / 20, "{name}: {:?}", coverage.exercised);
     }
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    REPLICAS.assert_scenarios_violate_only_expected(SEEDS / 10);
+    REPLICAS.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }

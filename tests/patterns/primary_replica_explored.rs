@@ -35,7 +35,7 @@ fn explore(overrides: &[(&str, &str)], (operations, crashes, firings): Bounds) -
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn manual_failover_loses_no_acknowledged_write_in_any_interleaving() {
     let report = explore(&[], (2, 0, 1)).report;
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
@@ -49,7 +49,7 @@ fn exploration_finds_a_lost_write_if_the_primary_does_not_await_replicas() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn no_acknowledged_write_is_lost_at_any_crash_point() {
     let report = explore(&[], (1, 1, 1)).report;
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);
@@ -80,7 +80,7 @@ fn leases_are_safe_under_crashes_in_a_shallow_exploration() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "half a minute; run it with --release")]
+#[ignore = "slow"]
 fn leases_are_safe_under_crashes_in_a_deep_exploration() {
     explore_leases(3_000_000);
 }

@@ -8,7 +8,7 @@
 //!
 //! The golden state counts were recorded from a run, and change with the protocol, the definition
 //! of a state and the checker's state. Update a count only if you can explain the change. The
-//! largest search needs minutes and gigabytes, so it runs only in a release build.
+//! largest search needs minutes and gigabytes.
 
 use crate::pattern::scenario;
 use splitbrain::{
@@ -65,7 +65,7 @@ fn a_writer_and_a_reader_are_linearizable_in_every_interleaving() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn a_writer_and_a_reader_are_linearizable_in_every_interleaving_with_one_fault_or_timers() {
     let plan = scenario("quorum/small_register", &[]);
     for (faults, golden) in [
@@ -80,7 +80,7 @@ fn a_writer_and_a_reader_are_linearizable_in_every_interleaving_with_one_fault_o
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "takes minutes and gigabytes; run it with --release")]
+#[ignore = "slow"]
 fn a_writer_and_two_readers_are_linearizable_in_every_interleaving() {
     let plan = scenario("quorum/small_register", &[]);
     assert_eq!(
@@ -90,7 +90,7 @@ fn a_writer_and_two_readers_are_linearizable_in_every_interleaving() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn exploration_finds_a_replayable_new_old_inversion_without_write_back() {
     // Coordinators are separate nodes: a timed run cannot delay a node's message to itself.
     let text = r#"Scenario(
@@ -135,7 +135,7 @@ fn run_uncaught(work: &mut dyn FnMut()) -> Result<(), String> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_new_old_inversion_shrinks_to_one_write_and_two_reads() {
     let registry = Registry::built_in();
     for name in ["inversion_without_write_back", "inversion_with_late_read_repair"] {

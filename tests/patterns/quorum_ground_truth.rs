@@ -11,7 +11,7 @@
 //! versions, availability, and writes lost to clock skew.
 //!
 //! The tolerance for a probability is four standard errors. A quantile is checked by the fraction
-//! of values below it, so that heavy tails need no variance. Long runs need a release build.
+//! of values below it, so that heavy tails need no variance.
 
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText, time::Duration},
@@ -227,7 +227,7 @@ fn assert_percentile(sorted_latencies: &[f64], published: f64, label: &str) {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn latencies_match_bailis_et_al_and_strict_quorums_are_never_stale() {
     const COUNT: u64 = 100_000;
     for (environment, printed) in &PUBLISHED {
@@ -266,7 +266,7 @@ fn assert_fresh_read_probability(
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn the_freshness_of_reads_right_after_a_write_matches_bailis_et_al() {
     for (environment, p, rounding) in
         [(SSD, 0.974, 0.0005), (DISK, 0.439, 0.0005), (YMMR, 0.893, 0.0005), (WAN, 0.33, 0.005)]
@@ -281,7 +281,7 @@ fn the_freshness_of_reads_right_after_a_write_matches_bailis_et_al() {
 /// The printed column of 99.9 % t-visibility stops at the first noisy estimate and is biased low:
 /// these are the true quantiles.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn one_read_in_a_thousand_is_stale_at_the_predicted_delay_after_a_write() {
     let ymmr = Environment { write: YMMR_WRITE_AS_PRINTED, ..YMMR };
     for (environment, quorum, gap) in [
@@ -296,7 +296,7 @@ fn one_read_in_a_thousand_is_stale_at_the_predicted_delay_after_a_write() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn read_freshness_in_a_small_sample_matches_bailis_et_al() {
     assert_fresh_read_probability(&DISK, (1, 1), "0s", (0.4368, 0.0), 10_000);
 }
@@ -345,7 +345,7 @@ fn binomial(n: u32, k: u32) -> f64 {
 
 /// Bailis and others, equation 2: p = C(N − W, R) / C(N, R), and p^k beyond k versions.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn version_staleness_with_random_quorums_matches_the_analytical_formula() {
     for (n, r, w) in [(3, 1, 1), (3, 1, 2), (5, 2, 2), (5, 1, 3), (4, 2, 1)] {
         let behind = versions_behind(n, r, w);
@@ -422,7 +422,7 @@ fn quorum_availability_matches_the_binomial_sum() {
 
 /// The mean of the k-th of N exponential delays is H(N) − H(N − k) times their mean.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_wait_for_k_of_n_replies_matches_order_statistics() {
     let harmonic = |n: u32| (1..=n).map(|i| 1.0 / f64::from(i)).sum::<f64>();
     for (n, k) in [(3, 1), (3, 2), (3, 3), (5, 2), (5, 4)] {
@@ -465,7 +465,7 @@ fn loss_probability(gap: f64, bound: f64) -> f64 {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn writes_lost_to_coordinator_clock_skew_match_the_analytical_formula() {
     const SEEDS: u64 = 20_000;
     for gap in [0_u32, 20, 50, 100, 150, 199, 200, 250] {
@@ -513,7 +513,7 @@ fn writes_lost_to_coordinator_clock_skew_match_the_analytical_formula() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn writes_lost_to_client_clock_skew_match_the_analytical_formula() {
     let plan = plan(
         r#"Scenario(
@@ -563,7 +563,7 @@ fn stored_values(run: &Run) -> Vec<i64> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn concurrent_writes_leave_one_value_with_timestamps_and_all_with_version_vectors() {
     for k in 2..=5 {
         for (order, kept) in [("CoordinatorClock", 1), ("VersionVectors", k)] {

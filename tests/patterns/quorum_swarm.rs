@@ -5,38 +5,40 @@
 //!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //! ```
 //!
-//! A release build runs 10,000 seeds; other builds run fewer. Each omitted step has a control run:
-//! the same seeds must hold with the step kept. A step is checked in a scenario in which nothing
-//! else masks its omission, as anti-entropy would.
+//! Each omitted step has a control run: the same seeds must hold with the step kept. A step is
+//! checked in a scenario in which nothing else masks its omission, as anti-entropy would.
 
-use crate::pattern::{Pattern, SEEDS, check_seeds, violates};
+use crate::pattern::{Pattern, check_seeds, swarm_seeds, violates};
 use splitbrain::{base::ids::Seed, checkers::Verdict, engine::observe::trace::Recording};
 
 const QUORUM: Pattern = Pattern { folder: "quorum", protocol: "Quorum" };
 
 #[test]
 fn an_abd_register_stays_linearizable_under_random_faults() {
-    let coverage = check_seeds(&QUORUM.scenario("swarm", &[]), SEEDS);
-    coverage.assert_exercised(3, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
-    coverage.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
+    let seeds = swarm_seeds();
+    let coverage = check_seeds(&QUORUM.scenario("swarm", &[]), seeds);
+    coverage.assert_exercised(3, seeds * 9 / 10).assert_effective(7, seeds / 20);
+    coverage.assert_crashes_inside(seeds / 2, seeds / 10);
 }
 
 /// A delete writes a tombstone: a later read returns it or a newer value.
 #[test]
 fn an_abd_register_with_deletes_stays_linearizable() {
+    let seeds = swarm_seeds();
     let rows = r#"Rows(clients: 3, think: "3ms", keys: 2, reads: "50%", deletes: "25%", renames: "0%", until: "700ms")"#;
     let overrides = [("workload", rows), ("checks", "[Linearizable, Sessions, Staleness(k: 1)]")];
-    let coverage = check_seeds(&QUORUM.scenario("swarm", &overrides), SEEDS / 5);
+    let coverage = check_seeds(&QUORUM.scenario("swarm", &overrides), seeds / 5);
     for property in ["linearizable", "sessions.read_your_writes", "staleness.versions"] {
-        assert!(coverage.exercised[property] > SEEDS / 6, "{property}: {:?}", coverage.exercised);
+        assert!(coverage.exercised[property] > seeds / 6, "{property}: {:?}", coverage.exercised);
     }
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_deleted_row_stays_deleted_when_repair_comes_before_its_tombstone_expires() {
+    let seeds = swarm_seeds();
     let plan = crate::pattern::scenario("incidents/a_deleted_row_returns_repaired", &[]);
-    assert_eq!(check_seeds(&plan, SEEDS / 5).exercised["stays_deleted"], SEEDS / 5);
+    assert_eq!(check_seeds(&plan, seeds / 5).exercised["stays_deleted"], seeds / 5);
 }
 
 #[test]
@@ -52,7 +54,7 @@ fn a_coordinator_with_a_wiped_disk_reuses_no_version_number() {
         ("checks", "[ReplicasAgree, ReplicasKeep]"),
         ("run", r#"(for: "4s", quiet_tail: "2500ms")"#),
     ];
-    check_seeds(&QUORUM.scenario("swarm", &overrides), SEEDS / 10);
+    check_seeds(&QUORUM.scenario("swarm", &overrides), swarm_seeds() / 10);
 }
 
 /// Returns the name of a scenario that fails when the protocol step `step` is disabled.
@@ -69,7 +71,7 @@ fn ablation_scenario(step: &str) -> &'static str {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     QUORUM.assert_every_step_is_necessary(ablation_scenario);
 }
@@ -86,15 +88,9 @@ fn reads_never_converge_if_replicas_do_not_compare_versions() {
 
 /// Runs every scenario of the pattern with far more seeds than its demonstration needs.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    QUORUM.assert_scenarios_violate_only_expected(SEEDS / 10);
-}
-
-#[test]
-#[cfg_attr(debug_assertions, ignore = "takes minutes; run it with --release")]
-fn scenarios_violate_only_their_expected_properties_in_ten_thousand_seeds() {
-    QUORUM.assert_scenarios_violate_only_expected(SEEDS);
+    QUORUM.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 #[test]

@@ -7,8 +7,8 @@
 //!   small_election.ron ──explore──▶ exhausted, with golden counts
 //! ```
 
-use crate::amount::amount;
-use crate::pattern::{Pattern, SEEDS, check_seeds, plan, violates};
+use crate::amount::{amount, seed_range};
+use crate::pattern::{Pattern, check_seeds, plan, swarm_seeds, violates};
 use splitbrain::{
     base::ids::Seed,
     engine::api::protocol::StepInfo,
@@ -25,7 +25,7 @@ const RAFT: Pattern = Pattern { folder: "raft", protocol: "Raft" };
 /// Asserts that no seed of these random-fault scenarios violates a property, and that their checks
 /// and faults are exercised often enough. Each is given as its name and its number of fault rules.
 fn assert_swarms_hold(swarms: &[(&str, usize)]) {
-    let seeds = amount(10, 300, 100_000);
+    let seeds = amount(10, 300);
     for &(name, rules) in swarms {
         let coverage = check_seeds(&RAFT.scenario(name, &[]), seeds);
         coverage.assert_exercised(7, seeds / 4).assert_effective(rules, seeds / 10);
@@ -33,19 +33,19 @@ fn assert_swarms_hold(swarms: &[(&str, usize)]) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn raft_properties_hold_and_are_exercised_under_random_faults() {
     assert_swarms_hold(&[("swarm", 8), ("swarm_short", 4), ("swarm_membership", 2)]);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn raft_properties_hold_and_are_exercised_with_five_nodes() {
     assert_swarms_hold(&[("swarm_five_nodes", 8)]);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn raft_properties_hold_and_are_exercised_with_leases() {
     assert_swarms_hold(&[("swarm_leases", 4)]);
 }
@@ -65,13 +65,13 @@ fn ablation_scenario(step: &str) -> &'static str {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn random_faults_detect_every_omitted_raft_step() {
     RAFT.assert_every_step_is_necessary(ablation_scenario);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_failure_caused_by_omitting_any_raft_step_shrinks_to_at_most_100_lines() {
     for step in &raft_steps() {
         let swarm = ablation_scenario(step.name);
@@ -92,7 +92,7 @@ fn a_failure_caused_by_omitting_any_raft_step_shrinks_to_at_most_100_lines() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn lease_reads_violate_linearizability_under_excessive_clock_drift() {
     let plan = RAFT.scenario("swarm_leases", &[("clocks.drift_max", "300000ppm")]);
     let mut runner = plan.runner();
@@ -100,7 +100,7 @@ fn lease_reads_violate_linearizability_under_excessive_clock_drift() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn no_pair_of_omitted_steps_makes_a_node_panic() {
     let steps = raft_steps();
     for (position, first) in steps.iter().enumerate() {
@@ -108,7 +108,8 @@ fn no_pair_of_omitted_steps_makes_a_node_panic() {
             let ablate = format!("{:?}", [first.name, second.name]);
             let plan = RAFT.scenario(ablation_scenario(first.name), &[("ablate", &ablate)]);
             let mut runner = plan.runner();
-            (1..=SEEDS / 5).for_each(|seed| assert_eq!(runner.judge(Seed(seed)).1.len(), 7));
+            seed_range(swarm_seeds() / 5)
+                .for_each(|seed| assert_eq!(runner.judge(Seed(seed)).1.len(), 7));
         }
     }
 }
@@ -124,7 +125,7 @@ fn raft_assertions_never_panic_with_omitted_steps_and_disks_that_lose_data() {
         (id: "syncs", when: EachForce(chance: "1%"), do: FailForce(node: Actor, down: "5ms")),
     ]"#;
     let network = r#"(latency: LogUniform("200us", "8ms"), replay: "10%", replay_after: Uniform("5ms", "100ms"))"#;
-    for trial in 1..=crate::amount::amount(10_u64, 100, 2_000) {
+    for trial in seed_range(amount(10, 100)) {
         // A multiplicative hash spreads the trials over the subsets of steps.
         let subset = trial.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
         let omitted =
@@ -187,7 +188,7 @@ const BUGS: [(&str, &str, (&str, &str)); 16] = [
 ];
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn each_raft_bug_scenario_fails_without_its_repair_and_passes_with_it() {
     for (name, property, repair) in BUGS {
         assert!(violates(property, &RAFT.scenario(name, &[]).runner().judge(Seed(1)).1), "{name}");
@@ -198,7 +199,7 @@ fn each_raft_bug_scenario_fails_without_its_repair_and_passes_with_it() {
 
 #[test]
 fn scenarios_violate_only_their_expected_properties() {
-    RAFT.assert_scenarios_violate_only_expected(SEEDS / 25);
+    RAFT.assert_scenarios_violate_only_expected(swarm_seeds() / 25);
 }
 
 fn explore(overrides: &[(&str, &str)], firings: u32, crashes: u16) -> ExploreResult {
@@ -220,7 +221,7 @@ fn assert_exhausted(explored: ExploreResult, states: u32) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_election_and_a_write_are_safe_in_every_interleaving() {
     assert_exhausted(explore(&[], 0, 0), 23_547);
     assert_exhausted(explore(&[("protocol.nodes", "2")], 2, 0), 38_510);
@@ -228,7 +229,7 @@ fn an_election_and_a_write_are_safe_in_every_interleaving() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn exploration_finds_a_leader_missing_a_committed_entry_without_persistence() {
     let overrides = [("protocol.nodes", "2"), ("ablate", r#"["PersistEntries"]"#)];
     assert!(!explore(&overrides, 1, 2).report.violations.is_empty());

@@ -114,7 +114,7 @@ fn the_replica_agreement_check_excludes_a_replica_that_was_never_repaired() {
     assert_eq!(results[0].verdict, Verdict::Holds);
     assert!(results[0].note.ends_with("without the unrepaired r1"), "{}", results[0].note);
 
-    let seeds = amount(20, 300, 20_000);
+    let seeds = amount(20, 300);
     check_seeds(&scenario("quorum/swarm_unrepaired", &[]), seeds).assert_exercised(3, seeds / 4);
 }
 
@@ -167,7 +167,7 @@ fn a_deposed_primary_does_not_serve_a_session_token_from_a_later_term() {
     let path = "primary_replica/swarm_tokens_manual_failover";
     let unguarded = scenario(path, &[("ablate", r#"["HonourToken"]"#)]);
     assert!(violates("sessions.read_your_writes", &unguarded.runner().judge(Seed(16)).1));
-    check_seeds(&scenario(path, &[]), amount(16, 200, 20_000));
+    check_seeds(&scenario(path, &[]), amount(16, 200));
 }
 
 #[test]
@@ -184,5 +184,5 @@ fn a_restarted_replica_ignores_the_commit_index_in_a_delayed_duplicate_message()
     let results =
         scenario("primary_replica/swarm_replacements", &late).runner().judge(Seed(5986)).1;
     assert!(!violates("staleness.time", &results));
-    check_seeds(&scenario("primary_replica/swarm_late_duplicates", &[]), amount(5, 100, 5_000));
+    check_seeds(&scenario("primary_replica/swarm_late_duplicates", &[]), amount(5, 100));
 }

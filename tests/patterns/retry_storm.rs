@@ -6,7 +6,8 @@
 //!   a attempts in each of three layers ──▶ a³ requests at the server
 //! ```
 
-use crate::pattern::{Pattern, SEEDS, check_seeds, plan, violates};
+use crate::amount::amount;
+use crate::pattern::{Pattern, check_seeds, plan, swarm_seeds, violates};
 use splitbrain::{
     base::ids::Seed,
     explore::{
@@ -20,7 +21,7 @@ const RETRY_STORM: Pattern = Pattern { folder: "retry_storm", protocol: "RetrySt
 
 #[test]
 fn goodput_recovers_and_retries_stay_bounded() {
-    let seeds = SEEDS / 2;
+    let seeds = swarm_seeds() / 2;
     let coverage = check_seeds(&RETRY_STORM.scenario("swarm", &[]), seeds);
     coverage.assert_exercised(3, seeds / 3).assert_effective(4, seeds / 5);
 }
@@ -35,9 +36,9 @@ fn omitting_any_protocol_step_makes_the_retry_storm_outlast_its_trigger() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    RETRY_STORM.assert_scenarios_violate_only_expected(SEEDS / 10);
+    RETRY_STORM.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Counts the requests that an unresponsive server receives for one operation.
@@ -78,7 +79,7 @@ fn count_storms(clients: u32, mitigation: (&str, &str)) -> usize {
 
 /// As in `studies/storm_by_load.ron`: the server's capacity equals the load of ten clients.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_mitigation_except_backoff_ends_a_retry_storm_and_none_adds_capacity() {
     let backoff = r#"Exponential(base: "250ms", cap: "2s", jitter: Full)"#;
     for retry in ["Immediate", backoff] {
@@ -97,7 +98,7 @@ fn every_mitigation_except_backoff_ends_a_retry_storm_and_none_adds_capacity() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn lifo_order_or_a_short_queue_ends_a_retry_storm() {
     assert_eq!(count_storms(7, ("protocol.order", "OldestFirst")), 10);
     for remedy in [("protocol.order", "NewestFirst"), ("protocol.queue_max", "20")] {
@@ -164,10 +165,11 @@ fn queueing_delays(work: &str, clients: u32, seeds: u64, seconds: u32) -> Vec<f6
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn queueing_delay_matches_queueing_theory() {
-    let (loads, seeds, seconds): (&[u32], _, _) =
-        if cfg!(debug_assertions) { (&[5, 8], 8, 100) } else { (&[5, 6, 7, 8, 9], 40, 1_000) };
+    let loads = amount::<&[u32]>(&[5, 8], &[5, 6, 7, 8, 9]);
+    let seeds = amount(8, 40);
+    let seconds = amount(100, 1_000);
     for &clients in loads {
         let load = f64::from(clients) / 10.0;
         // M/M/1, and half of that for M/D/1, by the Pollaczek–Khinchine formula.

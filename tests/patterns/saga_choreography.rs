@@ -7,13 +7,13 @@
 //!   chains of n steps ──▶ messages and successes equal their closed forms
 //! ```
 //!
-//! A release build runs 10,000 seeds; other builds run fewer. Each omitted step has a control run:
-//! the same seeds must hold with the step kept. The golden state counts were recorded from a run,
-//! and change with the protocol and the broker. Update a count only if you can explain the change.
+//! Each omitted step has a control run: the same seeds must hold with the step kept. The golden
+//! state counts were recorded from a run, and change with the protocol and the broker. Update a
+//! count only if you can explain the change.
 
 use crate::{
     amount::amount,
-    pattern::{Pattern, SEEDS, check_seeds, is_violated, plan, violates},
+    pattern::{Pattern, check_seeds, is_violated, plan, swarm_seeds, violates},
 };
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
@@ -29,11 +29,12 @@ use std::ops::ControlFlow;
 const SAGAS: Pattern = Pattern { folder: "saga_choreography", protocol: "SagaChoreography" };
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_saga_property_holds_and_is_exercised_under_random_faults() {
-    let coverage = check_seeds(&SAGAS.scenario("swarm", &[]), SEEDS);
-    coverage.assert_exercised(8, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
-    coverage.assert_crashes_inside(SEEDS / 2, SEEDS / 10);
+    let seeds = swarm_seeds();
+    let coverage = check_seeds(&SAGAS.scenario("swarm", &[]), seeds);
+    coverage.assert_exercised(8, seeds * 9 / 10).assert_effective(7, seeds / 20);
+    coverage.assert_crashes_inside(seeds / 2, seeds / 10);
 }
 
 /// Returns the name of a scenario that fails when the protocol step `step` is disabled.
@@ -46,7 +47,7 @@ fn ablation_scenario(step: &str) -> &'static str {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     SAGAS.assert_every_step_is_necessary(ablation_scenario);
 }
@@ -73,16 +74,16 @@ const EXPIRED_SUSPECTS: &str = r#"Scenario(
 fn expired_suspects_do_not_block_the_other_topics_of_their_consumer() {
     let plan = plan("expired_suspects", EXPIRED_SUSPECTS, &[]);
     let mut runner = plan.runner();
-    for seed in 1..=amount(2, 40, 400) {
+    for seed in 1..=amount(2, 400) {
         assert!(!violates("saga.termination", &runner.judge(Seed(seed)).1), "seed {seed}");
     }
 }
 
 /// Runs every scenario of the pattern with far more seeds than its demonstration needs.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    SAGAS.assert_scenarios_violate_only_expected(SEEDS / 10);
+    SAGAS.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 /// Explores every interleaving and asserts no violation. Returns the number of distinct states, the
@@ -116,7 +117,7 @@ fn a_small_saga_is_safe_in_every_interleaving() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn a_small_saga_is_safe_in_every_interleaving_with_a_duplicate_crash_or_cancel() {
     assert_eq!(explore(&[], 1, budgets([0, 0, 1])), (169_115, 514_950, 28));
     assert_eq!(explore(&[], 1, budgets([1, 0, 0])), (674_247, 2_247_206, 32));
@@ -124,7 +125,7 @@ fn a_small_saga_is_safe_in_every_interleaving_with_a_duplicate_crash_or_cancel()
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "takes minutes and gigabytes; run it with --release")]
+#[ignore = "slow"]
 fn a_three_step_saga_compensates_safely_in_every_interleaving() {
     let steps = r#"[(name: "order"), (name: "payment", action: Charge, after: ["order"]),
         (name: "shipping", after: ["payment"], kind: Pivot)]"#;
@@ -186,7 +187,7 @@ fn sequential_steps(n: u64) -> String {
 /// 1 − k are barred and k − 1 are compensated. Each step that drops out notifies both of its
 /// neighbours, which gives n + k − 1 events and 2n + k − 3 deliveries.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn saga_message_counts_match_the_analytical_formula() {
     for n in [2, 3, 4, 6, 9] {
         let run = run_single_order(&sequential_steps(n), "Never");
@@ -222,7 +223,7 @@ fn saga_message_counts_match_the_analytical_formula() {
 
 /// If each of n − 1 steps refuses with probability p, a fraction (1 − p)^(n − 1) succeeds.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_saga_success_rate_matches_the_analytical_formula() {
     for (n, percent) in [(2, 10), (3, 30), (5, 10), (6, 20)] {
         let text = format!(

@@ -7,9 +7,8 @@
 //!   one switch per countermeasure × seeds ──▶ anomalies before and after, and the cost
 //! ```
 //!
-//! A release build counts anomalies over 1,000 seeds; other builds use fewer. The golden state
-//! counts were recorded from a run, and change with the protocol. Update a count only if you can
-//! explain the change.
+//! The golden state counts were recorded from a run, and change with the protocol. Update a count
+//! only if you can explain the change.
 
 use crate::amount::amount;
 use crate::pattern::{is_violated, scenario, violates};
@@ -51,7 +50,7 @@ fn a_small_saga_is_safe_in_every_interleaving() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn small_sagas_are_safe_in_every_interleaving_with_crashes_duplicates_and_timeouts() {
     assert_eq!(explore(&[], 2, [1, 0, 0, 0]), (437_201, 1_144_332, 37));
     assert_eq!(explore(&[], 1, [2, 0, 1, 2]), (57_092, 258_927, 25));
@@ -116,7 +115,7 @@ fn saga_message_counts_match_the_analytical_formula() {
 
 /// If each of n steps refuses with probability p, a fraction (1 − p)^n succeeds.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_saga_success_rate_matches_the_analytical_formula() {
     for (n, percent) in [(1, 30), (2, 10), (3, 30), (5, 10), (8, 5)] {
         let text = format!(
@@ -210,7 +209,9 @@ impl Share {
     }
 }
 
-const ANOMALY_SEEDS: u64 = amount(20, 100, 1_000);
+fn anomaly_seeds() -> u64 {
+    amount(20, 1_000)
+}
 
 /// Runs the `lost_update` scenario over many seeds, and returns its rates of dirty reads and lost
 /// updates, its success rate, mean latency and messages per request.
@@ -220,7 +221,7 @@ fn measure_anomalies(overrides: &[(&str, &str)]) -> Anomalies {
     let mut runner = plan.runner();
     let [mut dirty_reads, mut lost_updates] = [Share::default(); 2];
     let (mut done, mut invoked, mut sent, mut total_latency_ms, mut completed) = (0, 0, 0, 0.0, 0);
-    for seed in 1..=ANOMALY_SEEDS {
+    for seed in 1..=anomaly_seeds() {
         let run = runner.run(Seed(seed), Recording::HashOnly);
         for result in &run.judgements {
             match result.property {
@@ -259,7 +260,7 @@ const PESSIMISTIC: &str = r#"[
 ]"#;
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn each_saga_countermeasure_reduces_its_isolation_anomaly_at_a_cost() {
     let parked = r#"(timeout: "20ms", attempts_max: 3)"#;
     let table = [
@@ -301,19 +302,20 @@ fn each_saga_countermeasure_reduces_its_isolation_anomaly_at_a_cost() {
 
 /// Counts the outcomes of sagas in which a compensation overtakes its step.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_version_file_countermeasure_rejects_a_step_arriving_after_its_compensation() {
+    let seeds = anomaly_seeds();
     let late = |overrides: &[(&str, &str)]| {
         let plan = scenario("saga_orchestration/compensation_overtakes_its_step", overrides);
         let mut runner = plan.runner();
-        let broken = (1..=ANOMALY_SEEDS).filter(|seed| {
+        let broken = (1..=seeds).filter(|seed| {
             let (_, results) = runner.judge(Seed(*seed));
             violates("saga.termination", &results)
         });
         broken.count()
     };
     let without = late(&[("ablate", "[\"LeaveTombstone\"]")]);
-    println!("late steps stand in {without} of {ANOMALY_SEEDS} seeds without it");
+    println!("late steps stand in {without} of {seeds} seeds without it");
     assert_eq!(late(&[]), 0);
-    assert!(without as u64 > ANOMALY_SEEDS / 2, "{without}");
+    assert!(without as u64 > seeds / 2, "{without}");
 }

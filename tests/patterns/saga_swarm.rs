@@ -5,19 +5,18 @@
 //!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //! ```
 //!
-//! A release build runs 10,000 seeds of the correct variant and 1,000 of every other setting; other
-//! builds run fewer. Each omitted step has a control run: the same seeds must hold with the step
-//! kept.
+//! Each omitted step has a control run: the same seeds must hold with the step kept.
 
-use crate::pattern::{Pattern, SEEDS, check_seeds};
+use crate::pattern::{Pattern, check_seeds, swarm_seeds};
 
 const SAGAS: Pattern = Pattern { folder: "saga_orchestration", protocol: "SagaOrchestration" };
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_saga_completes_or_is_compensated_under_random_faults() {
-    let held = check_seeds(&SAGAS.scenario("swarm", &[]), SEEDS);
-    held.assert_exercised(9, SEEDS * 9 / 10).assert_effective(7, SEEDS / 20);
+    let seeds = swarm_seeds();
+    let held = check_seeds(&SAGAS.scenario("swarm", &[]), seeds);
+    held.assert_exercised(9, seeds * 9 / 10).assert_effective(7, seeds / 20);
 }
 
 const KEPT: &str = r#"[
@@ -52,7 +51,7 @@ fn alternative_orchestration_settings_tolerate_random_faults() {
     ];
     for overrides in settings {
         println!("{overrides:?}");
-        check_seeds(&SAGAS.scenario("swarm", overrides), SEEDS / 10).assert_exercised(9, 0);
+        check_seeds(&SAGAS.scenario("swarm", overrides), swarm_seeds() / 10).assert_exercised(9, 0);
     }
 }
 

@@ -6,7 +6,7 @@
 //! ```
 
 use crate::amount::amount;
-use crate::pattern::{Pattern, SEEDS, check_seeds, text};
+use crate::pattern::{Pattern, check_seeds, swarm_seeds, text};
 use splitbrain::{
     base::ids::Seed,
     engine::events::operations::OpOutcome,
@@ -25,7 +25,7 @@ const SERVICES: Pattern = Pattern { folder: "services", protocol: "Services" };
 
 #[test]
 fn stock_levels_and_composed_pages_stay_correct_under_random_faults() {
-    let seeds = amount(SEEDS, SEEDS / 5, SEEDS);
+    let seeds = swarm_seeds() / amount(1, 5);
     let held = check_seeds(&SERVICES.scenario("swarm", &[]), seeds);
     held.assert_exercised(8, seeds / 2).assert_effective(6, seeds / 10);
     for name in ["swarm_caches", "swarm_copies"] {
@@ -54,13 +54,14 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    SERVICES.assert_scenarios_violate_only_expected(SEEDS / 10);
+    SERVICES.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 #[test]
 fn every_data_copy_meets_its_staleness_bound_after_faults_end() {
+    let seeds = swarm_seeds();
     let write = |nth| format!(r#"(at: "{}ms", ask: Write(key: 0, value: {nth})), "#, nth * 50);
     let writes = (1..=14).map(write).collect::<Vec<_>>().concat();
     let workload = format!(r#"Requests([{writes}(at: "3s", ask: Read(key: 0))])"#);
@@ -75,8 +76,8 @@ fn every_data_copy_meets_its_staleness_bound_after_faults_end() {
                 ("checks", r#"[Staleness(t: "0s")]"#),
                 ("run", r#"(for: "4s")"#),
             ];
-            let held = check_seeds(&SERVICES.scenario("swarm_copies", &overrides), SEEDS / 10);
-            assert!(held.exercised["staleness.time"] > SEEDS / 20, "{:?}", held.exercised);
+            let held = check_seeds(&SERVICES.scenario("swarm_copies", &overrides), seeds / 10);
+            assert!(held.exercised["staleness.time"] > seeds / 20, "{:?}", held.exercised);
         }
     }
 }
@@ -181,7 +182,7 @@ fn explore(omitted_steps: &str) -> SearchReport {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_last_unit_of_stock_is_sold_once_in_every_interleaving() {
     let report = explore("[]");
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);

@@ -6,7 +6,7 @@
 //!   small_table.ron ──explore──▶ exhausted, golden counts, no read returns a deleted row
 //! ```
 
-use crate::pattern::{Pattern, SEEDS, check_seeds};
+use crate::pattern::{Pattern, check_seeds, swarm_seeds};
 use splitbrain::explore::{
     breadth_first::{SearchEnd, SearchOptions, SearchReport, breadth_first},
     world::{Budgets, WorldModel, WorldOptions},
@@ -17,9 +17,10 @@ const SOFT_DELETE: Pattern = Pattern { folder: "soft_delete", protocol: "SoftDel
 
 #[test]
 fn constraints_hold_with_soft_deleted_rows_under_random_faults() {
-    let held = check_seeds(&SOFT_DELETE.scenario("swarm", &[]), SEEDS);
-    held.assert_exercised(6, SEEDS * 9 / 10).assert_effective(6, SEEDS / 20);
-    held.assert_crashes_inside(SEEDS / 2, SEEDS / 20);
+    let seeds = swarm_seeds();
+    let held = check_seeds(&SOFT_DELETE.scenario("swarm", &[]), seeds);
+    held.assert_exercised(6, seeds * 9 / 10).assert_effective(6, seeds / 20);
+    held.assert_crashes_inside(seeds / 2, seeds / 20);
 }
 
 #[test]
@@ -32,9 +33,9 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    SOFT_DELETE.assert_scenarios_violate_only_expected(SEEDS / 10);
+    SOFT_DELETE.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }
 
 #[test]
@@ -46,7 +47,7 @@ fn a_retried_request_takes_effect_once() {
         ("workload.restores", "\"0%\""),
         ("checks", "[Linearizable]"),
     ];
-    check_seeds(&SOFT_DELETE.scenario("swarm", &overrides), SEEDS / 5);
+    check_seeds(&SOFT_DELETE.scenario("swarm", &overrides), swarm_seeds() / 5);
 }
 
 /// Explores every interleaving of `small_table` with this many client operations and crashes.
@@ -62,7 +63,7 @@ fn explore(overrides: &[(&str, &str)], operations: usize, crashes: u16) -> Searc
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn no_read_returns_a_deleted_account_in_any_interleaving() {
     let counted = [(5, 0), (3, 1)].map(|(operations, crashes)| {
         let report = explore(&[], operations, crashes);

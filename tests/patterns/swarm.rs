@@ -5,12 +5,10 @@
 //!   swarm.ron × seeds, one step omitted ──▶ its property is violated
 //! ```
 //!
-//! A release build runs 10,000 seeds; other builds run fewer, so that the usual test run stays
-//! short. Each omitted step has a control run: the same seeds must hold with the step kept. A step
-//! counts as required only if the property that it names is violated; another failure is not
-//! enough.
+//! Each omitted step has a control run: the same seeds must hold with the step kept. A step counts
+//! as required only if the property that it names is violated; another failure is not enough.
 
-use crate::amount::amount;
+use crate::amount::{amount, seed_range};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::{CheckResult, Verdict},
@@ -23,7 +21,10 @@ use splitbrain::{
 };
 use std::collections::BTreeMap;
 
-const SEEDS: u64 = amount(50, 1_000, 10_000);
+fn swarm_seeds() -> u64 {
+    amount(50, 1_000)
+}
+
 const ABLATED_SEEDS_MAX: u64 = 3_000;
 
 /// Loads the randomized-fault (swarm) scenario of two-phase commit, with these fields overridden.
@@ -66,26 +67,27 @@ impl Tally {
 
 #[test]
 fn every_guarantee_of_two_phase_commit_holds_and_is_exercised() {
+    let seed_count = swarm_seeds();
     let plan = load_swarm(&[]);
     let mut runner = plan.runner();
     let mut tally = Tally::default();
-    for seed in 1..=SEEDS {
+    for seed in seed_range(seed_count) {
         let (_, results) = runner.judge(Seed(seed));
         let broken = results.iter().find(|result| is_violated(result));
         assert!(broken.is_none(), "swarm@{seed}: {broken:?}");
         tally.add(&results, &runner);
     }
     let Tally { exercised, effective, cut_handlers, during_force } = tally;
-    println!("{SEEDS} seeds hold; exercised {exercised:?}; effective {effective:?}");
+    println!("{seed_count} seeds hold; exercised {exercised:?}; effective {effective:?}");
     println!("{cut_handlers} crashes between two effects, {during_force} during a force");
     assert_eq!(exercised.len(), 9);
-    assert!(exercised.values().all(|seeds| *seeds > SEEDS / 20), "{exercised:?}");
-    assert!(effective.values().all(|seeds| *seeds > SEEDS / 20), "{effective:?}");
-    assert!(cut_handlers > SEEDS && during_force > SEEDS / 10);
+    assert!(exercised.values().all(|seeds| *seeds > seed_count / 20), "{exercised:?}");
+    assert!(effective.values().all(|seeds| *seeds > seed_count / 20), "{effective:?}");
+    assert!(cut_handlers > seed_count && during_force > seed_count / 10);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn triggered_crashes_hit_coordinator_and_participants_in_the_in_doubt_window() {
     let window = r#"(id: "window", when: Before(event: Step("ForceDecision"), nth: 5), do: Crash(node: Actor, down: "300ms"))"#;
     let doubt = r#"(id: "doubt", when: After(event: Step("ForcePromise"), nth: 7), do: Crash(node: Actor, down: "300ms"))"#;
@@ -111,7 +113,7 @@ fn first_violating_seed(step: &StepInfo) -> Option<u64> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     let registry = Registry::built_in();
     let protocol = registry.protocols().find(|protocol| protocol.name() == "TwoPhaseCommit");
@@ -132,7 +134,7 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_safe_combination_of_two_phase_commit_settings_tolerates_random_faults() {
     let combinations = [
         "participants: 3, presume: Mixed, termination: Cooperative, read_only_votes: Off, enlist: All",
@@ -153,7 +155,7 @@ fn every_safe_combination_of_two_phase_commit_settings_tolerates_random_faults()
         }
         let plan = load_swarm(&overrides);
         let mut runner = plan.runner();
-        for seed in 1..=SEEDS / 5 {
+        for seed in seed_range(swarm_seeds() / 5) {
             let (_, results) = runner.judge(Seed(seed));
             let broken = results.iter().find(|result| is_violated(result));
             assert!(broken.is_none(), "{settings}, seed {seed}: {broken:?}");

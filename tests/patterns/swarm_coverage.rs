@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   scenarios/*/swarm*.ron × seeds, one step omitted ──▶ the property that it guards is violated
-//!   the same swarms × the same seeds, no step omitted ──▶ every property holds
+//!   the same swarms × seeds, no step omitted ──▶ every property holds
 //! ```
 //!
 //! A protocol's swarms take turns, seed by seed, until the first catch. A table from steps to swarms
@@ -10,6 +10,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+use crate::amount::amount;
 use crate::pattern::{check_seeds, plan, text, violates};
 use splitbrain::{
     base::ids::Seed,
@@ -92,7 +93,7 @@ fn first_violating_run(swarms: &[Swarm], protocol: &str, step: &StepInfo) -> Opt
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "about 100,000 runs: needs optimization")]
+#[ignore = "slow"]
 fn swarm_scenarios_detect_every_omitted_step_except_the_listed_ones() {
     let swarms = load_swarms();
     let mut uncaught = Vec::new();
@@ -109,11 +110,11 @@ fn swarm_scenarios_detect_every_omitted_step_except_the_listed_ones() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "about 130,000 runs: needs optimization")]
+#[ignore = "slow"]
 fn every_swarm_scenario_passes_with_no_step_omitted() {
     let swarms = load_swarms();
     assert!(swarms.len() >= 60, "expected at least 60 swarm scenarios, found {}", swarms.len());
     for swarm in swarms {
-        check_seeds(&swarm.plan, SEEDS_MAX);
+        check_seeds(&swarm.plan, amount(10, 200));
     }
 }

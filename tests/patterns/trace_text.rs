@@ -71,7 +71,7 @@ fn collect_unreadable(plan: &Plan, name: &str, events: u64, found: &mut BTreeMap
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn traces_of_shipped_scenarios_contain_no_debug_output_or_raw_internal_numbers() {
     let (mut found, mut scenarios) = (BTreeMap::new(), 0);
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");

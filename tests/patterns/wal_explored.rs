@@ -58,7 +58,7 @@ fn explore_and_count(plan: &Plan, bounds: Bounds) -> (u32, u32) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn no_crash_loses_an_acknowledged_or_observed_write() {
     let budgets = [(1, 0), (1, 1), (2, 0), (2, 1), (1, 2), (2, 2), (3, 2), (3, 3)];
     let counted = budgets.map(|(operations, crashes)| {
@@ -70,7 +70,7 @@ fn no_crash_loses_an_acknowledged_or_observed_write() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "seconds; run it with --release")]
+#[ignore = "slow"]
 fn no_crash_in_a_checkpoint_loses_an_acknowledged_or_observed_write() {
     let plan = small_log(&[("protocol.checkpoint", "Every(\"50ms\")")]);
     assert_eq!(explore_and_count(&plan, (3, 2, Some(4))), (658_183, 35));

@@ -71,9 +71,9 @@ fn mean(values: &[f64]) -> f64 {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn group_commit_matches_the_renewal_reward_model() {
-    const WRITES: u32 = if cfg!(debug_assertions) { 200_000 } else { 400_000 };
+    const WRITES: u32 = 400_000;
     let force_ms = 2.0;
     for (rate, load) in [(50, 0.1), (250, 0.5), (500, 1.0), (1000, 2.0), (5000, 10.0)] {
         let workload =
@@ -161,7 +161,7 @@ fn a_page_write_costs_a_seek_and_a_log_append_does_not() {
 
 #[test]
 #[expect(clippy::disallowed_types, reason = "it measures wall-clock time")]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_log_of_100_000_changes_is_recovered_well_within_a_second() {
     const CHANGES: u64 = 100_000;
     let workload = format!(
@@ -194,7 +194,7 @@ fn a_log_of_100_000_changes_is_recovered_well_within_a_second() {
         slowest = slowest.max(begin.elapsed());
     }
     println!("{CHANGES} changes: {slowest:?} of real time, {took} of virtual time");
-    if !cfg!(debug_assertions) {
+    if !cfg!(unoptimized) {
         assert!(slowest < std::time::Duration::from_millis(500), "{slowest:?}");
     }
 }

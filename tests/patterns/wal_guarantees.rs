@@ -25,7 +25,9 @@ use splitbrain::{
 };
 use std::{collections::BTreeSet, path::Path};
 
-const SEEDS: u64 = amount(5, 100, 1_000);
+fn seed_count() -> u64 {
+    amount(5, 1_000)
+}
 
 /// Every disk fault, and the crash that exposes it.
 const FAULTS: [&str; 8] =
@@ -86,7 +88,7 @@ fn count_outcomes(plan: &Plan, fault: &str) -> SeedCounts {
     assert!(!rules.is_empty(), "{} must inject a {fault} fault", plan.name);
     let mut runner = plan.runner();
     let mut counts = SeedCounts::default();
-    for seed in 1..=SEEDS {
+    for seed in 1..=seed_count() {
         let run = runner.run(Seed(seed), Recording::Full);
         let expectation = plan.expectation(&run.judgements);
         assert_eq!(
@@ -112,16 +114,17 @@ fn count_outcomes(plan: &Plan, fault: &str) -> SeedCounts {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn each_disk_fault_is_survived_detected_or_undetected_as_documented() {
+    let seeds = seed_count();
     let rows = documented_outcomes();
     let listed: BTreeSet<&str> = rows.iter().map(|(fault, ..)| fault.as_str()).collect();
     assert_eq!(listed, BTreeSet::from(FAULTS));
     for (fault, outcome, scenario) in &rows {
         let plan = plan(scenario);
         let counts = count_outcomes(&plan, fault);
-        println!("{fault:12} {outcome:20} {scenario}: {counts:?} of {SEEDS} seeds");
-        assert!(counts.effective > SEEDS / 5, "{fault}: {counts:?}");
+        println!("{fault:12} {outcome:20} {scenario}: {counts:?} of {seeds} seeds");
+        assert!(counts.effective > seeds / 5, "{fault}: {counts:?}");
         match outcome.as_str() {
             "survived" => {
                 assert_eq!((counts.refused, counts.lost), (0, 0), "{fault}");

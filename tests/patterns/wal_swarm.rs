@@ -8,10 +8,7 @@
 //!   a scenario per step × seeds, the step omitted ──▶ its property is violated
 //! ```
 //!
-//! A release build runs 10,000 seeds; other builds run fewer. Each omitted step has a control run:
-//! the same seeds must hold with the step kept.
-//!
-//! A release build also runs ten thousand seeds of every scenario, which takes five minutes.
+//! Each omitted step has a control run: the same seeds must hold with the step kept.
 
 use crate::amount::amount;
 use crate::pattern::{Pattern, check_seeds, is_violated, plan, text, violates};
@@ -26,7 +23,10 @@ use splitbrain::{
 use std::collections::BTreeSet;
 
 /// Some faults of these swarms are rare, and the runs are short.
-const SEEDS: u64 = amount(150, 500, 10_000);
+fn swarm_seeds() -> u64 {
+    amount(150, 500)
+}
+
 const WAL: Pattern = Pattern { folder: "wal", protocol: "Wal" };
 
 /// Loads the WAL's randomized-fault scenario with these checks, keeping only the faults whose id
@@ -53,8 +53,9 @@ fn count_refusals(run: &Run) -> usize {
 
 #[test]
 fn no_acknowledged_or_observed_write_is_silently_lost_under_random_faults() {
-    let held = check_seeds(&WAL.scenario("swarm", &[]), SEEDS);
-    held.assert_exercised(6, SEEDS / 10).assert_effective(8, SEEDS / 10);
+    let seeds = swarm_seeds();
+    let held = check_seeds(&WAL.scenario("swarm", &[]), seeds);
+    held.assert_exercised(6, seeds / 10).assert_effective(8, seeds / 10);
 }
 
 #[test]
@@ -65,41 +66,44 @@ fn sealing_the_log_after_recovery_does_not_resurrect_a_truncated_record() {
 
 #[test]
 fn faults_without_corruption_are_survived_and_no_node_refuses_to_serve() {
+    let seeds = swarm_seeds();
     let plan = filtered_swarm(|id| !is_corruption_fault(id), "[Recovery, Linearizable, Progress]");
-    check_seeds(&plan, SEEDS).assert_effective(6, SEEDS / 10);
+    check_seeds(&plan, seeds).assert_effective(6, seeds / 10);
     let mut runner = plan.runner();
-    for seed in 1..=SEEDS / 10 {
+    for seed in 1..=seeds / 10 {
         assert_eq!(count_refusals(&runner.run(Seed(seed), Recording::Full)), 0, "{seed}");
     }
 }
 
 #[test]
 fn corrupted_data_is_detected_and_never_served() {
+    let seeds = swarm_seeds();
     let keeps = |id: &str| is_corruption_fault(id) || id == "crashes";
     let plan = filtered_swarm(keeps, "[Recovery, Linearizable]");
-    check_seeds(&plan, SEEDS).assert_effective(3, SEEDS / 10);
+    check_seeds(&plan, seeds).assert_effective(3, seeds / 10);
     let mut runner = plan.runner();
-    let refusing = (1..=SEEDS / 10)
+    let refusing = (1..=seeds / 10)
         .filter(|seed| count_refusals(&runner.run(Seed(*seed), Recording::Full)) > 0)
         .count();
-    println!("somebody refuses in {refusing} of {} seeds", SEEDS / 10);
-    assert!(refusing as u64 > SEEDS / 100);
+    println!("somebody refuses in {refusing} of {} seeds", seeds / 10);
+    assert!(refusing as u64 > seeds / 100);
 }
 
 #[test]
 fn a_disk_that_fakes_fsync_loses_acknowledged_writes() {
+    let seeds = swarm_seeds();
     let lies = r#"(id: "lies", when: Times(count: (1, 3), within: ("0s", "800ms")), do: BadDisk(node: Any, how: Lies, for: "10ms..80ms")),
         (id: "crashes","#;
     let text = text("wal/swarm").replacen("(id: \"crashes\",", lies, 1);
     let plan = plan("lies", &text, &[]);
     let mut runner = plan.runner();
     let mut lost = 0;
-    for seed in 1..=SEEDS / 5 {
+    for seed in 1..=seeds / 5 {
         let (_, results) = runner.judge(Seed(seed));
         lost += u64::from(violates("recovery.acknowledged", &results));
     }
-    println!("acknowledged writes are lost in {lost} of {} seeds", SEEDS / 5);
-    assert!(lost > SEEDS / 500, "{lost}");
+    println!("acknowledged writes are lost in {lost} of {} seeds", seeds / 5);
+    assert!(lost > seeds / 500, "{lost}");
 }
 
 #[test]
@@ -225,7 +229,7 @@ fn run_without_violations(plan: &Plan, seed: u64) -> Run {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn recovery_is_idempotent_with_a_crash_between_any_two_effects() {
     let mut last_before_a_crash = BTreeSet::new();
     // How many boots crashed before they reported their recovered state, and how many after.
@@ -257,7 +261,7 @@ fn recovery_is_idempotent_with_a_crash_between_any_two_effects() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn recovery_tolerates_a_crash_during_its_reads_and_fsyncs() {
     let mut last_before_a_crash = BTreeSet::new();
     // The second boot is at 116 ms, the third 5 ms after the crash of the second.
@@ -276,13 +280,7 @@ fn recovery_tolerates_a_crash_during_its_reads_and_fsyncs() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
-    WAL.assert_scenarios_violate_only_expected(SEEDS / 10);
-}
-
-#[test]
-#[cfg_attr(debug_assertions, ignore = "takes minutes; run it with --release")]
-fn scenarios_violate_only_their_expected_properties_in_ten_thousand_seeds() {
-    WAL.assert_scenarios_violate_only_expected(SEEDS);
+    WAL.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }

@@ -43,7 +43,7 @@ fn usage_error(arguments: &[&str]) -> String {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_ablation_table_of_two_phase_commit_matches_the_book() {
     let vary = "protocol.presume=Nothing,Abort,Commit,Mixed";
     let (code, table, stderr) =
@@ -79,7 +79,7 @@ fn violating_seeds(step: &str, property: &str, seeds: u64) -> Vec<u64> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn ablate_violation_counts_match_running_the_seeds_individually() {
     let steps = ["--step", "ForceDecision", "--step", "ForceOutcome"];
     let arguments = [&[SWARM, "-n", "60", "--format", "json"][..], &steps].concat();
@@ -108,7 +108,7 @@ fn ablate_exits_with_code_1_if_an_omitted_step_goes_undetected() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn ablate_does_not_count_a_violation_of_another_property_as_detection() {
     let cases = [
         ("ForcePromise", "durability", "conservation"),
@@ -146,7 +146,7 @@ fn ablate_exits_with_code_1_if_a_scenario_fails_with_no_step_omitted() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn ablate_lists_a_step_unused_by_the_protocol_variant_and_still_succeeds() {
     let abort = ["two_phase_commit", "--set", "protocol.presume=Abort", "-n", "20"];
     let steps = ["--step", "ForceCollecting", "--step", "HoldLocks"];
@@ -159,7 +159,7 @@ fn ablate_lists_a_step_unused_by_the_protocol_variant_and_still_succeeds() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn ablate_output_does_not_depend_on_thread_count_or_protocol_name_spelling() {
     let rest = ["-n", "40", "--step", "StayInDoubt", "--step", "ForcePromise"];
     let with = |name, jobs| {

@@ -29,7 +29,7 @@ fn sweep_vary_prints_a_table_of_all_setting_combinations() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_sweep_fails_on_one_side_of_a_reported_boundary_value_and_passes_on_the_other() {
     for (path, range) in [("protocol.lease", "50ms..2s"), ("faults.pause.do.for", "1ms..600ms")] {
         let search = format!("{SWEEP} --boundary {path}={range}");
@@ -47,7 +47,7 @@ fn a_sweep_fails_on_one_side_of_a_reported_boundary_value_and_passes_on_the_othe
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_failing_interval_inside_the_range_is_reported_as_not_monotonic() {
     // A pause does harm only while the worker holds the lease.
     let search = format!("{SWEEP} --boundary 'faults.pause.when[0]=1ms..200ms'");

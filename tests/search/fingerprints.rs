@@ -6,6 +6,7 @@
 //! ```
 
 use crate::amount::amount;
+use crate::repository::read_file;
 use splitbrain::{
     base::ids::Seed,
     checkers::Verdict,
@@ -17,12 +18,14 @@ use splitbrain::{
 };
 use std::collections::BTreeMap;
 
-const SEEDS: u64 = amount(60, 600, 3_000);
+fn seed_count() -> u64 {
+    amount(60, 3_000)
+}
 
 /// The most fingerprints that one omitted step may have, over all properties that it breaks.
 const FINGERPRINTS_MAX: usize = 8;
 
-const TWO_PHASE_COMMIT: &str = include_str!("../../scenarios/two_phase_commit/swarm.ron");
+const TWO_PHASE_COMMIT: &str = "scenarios/two_phase_commit/swarm.ron";
 
 /// Runs the seeds, optionally with a protocol step disabled. Groups the violations by fingerprint
 /// (failure signature), and returns the first message of each group.
@@ -43,18 +46,18 @@ fn failures(text: &str, omitted: Option<&str>, seeds: u64) -> BTreeMap<Fingerpri
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn failures_from_one_omitted_step_have_few_distinct_fingerprints() {
     let registry = Registry::built_in();
     let protocol = registry.protocols().find(|protocol| protocol.name() == "TwoPhaseCommit");
     for step in protocol.expect("the protocol is built in").steps() {
-        let found = failures(TWO_PHASE_COMMIT, Some(step.name), SEEDS);
+        let found = failures(&read_file(TWO_PHASE_COMMIT), Some(step.name), seed_count());
         assert!(found.len() <= FINGERPRINTS_MAX, "{}: {found:#?}", step.name);
     }
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn one_bug_has_one_fingerprint_per_property_however_many_values_its_witness_lists() {
     let found = failures(include_str!("two_changes_have_one_number.ron"), None, 100);
     let properties: Vec<&str> = found.keys().map(|one| one.property.as_str()).collect();
@@ -67,12 +70,11 @@ fn different_violations_of_one_property_have_distinct_and_stable_fingerprints() 
         let found = failures(text, None, 30).into_iter();
         found.filter(|(one, _)| one.property == "publication.no_loss").collect::<Vec<_>>()
     };
-    let [(unpublished, message)] = &no_loss(include_str!("../../scenarios/outbox/id_gap.ron"))[..]
-    else {
+    let [(unpublished, message)] = &no_loss(&read_file("scenarios/outbox/id_gap.ron"))[..] else {
         panic!("expected exactly one distinct failure in `id_gap.ron`");
     };
     assert!(message.ends_with("never published"), "{message}");
-    let others = no_loss(include_str!("../../scenarios/outbox/a_broker_that_loses_its_disk.ron"));
+    let others = no_loss(&read_file("scenarios/outbox/a_broker_that_loses_its_disk.ron"));
     let (unapplied, _) = others
         .iter()
         .find(|(_, message)| message.ends_with("never took effect"))

@@ -5,7 +5,7 @@
 //! ```
 
 mod ablate;
-#[path = "../common/amount.rs"]
+#[path = "../../src/base/amount.rs"]
 mod amount;
 mod boundary;
 mod explore;
@@ -22,6 +22,8 @@ mod planted;
 mod planted_systems;
 #[path = "../../src/base/property_tests.rs"]
 mod property_tests;
+#[path = "../common/repository.rs"]
+mod repository;
 mod shrink;
 mod shrink_design;
 mod shrink_requests;

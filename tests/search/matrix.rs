@@ -67,7 +67,7 @@ fn one_transfer() -> Plan {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_fault_matrix_cell_count_matches_the_two_phase_commit_message_diagram() {
     let matrix = run_matrix(&one_transfer(), 1, RestartModes::Later, 0);
     let mut counted: BTreeMap<&str, usize> = BTreeMap::new();
@@ -121,7 +121,7 @@ fn the_fault_matrix_cell_count_matches_the_two_phase_commit_message_diagram() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn two_phase_commit_tolerates_every_single_fault_and_sampled_fault_pairs() {
     for presume in PRESUMPTIONS {
         let plan = plan(&[("protocol.presume", presume), ("workload.clients", "2")]);
@@ -142,7 +142,7 @@ fn two_phase_commit_tolerates_every_single_fault_and_sampled_fault_pairs() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_fault_matrix_detects_an_omitted_protocol_step() {
     let cases = [
         ("Abort", "ForcePromise", "durability", 2),
@@ -199,7 +199,7 @@ fn the_wal_tolerates_every_single_fault_unless_an_fsync_is_omitted() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_scenario_exported_for_a_matrix_cell_reproduces_its_verdict() {
     let ablate = r#"["ForceDecision"]"#;
     let plans = [
@@ -325,7 +325,7 @@ fn folder(name: &str) -> PathBuf {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn matrix_text_output_agrees_with_its_json_output() {
     let (code, stdout, _) = splitbrain(&["matrix", HAPPY]);
     assert_eq!(code, Some(0), "{stdout}");
@@ -349,7 +349,7 @@ fn matrix_text_output_agrees_with_its_json_output() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn matrix_exits_with_code_1_on_a_bug_and_prints_a_command_that_reproduces_it() {
     let folder = folder("planted");
     let file = folder.join("cell.ron").display().to_string();
@@ -370,7 +370,7 @@ fn matrix_exits_with_code_1_on_a_bug_and_prints_a_command_that_reproduces_it() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn matrix_exits_with_code_0_if_a_violation_is_expected() {
     let ablate = ["--set", "ablate=[\"ResendDecision\"]"];
     let (code, stdout, _) = splitbrain(&[&["matrix", HAPPY][..], &ablate].concat());
@@ -382,7 +382,7 @@ fn matrix_exits_with_code_0_if_a_violation_is_expected() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn matrix_exits_with_code_1_if_no_cell_has_the_expected_violation() {
     let expect = ["--set", "expect=Violates(\"conservation\")"];
     let (code, stdout, _) = splitbrain(&[&["matrix", HAPPY][..], &expect].concat());
@@ -400,7 +400,7 @@ fn a_fault_matrix_that_exercises_no_property_is_inconclusive() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_matrix_svg_has_one_square_per_non_blank_cell_of_the_text_output() {
     let path = folder("picture").join("map.svg").display().to_string();
     let (code, stdout, _) = splitbrain(&["matrix", HAPPY, "--svg", &path]);
@@ -425,7 +425,7 @@ fn the_matrix_svg_has_one_square_per_non_blank_cell_of_the_text_output() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn matrix_rejects_invalid_flags_with_a_reason() {
     let cases: &[(&[&str], &str)] = &[
         (&["matrix"], "SCENARIO"),

@@ -429,7 +429,7 @@ fn fail_and_refuse_take_their_reason_from_a_field() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
+#[ignore = "slow"]
 fn no_shipped_scenario_that_is_meant_to_hold_has_a_finding() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
     let files =

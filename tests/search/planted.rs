@@ -66,7 +66,7 @@ fn run_sweep(plan: &Plan) -> SweepResult {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_sweep_finds_every_planted_bug_and_no_violation_in_the_correct_variants() {
     for bug in &BUGS {
         let sound = run_sweep(&swarm(bug.sound, bug.checks));
@@ -100,7 +100,7 @@ fn fault_matrix(protocol: &str, checks: &str) -> Matrix {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_fault_matrix_finds_every_planted_bug_and_passes_the_correct_variants() {
     for bug in &BUGS {
         let violated = |verdict: &CellVerdict| matches!(verdict, CellVerdict::Violated(_));
@@ -217,7 +217,7 @@ fn failures_without_bug(bug: &Bug, mut draft: Draft) -> Vec<Fingerprint> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn planted_bugs_shrink_to_minimal_scenarios_that_the_correct_protocol_passes() {
     for bug in &BUGS {
         for (seed, target) in failures(bug, 8) {

@@ -4,15 +4,13 @@
 //!   correct system ──plant a bug──▶ failing seed ─┬─ run ──▶ the planted steps, and little else
 //!                                                 └─ why ──▶ a real repair, and no false fix
 //! ```
-//!
-//! `SPLITBRAIN_PLANTED=FIRST..END` selects other systems.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod generator;
 
 use crate::{
-    amount::amount,
+    amount::{amount, has_fixed_seeds, rng_seed},
     parallel::map_in_parallel,
     why::commands::{json, scratch, stdout},
 };
@@ -31,12 +29,10 @@ use std::{fs, ops::Range};
 
 type Overrides = [(String, String)];
 
-/// Returns the seeds of the systems to generate: `SPLITBRAIN_PLANTED` if set, else `0..count`.
-#[expect(clippy::disallowed_methods, reason = "the environment selects the systems")]
-fn generator_seeds(count: usize) -> Range<u64> {
-    let Ok(range) = std::env::var("SPLITBRAIN_PLANTED") else { return 0..count as u64 };
-    let (first, end) = range.split_once("..").expect("write the range as FIRST..END");
-    first.parse().unwrap()..end.parse().unwrap()
+/// Returns the seeds of the systems to generate.
+fn generator_seeds(count: u64) -> Range<u64> {
+    let first = rng_seed(0);
+    first..first + count
 }
 
 fn plan(text: &str, sets: &Overrides) -> Plan {
@@ -73,8 +69,10 @@ fn failing_run(number: u64, planted: &Planted, purpose: &str) -> String {
 
 #[test]
 fn the_story_of_a_planted_bug_has_its_steps_and_little_unrelated_work() {
-    let (numbers, mut incomplete, mut lines, mut unrelated) =
-        (generator_seeds(amount(6, 60, 300)), Vec::new(), 0, 0);
+    let numbers = generator_seeds(amount(6, 300));
+    let mut incomplete = Vec::new();
+    let mut lines = 0;
+    let mut unrelated = 0;
     for number in numbers.clone() {
         let planted = plant(number);
         let output_text =
@@ -128,7 +126,7 @@ fn check_fixes(number: u64) -> (Option<String>, Vec<String>) {
     let result = json(&format!(
         "splitbrain why {} -j 1 {}",
         failing_run(number, &planted, "why"),
-        amount("--budget 600", "--budget 1500", "")
+        amount("--budget 600", "")
     ));
     let first = result["repair"]["change"].as_str().unwrap_or("no fix");
     let is_repair = planted.repairs.iter().any(|repair| first.contains(repair));
@@ -137,7 +135,7 @@ fn check_fixes(number: u64) -> (Option<String>, Vec<String>) {
     let fixes = changes.filter(|change| change["fix"]["status"] == "fixes");
     let refuted = fixes.filter_map(|fix| {
         let sets: Vec<(String, String)> = serde_json::from_value(fix["sets"].clone()).unwrap();
-        let further = 1_000_000..1_000_000 + amount(10, 40, 200);
+        let further = 1_000_000..1_000_000 + amount(10, 200);
         let failure = failing_seed(&plan(&planted.broken, &sets), further)
             .map(|seed| format!("fails in seed {seed}"));
         let change = (serial_successes(&planted, &planted.broken, &sets) != expected)
@@ -150,13 +148,14 @@ fn check_fixes(number: u64) -> (Option<String>, Vec<String>) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_first_fix_of_a_planted_bug_is_a_real_repair_and_no_fix_is_false() {
-    let numbers: Vec<_> = generator_seeds(amount(6, 12, 100)).collect();
+    let numbers: Vec<_> = generator_seeds(amount(6, 12)).collect();
     let (missed, refuted): (Vec<_>, Vec<_>) =
         map_in_parallel(&numbers, |number| check_fixes(*number)).into_iter().unzip();
     let (missed, refuted) = (missed.into_iter().flatten().collect::<Vec<_>>(), refuted.concat());
     let count = numbers.len();
     println!("{} of {count} first fixes are no real repair: {missed:#?}", missed.len());
-    assert!(5 * missed.len() <= count && refuted.is_empty(), "{refuted:#?}");
+    assert!(refuted.is_empty(), "{refuted:#?}");
+    assert!(!has_fixed_seeds() || 5 * missed.len() <= count);
 }

@@ -5,6 +5,7 @@
 //! ```
 
 use crate::amount::amount;
+use crate::repository::read_file;
 use splitbrain::{
     base::{
         ids::Seed,
@@ -38,7 +39,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const SWARM: &str = include_str!("../../scenarios/two_phase_commit/swarm.ron");
+const SWARM: &str = "scenarios/two_phase_commit/swarm.ron";
 
 /// Runs `work` without catching panics, so that a panic fails the test.
 #[expect(clippy::unnecessary_wraps, reason = "the callback type requires a `Result`")]
@@ -57,7 +58,7 @@ fn plan(text: &str) -> Plan {
 fn swarm_without_step(step: &str) -> Plan {
     // Uses measured latencies; under another model a failure may shrink to a larger local minimum.
     let fields = format!("swarm: PerSeed, weather: Measured, ablate: [\"{step}\"],");
-    plan(&SWARM.replace("swarm: PerSeed,", &fields))
+    plan(&read_file(SWARM).replace("swarm: PerSeed,", &fields))
 }
 
 /// Returns the first `count` seeds that violate `property`, each with its failure's fingerprint.
@@ -117,7 +118,7 @@ fn smaller_drafts(draft: &Draft) -> Vec<Draft> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_failure_of_every_omitted_step_shrinks_to_a_small_minimal_scenario() {
     for step in Step::ALL {
         let plan = swarm_without_step(step.name);
@@ -158,7 +159,7 @@ fn a_shrunk_scenario_fails_with_any_seed_and_passes_once_the_bug_is_fixed() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn shrinking_is_deterministic_and_idempotent() {
     let plan_without = swarm_without_step("ForceDecision");
     let (seed, target) = failures(&plan_without, "atomic_commit.agreement", 1)
@@ -228,11 +229,12 @@ fn frozen_run_differences(plan: &Plan, seeds: Range<u64>) -> Vec<String> {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn a_run_saved_as_a_scripted_scenario_replays_the_same_events() {
     for weather in ["Measured", "Mixed"] {
         let plan = plan(
-            &SWARM.replace("swarm: PerSeed,", &format!("swarm: PerSeed, weather: {weather},")),
+            &read_file(SWARM)
+                .replace("swarm: PerSeed,", &format!("swarm: PerSeed, weather: {weather},")),
         );
         assert_eq!(frozen_run_differences(&plan, 1..40), [""; 0], "{weather}");
     }
@@ -266,20 +268,20 @@ fn shrink_liveness_violation(plan: &Plan, property: &str) -> ShrinkResult {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_liveness_violation_is_not_shrunk_to_a_run_that_ends_too_early() {
     for property in ["forgetting", "progress"] {
         shrink_liveness_violation(&swarm_without_step("ResendDecision"), property);
     }
-    let copy = include_str!("../../scenarios/regressions/a_calm_copy_keeps_up.ron");
+    let copy = &read_file("scenarios/regressions/a_calm_copy_keeps_up.ron");
     let unasked = plan(&copy.replace("    checks:", "    ablate: [\"PollAgain\"],\n    checks:"));
     shrink_liveness_violation(&unasked, "copy.converges");
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_trace_reports_a_message_as_lost_however_large_its_payload() {
-    let outbox = include_str!("../../scenarios/regressions/a_calm_outbox_empties.ron");
+    let outbox = &read_file("scenarios/regressions/a_calm_outbox_empties.ron");
     let lossy = outbox
         .replace("    checks:", "    ablate: [\"RetryPublish\"],\n    checks:")
         .replace("Uniform(\"1ms\", \"3ms\")", "Uniform(\"1ms\", \"3ms\"), loss: \"10%\"");
@@ -323,7 +325,7 @@ fn shrink_shipped(name: &str, seed: Seed, runs_max: u32) -> (Fingerprint, Shrink
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_failure_with_immediate_client_retries_can_be_shrunk() {
     let (target, shrunk) = shrink_shipped("partial_quorums_are_stale", Seed(1), 5_000);
     assert!(has_failure(&shrunk.draft, &target), "{}", shrunk.draft.text());
@@ -332,7 +334,7 @@ fn a_failure_with_immediate_client_retries_can_be_shrunk() {
 
 #[test]
 fn a_partition_with_an_empty_side_can_be_shrunk() {
-    let text = include_str!("../../scenarios/wal/a_write_that_comes_again.ron");
+    let text = &read_file("scenarios/wal/a_write_that_comes_again.ron");
     let cuts = r#"faults: [
         (id: "deaf", when: At("5ms"), do: CutOneWay(from: Nodes(["p"]), to: Rest, for: "9ms")),
         (id: "islands", when: At("70ms"), do: Cut(groups: [Nodes(["p"]), Rest], for: "9ms")),
@@ -344,7 +346,7 @@ fn a_partition_with_an_empty_side_can_be_shrunk() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn shrinking_keeps_a_partition_instead_of_many_individual_message_losses() {
     for name in ["partition", "strict_quorum_waits"] {
         let (target, shrunk) = shrink_shipped(name, Seed(1), 5_000);
@@ -364,7 +366,7 @@ fn shrinking_keeps_a_partition_instead_of_many_individual_message_losses() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn shrinking_never_increases_the_number_of_faults_and_scripted_deviations() {
     for plan in shipped() {
         let found = CapturedRun::of(&plan, Seed(1), &run_uncaught).fingerprints();
@@ -382,7 +384,7 @@ fn shrinking_never_increases_the_number_of_faults_and_scripted_deviations() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_run_saved_as_a_scenario_keeps_its_crash_points_if_nodes_message_themselves() {
     let cut = "siblings_are_kept";
     let plan =
@@ -392,7 +394,7 @@ fn a_run_saved_as_a_scenario_keeps_its_crash_points_if_nodes_message_themselves(
 
 #[test]
 fn faults_in_a_run_saved_as_a_scenario_get_unique_ids() {
-    let text = include_str!("../../scenarios/two_phase_commit/happy_path.ron");
+    let text = &read_file("scenarios/two_phase_commit/happy_path.ron");
     let faults = r#"faults: [
         (id: "a", when: Times(count: (2, 2), within: ("100ms", "1s")), do: Pause(node: Node("c"), for: "1ms")),
         (id: "a_2", when: At("10ms"), do: Pause(node: Node("p1"), for: "1ms")),
@@ -411,7 +413,7 @@ fn faults_in_a_run_saved_as_a_scenario_get_unique_ids() {
 
 #[test]
 fn a_run_saved_as_a_scenario_keeps_every_kind_of_message_triggered_fault() {
-    let text = include_str!("../../scenarios/two_phase_commit/happy_path.ron");
+    let text = &read_file("scenarios/two_phase_commit/happy_path.ron");
     let actions = [
         r#"Crash(node: Actor, down: "5ms..30ms")"#,
         r#"Crash(node: Any, down: "5ms..30ms")"#,
@@ -432,7 +434,7 @@ fn a_run_saved_as_a_scenario_keeps_every_kind_of_message_triggered_fault() {
         let plan = plan(&edited.text);
         let frozen = freeze(&plan, &plan.runner().run(Seed(1), Recording::Full));
         assert_eq!(frozen.faults.is_empty(), *action == "Lose", "{fault}");
-        assert_eq!(frozen_run_differences(&plan, 1..amount(2, 4, 20)), [""; 0], "{fault}");
+        assert_eq!(frozen_run_differences(&plan, 1..amount(2, 20)), [""; 0], "{fault}");
     }
 }
 
@@ -475,9 +477,9 @@ fn shrinking_removes_an_irrelevant_scripted_fsync_latency() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_failure_that_needs_one_rejected_step_shrinks_to_at_most_ten_orders() {
-    let plan = plan(include_str!("../../scenarios/saga_orchestration/lost_update.ron"));
+    let plan = plan(&read_file("scenarios/saga_orchestration/lost_update.ron"));
     let (seed, target) = &failures(&plan, "saga.balance", 1)[0];
     let orders = shrink_failure(&plan, *seed, target).draft.operations.len();
     assert!(orders <= 10, "expected at most 10 orders after shrinking, found {orders}");

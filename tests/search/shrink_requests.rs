@@ -164,7 +164,7 @@ fn shrinking_removes_requests_that_only_add_delay_and_keeps_request_fields() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn interrupting_shrinking_at_any_point_leaves_a_failing_scenario() {
     std::thread_local!(static POLLS_LEFT: Cell<u32> = const { Cell::new(0) });
     // Each run is long enough to poll for the request.

@@ -129,7 +129,7 @@ fn run_study(study: &str, out: &Path, more: &[&str]) -> (String, BTreeMap<String
 // Identical output.
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn study_output_does_not_depend_on_the_thread_count() {
     let home = folder("threads");
     let study = write_small_study(&home);
@@ -150,7 +150,7 @@ fn study_output_does_not_depend_on_the_thread_count() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_study_resumed_from_a_truncated_cache_gives_identical_output() {
     let home = folder("resumed");
     let study = write_small_study(&home);
@@ -179,7 +179,7 @@ fn a_study_resumed_from_a_truncated_cache_gives_identical_output() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_cached_study_cell_is_reused_unless_its_runs_changed_or_fresh_is_requested() {
     let home = folder("kept");
     let study = write_small_study(&home);
@@ -213,7 +213,7 @@ fn wait_for_cells(child: &mut Child, out: &Path, cells: usize) {
 
 #[cfg(unix)]
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_interrupted_study_keeps_its_complete_cells_and_resumes_later() {
     let home = folder("interrupted");
     let study = write_small_study(&home);
@@ -293,7 +293,7 @@ fn closed_form_comparisons(name: &str, seeds: u64) -> Vec<(String, f64, f64, u64
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_abort_rate_under_message_loss_matches_the_analytical_formula() {
     let compared = closed_form_comparisons("abort_by_loss.ron", 2_000);
     assert_eq!(compared.len(), 28);
@@ -341,7 +341,7 @@ fn assert_fits(name: &str, seeds: u64, count: usize) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_stale_read_probability_over_time_matches_the_analytical_formula() {
     assert_fits("staleness_over_time.ron", 10, 40);
     let study = study("staleness_over_time.ron");
@@ -360,20 +360,20 @@ fn the_stale_read_probability_over_time_matches_the_analytical_formula() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_latency_of_waiting_for_k_of_n_replicas_matches_the_analytical_formula() {
     assert_fits("quorum_latency.ron", 40, 12);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn quorum_availability_and_version_staleness_match_the_analytical_formulas() {
     assert_fits("quorum_availability.ron", 1_000, 24);
     assert_fits("staleness_in_versions.ron", 10, 21);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn last_write_wins_loses_updates_as_predicted_for_both_clock_distributions() {
     assert_fits("lost_to_uniform_clocks.ron", 1_000, 7);
     assert_fits("lost_to_normal_clocks.ron", 1_000, 7);
@@ -391,25 +391,25 @@ fn dotted_version_vectors_avoid_a_false_sibling_that_plain_version_vectors_keep(
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn scan_cost_with_soft_deleted_rows_matches_the_analytical_formula() {
     assert_fits("deleted_rows.ron", 4, 12);
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn write_throughput_and_routing_hops_by_number_of_masters_match_the_analytical_formulas() {
     assert_fits("masters_throughput.ron", 10, 12);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_event_sourced_query_replays_half_a_snapshot_interval_on_average() {
     assert_fits("replay_by_snapshots.ron", 3, 4);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn event_store_size_grows_with_the_number_of_events_per_deposit() {
     let (cells, measured) = measure_study(&study("event_granularity.ron"), 1);
     assert_eq!(cells.len(), 24);
@@ -424,20 +424,20 @@ fn event_store_size_grows_with_the_number_of_events_per_deposit() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn failover_data_loss_and_replica_read_throughput_match_the_analytical_formulas() {
     assert_fits("replicas_lost_by_lag.ron", 200, 12);
     assert_fits("replicas_throughput.ron", 3, 6);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_crash_leaves_one_divergent_row_per_write_in_flight_between_two_stores() {
     assert_fits("rows_left_apart.ron", 40, 5);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn tail_latency_under_fan_out_and_hedging_matches_the_analytical_formulas() {
     assert_fits("tail_by_fan_out.ron", 8, 5);
     assert_fits("hedged_requests.ron", 20, 10);
@@ -449,7 +449,7 @@ fn column(cells: &[CellResult], measure: usize) -> Vec<f64> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_report_by_api_composition_is_freshest_but_slowest_and_least_available() {
     let (cells, all) = measure_study(&study("one_report.ron"), 2);
     let [latency, stale, load, answered] = [0, 1, 2, 3].map(|measure| column(&all, measure));
@@ -476,13 +476,13 @@ fn only_a_shared_database_lets_a_crash_or_heavy_query_affect_another_service() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn retry_send_and_delivery_counts_match_the_analytical_formulas() {
     assert_fits("idempotency_retries.ron", 2_000, 48);
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn the_pbs_studies_reproduce_the_tables_of_bailis_et_al() {
     // 24 latencies of reads, 24 of writes, 16 shares of stale reads.
     assert_fits("pbs.ron", 40, 64);
@@ -490,7 +490,7 @@ fn the_pbs_studies_reproduce_the_tables_of_bailis_et_al() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn study_metrics_are_mutually_consistent() {
     let study = load(SMALL).unwrap();
     let (cells, all) = measure_study(&study, 40);
@@ -555,7 +555,7 @@ fn a_study_that_differs_from_its_analytical_formula_fails() {
 // Shipped studies.
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_shipped_study_runs_and_its_charts_show_every_cell() {
     for path in shipped() {
         let out = folder("shipped").join(Path::new(&path).file_stem().unwrap());
@@ -622,7 +622,7 @@ fn assert_chart(svg: &str, study: &Study, chart_index: usize, drawn: usize, path
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn check_and_list_skip_the_study_files_in_a_scenario_folder() {
     let output = call(&["check", "scenarios"]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
@@ -714,7 +714,7 @@ fn a_study_with_a_missing_scenario_or_an_overflowing_seed_range_is_rejected() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_study_gives_the_same_result_with_an_inline_scenario_or_a_scenario_file() {
     let home = folder("file");
     let study = write_small_study(&home);

@@ -6,6 +6,7 @@
 //!
 //! The workers take turns on one thread, so the tests depend on no timing.
 
+use crate::repository::read_file;
 use splitbrain::{
     scenario::{
         load::{edit, load},
@@ -59,7 +60,7 @@ impl JobExecutor for RoundRobin {
 
 /// Loads a short two-phase commit scenario with random faults, which blocks in some seeds.
 fn blocking_swarm(expect: &str) -> Plan {
-    let text = include_str!("../../scenarios/two_phase_commit/swarm.ron");
+    let text = &read_file("scenarios/two_phase_commit/swarm.ron");
     let sets = [
         ("workload.until", "300ms"),
         ("checks", "[NoBlocking(limit: \"150ms\")]"),
@@ -103,7 +104,7 @@ fn a_sweep_splits_100_seeds_evenly_between_two_threads() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_parallel_sweep_counts_the_same_reruns_as_a_sequential_sweep() {
     let plan = blocking_swarm("Violates(\"no_blocking\")");
     for slice in [Slice::WHOLE, Slice { index: 2, of: 2 }] {
@@ -117,7 +118,7 @@ fn a_parallel_sweep_counts_the_same_reruns_as_a_sequential_sweep() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_failure_limit_stops_a_parallel_sweep_at_the_end_of_a_seed_block() {
     let plan = blocking_swarm("Holds");
     let whole = run_sweep(&plan, 300, Slice::WHOLE, &SequentialExecutor);

@@ -10,6 +10,7 @@ mod false_fixes;
 mod repairs;
 mod spellings;
 
+use crate::repository::read_file;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText, time::Duration},
     engine::api::protocol::Alternative,
@@ -207,12 +208,12 @@ fn rerun_with_alternative(
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_reported_effect_of_a_setting_matches_a_run_of_the_same_seed() {
     let scenarios = [
-        include_str!("../../scenarios/two_phase_commit/partition.ron"),
-        include_str!("../../scenarios/two_phase_commit/coordinator_dies_in_the_window.ron"),
-        include_str!("../../scenarios/two_phase_commit/cooperative_termination_cannot_help.ron"),
+        &read_file("scenarios/two_phase_commit/partition.ron"),
+        &read_file("scenarios/two_phase_commit/coordinator_dies_in_the_window.ron"),
+        &read_file("scenarios/two_phase_commit/cooperative_termination_cannot_help.ron"),
     ];
     for text in scenarios {
         let plan = plan(text);
@@ -233,9 +234,9 @@ fn the_reported_effect_of_a_setting_matches_a_run_of_the_same_seed() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_identifies_a_failed_fsync_as_the_cause_of_a_lost_write() {
-    let text = include_str!("../../scenarios/wal/a_failed_sync_that_is_retried_loses.ron");
+    let text = &read_file("scenarios/wal/a_failed_sync_that_is_retried_loses.ron");
     let (wanted, changed) = run_counterfactuals(&plan(text), Seed(1), &[]);
     assert_eq!(wanted.property, "recovery.acknowledged");
     let tried = outcomes(&changed, CounterfactualKind::Without);
@@ -247,7 +248,7 @@ fn why_identifies_a_failed_fsync_as_the_cause_of_a_lost_write() {
 
 #[test]
 fn why_identifies_a_faked_fsync_as_the_cause_of_a_lost_write() {
-    let text = include_str!("../../scenarios/wal/a_lying_sync_loses.ron");
+    let text = &read_file("scenarios/wal/a_lying_sync_loses.ron");
     let (_, changed) = run_counterfactuals(&plan(text), Seed(1), &[]);
     let tried = outcomes(&changed, CounterfactualKind::Without);
     let without = tried.iter().find(|(tried, _)| tried.ends_with("(fault `lies`)"));
@@ -256,7 +257,7 @@ fn why_identifies_a_faked_fsync_as_the_cause_of_a_lost_write() {
 
 #[test]
 fn why_identifies_a_disk_wipe_as_the_cause_of_a_lost_quorum_write() {
-    let text = include_str!("../../scenarios/quorum/wiped_disk_breaks_intersection.ron");
+    let text = &read_file("scenarios/quorum/wiped_disk_breaks_intersection.ron");
     let (_, changed) = run_counterfactuals(&plan(text), Seed(1), &[]);
     let tried = outcomes(&changed, CounterfactualKind::Without);
     let kept = tried.iter().find(|(tried, _)| tried.contains("disk kept"));
@@ -264,9 +265,9 @@ fn why_identifies_a_disk_wipe_as_the_cause_of_a_lost_quorum_write() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_finds_no_setting_that_unblocks_a_partitioned_participant() {
-    let plan = plan(include_str!("../../scenarios/two_phase_commit/partition.ron"));
+    let plan = plan(&read_file("scenarios/two_phase_commit/partition.ron"));
     let (_, changed) = run_counterfactuals(&plan, Seed(1), alternatives());
     let tried = outcomes(&changed, CounterfactualKind::Setting);
     assert_eq!(tried.len(), 4, "{tried:?}");

@@ -3,7 +3,7 @@
 # Tests `--postgres` and `splitbrain.app` with a built splitbrain. The arguments are those of pytest.
 # It needs PostgreSQL's binaries, and installs the packages that the tests run below `target`.
 set -euo pipefail
-SPLITBRAIN=$(realpath "${1:?name a built splitbrain, such as target/release/splitbrain}")
+SPLITBRAIN=$(realpath "${1:?name a built splitbrain, such as target/optimized/splitbrain}")
 cd "$(dirname "${BASH_SOURCE[0]}")"
 TOOLS=$(realpath -m ../../target/server-tools)
 

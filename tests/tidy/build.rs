@@ -4,7 +4,7 @@
 
 use crate::{
     enforce,
-    tree::{read, src},
+    tree::{all_rust, read, src},
 };
 use std::{collections::BTreeSet, process::Command};
 
@@ -50,6 +50,22 @@ fn scenarios_and_web_assets_are_not_embedded_with_include_str() {
             let is_asset =
                 [".ron\")", ".js\")", ".css\")", ".html\")"].iter().any(|end| line.contains(end));
             if line.contains("include_str!(") && is_asset {
+                broken.push((index + 1, line.trim().to_owned()));
+            }
+        }
+    });
+}
+
+#[test]
+fn tests_do_not_embed_shipped_scenarios_or_the_book() {
+    let mut sources = all_rust();
+    sources.retain(|source| !source.path.starts_with("tests/benches/"));
+    enforce("read it when the test runs, with `read_file`", &sources, |source, broken| {
+        for (index, line) in source.text.lines().enumerate() {
+            let is_shipped = ["../scenarios/", "../book/", "../README.md"]
+                .iter()
+                .any(|path| line.contains(path));
+            if line.contains("include_str!(") && is_shipped {
                 broken.push((index + 1, line.trim().to_owned()));
             }
         }

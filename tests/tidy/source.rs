@@ -12,8 +12,14 @@
 //! Limits: block comments do not nest, and a path that a macro puts together is not seen.
 
 /// Files of src that their parents include under `#[cfg(test)]`.
-const TEST_FILES: [&str; 5] =
-    ["/tests.rs", "/property_tests.rs", "/fixture.rs", "/litmus.rs", "/differential_tests.rs"];
+const TEST_FILES: [&str; 6] = [
+    "/tests.rs",
+    "base/amount.rs",
+    "/property_tests.rs",
+    "/fixture.rs",
+    "/litmus.rs",
+    "/differential_tests.rs",
+];
 /// Test modules of several files.
 const TEST_MODULES: [&str; 2] = ["src/sql/postgres_tests", "src/sql/tests/"];
 

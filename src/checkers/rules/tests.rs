@@ -14,7 +14,7 @@ use super::{
     results::Ending,
 };
 use crate::{
-    base::{ids::EventId, time::Time},
+    base::{amount::amount, ids::EventId, time::Time},
     checkers::{Citation, Verdict},
 };
 use std::sync::Arc;
@@ -81,7 +81,7 @@ fn assert_agrees(
 ) {
     let rules = Arc::new(parse_file(&format!("{{\"r\": {rule}}}")).unwrap());
     let mut monitor = Monitor::new(Arc::clone(&rules));
-    let length_max = if cfg!(unoptimized) { 5 } else { 6 };
+    let length_max = amount(5, 6);
     let (mut stack, mut verdicts) = (vec![Vec::<Event>::new()], Vec::new());
     while let Some(events) = stack.pop() {
         let now = events.last().map_or(0, |event| event.at);

@@ -203,7 +203,7 @@ fn anomaly_table(enumeration: &Enumeration) -> String {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn verdicts_and_anomalies_match_the_definitions_on_every_small_history() {
     let mut actual = String::new();
     for kind in ObjectKind::ALL {
@@ -243,7 +243,7 @@ fn legal_history(kind: ObjectKind, choices: &mut Choices) -> Vec<Transaction> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn verdicts_match_the_definitions_on_legal_histories_with_one_result_changed() {
     for kind in ObjectKind::ALL {
         let mut choices = Choices(11);

@@ -380,7 +380,7 @@ fn random_history(kind: ObjectKind, choices: &mut Choices) -> Vec<Transaction> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_isolation_level_check_agrees_with_its_definition() {
     for kind in ObjectKind::ALL {
         let (mut choices, mut broken) = (Choices(7), BTreeMap::new());

@@ -181,7 +181,7 @@ fn short_shapes() -> Vec<Shape> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn level_checks_match_the_definitions_on_all_pairs_of_transactions() {
     for kind in ObjectKind::ALL {
         let cases = enumerate(kind, &short_shapes(), 2, &[End::Committed]);
@@ -194,7 +194,7 @@ fn level_checks_match_the_definitions_on_all_pairs_of_transactions() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "checks tens of thousands of histories")]
+#[ignore = "slow"]
 fn level_checks_match_the_definitions_on_all_triples_and_outcomes() {
     let ends = [End::Committed, End::Unknown, End::Aborted];
     let some = shapes(&["wx", "wy", "rx", "wx wy", "rx ry", "rx wx", "rx wy", "ry wx"]);
@@ -235,7 +235,7 @@ fn random_case(kind: ObjectKind, choices: &mut Choices) -> Case {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn isolation_checks_match_the_definitions_on_random_histories_of_up_to_5_transactions() {
     for kind in ObjectKind::ALL {
         let mut choices = Choices(41);

@@ -117,7 +117,7 @@ fn anomaly(lines: &[String], level: Level) -> Option<(&'static str, usize)> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_long_log_of_blind_writes_gets_a_serializability_verdict() {
     for (keys, lag) in [(10, 0), (2_000, 0), (10, 20), (200, 20)] {
         println!("{keys} keys, lag {lag}");
@@ -128,7 +128,7 @@ fn a_long_log_of_blind_writes_gets_a_serializability_verdict() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn write_skew_is_found_in_a_long_log_at_any_distance_between_transactions() {
     for distance in [1, TRANSACTIONS] {
         let mut lines = Database::log(20, 0);

@@ -17,7 +17,7 @@ use splitbrain::checkers::history::{
 use std::time::Instant;
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_register_history_of_100_000_calls_with_unique_values_is_checked_without_search() {
     let mut numbers = Lcg(1);
     let load =
@@ -44,7 +44,7 @@ fn a_register_history_of_100_000_calls_with_unique_values_is_checked_without_sea
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn histories_with_many_timeouts_are_checked_within_a_small_search_bound() {
     const COUNT: u64 = 103;
     let mut all = Vec::new();
@@ -77,7 +77,7 @@ fn histories_with_many_timeouts_are_checked_within_a_small_search_bound() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn highly_concurrent_histories_are_checked_within_the_search_bound() {
     for (model, processes, values, unknown) in [
         (Model::Register, 30, 5, 20),

@@ -186,7 +186,7 @@ fn the_register_checker_matches_the_definition_on_all_small_histories() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_cas_register_checker_matches_the_definition_on_all_small_histories() {
     let alphabet = [
         OpKind::Write(1),
@@ -205,7 +205,7 @@ fn the_cas_register_checker_matches_the_definition_on_all_small_histories() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_list_append_checker_matches_the_definition_on_all_small_histories() {
     let alphabet = [
         OpKind::Append(1),
@@ -227,7 +227,7 @@ fn the_list_append_checker_matches_the_definition_on_all_small_histories() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_set_checker_matches_the_definition_on_all_small_histories() {
     let alphabet = [
         OpKind::Add(1),
@@ -248,7 +248,7 @@ fn the_set_checker_matches_the_definition_on_all_small_histories() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_queue_checker_matches_the_definition_on_all_small_histories() {
     let dequeue = |seen| OpKind::Dequeue(Some(seen));
     let alphabet =
@@ -260,7 +260,7 @@ fn the_queue_checker_matches_the_definition_on_all_small_histories() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_stack_checker_matches_the_definition_on_all_small_histories() {
     let pop = |seen| OpKind::Pop(Some(seen));
     let alphabet = [OpKind::Push(1), OpKind::Push(2), pop(None), pop(Some(1)), pop(Some(2))];
@@ -271,7 +271,7 @@ fn the_stack_checker_matches_the_definition_on_all_small_histories() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_mutex_checker_matches_the_definition_on_all_small_histories() {
     for calls in 1..=5 {
         let (count, illegal) =
@@ -353,7 +353,7 @@ fn is_violated(ops: &[Op], guarantee: usize, finding: &PropertyResult) -> bool {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn session_guarantees_of_registers_agree_with_the_definition() {
     const MONOTONIC_WRITES: usize = 2;
     let alphabet = [
@@ -391,7 +391,7 @@ fn session_guarantees_of_registers_agree_with_the_definition() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn session_guarantees_of_lists_agree_with_the_definition() {
     let alphabet = [
         OpKind::Append(0),
@@ -421,7 +421,7 @@ fn session_guarantees_of_lists_agree_with_the_definition() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_staleness_checker_matches_the_definition_on_all_small_histories() {
     let alphabet =
         [OpKind::Write(0), OpKind::Read(None), OpKind::Read(Some(1)), OpKind::Read(Some(2))];

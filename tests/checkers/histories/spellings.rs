@@ -241,7 +241,7 @@ fn level_option(is_transactional: bool) -> [&'static str; 2] {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_history_gets_the_same_verdict_in_every_file_format() {
     let (mut numbers, mut codes) = (Lcg(7), [[0; 4]; 2]);
     for case in 0..24 {

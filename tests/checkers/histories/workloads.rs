@@ -92,7 +92,7 @@ const SCHEDULES: [&[(usize, usize)]; 5] = [
 ];
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_counter_checker_matches_a_brute_force_sum_over_subsets_of_adds() {
     let add = |amount: i64, outcome| ("add", json!(amount), outcome, json!(amount));
     let mut operations =
@@ -118,7 +118,7 @@ fn the_counter_checker_matches_a_brute_force_sum_over_subsets_of_adds() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_bank_checker_matches_a_brute_force_check_of_totals_and_overdrafts() {
     let transfer = json!({"from": "a", "to": "b", "amount": 1});
     let mut operations: Vec<Operation> = ["ok", "fail"]

@@ -8,7 +8,7 @@ use super::{call, course, course_folder, folder, replace, shell, write};
 use splitbrain::course::verify::apply_edits;
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn new_exercise_writes_an_exercise_that_passes_audit_and_init() {
     let root = folder("new_exercise");
     let (code, stdout, stderr) = shell(&root, "splitbrain new exercise stale_reads");
@@ -55,7 +55,7 @@ fn verify_rejects_edits_outside_the_editable_paths() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn verify_does_not_count_comments_or_line_endings_as_edits() {
     let (desk, course) = (course_folder("commented_system"), course());
     let text = course.find("22").unwrap().start("scenario.ron");

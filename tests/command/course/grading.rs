@@ -109,13 +109,13 @@ fn assert_scores_for_each_salt(name: &str, exercise: &Exercise, salt_count: usiz
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_solution_of_one_exercise_passes_and_its_wrong_answers_fail_under_20_salts() {
     assert_scores_for_each_salt("salts", course().find("hello_drop").unwrap(), 20);
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 #[expect(clippy::disallowed_methods, reason = "an environment variable sets the test size")]
 fn every_solution_passes_and_every_wrong_answer_fails_under_every_salt() {
     let is_full = std::env::var("SPLITBRAIN_TRIALS").is_ok_and(|trials| trials == "full");
@@ -125,7 +125,7 @@ fn every_solution_passes_and_every_wrong_answer_fails_under_every_salt() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn a_rarely_failing_answer_fails_in_verify_and_under_every_salt() {
     let course_dir = course_folder("marginal");
     write_solution(&course_dir, "retry_storm");
@@ -145,7 +145,7 @@ fn a_rarely_failing_answer_fails_in_verify_and_under_every_salt() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn verify_accepts_solved_exercise_files_from_earlier_releases() {
     let registry = Registry::built_in();
     let run_uncaught = |run: &mut dyn FnMut()| -> Result<(), String> {
@@ -177,13 +177,13 @@ fn assert_released_folder_passes(name: &str, exercise: &Exercise) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_solved_exercise_from_an_earlier_release_passes_despite_changed_titles() {
     assert_released_folder_passes("released", course().find("coordinator_recovery").unwrap());
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn every_solved_exercise_from_earlier_releases_passes_verify() {
     for exercise in course().exercises.iter().filter(|one| one.number <= LAST_RELEASED) {
         assert_released_folder_passes("all_released", exercise);
@@ -206,7 +206,7 @@ fn class_with_broken_submissions(name: &str) -> std::path::PathBuf {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn grade_writes_one_row_per_submission_in_every_format() {
     let root = class_with_broken_submissions("class");
     let files =
@@ -257,7 +257,7 @@ fn names_with_wide_characters_keep_the_columns_aligned() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn grade_treats_a_folder_as_one_submission_unless_each_is_given() {
     let root = class_with_broken_submissions("class_of_one");
     let single = grade_json(&root, &["1", "--in", "class/ada"]);
@@ -268,7 +268,7 @@ fn grade_treats_a_folder_as_one_submission_unless_each_is_given() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn grade_reports_a_wrong_answer_as_a_failure_reason_not_as_an_error() {
     let (root, course) = (folder("class_wrong"), course());
     let unsolved = course.find("1").unwrap().start("scenario.ron");

@@ -37,7 +37,7 @@ fn contains_file(folder: &Path, name: &str) -> bool {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn commands_in_exercise_instructions_and_hints_run_and_the_files_they_name_exist() {
     let mut failures = Vec::new();
     for exercise in &course().exercises {
@@ -76,7 +76,7 @@ fn commands_in_exercise_instructions_and_hints_run_and_the_files_they_name_exist
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_scenarios_of_solved_exercises_give_their_expected_results_in_run_and_sweep() {
     let (course_dir, mut failures) = (course_folder("solved"), Vec::new());
     for exercise in &course().exercises {
@@ -141,7 +141,7 @@ fn assert_passes(id: &str, file: &str, phrase: &str, variants: &[Vec<(&str, &str
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow"]
 fn the_alternative_values_mentioned_in_hints_pass_verify() {
     for (id, file, phrase, path, values) in ALTERNATIVES {
         let variants: Vec<_> = values.iter().map(|value| vec![(path, *value)]).collect();
@@ -150,7 +150,7 @@ fn the_alternative_values_mentioned_in_hints_pass_verify() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_retry_storm_exercise_passes_with_a_circuit_breaker_instead_of_a_budget() {
     let variants = ["150ms", "230ms"].map(|timeout| {
         let budget = ("protocol.front.budget", "Unlimited");

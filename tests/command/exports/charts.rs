@@ -172,7 +172,7 @@ impl RenderedChart {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_chart_has_a_sample_size_a_csv_table_and_shaded_fault_periods() {
     let over_time = [
         "in_doubt",

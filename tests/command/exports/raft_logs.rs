@@ -4,6 +4,7 @@
 //!   raft.* events ──▶ raft_logs.csv ──▶ each node's log per moment      raft_logs.svg ──▶ its labels
 //! ```
 
+use crate::repository::read_file;
 use crate::scripted_raft;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
@@ -88,7 +89,7 @@ fn table_rows(chart: &Chart) -> Vec<String> {
 
 #[test]
 fn the_raft_log_chart_of_figure_8_shows_the_committed_entry_being_overwritten() {
-    let chart = chart(include_str!("../../../scenarios/raft/figure_8.ron"), 1).unwrap();
+    let chart = chart(&read_file("scenarios/raft/figure_8.ron"), 1).unwrap();
     assert!(chart.title.starts_with("n0 committed entry 2 (term 1) as leader of term 3, but n4"));
     let leaders: Vec<_> =
         rows(&chart).filter(|row| row[0] == "leader").map(|row| row[1..3].join(" ")).collect();
@@ -139,7 +140,7 @@ fn the_raft_log_chart_supports_custom_protocols_and_collapses_long_prefixes() {
 fn charted_committed_prefixes_agree_in_runs_with_snapshots_and_crashes() {
     let mut compared = 0;
     for seed in 1..=10 {
-        let chart = chart(include_str!("../../../scenarios/raft/swarm.ron"), seed).unwrap();
+        let chart = chart(&read_file("scenarios/raft/swarm.ron"), seed).unwrap();
         let prefixes = rows(&chart).filter(|row| row[0] == "log").map(|row| {
             let mut log = log(&chart, row[5], row[1]);
             log.truncate(row[7].parse().unwrap());
@@ -156,5 +157,5 @@ fn charted_committed_prefixes_agree_in_runs_with_snapshots_and_crashes() {
 
 #[test]
 fn a_protocol_other_than_raft_has_no_raft_log_chart() {
-    assert_eq!(chart(include_str!("../../../scenarios/quorum/small_register.ron"), 1), None);
+    assert_eq!(chart(&read_file("scenarios/quorum/small_register.ron"), 1), None);
 }

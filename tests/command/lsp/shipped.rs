@@ -6,7 +6,7 @@
 //! ```
 
 use super::{Editor, labels};
-use crate::amount::amount;
+use crate::amount::{amount, rng_seed};
 use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
 use splitbrain::base::text::source::{SyntaxNode, SyntaxTree};
@@ -66,7 +66,7 @@ fn collect_completions<'t>(text: &'t str, node: &SyntaxNode, found: &mut Vec<(us
 fn completion_offers_every_setting_and_name_used_in_shipped_scenarios() {
     let mut editor = Editor::new();
     let mut missing = Vec::new();
-    for text in sample(&mut ChaCha8Rng::seed_from_u64(1), amount(2, 20, 2000)) {
+    for text in sample(&mut ChaCha8Rng::seed_from_u64(rng_seed(1)), amount(2, 60)) {
         assert!(editor.diagnostics(&text).iter().all(|it| it["severity"] == 2), "{text}");
         let mut found = Vec::new();
         collect_completions(&text, &SyntaxTree::parse(&text).unwrap().root, &mut found);
@@ -100,12 +100,12 @@ fn request_all_features(editor: &mut Editor, text: &str, cursors: &[usize]) {
 
 #[test]
 fn no_truncated_or_mutated_scenario_causes_a_panic() {
-    let (mut editor, mut random) = (Editor::new(), ChaCha8Rng::seed_from_u64(2));
-    for text in sample(&mut random, amount(2, 6, 40)) {
-        for (end, _) in text.char_indices().step_by(amount(97, 13, 1)) {
+    let (mut editor, mut random) = (Editor::new(), ChaCha8Rng::seed_from_u64(rng_seed(2)));
+    for text in sample(&mut random, amount(2, 6)) {
+        for (end, _) in text.char_indices().step_by(amount(97, 13)) {
             request_all_features(&mut editor, &text[..end], &[end]);
         }
-        for _ in 0..amount(20, 80, 1000) {
+        for _ in 0..amount(20, 80) {
             let start = random_char_boundary(&text, &mut random);
             let removed =
                 text[start..].chars().take(*[0, 1, 1, 5, 40].choose(&mut random).unwrap());

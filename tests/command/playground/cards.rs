@@ -72,7 +72,7 @@ fn the_role_on_each_node_card_matches_the_node_state_after_every_event() {
         let mut simulation = plan.configured.simulation(plan.setup.clone());
         simulation.reset(Seed(1), Recording::Full);
         let mut checked = 0;
-        for _ in 0..amount(40, 400, usize::MAX) {
+        for _ in 0..amount(40, usize::MAX) {
             let entries = &simulation.entries()[checked..];
             let actors: BTreeSet<u16> = entries.iter().map(|entry| entry.who.0).collect();
             checked += entries.len();
@@ -103,7 +103,8 @@ fn the_role_on_each_node_card_matches_the_node_state_after_every_event() {
 fn node_cards_contain_no_rust_debug_syntax_for_any_protocol() {
     let server = Server::start(&[]);
     let mut scenarios = shipped(&server);
-    if amount(true, true, false) {
+    let is_one_per_protocol = amount(true, false);
+    if is_one_per_protocol {
         let mut protocols = BTreeSet::new();
         scenarios.retain(|(_, protocol)| protocols.insert(protocol.clone()));
     }

@@ -15,7 +15,7 @@ use splitbrain::{
 };
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn exercise_controls_cover_every_editable_path_and_edit_nothing_else() {
     let server = Server::start(&[]);
     for exercise in Course::read(&built_in()).map_err(|error| error.file).unwrap().exercises {

@@ -157,7 +157,7 @@ fn endless_run(time_limit: &str) -> (Server, String) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_run_with_too_many_events_is_refused() {
     let (server, text) = endless_run("1000s");
     for kind in ["run", "inspect", "why"] {
@@ -213,7 +213,7 @@ fn a_port_in_use_and_an_unknown_scenario_are_usage_errors() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn play_exits_with_5_if_the_given_trace_hash_does_not_match() {
     let server = Server::start(&["two_phase_commit/happy_path@3"]);
     let hash = server.run_initial()["run"]["hash"].take();

@@ -204,7 +204,7 @@ fn settings_include_their_schema_and_setting_one_leaves_the_others_unchanged() {
 
 /// Sets every setting to the value that its control shows, which must not change any value.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "runs two scenarios of every group; run it with --release")]
+#[ignore = "slow"]
 fn resubmitting_the_displayed_value_of_every_setting_does_not_change_the_run() {
     let server = Server::start(&[]);
     let list = server.call(json!({ "type": "list" }));
@@ -242,7 +242,7 @@ fn a_default_that_is_not_in_effect_has_no_control() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_violation_from_an_omitted_step_is_found_shrunk_and_explained() {
     let server = Server::start(&[]);
     let step = |text: &str, omitted| {

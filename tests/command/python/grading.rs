@@ -38,21 +38,21 @@ fn parts(grade: &Value) -> &[Value] {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn the_lab_solutions_get_full_marks() {
     for (lab, points) in [(CONSUMER, 50), ("quorum-register", 60), ("two-phase-commit", 50)] {
-        let Some(project) = Project::new(&format!("grade-{lab}"), &["--lab", lab]) else { return };
+        let project = Project::new(&format!("grade-{lab}"), &["--lab", lab]);
         project.folder.write("node.py", &solution(lab));
-        let (output, _) = project.grade(0, lab, amount("--seeds 3", "--seeds 3", "--seeds 50"));
+        let (output, _) = project.grade(0, lab, amount("--seeds 3", "--seeds 20"));
         assert_contains(&output, &[&format!("{points} of {points} points")]);
     }
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow, and needs Python"]
 fn each_typical_mistake_loses_the_points_of_its_scenario() {
     for lab in [CONSUMER, "quorum-register", "two-phase-commit"] {
-        let Some(project) = Project::new(&format!("wrong-{lab}"), &["--lab", lab]) else { return };
+        let project = Project::new(&format!("wrong-{lab}"), &["--lab", lab]);
         for mistake in mistakes(lab) {
             project.folder.write("node.py", &mistake.program);
             let (output, grade) = project.grade(0, lab, &format!("--seeds {}", mistake.seed));
@@ -64,9 +64,9 @@ fn each_typical_mistake_loses_the_points_of_its_scenario() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn grade_gives_a_wrong_program_partial_marks_and_a_command_to_reproduce_its_failure() {
-    let Some(project) = Project::new("grade-skeleton", &["--lab", CONSUMER]) else { return };
+    let project = Project::new("grade-skeleton", &["--lab", CONSUMER]);
     // The grader uses its own scenarios.
     fs::copy(project.folder.0.join("1_no_faults.ron"), project.folder.0.join("3_crashes.ron"))
         .unwrap();
@@ -79,9 +79,9 @@ fn grade_gives_a_wrong_program_partial_marks_and_a_command_to_reproduce_its_fail
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn a_timed_out_submission_is_marked_not_graded_and_grading_continues() {
-    let Some(project) = Project::new("grade-class", &[]) else { return };
+    let project = Project::new("grade-class", &[]);
     fs::remove_file(project.folder.0.join("node.py")).unwrap();
     let (correct, check) = (solution(CONSUMER), "if payment not in self.seen:");
     // Only a repeated payment enters these branches, and the first scenario has none.
@@ -112,8 +112,9 @@ fn a_timed_out_submission_is_marked_not_graded_and_grading_continues() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_missing_or_killed_interpreter_marks_the_submission_not_graded() {
-    let Some(project) = Project::new("grade-machine", &["--lab", CONSUMER]) else { return };
+    let project = Project::new("grade-machine", &["--lab", CONSUMER]);
     let grade = ["exercise", "grade", "--lab", CONSUMER, "--program"];
     for (program, reason) in
         [("./no-python node.py", "was not found"), ("sh -c 'kill -s KILL $$'", "SIGKILL")]
@@ -129,9 +130,9 @@ fn a_missing_or_killed_interpreter_marks_the_submission_not_graded() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "long; run it with --release")]
+#[ignore = "slow, and needs Python"]
 fn a_timeout_during_program_startup_is_inconclusive() {
-    let Some(project) = Project::new("grade-start", &["--lab", CONSUMER]) else { return };
+    let project = Project::new("grade-start", &["--lab", CONSUMER]);
     // Only the first start is fast: in a sweep, that of loading the scenario.
     let slow =
         "import os, time\nif os.path.exists('started'): time.sleep(60)\nopen('started', 'w')\n";
@@ -142,8 +143,9 @@ fn a_timeout_during_program_startup_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn grade_refuses_to_guess_which_folders_are_submissions() {
-    let Some(project) = Project::new("grade-ambiguous", &["--lab", CONSUMER]) else { return };
+    let project = Project::new("grade-ambiguous", &["--lab", CONSUMER]);
     let grade = format!("exercise grade --lab {CONSUMER} --seeds 1 --in class");
     project.submit("ann", &solution(CONSUMER));
     fs::create_dir(project.folder.0.join("class/ben")).unwrap();

@@ -8,11 +8,6 @@
 //! solution. An edit is a line `- OLD` and one or more lines `+ NEW`.
 
 use super::{Project, fixture};
-use crate::amount::amount;
-
-/// The first scenario whose buggy variants are run. Each starts Python twice, and the labs' tests
-/// already run `ablate` on the earlier scenarios.
-const FIRST_SCENARIO: &str = amount("4", "4", "1");
 
 /// A wrong program, and a run in which it fails.
 pub(super) struct Mistake {
@@ -47,11 +42,8 @@ pub(super) fn mistakes(lab: &str) -> Vec<Mistake> {
 
 /// Asserts that buggy variants of a lab exercise's solution violate the expected properties.
 fn assert_mistakes_fail(lab: &str) {
-    let Some(project) = Project::new(&format!("mistakes-{lab}"), &["--lab", lab]) else { return };
+    let project = Project::new(&format!("mistakes-{lab}"), &["--lab", lab]);
     for Mistake { description, program, scenario, seed, property } in mistakes(lab) {
-        if scenario.as_str() < FIRST_SCENARIO {
-            continue;
-        }
         project.folder.write("node.py", &program);
         let sweep = ["sweep", &scenario, "--seeds", &seed, "--program", &project.program];
         let output = project.folder.command(&sweep).output().unwrap();
@@ -62,19 +54,19 @@ fn assert_mistakes_fail(lab: &str) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn the_lab_on_idempotent_consumers_rejects_typical_mistakes() {
     assert_mistakes_fail("idempotent-consumer");
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn the_lab_on_quorums_rejects_typical_mistakes() {
     assert_mistakes_fail("quorum-register");
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn the_lab_on_two_phase_commit_rejects_typical_mistakes() {
     assert_mistakes_fail("two-phase-commit");
 }

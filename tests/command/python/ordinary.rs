@@ -36,8 +36,8 @@ const SERVICE: &str = r#"Scenario(
 const IMPORTS: &str = "import asyncio, datetime, logging, threading, time, uuid";
 
 /// Creates a project whose Python node runs `body` for a request before a crash and one after it.
-fn node(name: &str, body: &str) -> Option<Project> {
-    let project = Project::new(name, &[])?;
+fn node(name: &str, body: &str) -> Project {
+    let project = Project::new(name, &[]);
     let body = body.replace('\n', "\n        ");
     let source = format!(
         "{IMPORTS}\nfrom splitbrain import *\nlogging.basicConfig(level='INFO')\n\
@@ -46,12 +46,12 @@ fn node(name: &str, body: &str) -> Option<Project> {
     );
     project.folder.write("node.py", &source);
     project.folder.write("s.ron", NODE);
-    Some(project)
+    project
 }
 
 /// Creates a project whose Python service runs `body` for one request, two seconds after boot.
-fn service(name: &str, body: &str) -> Option<Project> {
-    let project = Project::new(name, &[])?;
+fn service(name: &str, body: &str) -> Project {
+    let project = Project::new(name, &[]);
     let body = body.replace('\n', "\n    ");
     let source = format!(
         "{IMPORTS}\nfrom splitbrain.service import *\n\
@@ -59,14 +59,15 @@ fn service(name: &str, body: &str) -> Option<Project> {
     );
     project.folder.write("node.py", &source);
     project.folder.write("s.ron", SERVICE);
-    Some(project)
+    project
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn uuids_and_dates_are_deterministic_and_uuids_differ_after_a_restart() {
     let body = "self.emit('seen', value=str(uuid.uuid4()))\n\
                 logging.info('year %s', datetime.datetime.now().year)";
-    let Some(project) = node("ordinary_values", body) else { return };
+    let project = node("ordinary_values", body);
     let traced = project.expect(0, "run s.ron --trace");
     assert_eq!(traced.matches("prints: INFO:root:year 1970").count(), 2, "{traced}");
     assert_eq!(traced, project.expect(0, "run s.ron --trace"));
@@ -74,9 +75,10 @@ fn uuids_and_dates_are_deterministic_and_uuids_differ_after_a_restart() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn starting_a_thread_fails_the_seed_even_if_the_error_is_caught() {
     let body = "try: threading.Thread(target=print).start()\nexcept Exception: pass";
-    let Some(project) = node("ordinary_thread", body) else { return };
+    let project = node("ordinary_thread", body);
     assert_contains(
         &project.expect(1, "run s.ron"),
         &["threads, sockets and subprocesses", "in go"],
@@ -84,10 +86,11 @@ fn starting_a_thread_fails_the_seed_even_if_the_error_is_caught() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_handler_that_never_finishes_gets_one_warning() {
     let body = "self.emit('seen', value=self.incarnation)\n\
                 if self.incarnation: await asyncio.Event().wait()";
-    let Some(project) = node("ordinary_stuck", body) else { return };
+    let project = node("ordinary_stuck", body);
     for command in ["run s.ron", "sweep s.ron -n 3 -j 2"] {
         let printed = project.expect(0, command);
         assert_eq!(
@@ -99,9 +102,10 @@ fn a_handler_that_never_finishes_gets_one_warning() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn the_monotonic_clock_of_a_service_counts_from_its_boot() {
     let body = "ctx.emit('seen', value=int(time.monotonic() * 1000))";
-    let Some(project) = service("ordinary_uptime", body) else { return };
+    let project = service("ordinary_uptime", body);
     project.expect(0, "run s.ron");
 
     let crash = r#"faults=[(id:"f",when:At("1s"),do:Crash(node:Node("app1"),down:"100ms"))]"#;
@@ -112,10 +116,11 @@ fn the_monotonic_clock_of_a_service_counts_from_its_boot() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_breakpoint_opens_pdb_once_and_disables_the_program_timeout() {
     let body =
         "self.emit('seen', value=0)\nsecret = 6 * 7\nif self.incarnation: breakpoint()\npass";
-    let Some(project) = node("ordinary_debugger", body) else { return };
+    let project = node("ordinary_debugger", body);
     assert_contains(&project.expect(1, "run s.ron --trace"), &["SPLITBRAIN_DEBUG=1"]);
 
     project.folder.write("terminal.py", &fixture("terminal.py"));

@@ -4,7 +4,7 @@
 //!   new service ──▶ holds        without deduplication │ with it in a global ──▶ reserved_once fails
 //! ```
 
-use super::{Project, SEEDS, fixture, smallest_seed};
+use super::{Project, fixture, holding_seeds, smallest_seed};
 use crate::programs::assert_contains;
 
 /// A system with one handler in Python. Its request has the field `id`.
@@ -22,13 +22,13 @@ const SMALL: &str = r#"Scenario(
 )"#;
 
 /// Creates a project with the files of `new service`. Its program is `node.py`.
-fn project(name: &str) -> Option<Project> {
-    let project = Project::new(name, &[])?;
+fn project(name: &str) -> Project {
+    let project = Project::new(name, &[]);
     assert_contains(&project.folder.expect(0, &["new", "service", "new"]), &["cd new && pytest"]);
     project.folder.write("checkout.ron", &project.folder.read("new/checkout.ron"));
     project.folder.write("node.py", &project.folder.read("new/inventory.py"));
     project.folder.write("s.ron", SMALL);
-    Some(project)
+    project
 }
 
 fn write_handler(project: &Project, body: &str) {
@@ -38,37 +38,38 @@ fn write_handler(project: &Project, body: &str) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn the_checkout_example_passes_and_requires_the_program_flag() {
-    let Some(project) = project("service_checkout") else { return };
-    let swept = project.expect(0, &format!("sweep checkout.ron -n {SEEDS}"));
+    let seeds = holding_seeds();
+    let project = project("service_checkout");
+    let swept = project.expect(0, &format!("sweep checkout.ron -n {seeds}"));
     assert!(!swept.contains("warning"), "{swept}");
     assert_contains(&project.folder.expect(2, &["run", "checkout.ron"]), &["--program"]);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn a_rule_detects_duplicates_if_deduplication_is_missing_or_not_durable() {
     for variant in ["no_deduplication", "global_deduplication"] {
-        let Some(project) = project(variant) else { return };
+        let project = project(variant);
         project.folder.write("node.py", &fixture(&format!("services/{variant}.py")));
         assert_contains(&project.expect(1, "sweep checkout.ron -n 8"), &["reserved_once"]);
     }
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn every_service_api_call_returns_its_result() {
-    let Some(project) = project("service_bank") else { return };
+    let project = project("service_bank");
     project.folder.write("node.py", &fixture("services/bank.py"));
     project.folder.write("s.ron", &fixture("services/bank.ron"));
     project.expect(0, "sweep s.ron -n 2");
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn a_crash_resets_python_global_variables() {
-    let Some(project) = project("service_globals") else { return };
+    let project = project("service_globals");
     write_handler(
         &project,
         "seen.append(0); ctx.emit('counted', count=len(seen)); ctx.step('done')",
@@ -79,9 +80,9 @@ fn a_crash_resets_python_global_variables() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn an_exception_fails_the_seed_with_its_traceback() {
-    let Some(project) = project("service_exception") else { return };
+    let project = project("service_exception");
     write_handler(&project, "print('reading'); (await ctx.db.get('rows', 1))['count']");
     let seed = smallest_seed(&project.expect(1, "sweep s.ron -n 1")).to_owned();
     let parts = ["TypeError", "line 5, in go", "the result of a read in `app.go`"];
@@ -91,9 +92,9 @@ fn an_exception_fails_the_seed_with_its_traceback() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn an_invalid_service_api_call_fails_with_a_specific_message() {
-    let Some(project) = project("service_requests") else { return };
+    let project = project("service_requests");
     for (body, message) in [
         ("await ctx.db.get('row', 1)", "unknown table `row`; did you mean `rows`?"),
         ("await ctx.call('app.go')", "the `calls` of `Program`"),
@@ -109,8 +110,9 @@ fn an_invalid_service_api_call_fails_with_a_specific_message() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn misspelt_names_are_errors_at_load_time() {
-    let Some(project) = project("service_names") else { return };
+    let project = project("service_names");
     write_handler(&project, "pass");
     for (old, new, message) in [
         (r#"event: "counted""#, r#"event: "countd""#, "`counted`"),
@@ -124,9 +126,9 @@ fn misspelt_names_are_errors_at_load_time() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn an_external_call_is_reported_as_an_orphan_if_failover_loses_the_preceding_commit() {
-    let Some(project) = project("service_failover") else { return };
+    let project = project("service_failover");
     let commit = "async with ctx.db.transaction() as tx: tx.insert('rows', ctx.fields['id'])";
     write_handler(&project, &format!("{commit}\n    await ctx.call('psp.charge')"));
     project.folder.write("s.ron", &fixture("services/failover.ron"));

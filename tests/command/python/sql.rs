@@ -24,11 +24,11 @@ const SMALL: &str = r#"Scenario(
 )"#;
 
 /// Creates a project with the program and the scenario of this name in `tests/python/services`.
-fn project(folder: &str, name: &str) -> Option<Project> {
-    let project = Project::new(folder, &[])?;
+fn project(folder: &str, name: &str) -> Project {
+    let project = Project::new(folder, &[]);
     project.folder.write("node.py", &fixture(&format!("services/{name}.py")));
     project.folder.write("s.ron", &fixture(&format!("services/{name}.ron")));
-    Some(project)
+    project
 }
 
 fn edit_scenario(project: &Project, old: &str, new: &str) {
@@ -38,10 +38,10 @@ fn edit_scenario(project: &Project, old: &str, new: &str) {
 }
 
 /// Creates a project with the scenario `SMALL`.
-fn small_project(folder: &str) -> Option<Project> {
-    let project = Project::new(folder, &[])?;
+fn small_project(folder: &str) -> Project {
+    let project = Project::new(folder, &[]);
     project.folder.write("s.ron", SMALL);
-    Some(project)
+    project
 }
 
 /// Writes the handler `app.go`, which emits `checked` after `body`.
@@ -56,7 +56,7 @@ fn write_handler(project: &Project, body: &str) {
 
 /// Runs one request handler of `statements.py`, and asserts that it runs to completion.
 fn check(handler: &str) {
-    let Some(project) = project(&format!("sql_{handler}"), "statements") else { return };
+    let project = project(&format!("sql_{handler}"), "statements");
     let call = format!(r#"to: "bank.{handler}", operations_max: 1,"#);
     edit_scenario(&project, r#"to: "bank.deposit","#, &call);
     let rule = format!(r#"LeadsTo(after: "bank.{handler}.started", any_of: "checked"), //"#);
@@ -66,31 +66,36 @@ fn check(handler: &str) {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn omitting_select_for_update_causes_a_lost_update() {
-    let Some(project) = project("sql_lost_update", "statements") else { return };
+    let project = project("sql_lost_update", "statements");
     project.expect(0, "sweep s.ron -n 2");
     project.replace("id = 1 FOR UPDATE", "id = 1");
     assert_contains(&project.expect(1, "sweep s.ron -n 2"), &["no_lost_update VIOLATED"]);
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn parameters_rows_and_fields_keep_their_types() {
     check("types");
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn an_error_has_its_sqlstate_and_an_exception_rolls_back() {
     check("errors");
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn each_isolation_level_permits_the_expected_anomalies() {
     check("isolation");
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_nested_transaction_undoes_only_its_own_writes_and_a_standby_shows_the_rest() {
-    let Some(project) = small_project("sql_savepoints") else { return };
+    let project = small_project("sql_savepoints");
     edit_scenario(&project, "preset: PostgreSql,", "preset: PostgreSql, standbys: 1,");
     edit_scenario(&project, "services:", r#"intended: ["app.go.Program"], services:"#);
     write_handler(
@@ -112,8 +117,9 @@ assert [row['id'] for row in rows] == [1, 2, 4, 5], rows",
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_standby_refuses_a_serializable_transaction() {
-    let Some(project) = small_project("sql_standby_level") else { return };
+    let project = small_project("sql_standby_level");
     let read = |level: &str| {
         let begin = format!("async with ctx.transaction(standby=True, isolation={level}):");
         write_handler(&project, &format!("{begin} await ctx.fetch('SELECT id FROM t')"));
@@ -131,24 +137,27 @@ fn a_standby_refuses_a_serializable_transaction() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_cancelled_transaction_frees_its_locks() {
     check("cancellation");
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn an_outbox_event_commits_with_its_transaction() {
     check("outbox");
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_background_task_continues_after_its_handler_returns() {
     check("background");
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn unsupported_sql_fails_the_seed_even_if_the_error_is_caught() {
-    let Some(project) = small_project("sql_unsupported") else { return };
+    let project = small_project("sql_unsupported");
     for (code, message) in [
         ("await ctx.execute('SELECT $1', 1.5)", "$1 has the unsupported type float"),
         ("await ctx.execute('SELECT $1', decimal.Decimal('NaN'))", "`$1` is out of range"),
@@ -177,9 +186,9 @@ fn unsupported_sql_fails_the_seed_even_if_the_error_is_caught() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn the_sqlstate_of_a_connection_reset_shows_if_the_commit_outcome_is_unknown() {
-    let Some(project) = small_project("sql_reset") else { return };
+    let project = small_project("sql_reset");
     let cut = r#"faults: [(id: "f", when: Before(event: Step("app.go.here")),
         do: Cut(groups: [Nodes(["db1"]), Rest], for: "15s"))], run:"#;
     edit_scenario(&project, "run:", cut);
@@ -198,9 +207,9 @@ fn the_sqlstate_of_a_connection_reset_shows_if_the_commit_outcome_is_unknown() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn a_poller_restarts_after_a_crash_and_does_not_occupy_a_worker() {
-    let Some(project) = project("poller_crash", "poller") else { return };
+    let project = project("poller_crash", "poller");
     project.expect(0, "sweep s.ron -n 2");
     edit_scenario(
         &project,
@@ -211,8 +220,9 @@ fn a_poller_restarts_after_a_crash_and_does_not_occupy_a_worker() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn an_exception_that_ends_a_poller_fails_the_seed() {
-    let Some(project) = project("poller_exception", "poller") else { return };
+    let project = project("poller_exception", "poller");
     project.replace("await asyncio.sleep(0.05)", "raise Conflict");
     assert_contains(&project.expect(1, "run s.ron"), &["Conflict: conflict (in mailer)"]);
     edit_scenario(&project, r#"["claimed"])"#, r#"["claimed"]), Reply"#);
@@ -220,9 +230,9 @@ fn an_exception_that_ends_a_poller_fails_the_seed() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn only_a_running_handler_renews_a_lease() {
-    let Some(project) = small_project("poller_lease") else { return };
+    let project = small_project("poller_lease");
     write_handler(
         &project,
         "asyncio.create_task(ctx.leases('locks').acquire(1))\nawait asyncio.sleep(0)",
@@ -241,9 +251,9 @@ fn only_a_running_handler_renews_a_lease() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn a_lost_commit_makes_only_the_calls_of_the_same_polling_iteration_orphans() {
-    let Some(project) = small_project("poller_failover") else { return };
+    let project = small_project("poller_failover");
     let standby = r#"standbys: 1, replication: Asynchronous, failover: After("500ms"), schema:"#;
     let cut = r#"faults: [(id: "f", when: Before(event: Step("app.go.here")),
         do: Cut(groups: [Nodes(["db1", "app1", "psp1"]), Rest], for: "3s"))], run:"#;
@@ -264,25 +274,26 @@ fn a_lost_commit_makes_only_the_calls_of_the_same_polling_iteration_orphans() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_webhook_enqueues_a_delayed_job_which_is_retried() {
-    let Some(project) = project("python_jobs", "jobs") else { return };
+    let project = project("python_jobs", "jobs");
     project.expect(0, "run s.ron");
     project.replace(", after=DELAY", "");
     assert_contains(&project.expect(1, "run s.ron"), &["it is early"]);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn a_duplicate_webhook_runs_its_job_twice_without_deduplication() {
-    let Some(project) = project("python_webhooks", "jobs") else { return };
+    let project = project("python_webhooks", "jobs");
     project.replace(" AND paid_at IS NULL", "");
     assert_contains(&project.expect(1, "run s.ron"), &["one_reminder VIOLATED"]);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow, and needs Python"]
 fn an_undeclared_job_or_queue_and_publishing_to_a_queue_are_errors() {
-    let Some(project) = project("python_job_names", "jobs") else { return };
+    let project = project("python_job_names", "jobs");
     project.replace(r#""Remind", {"#, r#""Remnid", {"#);
     assert_contains(&project.expect(1, "run s.ron"), &["did you mean `Remind`?"]);
     project.replace(r#"tx.outbox("jobs""#, r#"await ctx.publish("jobs""#);
@@ -292,8 +303,9 @@ fn an_undeclared_job_or_queue_and_publishing_to_a_queue_are_errors() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn python_time_agrees_with_sql_now() {
-    let Some(project) = small_project("sql_clock") else { return };
+    let project = small_project("sql_clock");
     write_handler(
         &project,
         "import time\nnow = await ctx.fetchval('SELECT now()')\nassert abs(time.time() - now.timestamp()) < 1",
@@ -302,8 +314,9 @@ fn python_time_agrees_with_sql_now() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_float_idempotency_key_fails_the_seed_even_if_the_error_is_caught() {
-    let Some(project) = small_project("sql_key") else { return };
+    let project = small_project("sql_key");
     write_handler(
         &project,
         "try: await ctx.call('psp.charge', idempotency_key=1.5)\nexcept Exception: pass",

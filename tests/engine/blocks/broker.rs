@@ -199,7 +199,7 @@ fn the_broker_applies_every_event_once_and_in_order_without_faults() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_broker_applies_every_event_once_and_in_order_over_lossy_links() {
     let setup = lossy(fault_free(Appends::default()));
     let [items, _, redelivered, repeated] = assert_guarantees_hold(&Config::default(), setup, 200);
@@ -208,7 +208,7 @@ fn the_broker_applies_every_event_once_and_in_order_over_lossy_links() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_broker_applies_every_event_once_and_in_order_despite_crashes() {
     for setup in [fault_free(Appends::default()), lossy(fault_free(Appends::default()))] {
         let setup = crashing(setup, 80, &[]);
@@ -221,7 +221,7 @@ fn the_broker_applies_every_event_once_and_in_order_despite_crashes() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_broker_applies_every_event_once_despite_crashes_and_checkpoints() {
     let config = config(|config| config.broker.checkpoints = Checkpoints::Every(9));
     let setup = crashing(lossy(fault_free(Appends::default())), 80, &[]);
@@ -230,7 +230,7 @@ fn the_broker_applies_every_event_once_despite_crashes_and_checkpoints() {
 
 /// Crashes at every crash point of every handler of a small run, one at a time.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_broker_neither_loses_nor_duplicates_events_at_any_crash_point() {
     let config = config(|config| config.broker.checkpoints = Checkpoints::Every(7));
     let mut cut = 0;
@@ -252,7 +252,7 @@ fn the_broker_neither_loses_nor_duplicates_events_at_any_crash_point() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_poison_event_is_dead_lettered_and_its_partition_continues() {
     let poison = || Appends { special_every: 5, special: POISON, ..Appends::default() };
     for setup in [fault_free(poison()), lossy(fault_free(poison()))] {
@@ -286,7 +286,7 @@ fn a_poison_event_is_attempted_exactly_as_often_as_the_policy_allows() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn partitions_are_rebalanced_when_a_consumer_leaves_and_when_it_returns() {
     let config = config(|config| config.consumers = 3);
     let mut setup = fault_free(Appends::default());
@@ -382,7 +382,7 @@ fn with_consumer_down(mut setup: RunSetup) -> RunSetup {
 
 /// Sends 1/((1−a)(1−b)) and deliveries 1/(1−b), within four standard errors.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn broker_send_and_delivery_counts_under_message_loss_match_their_expected_values() {
     let config = config(|config| {
         config.producers = 1;
@@ -466,7 +466,7 @@ fn with_crashing_items(special_every: u64) -> RunSetup {
 
 /// A crash interrupts all of a consumer's partitions, but only its cause is dead-lettered.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn only_the_event_that_crashes_its_consumer_becomes_a_dead_letter() {
     for consumers in [1, 2] {
         let config = config(|config| {
@@ -507,7 +507,7 @@ fn ablation_setup(step: &str) -> (Config, RunSetup) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn omitting_any_broker_step_violates_the_property_it_guards() {
     for step in ["ForceAppend", "SingleOut"] {
         let (config, setup) = ablation_setup(step);

@@ -171,7 +171,7 @@ fn every_rpc_takes_effect_once_and_gets_one_response_without_faults() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn no_call_has_two_effects_or_two_responses_under_loss_duplication_and_crashes() {
     let config = redriving_config();
     let mut world = world(config.clone(), faulty_setup());
@@ -224,7 +224,7 @@ fn ablation_config(step: &str) -> Config {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn omitting_any_rpc_step_violates_the_property_it_guards() {
     for step in ["ForceAccept", "Retry"] {
         let config = ablation_config(step);
@@ -296,7 +296,7 @@ pub(crate) fn set_loss(setup: &mut RunSetup, requests: u64, responses: u64) {
 /// Sends 1/((1−a)(1−b)) and deliveries 1/(1−b) where calls are never given up; (1−(1−s)^k)/s sends
 /// and a share of (1−s)^k unknown, with s = (1−a)(1−b), where they have k attempts.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn rpc_send_delivery_and_timeout_counts_under_message_loss_match_their_expected_values() {
     for (a, b, attempts_max) in [(10, 10, u16::MAX), (30, 5, u16::MAX), (25, 0, 3), (20, 40, 2)] {
         let config = config(|config| {

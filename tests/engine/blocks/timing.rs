@@ -149,7 +149,7 @@ fn backoff_without_jitter_waits_exactly_the_configured_delays() {
 
 /// Full jitter is uniform from zero to the backoff, equal jitter from half of it to all of it.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn jittered_backoff_is_uniform_within_its_bounds() {
     let (base, cap) = (millis(4), millis(50));
     for (jitter, least) in [(Jitter::Full, 0.0), (Jitter::Equal, 0.5)] {
@@ -346,7 +346,7 @@ fn a_hedged_response_from_another_server_does_not_close_the_circuit_breaker() {
 /// With legs Exp(mean m) and a hedge after d: P(L > t) = e^(−t/m) up to d and e^(−(2t−d)/m) beyond;
 /// mean m(1 − e^(−d/m)/2).
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_first_hedged_response_wins_and_tail_latency_matches_the_analytical_formula() {
     let (mean, delay, calls) = (20_u64, 30_u64, 20_000_u64);
     let config = config(|config| {

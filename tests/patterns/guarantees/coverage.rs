@@ -6,7 +6,7 @@
 //!
 //! The choices are listed from the schemas, independently of the code that draws them.
 
-use super::{STAGES, TRIALS_FULL, faults::words, trial::Trial};
+use super::{STAGES, faults::words, trial::Trial};
 use splitbrain::{
     base::settings::{Described as _, SettingsSchema},
     scenario::{
@@ -91,7 +91,7 @@ fn environment_fields() -> Vec<&'static str> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn random_configurations_cover_every_fault_and_setting_of_every_protocol() {
     let mut missing = Vec::new();
     // `System` declares no guarantees, because they depend on the architecture.
@@ -100,7 +100,7 @@ fn random_configurations_cover_every_fault_and_setting_of_every_protocol() {
         let (name, mut drawn, mut sizes) = (protocol.name(), BTreeSet::new(), BTreeSet::new());
         collect_identifier_pairs(&protocol.default_settings(), &mut drawn);
         for stage in STAGES.iter().filter(|stage| stage.protocol == name) {
-            for Trial { plan } in Trial::all(stage).take(TRIALS_FULL) {
+            for Trial { plan } in Trial::all(stage).take(200) {
                 collect_identifier_pairs(&plan.text, &mut drawn);
                 sizes.insert(plan.catalog.nodes.len());
             }

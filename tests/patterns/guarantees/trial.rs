@@ -11,6 +11,7 @@ use super::{
     environment::{draw_sections, draw_workload},
     faults::{draw_rules, has_fault},
 };
+use crate::amount::rng_seed;
 use crate::pattern::is_violated;
 use splitbrain::{
     base::{draws::name_hash, ids::Seed, text::source::EditedText},
@@ -55,7 +56,7 @@ impl Trial {
     /// those with invalid settings.
     pub(super) fn all(stage: &Stage) -> impl Iterator<Item = Self> {
         let registry = Registry::built_in();
-        (1..).filter_map(move |number| Self::draw(&registry, stage, number))
+        (rng_seed(1)..).filter_map(move |number| Self::draw(&registry, stage, number))
     }
 
     /// Generates the random scenario with this number, or `None` if its settings are invalid.

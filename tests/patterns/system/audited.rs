@@ -15,7 +15,7 @@ pub(super) mod outcome;
 mod scenario;
 
 use crate::{
-    amount::amount,
+    amount::{amount, has_fixed_seeds, seed_range},
     pattern::{plan, violates},
 };
 use design::{Design, Stage};
@@ -33,11 +33,11 @@ const RARE: [u64; 1] = [1856];
 
 #[test]
 fn the_end_to_end_check_agrees_with_an_independent_audit_of_the_final_state() {
-    let systems: u64 = amount(40, 300, 2_000);
+    let systems: u64 = amount(40, 400);
     let (mut lossy, mut unknown, mut disagreements) = (0, 0, Vec::new());
     // For each property, the number of systems in which it holds, and in which it is violated.
     let mut verdicts = BTreeMap::<&str, [u64; 2]>::new();
-    for number in (1..=systems).chain(RARE.into_iter().filter(|rare| *rare > systems)) {
+    for number in seed_range(systems).chain(RARE) {
         let design = Design::random(number);
         let text = scenario::text(&design);
         let (results, outcome) = Outcome::of(&plan("audited", &text, &[]), Seed(number));
@@ -71,6 +71,9 @@ fn the_end_to_end_check_agrees_with_an_independent_audit_of_the_final_state() {
         "{lossy} of {systems} systems lose data, {unknown} losses are unknown; [holds, violated]: {verdicts:?}"
     );
     assert!(disagreements.is_empty(), "{}", disagreements.join("\n\n"));
+    if !has_fixed_seeds() {
+        return;
+    }
     assert!((systems / 10..=systems * 9 / 10).contains(&lossy), "{lossy} of {systems} lose data");
     assert!(unknown <= systems / 5, "{unknown} losses are unknown");
     let has_both = |counts: &[u64; 2]| counts.iter().all(|count| *count >= systems / 400);

@@ -3,6 +3,7 @@
 //! A test compares settings that differ in one point, and counts the seeds that fail.
 
 use crate::pattern::{plan, violates};
+use crate::repository::read_file;
 use splitbrain::{
     base::ids::Seed,
     checkers::Verdict,
@@ -37,7 +38,7 @@ const INCREMENT: &str = r#"Add(table: "counters", field: "n", by: 1)"#;
 const EACH_VALUE_ONCE: &str = r#"AtMostOnce(event: "counters.updated", per: "n")"#;
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_read_outside_the_writing_transaction_loses_updates() {
     let actions = r#"Read("counters"), Add(field: "n", by: 1), Update("counters", {"n": "$n"})"#;
     assert!(count_rule_violations(&counter_system("", actions), CALLS, "", EACH_VALUE_ONCE) > 10);
@@ -53,7 +54,7 @@ fn a_read_outside_the_writing_transaction_loses_updates() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_failover_loses_commits_only_if_replication_is_asynchronous_or_has_degraded() {
     let cut = r#"(id: "cut", when: At("300ms"), do: Cut(groups: [Nodes(["db1"]), Nodes(["db2", "db3"])], for: "2s")),
         (id: "crash", when: At("700ms"), do: Crash(node: Node("db1"), down: "3s"))"#;
@@ -74,7 +75,7 @@ fn a_failover_loses_commits_only_if_replication_is_asynchronous_or_has_degraded(
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_standby_read_can_miss_the_handlers_own_write() {
     let stale = |read: &str| {
         let actions = format!(
@@ -88,7 +89,7 @@ fn a_standby_read_can_miss_the_handlers_own_write() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_commit_with_a_late_response_is_retried_only_with_an_idempotency_key() {
     let late = r#"(id: "late", when: EachMessage(chance: "20%", label: "Response", from: "db1"), do: Delay(by: "1s"))"#;
     let unknown = r#"Never(event: "app.run.failed")"#;
@@ -109,7 +110,7 @@ fn a_commit_with_a_late_response_is_retried_only_with_an_idempotency_key() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_expected_version_turns_a_concurrent_append_into_a_conflict() {
     let duplicates = |expected: bool| {
         let system = format!(
@@ -132,7 +133,7 @@ fn payment_system(api: &str, actions: &str) -> String {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_idempotency_key_deduplicates_retries_until_it_expires() {
     let late =
         r#"(id: "late", when: EachMessage(chance: "20%", from: "api1"), do: Delay(by: "1s"))"#;
@@ -173,7 +174,7 @@ fn calls_above_the_rate_limit_are_rejected() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_failing_event_blocks_its_partition_unless_it_is_dead_lettered() {
     let blocked = |consumer: &str| {
         let system = format!(
@@ -189,7 +190,7 @@ fn a_failing_event_blocks_its_partition_unless_it_is_dead_lettered() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_guarded_cache_fill_is_rejected_after_an_invalidation() {
     let stale = |guarded: bool| {
         let system = format!(
@@ -241,7 +242,7 @@ fn count_end_to_end_violations(system: &str, faults: &str, property: &str) -> us
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_replica_with_a_wiped_disk_does_not_replace_an_intact_replica() {
     let wipe = r#"(id: "wipe", when: At("500ms"), do: Crash(node: Node("db1"), down: "10ms", disk: Wipe))"#;
     let lost = |settings| {
@@ -268,7 +269,7 @@ fn consumer_system(settings: &str, actions: &str) -> String {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn redelivery_repairs_a_dual_write_that_upserts_but_not_one_that_inserts() {
     let crash = r#"(id: "crash", when: Before(event: Step("worker.E.Publish"), nth: 3), do: Crash(node: Actor, down: "100ms"))"#;
     let lost = |write| {
@@ -280,7 +281,7 @@ fn redelivery_repairs_a_dual_write_that_upserts_but_not_one_that_inserts() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn an_event_that_exhausts_its_attempts_is_lost_without_a_dead_letter_topic() {
     let lost = |topic| {
         let settings = format!(
@@ -297,7 +298,7 @@ fn an_event_that_exhausts_its_attempts_is_lost_without_a_dead_letter_topic() {
 
 #[test]
 fn documented_component_defaults_match_the_actual_defaults() {
-    let page = include_str!("../../../book/src/system/components.md");
+    let page = &read_file("book/src/system/components.md");
     let section = page.split_once("## Defaults").expect("the page lists defaults").1;
     let documented = section
         .split("```")

@@ -120,7 +120,7 @@ fn the_queue_presets_start_and_finish_jobs_as_often_as_the_real_products() {
         let (setup, kind) = name.split_once('.').expect("the name has the form `setup.experiment`");
         let experiment = experiment(kind);
         let plan = plan(name, &experiment.text(queue_settings(setup)), &[]);
-        for seed in 1..=amount(1, 5, 20) {
+        for seed in 1..=amount(1, 20) {
             let events = Outcome::of(&plan, Seed(seed)).1.events;
             let count = |name: &str, job: u64| {
                 events.iter().filter(|event| event.name == name && event.fields["n"] == job).count()

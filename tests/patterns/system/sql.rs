@@ -20,7 +20,10 @@ use crate::{
 use splitbrain::{base::ids::Seed, scenario::plan::Plan};
 use std::fs;
 
-const SEEDS: u64 = amount(2, 10, 100);
+fn many_seeds() -> u64 {
+    amount(2, 30)
+}
+
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/patterns/system/sql");
 
 fn source(name: &str) -> String {
@@ -40,6 +43,7 @@ fn violations(plan: &Plan, property: &str, seeds: u64) -> u64 {
 /// Asserts that a scenario named `*_holds` passes in every seed, and that any other violates its
 /// invariant in at least 90 % of the seeds. Every run must commit at least 30 writes.
 fn assert_verdict(name: &str) {
+    let seeds = many_seeds();
     let table = match name.split('_').next() {
         Some("check") => "bookings",
         Some("claim") => "runs",
@@ -51,16 +55,16 @@ fn assert_verdict(name: &str) {
     let rules = format!(r#"Rules({{"commits": Finally(no_rows: "{commits}"), "#);
     let plan = plan(name, &source(&format!("verdicts/{name}")).replace("Rules({", &rules), &[]);
     if name.ends_with("_holds") {
-        check_seeds(&plan, SEEDS).assert_exercised(2, SEEDS - 1);
+        check_seeds(&plan, seeds).assert_exercised(2, seeds - 1);
         return;
     }
     let (mut runner, mut failures) = (plan.runner(), 0);
-    for seed in 1..=SEEDS {
+    for seed in 1..=seeds {
         let results = runner.judge(Seed(seed)).1;
         assert!(!violates("rules.commits", &results), "{name}@{seed}: {results:?}");
         failures += u64::from(violates("rules.invariant", &results));
     }
-    assert!(10 * failures >= 9 * SEEDS, "{name} fails in {failures} of {SEEDS} seeds");
+    assert!(10 * failures >= 9 * seeds, "{name} fails in {failures} of {seeds} seeds");
 }
 
 #[test]
@@ -91,14 +95,17 @@ fn a_row_lock_or_repeatable_read_prevents_redeeming_a_voucher_twice() {
 
 const ISOLATION: &str = "protocol.databases.db.isolation";
 const SHORT: (&str, &str) = ("workload[0][0].until", r#""60ms""#);
-const FEW_SEEDS: u64 = amount(1, 3, 20);
+fn few_seeds() -> u64 {
+    amount(1, 10)
+}
 
 #[test]
 fn key_value_actions_lose_updates_only_at_read_committed() {
+    let seeds = few_seeds();
     let lost = |overrides: &[(&str, &str)]| {
-        violations(&load("keyed_lost_update", overrides), "rules.no_lost_update", FEW_SEEDS)
+        violations(&load("keyed_lost_update", overrides), "rules.no_lost_update", seeds)
     };
-    assert_eq!(lost(&[]), FEW_SEEDS);
+    assert_eq!(lost(&[]), seeds);
     for level in ["Serial", "RepeatableRead", "Serializable"] {
         assert_eq!(lost(&[(ISOLATION, level), SHORT]), 0, "{level}");
     }
@@ -107,13 +114,14 @@ fn key_value_actions_lose_updates_only_at_read_committed() {
 #[test]
 fn the_lock_action_prevents_a_lost_update() {
     let locked = source("keyed_lost_update").replace("Read(", "Lock(");
-    check_seeds(&plan("locked", &locked, &[SHORT]), FEW_SEEDS).assert_exercised(1, 0);
+    check_seeds(&plan("locked", &locked, &[SHORT]), few_seeds()).assert_exercised(1, 0);
 }
 
 #[test]
 fn key_value_actions_can_deadlock_under_the_postgresql_preset() {
-    assert_eq!(violations(&load("keyed_deadlock", &[]), "rules.all_succeed", FEW_SEEDS), FEW_SEEDS);
-    check_seeds(&load("keyed_deadlock", &[(ISOLATION, "Serial")]), FEW_SEEDS);
+    let seeds = few_seeds();
+    assert_eq!(violations(&load("keyed_deadlock", &[]), "rules.all_succeed", seeds), seeds);
+    check_seeds(&load("keyed_deadlock", &[(ISOLATION, "Serial")]), seeds);
 }
 
 #[test]
@@ -138,8 +146,8 @@ fn the_postgresql_preset_with_serial_isolation_equals_its_explicit_settings() {
 /// Runs the `ledger` scenario with these faults. Asserts that every property is exercised and
 /// holds, and that each fault takes effect in some seed.
 fn assert_ledger_holds(faults: &str) {
-    let coverage = check_seeds(&load("ledger", &[("faults", faults)]), SEEDS);
-    coverage.assert_exercised(10, SEEDS / 2);
+    let coverage = check_seeds(&load("ledger", &[("faults", faults)]), many_seeds());
+    coverage.assert_exercised(10, many_seeds() / 2);
     assert!(coverage.effective.values().all(|seeds| *seeds > 0), "{:?}", coverage.effective);
 }
 
@@ -164,11 +172,12 @@ fn a_client_crash_rolls_back_its_transaction_and_frees_its_locks() {
 
 #[test]
 fn a_dead_client_keeps_its_locks_until_the_keepalive_expires() {
+    let seeds = few_seeds();
     let dies = ("faults.gc.do", r#"Crash(node: Actor, down: "forever")"#);
-    for (keepalive, expected) in [(r#""500ms""#, 0), (r#""2s""#, FEW_SEEDS)] {
+    for (keepalive, expected) in [(r#""500ms""#, 0), (r#""2s""#, seeds)] {
         let overrides = [dies, ("protocol.databases.db.keepalive", keepalive)];
         let plan = scenario("system/idle_transaction", &overrides);
-        assert_eq!(violations(&plan, "rules.purchases_are_prompt", FEW_SEEDS), expected);
+        assert_eq!(violations(&plan, "rules.purchases_are_prompt", seeds), expected);
     }
 }
 
@@ -203,7 +212,7 @@ fn a_restore_loses_whole_transactions() {
 
 fn assert_loses_whole_transactions(plan: &Plan) {
     let mut runner = plan.runner();
-    for seed in 1..=FEW_SEEDS {
+    for seed in 1..=few_seeds() {
         let results = runner.judge(Seed(seed)).1;
         assert!(violates("end_to_end.writes_kept", &results), "{seed}: {results:?}");
         assert!(violates("rules.acknowledged_is_booked", &results), "{seed}: {results:?}");
@@ -223,18 +232,19 @@ fn a_statement_runs_once_if_it_or_its_result_is_lost_or_duplicated() {
 
 #[test]
 fn the_sql_ledger_passes_its_checks_under_message_loss_and_duplication() {
+    let seeds = many_seeds();
     let network = [("network", r#"(loss: "3%", duplication: "10%")"#)];
-    check_seeds(&load("ledger", &network), SEEDS).assert_exercised(10, SEEDS / 2);
+    check_seeds(&load("ledger", &network), seeds).assert_exercised(10, seeds / 2);
 }
 
 #[test]
 fn the_sql_checkout_system_passes_with_every_rule_exercised() {
-    let seeds = amount(1, 10, 2_000);
+    let seeds = amount(1, 10);
     check_seeds(&scenario("system/checkout_sql", &[]), seeds).assert_exercised(13, seeds / 2);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn row_locks_repair_the_booking_system_under_its_own_workload_and_faults() {
     let (repaired, booking) = (text("system/double_booking_repaired"), text("system/booking"));
     let (system, _) = repaired.split_once("    workload:").expect("the scenario has a workload");
@@ -242,14 +252,15 @@ fn row_locks_repair_the_booking_system_under_its_own_workload_and_faults() {
     // Without the wait, PostgreSQL may serve a commit after a restart and then lose it in a failover.
     let waits = [("protocol.databases.db.recovery_waits", "true")];
     let plan = plan("booking", &format!("{system}    workload:{rest}"), &waits);
-    check_seeds(&plan, amount(2, 20, 1_000)).assert_exercised(13, 0);
+    check_seeds(&plan, amount(2, 20)).assert_exercised(13, 0);
 }
 
 #[test]
 fn autocommit_statements_race_during_the_log_fsync_unless_they_lock_rows() {
-    assert_eq!(violations(&load("job_claim", &[]), "rules.claimed_once", SEEDS), SEEDS);
+    let seeds = many_seeds();
+    assert_eq!(violations(&load("job_claim", &[]), "rules.claimed_once", seeds), seeds);
     let locking = source("job_claim").replace("LIMIT 1", "LIMIT 1 FOR UPDATE SKIP LOCKED");
-    check_seeds(&plan("job_claim", &locking, &[]), SEEDS);
+    check_seeds(&plan("job_claim", &locking, &[]), seeds);
 }
 
 /// Returns whether a property is violated when `publisher.ron` runs these actions.

@@ -129,7 +129,7 @@ fn explore_output_is_deterministic() {
 
 /// The shortest counterexample of each ablation also occurs in the timed scenario that is written.
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_counterexample_is_saved_as_a_scenario_that_reproduces_it_in_the_simulator() {
     let registry = Registry::built_in();
     for (step, presume, operations) in [
@@ -164,7 +164,7 @@ fn a_counterexample_is_saved_as_a_scenario_that_reproduces_it_in_the_simulator()
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn explore_output_does_not_depend_on_the_thread_count() {
     for ablate in ["ablate=[]", "ablate=[\"ForceDecision\"]"] {
         let with = |jobs| run(&["--crashes", "1", "--set", ablate, "--jobs", jobs]);
@@ -175,7 +175,7 @@ fn explore_output_does_not_depend_on_the_thread_count() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn explore_resumes_from_a_checkpoint_and_never_overwrites_another_file() {
     let path = format!("{}/explored.checkpoint", env!("CARGO_TARGET_TMPDIR"));
     _ = std::fs::remove_file(&path);

@@ -147,7 +147,7 @@ fn assert_covers_clock_states<P: Protocol>(
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_explorer_reaches_every_simulated_state_of_a_last_write_wins_register() {
     let scenario = r#"
         protocol: Quorum(n: 1, coordinators: 2, resend: Never),
@@ -169,7 +169,7 @@ fn the_explorer_reaches_every_simulated_state_of_a_last_write_wins_register() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_explorer_reaches_every_simulated_state_of_expiring_idempotency_keys() {
     let scenario = r#"
         protocol: IdempotencyKey(fronts: 1, key_life: "200ms", sweep_interval: "150ms"),
@@ -188,7 +188,7 @@ fn the_explorer_reaches_every_simulated_state_of_expiring_idempotency_keys() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_explorer_reaches_every_simulated_state_of_a_standby_takeover() {
     let scenario = r#"
         protocol: Wal(
@@ -243,7 +243,7 @@ fn assert_covers_simulated_states(presume: &str, presumption: Presumption) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_explorer_reaches_every_simulated_state_after_a_process_crash() {
     let faults =
         ALL_FAULTS.replace(r#"down: "1ms..300ms""#, r#"down: "1ms..300ms", disk: KeepCache"#);
@@ -278,19 +278,19 @@ fn the_explorer_reaches_every_simulated_clock_reading() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_explorer_reaches_every_simulated_state_under_presumed_abort() {
     assert_covers_simulated_states("Abort", Presumption::Abort);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_explorer_reaches_every_simulated_state_under_presumed_commit() {
     assert_covers_simulated_states("Commit", Presumption::Commit);
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn the_explorer_reaches_every_simulated_state_under_presumed_nothing() {
     assert_covers_simulated_states("Nothing", Presumption::Nothing);
 }

@@ -17,7 +17,9 @@ use splitbrain::{
 };
 use std::{fs, ops::ControlFlow};
 
-const STATES: u32 = amount(1_000, 6_000, 100_000);
+fn state_count() -> u32 {
+    amount(1_000, 100_000)
+}
 
 fn one_crash() -> WorldOptions {
     let budgets = Budgets { crashes: 1, ..Budgets::default() };
@@ -56,8 +58,9 @@ fn assert_same_report(plan: &Plan, world: &WorldOptions, options: &SearchOptions
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn frontier_search_and_breadth_first_search_agree_on_every_small_scenario() {
+    let states = state_count();
     let folders = fs::read_dir("scenarios").expect("the folder is readable").flatten();
     let files = folders.filter_map(|folder| fs::read_dir(folder.path()).ok()).flatten().flatten();
     let mut compared = 0;
@@ -67,30 +70,31 @@ fn frontier_search_and_breadth_first_search_agree_on_every_small_scenario() {
         assert_same_report(
             &plan,
             &WorldOptions { operations: 2, ..one_crash() },
-            &with_state_limit(STATES),
+            &with_state_limit(states),
         );
-        assert_same_report(&plan, &one_crash(), &with_state_limit(STATES));
+        assert_same_report(&plan, &one_crash(), &with_state_limit(states));
         compared += 1;
     }
     assert!(compared >= 18, "{compared}");
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn frontier_search_and_breadth_first_search_report_the_same_stop_reason() {
+    let states = state_count();
     let whole = plan("participants: 2", "");
     assert!(assert_same_report(&whole, &one_crash(), &SearchOptions::default()).is_exhausted());
     for depth_max in [0, 1, 7] {
         let report = assert_same_report(
             &whole,
             &one_crash(),
-            &SearchOptions { depth_max, ..with_state_limit(STATES) },
+            &SearchOptions { depth_max, ..with_state_limit(states) },
         );
         assert_eq!(report.depth(), depth_max);
     }
     let budgets = Budgets { crashes: 1, losses: 1, duplicates: 1, firings: Some(1) };
     let multiset = WorldOptions { budgets, network: Network::Multiset, ..one_crash() };
-    assert_same_report(&whole, &multiset, &with_state_limit(STATES));
+    assert_same_report(&whole, &multiset, &with_state_limit(states));
     let flawed = plan("participants: 2", r#"ablate: ["ForceDecision"],"#);
     assert_eq!(
         assert_same_report(&flawed, &one_crash(), &SearchOptions::default()).end,

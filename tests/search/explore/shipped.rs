@@ -36,7 +36,7 @@ fn counts(explored: &ExploreResult) -> (u32, u64, u32) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn one_transaction_with_one_crash_is_fully_explored_without_a_violation() {
     for (presume, calm, crash) in [
         ("Nothing", (1_397, 12_538, 21), (9_562, 93_562, 24)),
@@ -67,7 +67,7 @@ fn first_violation(text: String, budgets: Budgets, network: Network) -> Option<S
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn last_write_wins_loses_a_write_if_and_only_if_clocks_are_skewed() {
     let broken = |order: &str, also: &str| {
         let text = format!(
@@ -189,7 +189,7 @@ fn required_crash_points(run: &Run) -> BTreeSet<(HandlerKey, u32)> {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn every_crash_point_of_every_handler_is_explored() {
     for presume in ["Nothing", "Abort", "Commit"] {
         let plan = plan(&format!("participants: 2, presume: {presume}"), "");
@@ -256,7 +256,7 @@ const ABLATIONS: [(&str, &str, usize, &str); 10] = [
 ];
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn exploration_detects_every_omitted_step_that_does_not_depend_on_clocks() {
     for (step, presume, operations, guards) in ABLATIONS {
         // Two transactions at one participant are enough for its locks.

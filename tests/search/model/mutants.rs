@@ -97,12 +97,12 @@ fn sweep_outcome(text: &str) -> Outcome {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn nine_in_ten_mistakes_that_hide_a_bug_get_a_warning_or_an_inconclusive_verdict() {
     let (mut flagged, mut silent) = (0, Vec::new());
     for (name, text) in failing_sql_scenarios() {
         assert!(matches!(sweep_outcome(&text), Outcome::Fails), "{name}");
-        for (range, new) in mutations(&text).into_iter().take(amount(8, 40, usize::MAX)) {
+        for (range, new) in mutations(&text).into_iter().take(amount(8, usize::MAX)) {
             let mut mutant = text.clone();
             mutant.replace_range(range.clone(), &new);
             match sweep_outcome(&mutant) {

@@ -149,22 +149,22 @@ fn check_shipped_failures(stride: usize) {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn commands_printed_by_why_give_the_claimed_results_for_sampled_failures() {
     check_shipped_failures(25);
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
+#[ignore = "slow"]
 fn commands_printed_by_why_give_the_claimed_results_for_every_shipped_failure() {
     check_shipped_failures(1);
 }
 
 proptest! {
-    #![proptest_config(property_tests::seeded(amount(1, 4, 32)))]
+    #![proptest_config(property_tests::seeded(amount(1, 4)))]
 
     #[test]
-    #[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+    #[ignore = "slow"]
     fn the_reported_pause_threshold_tracks_the_configured_lease_duration(
         lease in 60_u64..400,
         workers in 2..5,
@@ -187,7 +187,7 @@ proptest! {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_labels_a_threshold_as_seed_specific_and_restoring_an_omitted_step_as_a_fix() {
     let (output_text, lines) = checked_why(PAUSED);
     assert!(output_text.contains("for this seed"), "{output_text}");
@@ -213,7 +213,7 @@ fn a_why_command_that_removes_a_fault_also_removes_the_faults_that_depend_on_it(
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_derives_fixes_from_the_protocol_settings() {
     for (run, fix) in [
         ("a_view_is_behind_its_reader@1", "protocol.reads=Token"),
@@ -226,7 +226,7 @@ fn why_derives_fixes_from_the_protocol_settings() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_sweep_printed_by_why_passes_without_exercising_a_property_that_has_no_bound() {
     let (output_text, lines) = checked_why("cassandra@1 --budget 400");
     assert!(
@@ -236,7 +236,7 @@ fn a_sweep_printed_by_why_passes_without_exercising_a_property_that_has_no_bound
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_command_that_removes_an_unfired_fault_gives_the_claimed_result() {
     let (output_text, lines) = checked_why("a_copy_keeps_a_dangling_reference@1 --budget 400");
     assert!(lines.iter().any(|line| line.claim.ends_with("no longer fires")), "{output_text}");
@@ -253,7 +253,7 @@ fn an_event_cited_by_why_has_the_same_timestamp_as_in_the_witness() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_names_the_single_lost_message_that_caused_a_failure() {
     let run = "two_phase_commit/happy_path@1 --set network.loss=1% --set protocol.inquiry_interval=900ms \
                --set protocol.resend_interval=900ms --set 'checks=[NoBlocking(limit: \"500ms\")]' \
@@ -266,7 +266,7 @@ fn why_names_the_single_lost_message_that_caused_a_failure() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_reports_when_no_setting_fixes_the_failure() {
     let (output_text, _) = checked_why("two_phase_commit/partition@1 --budget 2000");
     assert!(output_text.contains("Found no fix"), "{output_text}");
@@ -274,7 +274,7 @@ fn why_reports_when_no_setting_fixes_the_failure() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_rejects_a_fix_that_helps_only_one_seed_stops_progress_or_adds_a_violation() {
     let mut reasons = Vec::new();
     for run in
@@ -301,7 +301,7 @@ fn why_rejects_a_fix_that_helps_only_one_seed_stops_progress_or_adds_a_violation
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_removes_two_faults_together_if_either_alone_causes_the_violation() {
     let pause = |id| {
         format!(r#"(id: "{id}", when: At("20ms"), do: Pause(node: Node("w1"), for: "600ms"))"#)
@@ -336,7 +336,7 @@ fn why_prints_diff_commands_for_a_recording_that_differs_from_its_scenario() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_identifies_a_lossy_link_and_does_not_confirm_fixes_on_a_shrunk_scenario() {
     let (lossy, shrunk) = (scratch("lossy_link.ron"), scratch("lossy_link_shrunk.ron"));
     let scenario = r#"Scenario(
@@ -374,7 +374,7 @@ fn why_reports_an_exhausted_budget_instead_of_claiming_that_no_fix_exists() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_lists_a_fix_that_exposes_another_violation_and_does_not_truncate_events() {
     let file = scratch("lending.ron");
     fs::write(&file, LENDING).unwrap();

@@ -67,7 +67,7 @@ fn deduplication_that_tells_every_driver_yes_is_rejected_and_a_lock_is_the_fix()
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_unique_index_is_no_fix_for_a_quota_and_a_fix_names_the_failures_that_it_adds() {
     let result = why(
         "CREATE TABLE seats (id serial PRIMARY KEY, team int NOT NULL);",
@@ -84,7 +84,7 @@ fn a_unique_index_is_no_fix_for_a_quota_and_a_fix_names_the_failures_that_it_add
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn deduplication_that_drops_later_updates_is_rejected() {
     let result = why(
         "CREATE TABLE scores (player int PRIMARY KEY, points int);",
@@ -105,7 +105,7 @@ fn deduplication_that_drops_later_updates_is_rejected() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_change_that_only_gives_a_deadlock_another_name_is_no_fix() {
     let result = why(
         "CREATE TABLE totals (id int PRIMARY KEY, n int); INSERT INTO totals VALUES (1, 0);",
@@ -129,7 +129,7 @@ const POSTS: &str = "CREATE TABLE posts (post int PRIMARY KEY);";
 const POSTING: &str = r#"workload: Calls([(to: "api.post", think: "100ms", operations_max: 4, fields: {"post": Unique})])"#;
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_delay_of_the_queue_is_rejected_and_the_sender_is_repaired() {
     let result = why(
         POSTS,
@@ -147,7 +147,7 @@ fn a_delay_of_the_queue_is_rejected_and_the_sender_is_repaired() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn waiting_is_rejected_where_no_repair_applies() {
     let result = why(
         POSTS,
@@ -164,7 +164,7 @@ fn waiting_is_rejected_where_no_repair_applies() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_queue_is_repaired_by_extending_its_timeout_before_raising_it() {
     let text = r#"Scenario(
         title: "A job outlasts its visibility timeout",
@@ -188,7 +188,7 @@ fn a_queue_is_repaired_by_extending_its_timeout_before_raising_it() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_fault_follows_the_step_that_an_outbox_replaces() {
     let result = why(
         POSTS,
@@ -209,7 +209,7 @@ fn a_fault_follows_the_step_that_an_outbox_replaces() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_check_and_a_later_write_become_a_conditional_update_in_either_branch() {
     let read = r#"Sql("SELECT c.used AS n FROM coupons c WHERE c.id = 1")"#;
     let write = r#"Sql("UPDATE coupons SET used = $n + 1 WHERE id = 1"), Emit("granted")"#;
@@ -240,7 +240,7 @@ fn a_check_and_a_later_write_become_a_conditional_update_in_either_branch() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_fix_that_depends_on_the_speed_of_a_step_only_makes_the_failure_rarer() {
     let result = why(
         "CREATE TABLE counters (id int PRIMARY KEY, n int); INSERT INTO counters VALUES (1, 0);",
@@ -257,7 +257,7 @@ fn a_fix_that_depends_on_the_speed_of_a_step_only_makes_the_failure_rarer() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_fault_stays_at_its_action_when_a_repair_renames_the_step() {
     let result = why(
         "CREATE TABLE users (uid int PRIMARY KEY);",
@@ -274,7 +274,7 @@ fn a_fault_stays_at_its_action_when_a_repair_renames_the_step() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn a_conditional_update_treats_null_as_its_check_did() {
     let result = why(
         "CREATE TABLE coupons (code int PRIMARY KEY, status text); INSERT INTO coupons VALUES (1, NULL), (2, NULL);",

@@ -115,7 +115,7 @@ fn false_fixes(failing: &str, repaired: &str, result: &Value) -> Vec<String> {
     let first_failure = |text: &str| {
         let runs = (1_000_000..)
             .filter_map(|seed| Some((seed, violates(&registry, text, seed, property)?)));
-        runs.take(amount(3, 20, 500)).find(|(_, is_violated)| *is_violated).map(|(seed, _)| seed)
+        runs.take(amount(3, 500)).find(|(_, is_violated)| *is_violated).map(|(seed, _)| seed)
     };
     let control = first_failure(repaired)
         .map(|seed| format!("the known repair fails {property} in seed {seed}"));
@@ -146,7 +146,7 @@ fn a_false_fix_is_reported_whether_or_not_the_known_repair_holds() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
+#[ignore = "slow"]
 fn why_repairs_at_least_75_percent_of_failing_shipped_systems_with_no_false_fix() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/system");
     let files = fs::read_dir(folder)
@@ -168,14 +168,14 @@ fn why_repairs_at_least_75_percent_of_failing_shipped_systems_with_no_false_fix(
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_repairs_the_starter_system_with_an_idempotency_key() {
     let file = scratch("starter.ron");
     _ = fs::remove_file(&file);
     assert!(shell(&format!("splitbrain new system '{}'", file.display())).status.success());
     let starter = fs::read_to_string(&file).unwrap();
     let call = r#"Call(to: "psp.charge", idempotency_key: "order_id")"#;
-    let budget = amount("--budget 1500", "--budget 1500", "");
+    let budget = amount("--budget 1500", "");
     let result = json(&format!("splitbrain why '{}@3' {budget}", file.display()));
     assert!(result["repair"]["diff"].as_str().unwrap().contains(call), "{}", result["repair"]);
     let repaired = starter.replace(r#"Call(to: "psp.charge")"#, call);
@@ -216,7 +216,7 @@ fn a_repair_is_shown_as_a_diff_and_saved_only_to_a_new_file() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_suggests_the_standard_repair_for_each_kind_of_bug() {
     for (name, repair) in [
         ("abandoned_work", r#"once_per: "order""#),
@@ -236,7 +236,7 @@ fn why_suggests_the_standard_repair_for_each_kind_of_bug() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_reports_a_longer_lease_or_a_shorter_job_as_a_mitigation_and_not_a_fix() {
     let result = json("splitbrain why a_paused_holder_writes_late@1");
     for setting in ["lease = 1s", "think = 2ms"] {
@@ -250,7 +250,7 @@ fn why_reports_a_longer_lease_or_a_shorter_job_as_a_mitigation_and_not_a_fix() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
+#[ignore = "slow"]
 fn why_does_not_report_timing_node_count_or_preset_changes_as_fixes() {
     for (run, fix, others) in [
         ("raft/figure_8@1", "CommitOwnTermOnly", &["election_", "heartbeat"][..]),
@@ -267,7 +267,7 @@ fn why_does_not_report_timing_node_count_or_preset_changes_as_fixes() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_does_not_confirm_a_fix_that_only_removes_the_event_being_checked() {
     let scenario = r#"Scenario(
         title: "A service caches a row before its transaction commits",
@@ -305,7 +305,7 @@ fn why_does_not_confirm_a_fix_that_only_removes_the_event_being_checked() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn stricter_isolation_is_not_reported_as_a_fix_if_the_read_and_write_are_separate_transactions() {
     let aliased =
         shipped_text("system/reconciliation_race").replace("FROM orders W", "FROM orders o W");
@@ -346,7 +346,7 @@ fn the_summary_printed_by_why_omits_irrelevant_faults() {
 }
 
 #[test]
-#[cfg_attr(unoptimized, ignore = "slow; run it with --profile full")]
+#[ignore = "slow"]
 fn why_locks_or_fences_a_sql_read_that_precedes_its_transaction() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/common/stalled_lease_holder.ron");
     // Without the lease, only the row lock applies.

@@ -139,7 +139,7 @@ fn a_limit_on_a_query_by_key_does_not_make_it_skip_locked_rows() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs an optimized build")]
+#[ignore = "slow"]
 fn every_spelling_of_a_shipped_sql_failure_gets_the_same_repair() {
     let mut differences = Vec::new();
     for (scenario, text) in failing_sql_scenarios() {

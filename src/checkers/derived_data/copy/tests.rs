@@ -8,6 +8,7 @@
 //! A value of `None` is a deletion. All but the last test are about key 5.
 
 use super::{COMPLETE, CONVERGES, ORDER};
+use crate::base::amount::amount;
 use crate::checkers::{
     prelude::*,
     support::litmus::{
@@ -213,7 +214,7 @@ fn checker_matches_the_definition_on_every_short_history() {
                         right[*number as usize - 1] == *value
                     };
                     let ordered = one.0 <= two.0 && is_true(one) && is_true(two);
-                    let mutates = !cfg!(unoptimized) || traces % 37 == 0;
+                    let mutates = traces % amount(37, 1) == 0;
                     assert_verdict(ORDER, ordered, &history, mutates);
                     assert_verdict(COMPLETE, two.0 == 2, &history, mutates);
                     assert_verdict(CONVERGES, two.1 == second, &history, mutates);

@@ -17,7 +17,7 @@
 //! compared within an event.
 
 use super::{feasibility::is_feasible, *};
-use crate::base::time::Duration;
+use crate::base::{amount::amount, time::Duration};
 use std::collections::BTreeMap;
 
 /// Asserts that the checker and its recheck agree on all mutations of a trace.
@@ -26,7 +26,7 @@ pub(super) fn assert_agreement(case: &CheckCase<'_>, trace: &[Signal]) {
     let mut checker = case.build();
     let mut mismatches: BTreeMap<&str, String> = BTreeMap::new();
     // The number of mutations is quadratic in the length.
-    let stride = if cfg!(unoptimized) && trace.len() > 10 { 5 } else { 1 };
+    let stride = if trace.len() > 10 { amount(5, 1) } else { 1 };
     for mutation in mutations(trace).into_iter().chain(delayed_mutations(trace)).step_by(stride) {
         for (property, reason) in disagreements(case, checker.as_mut(), &mutation) {
             mismatches

@@ -10,7 +10,9 @@ use splitbrain::base::ids::Seed;
 
 /// The number of seeds within which a design must fail.
 const SEEDS_MAX: u64 = 60;
-const HOLDING_SEEDS: u64 = amount(3, 20, 200);
+fn holding_seeds() -> u64 {
+    amount(3, 200)
+}
 
 /// Returns a scenario with one client per handler, and a check that the first handler never fails.
 fn scenario_text(isolation: &str, handlers: &[&str], calls: u32) -> String {
@@ -36,7 +38,7 @@ fn scenario_text(isolation: &str, handlers: &[&str], calls: u32) -> String {
 
 fn assert_holds(text: &str, overrides: &[(&str, &str)]) {
     assert_eq!(
-        violations(&plan("choices", text, overrides), "rules.works", HOLDING_SEEDS),
+        violations(&plan("choices", text, overrides), "rules.works", holding_seeds()),
         0,
         "{text}"
     );
@@ -106,7 +108,7 @@ fn a_run_that_meets_no_freedom_keeps_its_hash() {
         scenario_text("ReadCommitted", &[r#"Sql("UPDATE t SET n = n + 1 WHERE id = -1")"#; 2], 3);
     let [current, released] =
         [&[][..], &[("version", "2")]].map(|overrides| plan("choices", &text, overrides));
-    for seed in (1..=HOLDING_SEEDS).map(Seed) {
+    for seed in (1..=holding_seeds()).map(Seed) {
         assert_eq!(current.runner().judge(seed).0, released.runner().judge(seed).0);
     }
 }

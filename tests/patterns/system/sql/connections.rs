@@ -131,7 +131,7 @@ fn a_postgresql_standby_shows_a_commit_that_waits_for_another_standby() {
 
 #[test]
 fn a_job_is_claimed_once_across_a_failover_unless_replication_is_asynchronous() {
-    let seeds = amount(2, 20, 200);
+    let seeds = amount(2, 200);
     check_seeds(&load("claim_across_failover", &[]), seeds).assert_exercised(3, seeds - 1);
     let asynchronous =
         load("claim_across_failover", &[("protocol.databases.db.replication", "Asynchronous")]);
