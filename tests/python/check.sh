@@ -28,10 +28,12 @@ lint() {
     "$bin/ruff" format --no-cache --config "$CONFIG" --check sdk/python tests/python
     export MYPYPATH=sdk/python MYPY_CACHE_DIR="$TOOLS/mypy"
     "$bin/mypy" --config-file "$CONFIG" sdk/python/splitbrain sdk/python/pytest_splitbrain tests/python
-    local scripts=(tests/hashes.py .ci/notices.py)
-    "$bin/ruff" check --no-cache --config "$CONFIG" tests/benches "${scripts[@]}"
-    "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/benches "${scripts[@]}"
-    "$bin/mypy" --config-file "$CONFIG" tests/benches/{judge,growth,edits,sweeps}.py "${scripts[@]}"
+    "$bin/ruff" check --no-cache --config "$CONFIG" --config "src = ['.ci']" .ci tests/ci
+    "$bin/ruff" format --no-cache --config "$CONFIG" --check .ci tests/ci
+    "$bin/mypy" --config-file "$CONFIG" .ci/*.py
+    "$bin/ruff" check --no-cache --config "$CONFIG" tests/benches tests/hashes.py
+    "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/benches tests/hashes.py
+    "$bin/mypy" --config-file "$CONFIG" tests/benches/{judge,growth,edits,sweeps}.py tests/hashes.py
     "$bin/ruff" check --no-cache --config "$CONFIG" --config "src = ['tests/course']" tests/course
     "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/course
     "$bin/mypy" --config-file "$CONFIG" tests/course
