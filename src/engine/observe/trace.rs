@@ -31,84 +31,9 @@ use crate::{
 /// The version of everything that run hashes depend on. It is part of a run's identity: the same
 /// seed gives a different run in another epoch.
 ///
-/// A fix that affects only some scenarios changes their hashes and keeps the epoch, so that all
-/// other hashes stay valid. The fixes within epoch 2:
-/// - A crash with a fixed time and no `cut` happens at that time. Previously half of them waited
-///   for the node's next handler.
-/// - A broker buffers a producer's out-of-order event and appends it in sequence. Previously it
-///   dropped the event and the producer resent it.
-/// - A checkpoint syncs the write-ahead log once for all its pages, and requests waiting for that
-///   sync are answered. Previously it synced once per page.
-/// - A database whose log discards commits automatically reports which ones it discarded. Affects
-///   both `regressions/skipping_ahead_…` scenarios.
-/// - A sticky client switches servers after giving up on one that is down, paused or unreachable.
-///   Previously it kept that server.
-/// - A primary forces an incarnation number before contacting monitors, and its messages carry the
-///   id of its latest lease request. Affects `primary_replica` scenarios with `Monitors`.
-///   Previously a delayed response from before a crash granted a lease.
-/// - If a crash ends a producer's session, its first pending event has no predecessor to wait for.
-///   Affects `presets/kafka_2_repaired`. Previously a late response to the old session could block
-///   it forever.
-/// - A journal never rewrites a torn frame byte for byte if intact frames follow it. Affects
-///   `wal/swarm@5414`. Previously this revived changes that recovery had truncated.
-/// - After two split votes, one candidate for primary retries at the heartbeat interval. Affects
-///   `primary_replica/swarm@12872`, and other runs with `Monitors` in which votes split twice.
-/// - An outbox restarts a relay's takeover timeout when the database's clock is set back.
-/// - A broker with `unread: Keep` applies no retention until all groups of a choreographed saga or
-///   a data sync have subscribed. Previously a late subscriber missed events.
-/// - A caller that abandons a probe frees its slot in the half-open circuit breaker. Previously the
-///   breaker could reject calls forever.
-/// - After a crash of the process alone (`KeepCache`, a full disk, or a failed sync with
-///   `ReadAsNew`), the log is synced before its replay, and a journal syncs the files that it
-///   recovers. Affects runs in which such a crash leaves unsynced data, such as some seeds of
-///   `wal/swarm`. Previously the node acted on that data, and a later power failure could lose it.
-/// - Presets follow their systems' documentation: `cassandra` and `riak` repair on read, `dynamodb`
-///   and `riak` run anti-entropy, `sqs_fifo` expires messages, and `kafka_2` and `kafka_3` have
-///   FIFO links. Affects the scenarios with these presets.
-/// - Clients of `primary_replica/late_copies_keep_no_primary_alive` and
-///   `soft_delete/a_lost_disk_is_filled_from_its_copies` time out sooner. Previously they sent no
-///   request after the recovery.
-/// - A node of a `System` that has lost synced records reuses no term and no request id. Affects
-///   `system/unforced_commit`, and other runs with such a loss. Previously new entries could take
-///   the positions of lost ones.
-/// - A consumer group with `reset: Latest` has no offset until it commits one. Affects
-///   `system/expired_offsets`. Previously the broker stored one when it granted a partition.
-/// - The `reason` of a handler's failure stays out of its callers and consumers. Affects
-///   `system/booking`.
-/// - A saga repeats a call after the call's own backoff, if it sets one, and a transaction records
-///   every `Publish` that follows it. Affects no shipped scenario.
-/// - If skew or a jump could take a wall clock below zero, all clocks of the run start later.
-///   Affects the runs that read such a clock: scenarios with `offset_max` or a large backward
-///   `JumpClock` in `backup_restore`, `cqrs`, `event_sourcing`, `idempotency_key`, `multi_master`,
-///   `outbox`, `primary_replica` and `wal`. Previously the clock stopped at zero.
-/// - A second `Rots` of a sector corrupts another byte. Previously it repaired the first.
-/// - A restarted replica that serves reads sends a boot nonce when it joins, and a primary defers a
-///   client whose session token is ahead of its term or commit index. Affects `primary_replica`
-///   scenarios with `reads: AnyReplica` or `Token`. Previously both could serve stale reads.
-/// - `two_phase_commit/cooperative_termination_helps` has one transaction. Previously a concurrent
-///   one blocked in some seeds.
-/// - Listed requests in the quiet tail, and those of clients that start there, are sent. Previously
-///   they were dropped. The reader of `system/stale_cache` and `system/stale_cache_repaired` continues
-///   in the quiet tail; previously it stopped before the rule's deadline.
-/// - `preset: PostgreSql` implies read committed. Affects `system/lost_slot`, `system/stale_cache`,
-///   their repairs and `system/tutorial_5`. Previously transactions ran one at a time.
-/// - `preset: Kafka` acknowledges before it syncs, and gives a consumer a poll limit. Affects
-///   `system/expired_offsets`, `system/lost_slot` and their repairs. `preset: PostgreSql` does not
-///   wait for standbys in logical decoding, recovery or standby reads.
-/// - A handler that gives up a dual write reports that, which is one more crash point of
-///   `EachEffect`. Affects the seeds in which such a fault hits that handler.
-/// - The `uptime` of a service's program counts from the boot. Affects programs that send the value
-///   of a monotonic clock. Previously it counted from the first handler.
-/// - Version 3 of the models corrects the calls, SQL and presets of `System`; `version: 2` restores
-///   the earlier runs. Affects the seeds that reach a correction, among them the first two of
-///   `system/booking`, `checkout`, `checkout_sql`, `early_webhook`, `event_sourced`,
-///   `exhausted_workers`, `missed_truncation`, `poll_limit`, `unclean_election` and `webhook_order`.
-/// - `system/tutorial_1` to `tutorial_5` delay a response. Previously they lost it, which TCP
-///   repairs. The `system/*_repaired` scenarios that failed under aimed chaos have new designs.
-/// - A broker no longer isolates suspected poison events that retention has deleted. Affects no
-///   shipped scenario. Previously the consumer's other partitions stayed paused.
-/// - From version 3, the quiet tail ends a handler that `Slow` has prolonged. Affects the seeds in
-///   which one runs when the quiet tail begins. Previously its node stayed busy.
+/// It increases only with a change that affects the runs of all scenarios, such as one to the random
+/// draws or to the hash. A correction that affects only some runs keeps the epoch, so that all other
+/// hashes stay valid. The book lists those corrections: see `splitbrain explain compatibility.md`.
 pub const ENGINE_EPOCH: u32 = 2;
 
 /// The `label` of a `Crash` entry that no fault caused.
