@@ -40,6 +40,7 @@ mod programs;
 mod python;
 mod raft_downtime;
 mod recipes;
+mod released_files;
 mod released_runs;
 mod replay;
 #[path = "../common/repository.rs"]

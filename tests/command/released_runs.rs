@@ -1,7 +1,8 @@
 //! Recordings and shrunk scenarios keep reproducing what they saved, and state a version.
 //!
-//! The release 3e164f3c wrote the files in `tests/released/runs`, so none of them is ever regenerated.
-//! `shrunk.json` holds the hash and the verdicts that it gave each shrunk scenario.
+//! Release 3e164f3c wrote the files in `tests/released/runs`, and 3c5fa986 those in
+//! `tests/released/3c5fa986/runs`, so none of them is ever regenerated. Each `shrunk.json` holds the
+//! hash and the verdicts that the release gave each shrunk scenario.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
@@ -12,42 +13,86 @@ use std::{
     process::Command,
 };
 
-/// The number of recordings, and of shrunk scenarios.
-const CASES: usize = 10;
+/// The recordings and shrunk scenarios that one release wrote.
+struct Release {
+    /// Their folder, in `tests/released`.
+    folder: &'static str,
+    schema: &'static str,
+    /// The version of the models.
+    version: u32,
+    recordings: usize,
+    shrunk_scenarios: usize,
+    /// A failing run that has both a recording and a shrunk scenario.
+    failure: &'static str,
+}
 
-/// Returns the path of a fixture that an earlier release wrote.
+const RELEASES: [Release; 2] = [
+    Release {
+        folder: "runs",
+        schema: "splitbrain.run/1",
+        version: 1,
+        recordings: 10,
+        shrunk_scenarios: 10,
+        failure: "retried_call",
+    },
+    Release {
+        folder: "3c5fa986/runs",
+        schema: "splitbrain.run/2",
+        version: 3,
+        recordings: 6,
+        shrunk_scenarios: 4,
+        failure: "lost_response",
+    },
+];
+
+impl Release {
+    fn path(&self, name: &str) -> PathBuf {
+        released_path(self.folder).join(name)
+    }
+
+    /// Returns the files with this extension, of which there must be `count`.
+    fn files(&self, extension: &str, count: usize) -> Vec<PathBuf> {
+        let paths = fs::read_dir(self.path("")).unwrap().map(|entry| entry.unwrap().path());
+        let paths: Vec<_> = paths.filter(|path| path.extension().unwrap() == extension).collect();
+        assert_eq!(paths.len(), count, "{paths:?}");
+        paths
+    }
+}
+
+/// Returns the path of a file or folder in `tests/released`.
 fn released_path(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/runs").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
 }
 
 fn read_json(path: &Path) -> Value {
     serde_json::from_str(&fs::read_to_string(path).unwrap()).unwrap()
 }
 
-fn released_files(extension: &str) -> Vec<PathBuf> {
-    let paths = fs::read_dir(released_path("")).unwrap().map(|entry| entry.unwrap().path());
-    let paths: Vec<_> = paths.filter(|path| path.extension().unwrap() == extension).collect();
-    assert_eq!(paths.len(), CASES, "{paths:?}");
-    paths
-}
-
 /// An empty folder in which one test runs its commands.
-struct Folder(PathBuf);
+pub(crate) struct Folder(PathBuf);
 
 impl Folder {
-    fn new(name: &str) -> Self {
+    pub(crate) fn new(name: &str) -> Self {
         let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("released_runs").join(name);
         _ = fs::remove_dir_all(&path);
         fs::create_dir_all(&path).unwrap();
         Self(path)
     }
 
-    fn write(&self, name: &str, text: &str) {
+    /// Copies the files of a folder in `tests/released`, so that commands can change them.
+    pub(crate) fn with_released(self, folder: &str) -> Self {
+        for entry in fs::read_dir(released_path(folder)).unwrap().map(Result::unwrap) {
+            fs::copy(entry.path(), self.0.join(entry.file_name())).unwrap();
+        }
+        self
+    }
+
+    pub(crate) fn write(&self, name: &str, text: &str) {
         fs::write(self.0.join(name), text).unwrap();
     }
 
     /// Runs a command that must exit with `code`. Returns its stdout and its stderr.
-    fn call(&self, code: i32, arguments: &[&str]) -> (String, String) {
+    pub(crate) fn call(&self, code: i32, arguments: &[&str]) -> (String, String) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
         let output = command.current_dir(&self.0).args(arguments).output().unwrap();
         let [stdout, stderr] =
@@ -67,36 +112,42 @@ impl Folder {
 #[test]
 fn every_released_recording_replays_with_its_hash_and_verdicts() {
     let folder = Folder::new("recordings");
-    for path in released_files("run") {
-        assert_eq!(read_json(&path)["schema"], "splitbrain.run/1");
-        let (stdout, _) = folder.call(0, &["replay", path.to_str().unwrap(), "-f", "jsonl"]);
-        let result: Value = serde_json::from_str(&stdout).unwrap();
-        assert_eq!(result["same"], true, "{result}");
+    for release in RELEASES {
+        for path in release.files("run", release.recordings) {
+            assert_eq!(read_json(&path)["schema"], release.schema);
+            let (stdout, _) = folder.call(0, &["replay", path.to_str().unwrap(), "-f", "jsonl"]);
+            let result: Value = serde_json::from_str(&stdout).unwrap();
+            assert_eq!(result["same"], true, "{result}");
+        }
     }
 }
 
 #[test]
 fn every_released_shrunk_scenario_keeps_its_hash_and_verdicts() {
-    let (folder, saved) = (Folder::new("shrunk"), read_json(&released_path("shrunk.json")));
-    for path in released_files("ron") {
-        folder.call(0, &["run", path.to_str().unwrap(), "--record", "now.run"]);
-        let now = read_json(&folder.0.join("now.run"));
-        let result = json!({ "trace_hash": now["trace_hash"], "verdicts": now["verdicts"] });
-        let name = path.file_stem().unwrap().to_str().unwrap();
-        assert_eq!(result, saved[name], "{name}");
-        assert_eq!(now["version"], 1, "{name}");
+    let folder = Folder::new("shrunk");
+    for release in RELEASES {
+        let saved = read_json(&release.path("shrunk.json"));
+        for path in release.files("ron", release.shrunk_scenarios) {
+            folder.call(0, &["run", path.to_str().unwrap(), "--record", "now.run"]);
+            let now = read_json(&folder.0.join("now.run"));
+            let result = json!({ "trace_hash": now["trace_hash"], "verdicts": now["verdicts"] });
+
+            let name = path.file_stem().unwrap().to_str().unwrap();
+            assert_eq!(result, saved[name], "{}", path.display());
+            assert_eq!(now["version"], release.version, "{}", path.display());
+        }
     }
 }
 
 #[test]
-fn a_scenario_that_is_shrunk_from_a_released_file_keeps_version_1() {
+fn a_scenario_that_is_shrunk_from_a_released_file_keeps_its_version() {
     let folder = Folder::new("derived");
-    for run in ["retried_call.run", "retried_call.ron@1"] {
-        assert_eq!(
-            folder.version_after_shrinking(released_path(run).to_str().unwrap()),
-            "1",
-            "{run}"
-        );
+    for release in RELEASES {
+        for ending in ["run", "ron@1"] {
+            let run = release.path(&format!("{}.{ending}", release.failure));
+            let version = folder.version_after_shrinking(run.to_str().unwrap());
+            assert_eq!(version, release.version.to_string(), "{}", run.display());
+        }
     }
 }
 
@@ -105,7 +156,7 @@ fn new_recordings_and_shrunk_scenarios_state_the_current_version() {
     let folder = Folder::new("new");
     folder.write(
         "s.ron",
-        read_json(&released_path("multi_row_update.run"))["text"].as_str().unwrap(),
+        read_json(&released_path("runs/multi_row_update.run"))["text"].as_str().unwrap(),
     );
     // A script that only edits a design does not make it an old file.
     folder.call(0, &["run", "s.ron", "--set", "script=(messages: [])", "--record", "s.run"]);
@@ -121,7 +172,7 @@ fn new_recordings_and_shrunk_scenarios_state_the_current_version() {
 #[test]
 fn a_scenario_of_a_newer_version_gets_one_error_at_that_version() {
     let folder = Folder::new("newer_scenario");
-    let text = fs::read_to_string(released_path("retried_call.ron")).unwrap();
+    let text = fs::read_to_string(released_path("runs/retried_call.ron")).unwrap();
     for (fields, message) in [
         ("version: 4, novelty: 1,", "reads versions up to 3"),
         ("version: 0,", "versions start at 1"),
@@ -144,7 +195,7 @@ fn a_recording_of_a_newer_format_or_version_asks_for_a_newer_splitbrain() {
         (2, json!(4), "reads versions up to 3: open the file with a newer splitbrain"),
         (2, Value::Null, "damaged: it has no `version`"),
     ] {
-        let mut recording = read_json(&released_path("retried_call.run"));
+        let mut recording = read_json(&released_path("runs/retried_call.run"));
         recording["schema"] = format!("splitbrain.run/{format}").into();
         recording["version"] = version;
         recording["novelty"] = 1.into();

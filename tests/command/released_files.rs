@@ -1,0 +1,96 @@
+//! Shards, quarantines, exports and checkpoints of release 3c5fa986 are read with the same results.
+//!
+//! The files are in `tests/released/3c5fa986`, and are never regenerated. `released_runs.rs` tests
+//! that release's recordings and shrunk scenarios, and `tests/server/test_released.py` the files that
+//! need Python or PostgreSQL.
+
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
+
+use crate::released_runs::Folder;
+use serde_json::{Value, json};
+
+/// Runs a command that must exit with `code`, and returns the array that it prints as JSON.
+fn results(folder: &Folder, code: i32, command: &str) -> Vec<Value> {
+    let arguments: Vec<&str> = command.split(' ').chain(["-f", "json"]).collect();
+    let (stdout, _) = folder.call(code, &arguments);
+    serde_json::from_str(&stdout).unwrap()
+}
+
+/// Returns two fields of each object, as an array of pairs.
+fn pairs(objects: &[Value], first: &str, second: &str) -> Value {
+    objects.iter().map(|object| json!([object[first], object[second]])).collect()
+}
+
+/// The scenario states `version: 3`, so this also pins the faults that aimed chaos draws for the
+/// shard's 64 seeds.
+#[test]
+fn a_released_shard_merges_with_a_new_one_into_the_result_of_the_whole_sweep() {
+    let folder = Folder::new("shard").with_released("3c5fa986/sweep");
+    let sweep = "sweep orders.ron -n 65 --chaos=aimed";
+    let second_half = format!("{sweep} --partition slice:2/2 -f jsonl");
+    let (shard, _) = folder.call(0, &second_half.split(' ').collect::<Vec<_>>());
+    folder.write("shard_2_of_2.jsonl", &shard);
+
+    let merged = &results(&folder, 1, "merge shard_1_of_2.jsonl shard_2_of_2.jsonl")[0];
+    let whole = &results(&folder, 1, sweep)[0];
+
+    assert_eq!(merged["ending"], "complete");
+    for count in ["seeds", "failing", "hashes"] {
+        assert_eq!(merged["counts"][count], whole["counts"][count], "{count}");
+    }
+    assert_eq!(merged["counts"]["hashes"], "31f215976c22188486418920fccbca8b");
+
+    let failures =
+        |report: &Value| pairs(report["failures"].as_array().unwrap(), "fingerprint", "seeds");
+    assert_eq!(failures(merged), failures(whole));
+}
+
+#[test]
+fn a_quarantine_of_released_fingerprints_still_matches_their_failures() {
+    let folder = Folder::new("quarantine").with_released("3c5fa986/sweep");
+    let sweep = "sweep orders.ron -n 8 --chaos=aimed --config quarantine.ron --today 2026-12-31";
+
+    let report = &results(&folder, 0, sweep)[0];
+
+    assert_eq!(
+        pairs(report["failures"].as_array().unwrap(), "fingerprint", "quarantined_until"),
+        json!([
+            ["rules.invoiced/68afa4", "2030-12-31"],
+            ["rules.invoiced_once/540a74", "2030-12-31"]
+        ])
+    );
+}
+
+#[test]
+fn released_exports_keep_their_verdicts() {
+    let folder = Folder::new("exports").with_released("3c5fa986/exports");
+    let verdicts = |command| pairs(&results(&folder, 1, command), "property", "verdict");
+
+    assert_eq!(verdicts("judge history.jsonl"), json!([["linearizable", "violated"]]));
+    assert_eq!(
+        verdicts("judge events.jsonl --rules rules.ron"),
+        json!([["rules.charged_once", "violated"]])
+    );
+    assert_eq!(
+        verdicts("judge facts.jsonl"),
+        json!([
+            ["end_to_end.writes_kept", "holds"],
+            ["end_to_end.events_delivered", "violated"],
+            ["end_to_end.no_orphans", "not_exercised"],
+        ])
+    );
+}
+
+#[test]
+fn a_released_checkpoint_resumes_and_reaches_every_state() {
+    let folder = Folder::new("checkpoint").with_released("3c5fa986/checkpoint");
+    let explore = "explore transfer.ron --crashes 1 --checkpoint transfer.checkpoint -f json";
+
+    let (stdout, stderr) = folder.call(0, &explore.split(' ').collect::<Vec<_>>());
+
+    assert!(stderr.contains("resuming from 40 saved states"), "{stderr}");
+    let report = &serde_json::from_str::<Value>(&stdout).unwrap()[0];
+    assert_eq!(report["end"], "exhausted");
+    assert_eq!(report["distinct"], 3227);
+    assert_eq!(report["generated"], 26507);
+}
