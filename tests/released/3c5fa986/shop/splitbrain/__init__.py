@@ -1,0 +1,28 @@
+"""Write nodes for the splitbrain simulator as ordinary asyncio code.
+
+    splitbrain sweep register.ron --program 'python3 node.py'
+
+`node` has the classes for the protocol `Process`, and `service` those for the services of a
+`System`. `app` runs an existing application instead, and is not imported here.
+
+The other modules run nodes and services: `loop` is the event loop on virtual time, `isolation`
+keeps nodes apart, `wire` talks to splitbrain, and `runtime` joins these. `clocks`, `entropy`,
+`guards`, `logs` and `debugger` adapt the standard library, by means of `patching`.
+"""
+
+from .isolation import isolate
+from .loop import Timeout
+from .node import Log, Node, Redirect, Refused, main, on_message, on_record, on_request
+
+__all__ = [
+    "Log",
+    "Node",
+    "Redirect",
+    "Refused",
+    "Timeout",
+    "isolate",
+    "main",
+    "on_message",
+    "on_record",
+    "on_request",
+]

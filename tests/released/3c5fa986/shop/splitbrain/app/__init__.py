@@ -1,0 +1,106 @@
+"""Runs an unmodified application as the services of a `System`, on a real PostgreSQL.
+
+    from splitbrain import app  # Before the application and its drivers.
+
+    app.django("shop.settings")
+
+    @app.setup
+    def setup() -> None:
+        call_command("migrate")
+
+    @app.handler("web.checkout")
+    def checkout(ctx: app.Context) -> None:
+        Client().post("/checkout/", {"item": ctx.fields["item"]})
+
+    app.main()
+
+Under splitbrain, importing this package makes time, randomness and threads virtual, and cuts the
+process off from the network. `server` forks an `instance` for each boot, `scheduler` runs its
+threads one at a time, and `database` carries the bytes of its drivers.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from .. import wire
+from ..service import Conflict, OutcomeUnknown, Refused
+
+if sys.platform != "linux":
+    raise ImportError("splitbrain.app needs Linux; elsewhere, use a container or WSL")
+
+from . import celery_tasks, database, django_project, server
+from .handlers import REGISTRY, Context, context
+
+__all__ = [
+    "Conflict",
+    "Context",
+    "OutcomeUnknown",
+    "Refused",
+    "celery",
+    "context",
+    "database_url",
+    "django",
+    "handler",
+    "main",
+    "setup",
+]
+
+_Handler = TypeVar("_Handler", bound=Callable[[Context], Any])
+_Setup = TypeVar("_Setup", bound=Callable[[], Any])
+
+
+def django(settings: str, /, **overrides: Any) -> None:
+    """Sets Django up with this settings module, and points its default database at the simulation.
+    The keywords replace settings, such as `EMAIL_BACKEND`."""
+    django_project.configure(settings, overrides)
+
+
+def celery(application: str, /, *, queue: str) -> None:
+    """Sends the tasks of the Celery application `"module:name"` to simulated queues. `queue` stands
+    for Celery's default queue. A job has the last part of its task's name."""
+    celery_tasks.configure(application, queue)
+
+
+def database_url(scheme: str = "postgresql") -> str:
+    """Returns the URL of the simulated database. SQLAlchemy takes a scheme that names its driver,
+    such as `"postgresql+psycopg"`."""
+    return f"{scheme}://{database.NAME}@/{database.NAME}?host={database.HOST}&port={database.PORT}"
+
+
+def setup(function: _Setup, /) -> _Setup:
+    """Registers the function that creates the tables and the first rows. It runs once, in a
+    process of its own, and each seed starts from a copy of the database that it leaves."""
+    if REGISTRY.setup is not None:
+        raise ValueError("there is a second `@app.setup`: merge the two")
+    REGISTRY.setup = function
+    return function
+
+
+def handler(name: str, /) -> Callable[[_Handler], _Handler]:
+    """Registers the code of the handler `"service.name"`, with or without `async`. If it returns a
+    dict, its caller gets those fields."""
+    if not isinstance(name, str):
+        raise TypeError('name the service and the handler: @app.handler("web.checkout")')
+
+    def register(function: _Handler) -> _Handler:
+        if name in REGISTRY.handlers:
+            raise ValueError(f"the handler {name!r} is registered twice")
+        REGISTRY.handlers[name] = function
+        return function
+
+    return register
+
+
+def main() -> None:
+    """Serves splitbrain until it ends."""
+    if wire.WIRE is None:
+        command = f"splitbrain sweep SCENARIO.ron --postgres --program 'python3 {sys.argv[0]}'"
+        sys.exit(f"This program runs inside the simulator:\n  {command}")
+    server.serve(wire.WIRE)
+
+
+if wire.WIRE is not None:
+    server.prepare()

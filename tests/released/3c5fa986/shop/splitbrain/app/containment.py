@@ -1,0 +1,168 @@
+"""Keeps the application from reaching anything outside the simulation, from before its import.
+
+The kernel denies every socket but Unix ones, which also holds for C libraries. The paths of Unix
+sockets are checked in Python's sockets, and in the `connect` functions of the drivers.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import os
+import signal
+import socket
+import struct
+import sys
+from collections.abc import Mapping
+from types import ModuleType
+from typing import Any
+
+from .. import guards, isolation, patching
+from ..isolation import Sandbox
+from . import database
+
+#: The value of `AUDIT_ARCH` and the number of the system call `socket`, for each machine.
+_MACHINES = {"x86_64": (0xC000003E, 41), "aarch64": (0xC00000B7, 198)}
+_IO_URING_SETUP, _X32_CALLS = 425, 0x40000000
+_PR_SET_SECCOMP, _PR_SET_NO_NEW_PRIVS, _SECCOMP_MODE_FILTER = 22, 38, 2
+
+_PROCESS_EVENTS = {"os.exec", "os.fork", "os.forkpty", "os.posix_spawn", "os.system"}
+_LOOKUP_EVENTS = {f"socket.get{name}" for name in ("addrinfo", "hostbyaddr", "hostbyname")}
+_ADDRESS_EVENTS = {f"socket.{name}" for name in ("bind", "connect", "sendmsg", "sendto")}
+_EVENTS = {
+    "socket.__new__",
+    "subprocess.Popen",
+    *_PROCESS_EVENTS,
+    *_LOOKUP_EVENTS,
+    *_ADDRESS_EVENTS,
+}
+
+
+class Identity:
+    """What the process believes itself to be."""
+
+    host, pid = "splitbrain", 99
+
+
+def _deny_network() -> None:
+    """Installs a seccomp filter, which needs no privileges and cannot be removed."""
+    if os.uname().machine not in _MACHINES:
+        raise OSError(f"splitbrain.app supports {' and '.join(_MACHINES)}")
+    architecture, socket_call = _MACHINES[os.uname().machine]
+    load, if_equal, if_at_least, leave = 0x20, 0x15, 0x35, 0x06
+    # Each instruction has its code, the instructions to skip if true and if false, and an operand.
+    program = [
+        (load, 0, 0, 4),
+        (if_equal, 0, 7, architecture),
+        (load, 0, 0, 0),
+        (if_at_least, 5, 0, _X32_CALLS),
+        (if_equal, 4, 0, _IO_URING_SETUP),
+        (if_equal, 0, 2, socket_call),
+        (load, 0, 0, 16),
+        (if_equal, 0, 1, socket.AF_UNIX),
+        (leave, 0, 0, 0x7FFF0000),
+        (leave, 0, 0, 0x00050000 | errno.EACCES),
+    ]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in program))
+    header = ctypes.create_string_buffer(struct.pack("HP", len(program), ctypes.addressof(code)))
+    prctl = ctypes.CDLL(None, use_errno=True).prctl
+    prctl.argtypes = [ctypes.c_int, *[ctypes.c_ulong] * 4]
+    if prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) or prctl(
+        _PR_SET_SECCOMP, _SECCOMP_MODE_FILTER, ctypes.addressof(header), 0, 0
+    ):
+        reason = os.strerror(ctypes.get_errno())
+        raise OSError(f"splitbrain.app needs seccomp to keep the application offline: {reason}")
+
+
+def _refuse_address(address: object) -> None:
+    guards.refuse(
+        f"the application tries to reach {address}, which is outside the simulation: "
+        "replace that client in the settings, or route it through `app.context().call`"
+    )
+
+
+def _is_called_by(*modules: str) -> bool:
+    frame: Any = sys._getframe(1)
+    while frame is not None and frame.f_globals.get("__name__") not in modules:
+        frame = frame.f_back
+    return frame is not None
+
+
+def _is_own_process() -> bool:
+    """Returns whether `server` starts the process. Its frames are in no thread of a handler."""
+    return Sandbox.current is Sandbox.outside and _is_called_by(f"{__package__}.server")
+
+
+def _audit(event: str, arguments: tuple[Any, ...]) -> None:
+    if event not in _EVENTS:
+        return
+    if event == "socket.__new__":
+        # Libraries test for IPv6 while they are imported. The kernel denies that socket.
+        if arguments[1] not in (-1, socket.AF_UNIX) and not _is_called_by("importlib._bootstrap"):
+            _refuse_address("the network")
+    elif event in _LOOKUP_EVENTS:
+        _refuse_address(":".join(str(part) for part in arguments[:2]))
+    elif event in _ADDRESS_EVENTS:
+        if arguments[1] is not None and arguments[1] != database.SOCKET:
+            _refuse_address(arguments[1])
+    elif not _is_called_by("ctypes.util", "platform") and not _is_own_process():
+        guards.refuse("subprocesses are not available in a simulation: replace the command")
+
+
+def _check_target(options: Mapping[str, Any]) -> None:
+    """Checks where libpq would connect to."""
+    host = options.get("hostaddr") or options.get("host") or options.get("service")
+    host = host or os.environ.get("PGSERVICE") or os.environ.get("PGHOST") or "its default socket"
+    if host != database.HOST:
+        guards.refuse(
+            f"the application tries to reach a database at {host}, which is outside the "
+            "simulation: give it `app.database_url()`"
+        )
+
+
+def _guard_psycopg(module: ModuleType) -> None:
+    def guarded(connect: patching.Function) -> Any:
+        def call(cls: type, /, conninfo: str = "", **options: Any) -> Any:
+            given = {name: value for name, value in options.items() if value is not None}
+            _check_target({**module.conninfo.conninfo_to_dict(conninfo), **given})
+            return connect(cls, conninfo, **options)
+
+        return classmethod(call)
+
+    for kind in (module.Connection, module.AsyncConnection):
+        kind.connect = guarded(kind.connect.__func__)
+    vars(module)["connect"] = module.Connection.connect
+
+
+def _guard_psycopg2(module: ModuleType) -> None:
+    def call(dsn: str | None = None, *arguments: Any, **options: Any) -> Any:
+        given = {name: value for name, value in options.items() if value is not None}
+        _check_target({**module.extensions.parse_dsn(dsn or ""), **given})
+        return connect(dsn, *arguments, **options)
+
+    connect = patching.redirect(module.connect, call)
+
+
+def _look_up(name: str) -> str:
+    if name not in (Identity.host, "localhost"):
+        _refuse_address(name)
+    return "127.0.0.1"
+
+
+def _refuse_alarm(*arguments: Any) -> Any:
+    if arguments[-1 if len(arguments) == 1 else 1]:
+        guards.refuse("a signal timer does not use virtual time: use a timeout of the client")
+    return 0 if len(arguments) == 1 else (0.0, 0.0)
+
+
+def install() -> None:
+    _deny_network()
+    sys.addaudithook(_audit)
+    isolation.on_import("psycopg", _guard_psycopg)
+    isolation.on_import("psycopg2", _guard_psycopg2)
+    patching.redirect(os.getpid, lambda: Identity.pid)
+    patching.redirect(socket.gethostname, lambda: Identity.host)
+    patching.redirect(socket.getfqdn, lambda name="": name or Identity.host)
+    patching.redirect(socket.gethostbyname, _look_up)
+    patching.redirect(signal.alarm, _refuse_alarm)
+    patching.redirect(signal.setitimer, _refuse_alarm)

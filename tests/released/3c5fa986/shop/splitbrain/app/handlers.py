@@ -1,0 +1,130 @@
+"""The registered functions of an application, and the context of one execution."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable, Iterator, Mapping
+from datetime import timedelta
+from typing import Any, Protocol
+
+from .. import guards, service, sql
+from ..service import Conflict, Fields, OutcomeUnknown, Refused, Value
+from ..sql import SqlValue
+from .scheduler import DELAY_MAX, ORIGIN
+
+#: The names of the exception classes that a fault or a conflict raises, in drivers and mappers.
+_CONFLICTS = {"SerializationFailure", "DeadlockDetected", "TransactionRollbackError"}
+_OUTAGES = {
+    *("OperationalError", "InterfaceError", "ConnectionError", "TimeoutError"),
+    *("PostgresConnectionError", "QueryCanceledError", "LockNotAvailableError"),
+}
+
+
+@dataclasses.dataclass
+class Registry:
+    setup: Callable[[], Any] | None = None
+    handlers: dict[str, Callable[[Context], Any]] = dataclasses.field(default_factory=dict)
+    #: The handlers of jobs, in whichever service.
+    jobs: dict[str, Callable[[Context], Any]] = dataclasses.field(default_factory=dict)
+    #: The functions to call once before the first fork, and in its thread after each execution.
+    before_forks: list[Callable[[], None]] = dataclasses.field(default_factory=list)
+    after_each: list[Callable[[], None]] = dataclasses.field(default_factory=list)
+
+
+REGISTRY = Registry()
+
+
+class Host(Protocol):
+    name: str
+
+    def add(self, effect: dict[str, Any]) -> None: ...
+
+    def request(self, effect: dict[str, Any]) -> dict[str, Any]:
+        """Adds an effect, and waits for its result."""
+
+
+class Context:
+    """One execution of a handler. Its methods block the calling thread in virtual time."""
+
+    def __init__(self, host: Host, start: Mapping[str, Any]) -> None:
+        #: The fields of the request, job or timer.
+        self.fields: Mapping[str, Any] = {
+            name: sql.decode(data) for name, data in start.get("fields", {}).items()
+        }
+        #: The name of this instance, such as `web2`.
+        self.instance = host.name
+        self._host, self._start = host, start
+
+    def call(
+        self, to: str, /, *, idempotency_key: Value | None = None, **fields: SqlValue
+    ) -> Fields:
+        """Calls a service or an external API under the service's `calls` policy. Raises `Refused`,
+        `Conflict` or `OutcomeUnknown` unless it returns the fields of the response."""
+        effect = self._effect("call", fields, to=to, idempotency_key=idempotency_key)
+        return {name: sql.decode(data) for name, data in self._request(effect)["fields"].items()}
+
+    def enqueue(
+        self,
+        queue: str,
+        job: str,
+        /,
+        fields: Mapping[str, SqlValue] | None = None,
+        *,
+        after: float | timedelta | None = None,
+        **more: SqlValue,
+    ) -> None:
+        """Sends a job to a queue. `after`, in seconds, replaces the queue's `delay`."""
+        seconds = after.total_seconds() if isinstance(after, timedelta) else after
+        nanoseconds = None if seconds is None else round(min(max(seconds, 0), DELAY_MAX) * 1e9)
+        given = {**(fields or {}), **more}
+        self._request(self._effect("enqueue", given, queue=queue, job=job, after=nanoseconds))
+
+    def emit(self, event: str, /, **fields: SqlValue) -> None:
+        """Emits an event for the scenario's rules."""
+        self._host.add(self._effect("emit", fields, name=event))
+
+    def _effect(self, kind: str, fields: Mapping[str, Any], /, **members: Any) -> dict[str, Any]:
+        try:
+            encoded = {name: sql.encode(f"the field {name}", one) for name, one in fields.items()}
+        except TypeError as error:
+            guards.refuse(str(error))
+        return {"do": kind, "task": self._start["task"], "fields": encoded, **members}
+
+    def _request(self, effect: dict[str, Any]) -> dict[str, Any]:
+        result = self._host.request(effect)
+        if result["outcome"] != "done":
+            raise service.Context._error(result)
+        return result
+
+
+def context() -> Context:
+    """Returns the context of the handler that the calling code works for."""
+    found: Context | None = ORIGIN.get()
+    if found is None:
+        guards.refuse("`app.context()` works only in a handler, and in the threads that it starts")
+    return found
+
+
+def _causes(error: BaseException | None) -> Iterator[BaseException]:
+    """Yields an exception and its causes. One that merely occurs in an `except` block has none."""
+    seen = set()
+    while error is not None and id(error) not in seen:
+        seen.add(id(error))
+        yield error
+        error = error.__cause__
+
+
+def reason_of(error: BaseException) -> str | None:
+    """Returns the reason with which a handler fails, or None if the exception is a bug."""
+    reason = None
+    for cause in _causes(error):
+        names = {base.__name__ for base in type(cause).__mro__}
+        if isinstance(cause, Refused):
+            return cause.reason
+        if isinstance(cause, OutcomeUnknown):
+            return "timeout"
+        if isinstance(cause, Conflict) or names & _CONFLICTS:
+            return "conflict"
+        if names & _OUTAGES:
+            reason = "unavailable"
+    return reason

@@ -1,0 +1,163 @@
+"""One boot of one service instance: a fork that turns events into runs of its threads."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import gc
+import inspect
+import itertools
+import threading
+import time
+import traceback
+from collections.abc import Callable, Iterable
+from types import FrameType
+from typing import Any
+
+from .. import isolation, runtime
+from ..isolation import Sandbox
+from . import containment, database, places
+from .handlers import REGISTRY, Context, reason_of
+from .scheduler import ORIGIN, SCHEDULER, Blocked, Worker
+
+#: The cycle collector runs only after this many events, so that finalizers run at repeatable times.
+EVENTS_PER_COLLECTION = 512
+#: The pause before a `Boot` handler starts again, as under a supervisor.
+RESTART_SECONDS = 1.0
+
+_BLOCKED = (
+    "a thread blocks outside the simulation: only the database, and the standard library's locks, "
+    "sleeps and `select`, can wait"
+)
+
+
+class Instance:
+    def __init__(self, boot: dict[str, Any], folder: str) -> None:
+        self.name: str = boot["name"]
+        containment.Identity.host, containment.Identity.pid = self.name, 100 + boot["incarnation"]
+        Sandbox.current = self._sandbox = Sandbox(None, boot["seed"])
+        self._sandbox.clock_offset, self._sandbox.effects.is_open = boot["clock_offset"], True
+        self._listener = database.Listener(folder, self._sandbox.effects)
+        self._events, self._request_ids = itertools.count(1), itertools.count(1)
+        #: The thread that waits for each request, and the results that they have yet to take.
+        self._waiters: dict[int, Worker] = {}
+        self._results: dict[int, dict[str, Any]] = {}
+        #: The uptime at which the simulator's one timer fires.
+        self._timer: int | None = None
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._follow_callbacks()
+
+    def answer(self, event: dict[str, Any]) -> str:
+        """Handles an event, and returns the reply."""
+        sandbox, failure = self._sandbox, None
+        sandbox.now, sandbox.uptime = event["now"] + sandbox.clock_offset, event["uptime"]
+        self._listener.budget = database.BYTES_PER_EVENT_MAX
+        try:
+            self._dispatch(event)
+            SCHEDULER.run(self._after_thread)
+            self._set_timer()
+        except Blocked as blocked:
+            if blocked.frame is not None:
+                sandbox.refusal = isolation.Refusal(RuntimeError(_BLOCKED), blocked.frame)
+        except Exception as error:
+            SCHEDULER.error = error
+        if sandbox.refusal is not None:
+            failure = runtime._refusal_failure(sandbox.refusal)
+        elif SCHEDULER.error is not None:
+            failure = runtime._failure(SCHEDULER.error)
+        return sandbox.effects.take(failure)
+
+    def add(self, effect: dict[str, Any]) -> None:
+        self._sandbox.effects.add(effect)
+
+    def request(self, effect: dict[str, Any]) -> dict[str, Any]:
+        number = next(self._request_ids)
+        self._waiters[number] = SCHEDULER.caller()
+        self.add({**effect, "id": number})
+        while number not in self._results:
+            SCHEDULER.park(None)
+        return self._results.pop(number)
+
+    def _dispatch(self, event: dict[str, Any]) -> None:
+        kind = event["on"]
+        if kind == "database":
+            self._listener.deliver(event)
+        elif kind == "result":
+            self._results[event["id"]] = event
+            SCHEDULER.wake(self._waiters.pop(event["id"]))
+        elif kind == "timer":
+            self._timer = None
+        elif kind in ("start", "setup"):
+            thread = threading.Thread(name=event.get("handler", kind))
+            execute = functools.partial(self._execute, Context(self, event), event)
+            vars(thread).update(run=execute, is_execution=True)
+            thread.start()
+        if next(self._events) % EVENTS_PER_COLLECTION == 0:
+            SCHEDULER.spawn(gc.collect)
+
+    def _set_timer(self) -> None:
+        """A timer that fires too early is harmless, and most waits end before their timeout."""
+        deadline = SCHEDULER.next_deadline()
+        if deadline is not None and (self._timer is None or deadline < self._timer):
+            self._timer = deadline
+            self.add({"do": "set_timer", "id": 1, "after": deadline - self._sandbox.uptime})
+
+    def _after_thread(self, worker: Worker | None) -> None:
+        origin, frame = (worker.origin, worker.frame) if worker else (None, None)
+        self._transfer(origin, lambda: places.callers(frame))
+
+    def _transfer(self, origin: Context | None, frames: Callable[[], Iterable[FrameType]]) -> None:
+        task = origin and origin._start["task"]
+        self._listener.transfer(lambda: {"task": task, "place": places.innermost(frames())})
+
+    def _follow_callbacks(self) -> None:
+        """Attributes the bytes that a callback of asyncio writes to its task."""
+        handle_type: Any = asyncio.Handle
+        run = handle_type._run
+
+        def run_and_transfer(handle: Any) -> None:
+            task, context = getattr(handle._callback, "__self__", None), handle._context
+            run(handle)
+            is_task = isinstance(task, asyncio.Task)
+            self._transfer(context.get(ORIGIN), lambda: places.awaiters(task) if is_task else ())
+
+        handle_type._run = run_and_transfer
+
+    def _execute(self, context: Context, start: dict[str, Any]) -> None:
+        ORIGIN.set(context)
+        while True:
+            result, reason = None, None
+            try:
+                result = self._call(context, start)
+            except SystemExit as request:
+                raise RuntimeError(f"the application exits with {request.code!r}") from request
+            except Exception as error:
+                reason = reason_of(error) if start["on"] == "start" else None
+                if reason is None:
+                    raise
+                print("".join(traceback.format_exception_only(error)), end="")
+            finally:
+                for clean_up in REGISTRY.after_each:
+                    clean_up()
+            if reason is None or not start.get("boot"):
+                break
+            time.sleep(RESTART_SECONDS)
+        self.add(context._effect("end", result if type(result) is dict else {}, reason=reason))
+
+    def _call(self, context: Context, start: dict[str, Any]) -> Any:
+        if start["on"] == "setup":
+            assert REGISTRY.setup is not None
+            result = REGISTRY.setup()
+        else:
+            name = start["handler"]
+            result = (REGISTRY.handlers.get(name) or REGISTRY.jobs[name.partition(".")[2]])(context)
+        if not inspect.iscoroutine(result):
+            return result
+        return asyncio.run_coroutine_threadsafe(result, self._event_loop()).result()
+
+    def _event_loop(self) -> asyncio.AbstractEventLoop:
+        """Returns the loop that all `async` handlers share, as they do in a server."""
+        if self._loop is None:
+            self._loop = asyncio.new_event_loop()
+            threading.Thread(target=self._loop.run_forever, name="asyncio", daemon=True).start()
+        return self._loop

@@ -1,0 +1,152 @@
+"""Imports the application once, and forks it for each boot of an instance.
+
+    splitbrain ── lines ──▶ this process ── lines ──▶ the fork of each instance
+
+A boot kills the fork that had its number, so a crash leaves nothing to clear.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import gc
+import os
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import traceback
+from types import FrameType
+from typing import Any, NoReturn
+
+from .. import clocks, debugger, entropy, isolation, runtime, wire
+from ..isolation import Sandbox
+from . import containment, database, threads
+from .handlers import REGISTRY
+from .instance import Instance
+from .scheduler import SCHEDULER
+
+#: The wall clock during the import, in nanoseconds. Each run starts at this time.
+IMPORT_TIME = 1_767_225_600 * 10**9
+#: Removes the folder of the sockets once this process and its forks have ended, however they do.
+_REMOVER = 'trap "" HUP INT TERM; cat >/dev/null; rm -rf -- "$1"'
+
+
+def prepare() -> None:
+    """Takes over the process. It must come before the application's import."""
+    for name in filter(sys.modules.__contains__, database.DRIVERS):
+        raise ImportError(f"import splitbrain.app before {name}, and before your application")
+    signal.signal(signal.SIGTERM, _report_hang)
+    isolation.install_for_one_node()
+    Sandbox.current.now = IMPORT_TIME
+    for module in (containment, database, threads, clocks, entropy, debugger):
+        module.install()
+
+
+def _report_hang(number: int, frame: FrameType | None) -> None:
+    if SCHEDULER.current is not None or (Sandbox.current is Sandbox.outside and not _Fork.exists):
+        runtime._report_hang(number, SCHEDULER.running_frame() or frame, skipped=0)
+
+
+class _Fork:
+    """The process of one boot."""
+
+    exists = False
+
+    def __init__(self, boot: dict[str, Any], folder: str, inherited: list[Any]) -> None:
+        _Fork.exists = True
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(os.path.join(folder, os.path.basename(database.SOCKET)))
+        os.makedirs(folder, exist_ok=True)
+        ours, theirs = socket.socketpair()
+        self._pid: int | None = os.fork()
+        if self._pid == 0:
+            for other in (ours, *inherited):
+                other.close()
+            _run_instance(boot, folder, theirs)
+        theirs.close()
+        self._lines = ours.makefile("rwb")
+        ours.close()
+
+    def exchange(self, event: dict[str, Any]) -> str:
+        with contextlib.suppress(OSError):
+            self._lines.write(wire.encode(event).encode() + b"\n")
+            self._lines.flush()
+            if reply := self._lines.readline():
+                return reply.decode().rstrip("\n")
+        message = f"the application's process has ended with the status {self.kill()}"
+        return wire.encode([{"do": "fail", "message": message}])
+
+    def close(self) -> None:
+        with contextlib.suppress(OSError):
+            self._lines.close()
+
+    def kill(self) -> int | None:
+        pid, self._pid = self._pid, None
+        if pid is None:
+            return None
+        os.kill(pid, signal.SIGKILL)
+        self.close()
+        return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+
+
+def _run_instance(boot: dict[str, Any], folder: str, channel: socket.socket) -> NoReturn:
+    try:
+        gc.disable()
+        instance, printed = Instance(boot, folder), runtime.Printed()
+        for stream in (sys.stdout, sys.stderr):
+            vars(stream)["write"] = printed.write  # A log handler may hold the stream.
+        for line in channel.makefile("rb"):
+            channel.sendall(
+                instance.answer(wire.decode(line.decode())).encode(errors="replace") + b"\n"
+            )
+    except BaseException:
+        os.write(2, traceback.format_exc().encode(errors="replace"))
+    os._exit(0)
+
+
+def _hello(protocol: str) -> dict[str, Any]:
+    if protocol != "System":
+        return {"error": f"it is written for System, not for {protocol}"}
+    for warm_up in REGISTRY.before_forks:
+        warm_up()
+    if Sandbox.current.refusal is not None:
+        failure = runtime._refusal_failure(Sandbox.current.refusal)
+        return {"error": f"{failure['message']}\n{failure['traceback']}"}
+    sys.stdout.flush()
+    # The forks then share these objects' memory, and their collections skip them.
+    gc.collect()
+    gc.freeze()
+    application = {"setup": REGISTRY.setup is not None, "jobs": sorted(REGISTRY.jobs)}
+    return {
+        "version": wire.VERSION,
+        "handlers": sorted(REGISTRY.handlers),
+        "application": application,
+    }
+
+
+def _start_remover(folder: str) -> subprocess.Popen[bytes]:
+    command, nothing = ["/bin/sh", "-c", _REMOVER, "remover", folder], subprocess.DEVNULL
+    return subprocess.Popen(
+        command, stdin=subprocess.PIPE, stdout=nothing, stderr=nothing, start_new_session=True
+    )
+
+
+def serve(connection: wire.Wire) -> NoReturn:
+    folder, forks = tempfile.mkdtemp(prefix="splitbrain-"), dict[int, _Fork]()
+    remover = _start_remover(folder)
+    for event in connection:
+        kind, number = event["on"], event.get("node", 0)
+        if kind == "hello":
+            connection.send(wire.encode(_hello(event["protocol"])))
+            continue
+        if kind == "boot":
+            if number in forks:
+                forks.pop(number).kill()
+            forks[number] = _Fork(event, f"{folder}/{number}", [connection, *forks.values()])
+        connection.send("{}" if kind == "inspect" else forks[number].exchange(event))
+    for fork in forks.values():
+        fork.kill()
+    remover.communicate()
+    # The application's threads have never started here, so its exit handlers would wait for ever.
+    os._exit(0)

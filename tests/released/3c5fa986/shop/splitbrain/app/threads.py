@@ -1,0 +1,166 @@
+"""Makes the standard library's threads, locks, sleeps and selectors wait in the scheduler.
+
+Events, conditions, queues, executors and asyncio are built on these, so they need no change.
+"""
+
+from __future__ import annotations
+
+import _thread
+import functools
+import queue
+import select
+import selectors
+import signal
+import threading
+import time
+from typing import Any
+
+from .. import patching
+from .handlers import reason_of
+from .scheduler import SCHEDULER, Real, Worker, deadline_after, has_passed
+
+#: The virtual time of `sleep(0)`, so that a loop around it lets time pass.
+YIELD_SECONDS = 0.0001
+
+
+class Lock:
+    """A replacement for `threading.Lock`."""
+
+    def __init__(self) -> None:
+        self._is_locked = False
+        self._waiters: list[Worker] = []
+
+    def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
+        if self._is_locked:
+            deadline = deadline_after(timeout if timeout >= 0 else None)
+            while self._is_locked:
+                if not blocking or has_passed(deadline):
+                    return False
+                worker = SCHEDULER.caller()
+                self._waiters.append(worker)
+                SCHEDULER.park(deadline)
+                self._waiters.remove(worker)
+        self._is_locked = True
+        return True
+
+    def release(self) -> None:
+        if not self._is_locked:
+            raise RuntimeError("release unlocked lock")
+        self._is_locked = False
+        if self._waiters:
+            SCHEDULER.wake(self._waiters[0])
+
+    def locked(self) -> bool:
+        return self._is_locked
+
+    __enter__ = acquire
+
+    def __exit__(self, *_error: object) -> None:
+        self.release()
+
+    def _at_fork_reinit(self) -> None:
+        self._is_locked = False
+
+
+def _start(thread: Any) -> None:
+    if thread._started.is_set():
+        raise RuntimeError("threads can only be started once")
+    active, has_ended = vars(threading)["_active"], threading.Event()
+
+    def body() -> None:
+        active[thread._ident] = thread
+        try:
+            thread.run()
+        except SystemExit:
+            pass
+        except Exception as error:
+            # As in a real process, a fault ends only this thread. A bug fails the seed.
+            if getattr(thread, "is_execution", False) or reason_of(error) is None:
+                raise
+            print(f"{thread.name} has ended: {error!r}")
+        finally:
+            active.pop(thread._ident, None)
+            has_ended.set()
+
+    thread._has_ended, thread._ident = has_ended, SCHEDULER.spawn(body).ident
+    thread._started.set()
+
+
+def _join(thread: Any, timeout: float | None = None) -> None:
+    if not hasattr(thread, "_has_ended"):
+        raise RuntimeError("cannot join thread before it is started")
+    thread._has_ended.wait(timeout)
+
+
+def _is_alive(thread: Any) -> bool:
+    return bool(thread._started.is_set()) and not (
+        hasattr(thread, "_has_ended") and thread._has_ended.is_set()
+    )
+
+
+def _start_function(function: patching.Function, args: Any, options: Any = None) -> int:
+    return SCHEDULER.spawn(functools.partial(function, *args, **(options or {}))).ident
+
+
+def _sleep(seconds: float, /) -> None:
+    if seconds < 0:
+        raise ValueError("sleep length must be non-negative")
+    deadline = deadline_after(seconds or YIELD_SECONDS)
+    while SCHEDULER.current is not None and not has_passed(deadline):
+        SCHEDULER.park(deadline)
+
+
+def _install_select() -> None:
+    def wait(readers: Any, writers: Any, errors: Any, timeout: float | None = None, /) -> Any:
+        def is_ready() -> bool:
+            try:
+                return any(poll(readers, writers, errors, 0))
+            except (OSError, ValueError):
+                return True
+
+        deadline = deadline_after(timeout)
+        while not any(ready := poll(readers, writers, errors, 0)) and not has_passed(deadline):
+            SCHEDULER.park(deadline, is_ready)
+        return ready
+
+    poll = patching.redirect(select.select, wait)
+    # Libraries fall back to `select` where the others are missing.
+    vars(selectors)["DefaultSelector"] = selectors.SelectSelector
+    for module, names in ((select, "poll epoll"), (selectors, "PollSelector EpollSelector")):
+        for name in names.split():
+            vars(module).pop(name, None)
+
+
+def _install_signals() -> None:
+    """Accepts handlers from any thread. No signal is ever delivered to them."""
+    handlers: dict[int, Any] = {}
+
+    def replace(number: int, handler: Any) -> Any:
+        previous, handlers[number] = handlers.get(number, signal.SIG_DFL), handler
+        return previous
+
+    vars(signal).update(
+        signal=replace,
+        getsignal=lambda number: handlers.get(number, signal.SIG_DFL),
+        set_wakeup_fd=lambda *_arguments, **_options: -1,
+        siginterrupt=lambda _number, _flag: None,
+    )
+
+
+def install() -> None:
+    real_lock = threading.Lock
+    Real.allocate_lock = patching.redirect(_thread.allocate_lock, Lock)
+    Real.get_ident = patching.redirect(_thread.get_ident, SCHEDULER.ident)
+    Real.start_thread = patching.redirect(_thread.start_new_thread, _start_function)
+    patching.rebind(
+        {
+            real_lock: Lock,
+            _thread.RLock: vars(threading)["_PyRLock"],
+            queue.SimpleQueue: vars(queue)["_PySimpleQueue"],
+        }
+    )
+    for name, method in {"start": _start, "join": _join, "is_alive": _is_alive}.items():
+        setattr(threading.Thread, name, method)
+    patching.redirect(time.sleep, _sleep)
+    _install_select()
+    _install_signals()

@@ -1,0 +1,112 @@
+"""The recordings of release 3c5fa986 reproduce, and its starter works with its own copy of the SDK.
+
+`tests/released/3c5fa986` has the starter as `new app` wrote it in `shop`, and the recordings with
+their programs in `server`. They are never regenerated or formatted.
+
+An application's trace hash covers the bytes that its driver sends and receives. So the tests use the
+packages of the recording, and allow for the ids of tables on another major version of the server.
+"""
+
+import json
+import shutil
+import subprocess
+import sys
+from importlib.metadata import version
+
+import pytest
+from conftest import ROOT, violated
+
+RELEASED = ROOT / "tests/released/3c5fa986"
+OTHER_SDK = "imported an SDK other than the released copy"
+
+
+@pytest.fixture(scope="module")
+def packages(tmp_path_factory):
+    """Returns a folder that overrides the installed packages if they are not the recorded ones."""
+    folder = tmp_path_factory.mktemp("packages")
+    requirements = RELEASED / "server/requirements.txt"
+    pins = [line.split("==") for line in requirements.read_text().split()]
+    if any(version(name) != pinned for name, pinned in pins):
+        install = [sys.executable, "-m", "pip", "install", "--quiet"]
+        subprocess.run([*install, "--target", folder, "--requirement", requirements], check=True)
+    return folder
+
+
+@pytest.fixture
+def released(splitbrain, packages, tmp_path):
+    """Runs splitbrain in a copy of the starter, to which the recordings and programs are added.
+
+    Python looks for the SDK beside the program, and then in PYTHONPATH. That holds a package whose
+    import fails, in place of the repository's SDK and ahead of an installed one.
+    """
+    splitbrain.write("other/splitbrain/__init__.py", f"raise ImportError({OTHER_SDK!r})")
+    splitbrain.environment["PYTHONPATH"] = f"{tmp_path / 'other'}:{packages}"
+
+    splitbrain.folder /= "shop"
+    shutil.copytree(RELEASED / "server", splitbrain.folder)
+    shutil.copytree(RELEASED / "shop", splitbrain.folder, dirs_exist_ok=True)
+    return splitbrain
+
+
+def read_json(path):
+    return json.loads(path.read_text())
+
+
+def assert_identical_replay(splitbrain, recording, **options):
+    done = splitbrain.execute("replay", recording, "--format", "jsonl", **options)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert json.loads(done.stdout)["same"], done.stdout
+
+
+def record_again(splitbrain, saved, program):
+    """Returns a new recording of the scenario, seed and version of the models of a saved one."""
+    scenario = splitbrain.write("again.ron", saved["text"])
+    flags = ["--seed", saved["seed"], "--set", f"version={saved['version']}"]
+    output = splitbrain(
+        "run", scenario, *flags, "--record", "again.run", program=program, code=None
+    )
+    assert (splitbrain.folder / "again.run").exists(), output
+    return read_json(splitbrain.folder / "again.run")
+
+
+def major_version(recording):
+    return recording["server"].partition(".")[0]
+
+
+def test_a_recording_on_a_server_replays_on_every_version(released):
+    """None of its statements returns a column of a table, so its hash has no table's id."""
+    assert_identical_replay(released, "sessions.run")
+
+
+def test_a_recording_of_a_python_service_replays(released):
+    assert_identical_replay(released, "bank.run", program="bank.py", server=False)
+
+
+@pytest.mark.parametrize(
+    ("recording", "program"), [("shop.run", "sim.py"), ("tasks.run", "tasks.py")]
+)
+def test_a_recording_of_an_application_reproduces(released, recording, program):
+    saved = read_json(released.folder / recording)
+    now = record_again(released, saved, program)
+
+    for field in ("verdicts", "events", "event", "at"):
+        assert now[field] == saved[field], field
+
+    # An answer with rows has the id of their table, which each major version numbers differently.
+    for told, saved_hash, new_hash in zip(saved["told"], saved["word"], now["word"], strict=True):
+        event = saved["strings"][told]
+        assert new_hash == saved_hash or "Rows(1 row (" in event, event
+
+    if major_version(now) == major_version(saved):
+        assert_identical_replay(released, recording, program=program)
+
+
+def test_the_starter_finds_its_bugs_with_its_own_sdk(released):
+    # Without a `version`, the scenario follows the corrections of the models, as a user's does.
+    report = released.sweep("shop.ron", "-n", 100, program="sim.py")
+    assert violated(report) == {"rules.not_oversold", "rules.every_order_ships"}
+
+
+def test_the_starter_finds_no_sdk_without_its_own(released):
+    shutil.rmtree(released.folder / "splitbrain")
+    assert OTHER_SDK in released("run", "shop.ron", program="sim.py", code=None)
