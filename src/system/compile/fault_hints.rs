@@ -25,7 +25,8 @@ use crate::{
 };
 
 /// The last variants of `Message` and `Record` in each release that added some.
-const TYPE_GROUPS: &[[&str; 2]] = &[["Monitor", "Cleared"], ["Settle", "WebhookEnded"]];
+const TYPE_GROUPS: &[[&str; 2]] =
+    &[["Monitor", "Cleared"], ["Settle", "WebhookEnded"], ["Notified", "Scheduled"]];
 
 /// `durations` are those that the handlers mention.
 pub(super) fn derive(
