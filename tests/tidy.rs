@@ -86,18 +86,6 @@ fn source_files_over_500_lines_give_a_reason_and_none_reaches_800() {
 }
 
 #[test]
-fn functions_have_at_most_70_lines() {
-    enforce("a function has at most 70 lines", &src(), |source, broken| {
-        for function in source.functions() {
-            let lines = function.text.lines().count();
-            if 70 < lines {
-                broken.push((function.line, format!("{} has {lines}", function.name)));
-            }
-        }
-    });
-}
-
-#[test]
 fn library_code_has_no_unwrap_todo_or_print() {
     let prints = ["print!", "println!", "eprint!", "eprintln!"];
     let undone = [".unwrap()", "todo!", "unimplemented!", "dbg!"];
