@@ -97,6 +97,7 @@ pub mod engine;
 mod sql;
 
 mod blueprint;
+mod logs;
 pub mod trackers;
 pub mod vocabulary;
 

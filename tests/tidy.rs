@@ -36,8 +36,17 @@ use tree::{
 };
 
 /// Modules in which a float could make two machines disagree.
-const WITHOUT_FLOATS: [&str; 8] =
-    ["base", "blocks", "blueprint", "checkers", "engine", "protocols", "system", "workload"];
+const WITHOUT_FLOATS: [&str; 9] = [
+    "base",
+    "blocks",
+    "blueprint",
+    "checkers",
+    "engine",
+    "logs",
+    "protocols",
+    "system",
+    "workload",
+];
 
 /// The serde methods that name floats only to reject them, and the files exempt for that reason.
 const FLOAT_REFUSALS: [&str; 3] = ["fn serialize_f32(", "fn serialize_f64(", "fn visit_f64<"];

@@ -50,6 +50,9 @@ pub mod text;
 
 pub(crate) mod assets;
 
+pub(crate) mod intern_index;
+pub(crate) mod text_interner;
+
 pub(crate) mod model_version;
 pub(crate) mod run_limit;
 pub(crate) mod symbol;

@@ -10,13 +10,14 @@
 
 use crate::{
     checkers::{
-        rules::{
-            EventTypes, Events as _, Recorder, Value, faults_end,
-            log::{END_FIELDS, NAME_FIELDS, RUN_ENDED, TIME_FIELDS},
-        },
+        rules::{EventTypes, Events as _, Recorder, Value, faults_end},
         support::verdicts::FaultStatus,
     },
     engine::sim::runner::StopReason,
+    logs::{
+        application::layout::{END_FIELDS, NAME_FIELDS, RUN_ENDED},
+        records::TIME_FIELDS,
+    },
     scenario::run::Run,
 };
 use serde_json::Value as Json;

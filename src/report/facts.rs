@@ -14,7 +14,6 @@
 //! is written as its `Own` numbers.
 
 use crate::{
-    checkers::history::parse::facts::{ENGINE_TYPES, FORMAT, NamedOrder, json_object, write_types},
     engine::{
         events::{
             custom::{FactDecoder, ValueRole, is_custom},
@@ -25,6 +24,11 @@ use crate::{
             signal::Signal,
         },
         sim::runner::{Catalog, StopReason},
+    },
+    logs::nodes::{
+        FORMAT,
+        payload::{ENGINE_TYPES, NamedOrder},
+        schema::{json_object, write_types},
     },
     report::prelude::*,
     vocabulary::orders::{OrderRequest, format_order},

@@ -5,6 +5,7 @@
 //!     scenario → { protocols → system, workload } → blocks → vocabulary → engine → base
 //!     { system, checkers, search, report } → blueprint → { engine, sql }
 //!     scenario → checkers → trackers → vocabulary         { search, study, report } → trackers
+//!     { checkers, report } → logs → vocabulary
 //! ```
 //!
 //! The table is the design, and it is ordered: a row names only rows above it, so it cannot express
@@ -19,14 +20,15 @@ use crate::{
 };
 
 /// The allowed imports of each module. A row names only rows above it, so there is no cycle.
-const ALLOWED_IMPORTS: [(&str, &[&str]); 21] = [
+const ALLOWED_IMPORTS: [(&str, &[&str]); 22] = [
     ("base", &[]),
     ("sql", &["base"]),
     ("engine", &["base"]),
     ("blueprint", &["base", "sql", "engine"]),
     ("vocabulary", &["base", "sql", "engine"]),
     ("trackers", &["base", "engine", "vocabulary"]),
-    ("checkers", &["base", "sql", "engine", "blueprint", "vocabulary", "trackers"]),
+    ("logs", &["base", "engine", "vocabulary"]),
+    ("checkers", &["base", "sql", "engine", "blueprint", "vocabulary", "trackers", "logs"]),
     ("blocks", &["base", "engine", "vocabulary"]),
     ("system", &["base", "sql", "engine", "blueprint", "vocabulary", "blocks"]),
     ("protocols", &["base", "engine", "vocabulary", "blocks", "system"]),
@@ -59,7 +61,10 @@ const ALLOWED_IMPORTS: [(&str, &[&str]); 21] = [
             "explore",
         ],
     ),
-    ("report", &["base", "engine", "blueprint", "vocabulary", "trackers", "checkers", "scenario"]),
+    (
+        "report",
+        &["base", "engine", "blueprint", "vocabulary", "trackers", "logs", "checkers", "scenario"],
+    ),
     (
         "study",
         &["base", "engine", "vocabulary", "trackers", "checkers", "scenario", "search", "report"],
@@ -175,7 +180,7 @@ fn every_module_is_in_the_dependency_table() {
 fn checkers_import_only_the_run_output_types_of_the_engine() {
     enforce(
         "checkers may not use this part of the engine",
-        &modules(&["checkers", "trackers"]),
+        &modules(&["checkers", "logs", "trackers"]),
         |source, broken| {
             for (line, names) in source.imports() {
                 let path = names.join("::") + "::";

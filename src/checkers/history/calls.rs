@@ -15,8 +15,9 @@
 //!
 //! Limits: four billion calls. Each call accesses a single key.
 
-use super::text_interner::TextInterner;
-use crate::base::{table::Table, time::Time};
+use crate::base::{table::Table, text_interner::TextInterner};
+
+pub use crate::logs::history::{EventPosition, Timing};
 
 #[doc(hidden)]
 #[deprecated]
@@ -37,16 +38,6 @@ pub struct History {
     pub clock: Timing,
 }
 
-/// The kind of timing information that a history has.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Timing {
-    /// Events have timestamps.
-    #[default]
-    Times,
-    /// Only the order of events is known.
-    Events,
-}
-
 /// A client call and its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Call {
@@ -60,17 +51,6 @@ pub struct Call {
     pub invoked: EventPosition,
     /// The response, or `None` if the call is indeterminate and may or may not have taken effect.
     pub ended: Option<EventPosition>,
-}
-
-/// The position of an invocation or response in a history.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct EventPosition {
-    /// The position in the total order that checkers use.
-    pub rank: u32,
-    /// The line index or event number shown in reports.
-    pub event: u64,
-    /// The timestamp.
-    pub at: Time,
 }
 
 /// An operation with its arguments and result.

@@ -29,9 +29,6 @@ mod unique_versions;
 
 pub(in crate::checkers) mod recheck;
 
-mod intern_index;
-mod text_interner;
-
 mod graph;
 
 pub(in crate::checkers) use linearizability::linearizable_from_the_start;

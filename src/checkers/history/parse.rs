@@ -1,9 +1,8 @@
-//! Readers of log files.
+//! Converts log files to the inputs of checkers.
 //!
-//! A file is split into records, its kind is detected, and its records become a history of client
-//! operations ([`events`]) or the facts of nodes ([`facts`]).
+//! The private module `logs` reads the file formats. Here the kind of a log is detected, and its
+//! records become a history of client operations ([`events`]) or the facts of nodes ([`facts`]).
 
 pub(crate) mod detect;
 pub mod events;
 pub mod facts;
-pub(crate) mod records;

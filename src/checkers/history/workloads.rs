@@ -14,10 +14,11 @@ mod unique_ids;
 use super::{
     calls::EventPosition,
     isolation::{Anomaly, IsolationVerdict, TransactionSummary},
-    parse::{
-        events::{Event, EventKind, EventLog, LineError},
-        records::{Number, RawValue, parse_json_value},
-    },
+};
+use crate::logs::{
+    LineError,
+    history::{Event, EventKind, EventLog},
+    records::{Number, RawValue, parse_json_value},
 };
 
 /// A model that is checked by invariants.

@@ -14,46 +14,33 @@
 
 mod doubts;
 mod file;
-mod found;
-mod layout;
-mod repeats;
 mod store;
 mod summary;
-mod survey;
 #[cfg(test)]
 mod tests;
-mod traceback;
-mod unread;
 
-pub(crate) use self::{
-    layout::{END_FIELDS, NAME_FIELDS, RUN_ENDED},
-    summary::FileSummary,
-};
-pub(crate) use crate::checkers::history::parse::records::TIME_FIELDS;
+pub(crate) use self::summary::FileSummary;
 
-use self::{
-    file::FileReader,
-    layout::Layout,
-    repeats::{Reading, RepeatedKeys},
-    store::Store,
-    unread::UnreadLines,
-};
+use self::{file::FileReader, store::Store};
 use super::{
-    commits::Commits, deadlines::Deadlines, model::RuleSet, monitor::Monitor, parse_file,
-    results::Ending,
+    commits::Commits, condition::AT, deadlines::Deadlines, event_types::NODE, model::RuleSet,
+    monitor::Monitor, parse_file, results::Ending,
 };
 use crate::{
     base::{
+        symbol::Symbol,
         table::Set,
         text::encoding::{decode_bytes, normalize_spaces},
     },
-    checkers::{
-        Verdict,
-        history::parse::{
-            events::LineError,
-            records::{self, Entry, Format, LogDecoder, Origin, ReadOptions, TimeParser},
+    checkers::{Verdict, prelude::*},
+    logs::{
+        LineError,
+        application::{
+            layout::{Layout, WantedField},
+            repeats::{Reading, RepeatedKeys},
+            unread::UnreadLines,
         },
-        prelude::*,
+        records::{self, Entry, Format, LogDecoder, Origin, ReadOptions, TimeParser},
     },
 };
 use std::{
@@ -119,7 +106,7 @@ pub fn check_log(rules: &str, lines: impl BufRead) -> Result<Vec<CheckResult>, S
 impl Log {
     pub(crate) fn new(rules: RuleSet, options: &ReadOptions) -> Self {
         Self {
-            layout: Layout::new(&rules, options),
+            layout: layout_for(&rules, options),
             store: Store::new(&rules),
             unread: UnreadLines::new(&rules.events),
             rules: Arc::new(rules),
@@ -256,6 +243,24 @@ impl Log {
             }
         }
     }
+}
+
+/// Returns the layout that keeps the fields that `rules` read.
+fn layout_for(rules: &RuleSet, options: &ReadOptions) -> Layout {
+    let mut fields = Vec::new();
+    for rule in &rules.rules {
+        for selector in &rule.selectors {
+            let read = rule.per.iter().chain(selector.fields()).chain(&rule.field);
+            fields.extend(read.map(|field| WantedField {
+                event: selector.name_index,
+                name: field.name,
+                symbol: field.symbol,
+                // A query reads the parsed time, and not its spelling in the log.
+                may_be_time: rule.query.is_some() && field.name == AT,
+            }));
+        }
+    }
+    Layout::new(rules.events.len(), Symbol::new(NODE), &fields, options)
 }
 
 fn read_lines(

@@ -7,9 +7,9 @@
 //!
 //! A million transactions read tens of millions of elements, almost all in shared prefixes.
 
-use crate::checkers::history::{
-    calls::{EventPosition, Value, ValueInterner},
-    intern_index::{InternIndex, hash},
+use crate::{
+    base::intern_index::{InternIndex, hash},
+    checkers::history::calls::{EventPosition, Value, ValueInterner},
 };
 
 /// The type of object that transactions operate on.

@@ -15,10 +15,12 @@ use crate::{
     base::text::diagnostic::suggest,
     checkers::history::{
         calls::{Action, Call, History, Value},
-        parse::{
-            events::{Event, EventKind, EventLog, LineError, canonical_function, intern},
-            records::{Raw, RawValue, ValueParser, parse_json_value},
-        },
+        parse::events::intern,
+    },
+    logs::{
+        LineError,
+        history::{Event, EventKind, EventLog, canonical_function},
+        records::{Raw, RawValue, ValueParser, parse_json_value},
     },
 };
 

@@ -7,15 +7,15 @@
 //!   delete, rename, own               ──▶ an error that suggests checking node logs instead
 //! ```
 
-use super::{
-    events::{Event, EventLog, canonical_function},
-    facts::CHARGE,
-    records::RawValue,
-};
+use super::facts::CHARGE;
 use crate::{
     base::text::diagnostic::suggest,
     checkers::history::{
         isolation::ObjectKind, linearizability::models::Model, workloads::Workload,
+    },
+    logs::{
+        history::{Event, EventLog, canonical_function},
+        records::RawValue,
     },
 };
 

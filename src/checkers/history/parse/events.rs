@@ -29,35 +29,30 @@
 //!   initial  optional, on the first event: the initial state of every object
 //! ```
 //!
-//! `records.rs` has the file formats, and `events/roles.rs` the other names of the fields and the
-//! form with one record per call. A call without a completion is treated as `info`. Histories do not
-//! record why a cas failed, so the user specifies whether that means a different value (`mismatch`)
-//! or an arbitrary error (`unknown`).
+//! `logs/records.rs` has the file formats, and `logs/history/roles.rs` the other names of the fields
+//! and the form with one record per call. A call without a completion is treated as `info`.
+//! Histories do not record why a cas failed, so the user specifies whether that means a different
+//! value (`mismatch`) or an arbitrary error (`unknown`).
 //!
 //! Parsing continues after an error, so all errors are reported at once with their line numbers.
 
-mod decode;
-mod log;
 mod matching;
-mod order;
-mod outcomes;
-mod processes;
-mod roles;
 mod tokenizer;
 
-pub(crate) use self::{
-    log::{Event, EventLog, HistoryOptions, LogFile},
-    order::Order,
-    roles::ROLES,
-};
-
-use super::records::{Number, RawValue, parse_json_value};
-use crate::checkers::history::{
-    calls::{History, Value, ValueInterner},
-    linearizability::models::Model,
+use crate::{
+    checkers::history::{
+        calls::{History, Value, ValueInterner},
+        linearizability::models::Model,
+    },
+    logs::{
+        history::{Event, EventKind, EventLog},
+        records::{Number, RawValue, parse_json_value},
+    },
 };
 use serde_json::Value as Json;
 use tokenizer::StringTokenizer;
+
+pub use crate::logs::LineError;
 
 /// How to interpret a failed compare-and-set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -67,15 +62,6 @@ pub enum CasFail {
     /// The call had no effect, for an unknown reason.
     #[default]
     Unknown,
-}
-
-/// A parse error on one line of a history file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LineError {
-    /// The 1-based line number.
-    pub line: usize,
-    /// A description of the problem and the expected input.
-    pub message: String,
 }
 
 /// Parses a history for the given model.
@@ -190,10 +176,17 @@ fn detect_encoding(log: &EventLog, model: Model) -> ValueEncoding {
     };
     let is_text = model == Model::KvAppend && log.events().any(holds_text);
     let mut pairs = log.calls().filter_map(|(invoke, _)| is_keyed(&invoke, model));
-    let is_keyed = log.may_have_pairs(model) && pairs.next() == Some(true) && pairs.all(|is| is);
+    let is_keyed = may_have_pairs(log, model) && pairs.next() == Some(true) && pairs.all(|is| is);
     let tokenizer =
         if is_text { StringTokenizer::from_history(log) } else { StringTokenizer::default() };
     ValueEncoding { is_text, tokenizer, is_keyed }
+}
+
+/// Returns whether values may be `[key, value]` pairs, as Jepsen writes them.
+fn may_have_pairs(log: &EventLog, model: Model) -> bool {
+    // Pairs are common elements, and only an invocation shows that a dequeue has a key.
+    let is_ambiguous = log.has_whole_calls() && matches!(model, Model::Queue | Model::Stack);
+    !log.is_unkeyed && !is_ambiguous
 }
 
 /// Returns whether records of whole calls are split into `[key, value]`. Without an invocation of
@@ -219,22 +212,4 @@ fn is_keyed(invoke: &Event<'_>, model: Model) -> Option<bool> {
                 _ => false,
             },
     )
-}
-
-/// Normalizes the operation names of other tools, such as `get` and `put`.
-pub(crate) fn canonical_function(function: &str) -> &str {
-    match function {
-        "get" | "r" => "read",
-        "put" | "set" | "w" => "write",
-        "compare-and-set" | "compare_and_set" | "compare-and-swap" | "compare_and_swap" => "cas",
-        other => other,
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum EventKind {
-    Invoke,
-    Ok,
-    Fail,
-    Info,
 }

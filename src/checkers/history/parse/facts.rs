@@ -16,41 +16,32 @@
 //! keep their line order even if its clock goes backwards. Nodes are numbered in order of first
 //! mention. Lines that belong to one event share a `number`, which defaults to the line number.
 //!
-//! `input` and `lines` read records, `payload` decodes facts by name, `reader` builds the signals,
-//! and `verdicts` runs a checker over them.
+//! `input` reads the files, `logs::nodes` decodes their lines, `reader` builds the signals, and
+//! `verdicts` runs a checker over them.
 //!
 //! Limits: 65,535 nodes, of which only the first 64 may appear in `RestsOn`.
 
 mod charges;
-mod hints;
-mod ids;
+mod inference;
 mod input;
-mod lines;
-mod payload;
 mod reader;
 mod restarts;
-mod schema;
 mod skew;
 mod verdicts;
 
 pub(super) use charges::CHARGE;
 pub(crate) use input::{Input, has_one_author, read_files, sniff};
-pub(crate) use payload::{ENGINE_TYPES, NamedOrder};
-pub(crate) use schema::{json_object, write_types};
 pub(crate) use verdicts::TOO_EARLY;
 
-use super::{
-    events::{EventLog, LineError},
-    records::ReadOptions,
+use crate::{
+    base::ids::EventId,
+    checkers::prelude::*,
+    engine::sim::runner::RunSummary,
+    logs::{LineError, history::EventLog, nodes::ids::IdInterner, records::ReadOptions},
 };
-use crate::{base::ids::EventId, checkers::prelude::*, engine::sim::runner::RunSummary};
-use ids::IdInterner;
 use reader::FactLogBuilder;
 use restarts::Boots;
 use std::{collections::BTreeMap, sync::Arc};
-
-/// The format of exports. Format 1 has no number, and packs a protocol's own facts into `Own`.
-pub(crate) const FORMAT: i64 = 2;
 
 /// A parsed log of facts reported by nodes, converted to checker events.
 #[derive(Clone, Debug)]

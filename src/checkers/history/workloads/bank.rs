@@ -11,12 +11,12 @@
 //! is lost as a whole goes unnoticed.
 
 use super::{Call, InvariantResult, Workload, WorkloadError, anomaly, integer};
-use crate::checkers::{
-    history::{
-        isolation::{Anomaly, TransactionSummary},
-        parse::{events::EventLog, records::RawValue},
+use crate::{
+    checkers::{
+        history::isolation::{Anomaly, TransactionSummary},
+        support::verdicts::pluralize,
     },
-    support::verdicts::pluralize,
+    logs::{history::EventLog, records::RawValue},
 };
 
 enum Operation<'l> {

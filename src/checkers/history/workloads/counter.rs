@@ -13,15 +13,15 @@
 
 use super::{Call, InvariantResult, Workload, WorkloadError, anomaly, canonical_text, integer};
 use crate::base::order::{CollectTree as _, Order as _, order_by_number};
-use crate::checkers::{
-    history::{
-        isolation::{Anomaly, TransactionSummary},
-        parse::{
-            events::{Event, EventKind, EventLog},
-            records::RawValue,
-        },
+use crate::{
+    checkers::{
+        history::isolation::{Anomaly, TransactionSummary},
+        support::verdicts::pluralize,
     },
-    support::verdicts::pluralize,
+    logs::{
+        history::{Event, EventKind, EventLog},
+        records::RawValue,
+    },
 };
 use std::collections::BTreeMap;
 

@@ -17,11 +17,12 @@ use super::{
         value::Value,
     },
     Interpretation, Log,
-    repeats::Reading,
     store::Entry,
-    survey::Direction,
 };
-use crate::checkers::{CheckResult, Verdict};
+use crate::{
+    checkers::{CheckResult, Verdict},
+    logs::application::{repeats::Reading, survey::Direction},
+};
 
 impl Log {
     pub(super) fn doubt_values(&self, rule: &Rule, result: &mut CheckResult) {

@@ -12,21 +12,21 @@ mod ambiguity;
 
 use super::{
     super::{event_types::General, model::Kind, value::Value},
-    ERRORS_MAX, FileSummary, Log, RUN_ENDED,
-    found::{Candidates, Found},
-    layout::{END, GENERIC_NAME_FIELDS, Layout, NODE_SLOT},
-    survey::{AGREEMENT, FieldSet, Ranking, Survey, field_set},
-    traceback::Traceback,
-    unread::{Mention, Position},
+    ERRORS_MAX, FileSummary, Log,
 };
 use crate::{
     base::table::Set,
-    checkers::{
-        history::parse::{
-            events::LineError,
-            records::{Entry, Format, Origin, Raw, Record},
+    checkers::prelude::*,
+    logs::{
+        LineError,
+        application::{
+            found::{Candidates, Found},
+            layout::{END, GENERIC_NAME_FIELDS, Layout, NODE_SLOT, RUN_ENDED},
+            survey::{AGREEMENT, FieldSet, Ranking, Survey, field_set},
+            traceback::Traceback,
+            unread::{Mention, Position},
         },
-        prelude::*,
+        records::{Entry, Format, Origin, Raw, Record},
     },
 };
 use std::{borrow::Cow, ops::ControlFlow};

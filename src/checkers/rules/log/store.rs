@@ -6,16 +6,14 @@
 //!
 //! Lines may be out of order, so the entries are kept and sorted instead of evaluated as they come.
 
-use super::{
-    super::{
-        model::{EventIndex, Events, Field, RuleSet},
-        value::Value,
-    },
-    repeats::Reading,
+use super::super::{
+    model::{EventIndex, Events, Field, RuleSet},
+    value::Value,
 };
 use crate::{
     base::{ids::EventId, symbol::Symbol},
-    checkers::{Citation, history::parse::records::format_time, prelude::*},
+    checkers::{Citation, prelude::*},
+    logs::{application::repeats::Reading, records::format_time},
     vocabulary::sentences::describe_event,
 };
 

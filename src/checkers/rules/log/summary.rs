@@ -4,8 +4,11 @@
 //!   read 5 records of shop.log as logfmt: time in `ts`, name in `msg`, node in `service`
 //! ```
 
-use super::{Log, survey::Direction};
-use crate::checkers::{history::parse::records::find_word, support::verdicts::pluralize};
+use super::Log;
+use crate::{
+    checkers::support::verdicts::pluralize,
+    logs::{application::survey::Direction, records::find_word},
+};
 
 /// How one file was read. Each list of fields begins with the file's first choice.
 #[derive(Clone, Debug)]

@@ -11,14 +11,15 @@ use super::{
     output::HistoryReport,
     selection::{Level, Subject, resolve_level},
 };
-use crate::checkers::history::{
-    Model, ModelConfig, StalenessBounds,
-    calls::{History, Value},
-    isolation::{self, Isolation, ObjectKind, TransactionLog},
-    linearizable,
-    parse::events::EventLog,
-    sessions, staleness,
-    workloads::{Workload, WorkloadError, WorkloadOptions},
+use crate::{
+    checkers::history::{
+        Model, ModelConfig, StalenessBounds,
+        calls::{History, Value},
+        isolation::{self, Isolation, ObjectKind, TransactionLog},
+        linearizable, sessions, staleness,
+        workloads::{Workload, WorkloadError, WorkloadOptions},
+    },
+    logs::history::EventLog,
 };
 
 /// The check to run on the history called `name`.

@@ -18,7 +18,7 @@ use super::{
 use crate::base::order::Order as _;
 use crate::{
     base::time::{Duration, Time},
-    checkers::history::parse::events::{EventLog, HistoryOptions, LogFile, Order},
+    logs::history::{EventLog, HistoryOptions, LogFile, Order},
 };
 use std::{collections::BTreeSet, ops::RangeInclusive};
 

@@ -19,9 +19,10 @@ use crate::{
         isolation::{self, ObjectKind},
         parse::{
             detect,
-            events::{self, CasFail, EventLog},
+            events::{self, CasFail},
         },
     },
+    logs::history::EventLog,
     scenario::registry::Registry,
 };
 use serde_json::Value as Json;

@@ -8,8 +8,8 @@
 use super::Arguments;
 use crate::{
     base::{text::diagnostic::suggest, time::Duration},
-    checkers::history::parse::{
-        events::{HistoryOptions, Order, ROLES},
+    logs::{
+        history::{HistoryOptions, Order, ROLES},
         records::{ReadOptions, UNITS},
     },
 };

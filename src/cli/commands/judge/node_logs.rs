@@ -15,15 +15,15 @@ use crate::{
         CheckResult, Verdict,
         history::{
             HistoryKind,
-            parse::{
-                events::{EventLog, LogFile},
-                facts::{self, FactLog, Input, TOO_EARLY},
-                records::{ReadOptions, format_time},
-            },
+            parse::facts::{self, FactLog, Input, TOO_EARLY},
         },
     },
     cli::prelude::*,
     engine::sim::runner::ProtocolFactory,
+    logs::{
+        history::{EventLog, LogFile},
+        records::{ReadOptions, format_time},
+    },
     report::json::SCHEMA,
     scenario::{findings::reword_citations, registry::Registry},
 };

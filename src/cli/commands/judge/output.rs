@@ -19,9 +19,9 @@ use crate::{
         HistoryVerdict, Model, Proof, PropertyResult,
         calls::{Action, Call, History, ObservedList},
         node_log_hint,
-        parse::events::LineError,
     },
     cli::support::file_io,
+    logs::LineError,
     report::{intervals, json::SCHEMA},
 };
 use serde_json::{Value as Json, json};

@@ -15,13 +15,17 @@ use crate::base::order::Order as _;
 use crate::{
     checkers::{
         CheckResult, Verdict,
-        history::parse::{events::LineError, records::ReadOptions},
         rules::{
             RuleSet,
-            log::{END_FIELDS, FileSummary, Log, RUN_ENDED},
+            log::{FileSummary, Log},
         },
     },
     cli::exit::Code,
+    logs::{
+        LineError,
+        application::layout::{END_FIELDS, RUN_ENDED},
+        records::ReadOptions,
+    },
 };
 use serde_json::json;
 use std::{

@@ -5,11 +5,11 @@
 //!   --level, or the default    ──▶ Level   ┴─▶ the level to check, or a usage error
 //! ```
 
-use crate::checkers::history::{
-    HistoryKind, Model,
-    isolation::Isolation,
-    parse::{detect, events::EventLog},
-    workloads::Workload,
+use crate::{
+    checkers::history::{
+        HistoryKind, Model, isolation::Isolation, parse::detect, workloads::Workload,
+    },
+    logs::history::EventLog,
 };
 use clap::ValueEnum;
 

@@ -10,9 +10,9 @@
 //!
 //! Limits: sequences are never freed.
 
-use crate::checkers::history::{
-    calls::Value,
-    intern_index::{InternIndex, hash},
+use crate::{
+    base::intern_index::{InternIndex, hash},
+    checkers::history::calls::Value,
 };
 
 /// The id of an interned sequence.

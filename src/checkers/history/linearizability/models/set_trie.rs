@@ -12,7 +12,7 @@
 //!
 //! Limits: sets are never freed.
 
-use crate::checkers::history::intern_index::{InternIndex, hash};
+use crate::base::intern_index::{InternIndex, hash};
 
 /// The id of an interned set, valid only within its trie.
 pub(crate) type SetId = u32;

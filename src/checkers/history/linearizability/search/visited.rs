@@ -9,9 +9,9 @@
 //! and scanning them all would cost more than it saves.
 
 use super::StateId;
-use crate::{
-    base::list::List,
-    checkers::history::intern_index::{InternIndex, hash},
+use crate::base::{
+    intern_index::{InternIndex, hash},
+    list::List,
 };
 
 /// The visited configurations, each `stride` words long: the state and completed calls, then the

@@ -8,13 +8,16 @@
 //!
 //! Calls stay in invocation order.
 
-use super::{CasFail, Event, EventKind, EventLog, ValueEncoding, intern};
+use super::{CasFail, ValueEncoding, intern};
 use crate::{
     base::text::diagnostic::suggest,
     checkers::history::{
         calls::{Action, Call, History, ListRef, Observed, ObservedList, Value},
         linearizability::models::Model,
-        parse::records::{Raw, RawValue},
+    },
+    logs::{
+        history::{Event, EventKind, EventLog},
+        records::{Raw, RawValue},
     },
 };
 
@@ -111,8 +114,9 @@ impl<'l> CallMatcher<'l> {
             action if action.only_observes() => event.returned(),
             _ => event.value,
         };
-        let (key, value) =
-            self.key_and_value(&Event { function: invoke.function, ..*event }, value)?;
+        let mut completion = *event;
+        completion.function = invoke.function;
+        let (key, value) = self.key_and_value(&completion, value)?;
         if key != RawValue::Null && intern(&mut self.history.names, &key) != call.key {
             return differs("key");
         }

@@ -9,15 +9,15 @@
 //! number. Clients cannot observe the actual charges, so only two idempotency properties can be
 //! checked: identical requests get the same response, and one key never succeeds for two amounts.
 
-use super::{FactLogBuilder, ids::IdInterner};
+use super::FactLogBuilder;
 use crate::{
     base::ids::{ClientId, EventId},
-    checkers::{
-        history::parse::{
-            events::{Event, EventKind, EventLog, LineError},
-            records::Raw,
-        },
-        prelude::*,
+    checkers::prelude::*,
+    logs::{
+        LineError,
+        history::{Event, EventKind, EventLog},
+        nodes::ids::IdInterner,
+        records::Raw,
     },
 };
 use serde_json::Value as Json;

@@ -7,23 +7,18 @@
 //!
 //! Line numbers run on from one file to the next, and each file has its own format.
 
-use super::{
-    FactLog,
-    lines::{CONTENT_FIELDS, Content, Line, misplaced_content},
-    reader::FactLogBuilder,
-};
+use super::{FactLog, reader::FactLogBuilder};
 use crate::{
-    checkers::{
-        history::parse::{
-            events::LineError,
-            records::{
-                Clock, Entry, Field, FieldMap, NODE_FIELDS, Raw, RawValue, ReadOptions, Record,
-                Relevance, Role, Skipped, TIME_FIELDS, find_word, read_records, scan_entries,
-            },
-        },
-        prelude::*,
-    },
+    checkers::prelude::*,
     engine::events::custom::CustomTypeInfo,
+    logs::{
+        LineError,
+        nodes::lines::{CONTENT_FIELDS, Content, Line, misplaced_content},
+        records::{
+            Clock, Entry, Field, FieldMap, NODE_FIELDS, Raw, RawValue, ReadOptions, Record,
+            Relevance, Role, Skipped, TIME_FIELDS, find_word, read_records, scan_entries,
+        },
+    },
 };
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -5,28 +5,32 @@
 //! ```
 
 use super::{
-    FORMAT, FactLog, StepBack, hints,
-    lines::{Content, Event, Header, Line},
-    payload::{Payload, PayloadDecoder, to_json},
+    FactLog, StepBack,
+    inference::infer_checks,
     restarts::{self, Boots, REPLAYS_MAX},
-    schema::read_types,
 };
 use crate::{
     base::{
         ids::{ClientId, EventId},
         symbol::intern,
     },
-    checkers::{
-        history::parse::{events::LineError, records::RawValue},
-        prelude::*,
-        support::verdicts::ByNode,
-    },
+    checkers::{prelude::*, support::verdicts::ByNode},
     engine::{
         events::{
             custom::{CustomTypeInfo, CustomValue, ValueRole},
             facts::Placement,
         },
         sim::runner::{RunSummary, StopReason},
+    },
+    logs::{
+        LineError,
+        nodes::{
+            FORMAT,
+            lines::{Content, Event, Header, Line},
+            payload::{Payload, PayloadDecoder, to_json},
+            schema::read_types,
+        },
+        records::RawValue,
     },
 };
 use serde_json::Value as Json;
@@ -299,7 +303,7 @@ impl FactLogBuilder {
         let (end, quiet_at) = (self.end, self.stopped.unwrap_or(self.end));
         let outcome = self.stopped.map_or(StopReason::Finished, |_| StopReason::LimitReached);
         if self.checks.is_empty() {
-            self.checks = hints::infer_checks(&self.signals, !is_export);
+            self.checks = infer_checks(&self.signals, !is_export);
         }
         let ambiguous_boots = match is_export {
             true => Vec::new(),

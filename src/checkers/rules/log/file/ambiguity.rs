@@ -4,16 +4,18 @@
 //!   a repeated key ──▶ entries for both readings        a flag of logfmt ──▶ a doubt about an event
 //! ```
 
-use super::{
-    super::{
-        Log,
-        found::{Candidates, Found},
-        repeats::{Choice, Reading, Repeat},
-        unread::Position,
+use super::{super::Log, FileReader};
+use crate::{
+    checkers::prelude::*,
+    logs::{
+        application::{
+            found::{Candidates, Found},
+            repeats::{Choice, Reading, Repeat},
+            unread::Position,
+        },
+        records::Record,
     },
-    FileReader,
 };
-use crate::checkers::{history::parse::records::Record, prelude::*};
 use std::borrow::Cow;
 
 /// The values of a record if its repeated keys have their last values.

@@ -13,9 +13,9 @@ use crate::{
             TransactionSummary,
         },
         node_log_hint,
-        parse::events::EventLog,
         workloads::{self, InvariantResult, Workload},
     },
+    logs::history::EventLog,
     report::{cycle, json::SCHEMA},
 };
 use serde_json::json;

@@ -10,7 +10,10 @@ use super::{super::selection::Subject, Arguments, Code, ERRORS_MAX, HistoryRepor
 use crate::base::order::CollectTree as _;
 use crate::{
     base::{table::Set, time::Duration},
-    checkers::history::parse::events::{EventLog, LineError, Order},
+    logs::{
+        LineError,
+        history::{EventLog, Order},
+    },
 };
 use serde_json::{Value as Json, json};
 use std::{collections::BTreeMap, fmt::Write};

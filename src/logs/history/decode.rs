@@ -10,7 +10,7 @@
 //! that a read returned.
 
 use super::{
-    EventKind, LineError, canonical_function,
+    EventKind, canonical_function,
     log::{EventLog, HistoryOptions, LogFile, StoredEvent},
     order::Marks,
     outcomes::{OutcomeSource, is_error_level, is_failure_word, unexplained_error},
@@ -18,8 +18,11 @@ use super::{
 };
 use crate::{
     base::text::diagnostic::suggest,
-    checkers::history::parse::records::{
-        Clock, Field, FieldMap, Number, RawValue, Record, Relevance, Stamp, read_records,
+    logs::{
+        LineError,
+        records::{
+            Clock, Field, FieldMap, Number, RawValue, Record, Relevance, Stamp, read_records,
+        },
     },
 };
 use std::collections::BTreeSet;

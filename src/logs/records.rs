@@ -10,12 +10,12 @@
 //! The format is detected from the text. A record borrows its values as source text, and the caller
 //! parses only those it needs. Other text, such as a banner or a stack trace, is skipped and
 //! counted. A damaged record is an error, because it may be the event that decides a verdict.
-//! `application` adds the formats that only application logs have.
+//! `decoder` adds the formats that only application logs have.
 
-mod application;
 mod clock;
 mod console;
 mod data;
+mod decoder;
 mod fields;
 mod logfmt;
 mod numbers;
@@ -27,8 +27,8 @@ mod value;
 mod zap;
 
 pub(crate) use self::{
-    application::{Format, LogDecoder, Origin, is_line_delimited},
     clock::{Clock, Stamp},
+    decoder::{Format, LogDecoder, Origin, is_line_delimited},
     fields::{Field, FieldMap, NODE_FIELDS, Role, TIME_FIELDS},
     numbers::Number,
     raw::Raw,
@@ -36,8 +36,8 @@ pub(crate) use self::{
     value::{RawValue, Syntax, ValueParser},
 };
 
-use super::events::LineError;
-use crate::{base::time::Duration, checkers::support::verdicts::pluralize};
+use super::LineError;
+use crate::base::{text::plural::plural, time::Duration};
 use std::{borrow::Cow, ops::ControlFlow};
 
 /// The user's choices about how a log is read.
@@ -170,7 +170,7 @@ impl Skipped {
     pub(crate) fn notes(&self, locate: impl Fn(usize) -> String) -> Vec<String> {
         let kinds = [(self.unrelated, "unrelated"), (self.invalid, "invalid")];
         let note = |(lines, kind): (LineCount, &str)| {
-            let count = pluralize(lines.count, &format!("{kind} line"), &format!("{kind} lines"));
+            let count = plural(lines.count, &format!("{kind} line"));
             format!("skipped {count}; the first is {}", locate(lines.first))
         };
         kinds.into_iter().filter(|(lines, _)| lines.count > 0).map(note).collect()

@@ -10,9 +10,9 @@
 //! and zerolog last. The first value is used, and the last is its rival.
 
 use super::layout::{Layout, Purpose};
-use crate::checkers::{
-    history::parse::records::{Raw, TimeParser},
-    prelude::*,
+use crate::{
+    base::{table::Table, time::Time},
+    logs::records::{Raw, TimeParser},
 };
 
 /// A time before 1973 is more probably a duration than a date.
@@ -20,29 +20,29 @@ const DATE_MIN: Time = Time::from_millis(100_000_000_000);
 
 /// The readings of repeated keys in which an entry exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reading {
+pub(crate) enum Reading {
     Both,
     First,
     Last,
 }
 
 /// A key that has two values on one line.
-pub(super) struct Repeat<'r> {
-    pub(super) key: String,
-    pub(super) purpose: Purpose,
-    pub(super) first: Raw<'r>,
-    pub(super) later: Raw<'r>,
+pub(crate) struct Repeat<'r> {
+    pub(crate) key: String,
+    pub(crate) purpose: Purpose,
+    pub(crate) first: Raw<'r>,
+    pub(crate) later: Raw<'r>,
 }
 
 /// Which value of a repeated key to believe.
-pub(super) enum Choice {
+pub(crate) enum Choice {
     First,
     Later,
     Either,
 }
 
 impl Repeat<'_> {
-    pub(super) fn choose(&self, layout: &Layout, events: &[&str]) -> Choice {
+    pub(crate) fn choose(&self, layout: &Layout, events: &[&str]) -> Choice {
         match self.purpose {
             Purpose::Time(field) => {
                 let unit = layout.time_fields[field].1;
@@ -64,9 +64,9 @@ impl Repeat<'_> {
 
 /// The repeated keys of a log.
 #[derive(Debug, Default)]
-pub(super) struct RepeatedKeys {
+pub(crate) struct RepeatedKeys {
     /// A description of the first repeat.
-    pub(super) warning: Option<String>,
+    pub(crate) warning: Option<String>,
     /// For each event of the rules, the first of its lines that has two readings.
-    pub(super) ambiguous: Table<usize, String>,
+    pub(crate) ambiguous: Table<usize, String>,
 }

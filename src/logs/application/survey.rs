@@ -10,13 +10,17 @@
 
 use super::layout::Layout;
 use crate::{
-    base::{order::Order as _, table::Set},
-    checkers::{history::parse::events::LineError, prelude::*},
+    base::{
+        order::Order as _,
+        table::{Set, Table},
+        time::{Duration, Time},
+    },
+    logs::LineError,
 };
 use std::cmp::Reverse;
 
 /// Two time fields of a line agree if they differ by at most this, as after rounding to seconds.
-pub(super) const AGREEMENT: Duration = Duration::from_secs(1);
+pub(crate) const AGREEMENT: Duration = Duration::from_secs(1);
 /// The maximum number and length of the names that are kept per field, for notes.
 const NAMES_MAX: usize = 1_000;
 const NAME_BYTES_MAX: usize = 80;
@@ -24,12 +28,12 @@ const NAME_BYTES_MAX: usize = 80;
 const BACKWARD_STEPS_MIN: u64 = 3;
 
 /// A set of candidates, as a mask of their indices.
-pub(super) type FieldSet = u32;
+pub(crate) type FieldSet = u32;
 
 /// The order of a file's lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(clippy::enum_variant_names, reason = "these are the usual names of sort orders")]
-pub(super) enum Direction {
+pub(crate) enum Direction {
     OldestFirst,
     NewestFirst,
     /// The times go back more often than forward, but not throughout.
@@ -37,9 +41,9 @@ pub(super) enum Direction {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct TimeField {
+pub(crate) struct TimeField {
     /// The name as the file spells it.
-    pub(super) spelling: String,
+    pub(crate) spelling: String,
     /// The number of lines on which the field has a time, and on which it has something else.
     lines: u64,
     failures: u64,
@@ -62,16 +66,16 @@ impl TimeField {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct NameField {
-    pub(super) spelling: String,
+pub(crate) struct NameField {
+    pub(crate) spelling: String,
     /// The number of lines on which the field holds an event of the rules.
-    pub(super) matches: u64,
+    pub(crate) matches: u64,
     /// Other values of the field.
-    pub(super) values: Set<String>,
+    pub(crate) values: Set<String>,
 }
 
 impl NameField {
-    pub(super) fn add_value(&mut self, name: &str) {
+    pub(crate) fn add_value(&mut self, name: &str) {
         let has_room = self.values.len() < NAMES_MAX && name.len() <= NAME_BYTES_MAX;
         if has_room && !self.values.contains(name) {
             self.values.insert(name.to_owned());
@@ -81,28 +85,28 @@ impl NameField {
 
 /// What the lines of one file show about its candidates.
 #[derive(Debug)]
-pub(super) struct Survey {
-    pub(super) times: Vec<TimeField>,
-    pub(super) names: Vec<NameField>,
+pub(crate) struct Survey {
+    pub(crate) times: Vec<TimeField>,
+    pub(crate) names: Vec<NameField>,
     /// The latest time of each field, on the lines that have a given set of time fields.
     latest: Table<(FieldSet, usize), Time>,
     /// The sets of name fields that lines have.
-    pub(super) name_sets: Set<FieldSet>,
+    pub(crate) name_sets: Set<FieldSet>,
     /// An export's fields are ranked by priority alone, since its events may have any others.
-    pub(super) is_export: bool,
+    pub(crate) is_export: bool,
 }
 
 /// Candidates from best to worst.
 #[derive(Debug)]
-pub(super) struct Ranking(Vec<usize>);
+pub(crate) struct Ranking(Vec<usize>);
 
 impl Ranking {
-    pub(super) fn first(&self) -> usize {
+    pub(crate) fn first(&self) -> usize {
         self.0[0]
     }
 
     /// Returns the fields of a set, best first.
-    pub(super) fn among(&self, set: FieldSet) -> impl Iterator<Item = usize> {
+    pub(crate) fn among(&self, set: FieldSet) -> impl Iterator<Item = usize> {
         // An export uses the first candidate only on the lines that need it.
         let reserved = (set & 1 == 1).then_some(0);
         reserved
@@ -111,7 +115,7 @@ impl Ranking {
     }
 
     /// Returns the fields that are the best of some set.
-    pub(super) fn used(&self, sets: impl Iterator<Item = FieldSet>) -> Vec<usize> {
+    pub(crate) fn used(&self, sets: impl Iterator<Item = FieldSet>) -> Vec<usize> {
         let best: Set<usize> = sets.filter_map(|set| self.among(set).next()).collect();
         self.0.iter().copied().filter(|it| best.contains(it)).collect()
     }
@@ -122,7 +126,7 @@ fn is_reserved(field: &str) -> bool {
 }
 
 impl Survey {
-    pub(super) fn new(layout: &Layout) -> Self {
+    pub(crate) fn new(layout: &Layout) -> Self {
         Self {
             times: vec![TimeField::default(); layout.time_fields.len()],
             names: vec![NameField::default(); layout.name_fields.len()],
@@ -133,7 +137,7 @@ impl Survey {
     }
 
     /// Adds the times of one line, each with its field.
-    pub(super) fn add_times(&mut self, times: &[(usize, Time)]) {
+    pub(crate) fn add_times(&mut self, times: &[(usize, Time)]) {
         let set = field_set(times);
         for &(index, time) in times {
             let field = &mut self.times[index];
@@ -147,12 +151,12 @@ impl Survey {
     }
 
     /// Records that a field is no time, on a line that has a time in another field.
-    pub(super) fn add_failure(&mut self, field: usize, error: impl FnOnce() -> LineError) {
+    pub(crate) fn add_failure(&mut self, field: usize, error: impl FnOnce() -> LineError) {
         self.times[field].failures += 1;
         self.times[field].first_failure.get_or_insert_with(error);
     }
 
-    pub(super) fn rank_times(&self) -> Ranking {
+    pub(crate) fn rank_times(&self) -> Ranking {
         let mut fields: Vec<usize> = (0..self.times.len()).collect();
         fields.order_by_key(|&index| {
             let field = &self.times[index];
@@ -164,7 +168,7 @@ impl Survey {
         Ranking(fields)
     }
 
-    pub(super) fn rank_names(&self) -> Ranking {
+    pub(crate) fn rank_names(&self) -> Ranking {
         let mut fields: Vec<usize> = (0..self.names.len()).collect();
         fields
             .order_by_key(|&index| Reverse((!self.is_export).then_some(self.names[index].matches)));
@@ -172,7 +176,7 @@ impl Survey {
     }
 
     /// Returns the first value that is no time, in a field that ranks first or would if it were read.
-    pub(super) fn blocking_failure(&self, ranking: &Ranking) -> Option<&LineError> {
+    pub(crate) fn blocking_failure(&self, ranking: &Ranking) -> Option<&LineError> {
         let lines = |field: &TimeField| field.lines + field.failures;
         let best = &self.times[ranking.first()];
         let is_preferred = |field: &&TimeField| lines(field) == lines(best) && field.lines == 0;
@@ -181,24 +185,24 @@ impl Survey {
     }
 
     /// Returns whether `other` may be the time of the lines instead of `best`.
-    pub(super) fn is_rival(&self, best: usize, other: usize) -> bool {
+    pub(crate) fn is_rival(&self, best: usize, other: usize) -> bool {
         let (best, other) = (&self.times[best], &self.times[other]);
         !is_reserved(&best.spelling)
             && other.lines >= best.lines
             && (other.changes() || !best.changes())
     }
 
-    pub(super) fn time_sets(&self) -> impl Iterator<Item = FieldSet> {
+    pub(crate) fn time_sets(&self) -> impl Iterator<Item = FieldSet> {
         self.latest.keys().map(|(set, _)| *set)
     }
 
     /// Returns the latest time of any line, if `choose` selects one of each line's time fields.
-    pub(super) fn end(&self, choose: impl Fn(FieldSet) -> Option<usize>) -> Time {
+    pub(crate) fn end(&self, choose: impl Fn(FieldSet) -> Option<usize>) -> Time {
         let chosen = self.latest.iter().filter(|((set, field), _)| choose(*set) == Some(*field));
         chosen.map(|(_, time)| *time).max().unwrap_or(Time::ZERO)
     }
 
-    pub(super) fn direction(&self, field: usize) -> Direction {
+    pub(crate) fn direction(&self, field: usize) -> Direction {
         match (self.times[field].forward_steps, self.times[field].backward_steps) {
             (0, BACKWARD_STEPS_MIN..) => Direction::NewestFirst,
             (forward, backward) if forward < backward => Direction::ProbablyNewestFirst,
@@ -207,6 +211,6 @@ impl Survey {
     }
 }
 
-pub(super) fn field_set<T>(values: &[(usize, T)]) -> FieldSet {
+pub(crate) fn field_set<T>(values: &[(usize, T)]) -> FieldSet {
     values.iter().fold(0, |set, (field, _)| set | 1 << field)
 }

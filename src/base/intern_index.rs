@@ -13,7 +13,7 @@
 
 /// Maps hashes to dense ids.
 #[derive(Clone, Debug, Default)]
-pub(super) struct InternIndex {
+pub(crate) struct InternIndex {
     /// Each slot holds an id plus one, or zero if it is empty.
     slots: Vec<u32>,
     len: u32,
@@ -22,7 +22,7 @@ pub(super) struct InternIndex {
 impl InternIndex {
     /// Returns `Ok` with the id for which `is_same` holds, or assigns the next id and returns it as
     /// `Err`. `hash_of` rehashes existing entries when the index grows.
-    pub(super) fn find_or_add(
+    pub(crate) fn find_or_add(
         &mut self,
         hash: u64,
         is_same: impl Fn(u32) -> bool,
@@ -45,7 +45,7 @@ impl InternIndex {
     }
 
     /// Returns the memory used, in 8-byte words.
-    pub(super) fn memory_words(&self) -> usize {
+    pub(crate) fn memory_words(&self) -> usize {
         size_of_val(&self.slots[..]) / size_of::<u64>()
     }
 
@@ -65,7 +65,7 @@ impl InternIndex {
 }
 
 /// Hashes a slice of `u64`s, mixing the low bits well.
-pub(super) fn hash(words: &[u64]) -> u64 {
+pub(crate) fn hash(words: &[u64]) -> u64 {
     let mix = |hash: u64, word: &u64| {
         let wide = u128::from(hash ^ word) * 0x9e37_79b9_7f4a_7c15;
         (wide >> 64) as u64 ^ wide as u64

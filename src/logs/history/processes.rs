@@ -3,7 +3,7 @@
 //! Checkers identify a process by 32 bits. A process that is logged as such a number keeps it. Names
 //! and 64-bit thread ids get the smallest unused numbers, in order of first appearance.
 
-use crate::checkers::history::text_interner::TextInterner;
+use crate::base::text_interner::TextInterner;
 use std::collections::BTreeSet;
 
 /// The processes of a history, by slot.

@@ -10,17 +10,17 @@
 //! holds under every setting of the clocks within the skew.
 
 use super::{
-    EventKind, LineError,
+    EventKind, Timing,
     log::{EventLog, HistoryOptions, StoredEvent},
 };
 use crate::{
-    base::order::order_by_number,
-    checkers::{
-        history::{
-            calls::Timing,
-            parse::records::{Clock, Stamp},
-        },
-        prelude::*,
+    base::{
+        order::order_by_number,
+        time::{Duration, Time},
+    },
+    logs::{
+        LineError,
+        records::{Clock, Stamp},
     },
 };
 use std::ops::RangeInclusive;

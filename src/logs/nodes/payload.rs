@@ -16,19 +16,18 @@ use super::{
 use crate::{
     base::{
         fields::{Fields, Scalar},
-        ids::NodeSet,
+        ids::{NodeId, NodeSet, OpId},
+        list::List,
         symbol::Symbol,
         text::diagnostic::suggest,
     },
-    checkers::{
-        history::parse::records::{Number, RawValue},
-        prelude::*,
-    },
     engine::events::{
         custom::{CustomField as _, CustomType as _, CustomTypeInfo, CustomValue, FieldType},
-        facts::LeftFaulty,
+        facts::{Fact, LeftFaulty},
         named::EVENT,
+        operations::Operation,
     },
+    logs::records::{Number, RawValue},
     vocabulary::{
         orders::{OperatorDecision, OrderRequest},
         patterns::RefusedAfterSilence,
@@ -84,7 +83,7 @@ impl From<NamedOrder> for OrderRequest {
 }
 
 /// A decoded payload.
-pub(super) enum Payload<T> {
+pub(crate) enum Payload<T> {
     /// A fact or request that all protocols share.
     Shared(T),
     /// A value of a protocol's own type.
@@ -93,17 +92,17 @@ pub(super) enum Payload<T> {
 
 /// The names that payloads refer to.
 #[derive(Default)]
-pub(super) struct PayloadDecoder {
-    pub(super) nodes: Vec<String>,
-    pub(super) ids: IdInterner,
+pub(crate) struct PayloadDecoder {
+    pub(crate) nodes: Vec<String>,
+    pub(crate) ids: IdInterner,
     /// The types that the log declares or has used. They take precedence over `known_types`.
-    pub(super) types: Vec<&'static CustomTypeInfo>,
+    pub(crate) types: Vec<&'static CustomTypeInfo>,
     /// The types of all registered protocols.
-    pub(super) known_types: Vec<&'static CustomTypeInfo>,
+    pub(crate) known_types: Vec<&'static CustomTypeInfo>,
 }
 
 impl PayloadDecoder {
-    pub(super) fn node_id(&mut self, name: &str) -> Result<NodeId, String> {
+    pub(crate) fn node_id(&mut self, name: &str) -> Result<NodeId, String> {
         let index = self.nodes.iter().position(|known| known == name).unwrap_or_else(|| {
             self.nodes.push(name.to_owned());
             self.nodes.len() - 1
@@ -112,7 +111,7 @@ impl PayloadDecoder {
     }
 
     /// Resolves a node's name, which may be a number.
-    pub(super) fn node(&mut self, name: &RawValue<'_>) -> Result<NodeId, String> {
+    pub(crate) fn node(&mut self, name: &RawValue<'_>) -> Result<NodeId, String> {
         match name {
             RawValue::Text(name) => self.node_id(name),
             RawValue::Number(number) => self.node_id(&number.to_string()),
@@ -120,7 +119,7 @@ impl PayloadDecoder {
         }
     }
 
-    pub(super) fn fact(&mut self, payload: &RawValue<'_>) -> Result<Payload<Fact>, String> {
+    pub(crate) fn fact(&mut self, payload: &RawValue<'_>) -> Result<Payload<Fact>, String> {
         if variant(payload).is_none() {
             return Err(format!(r#"expected one fact, like {{"Synced":1}}, found {payload}"#));
         }
@@ -142,7 +141,7 @@ impl PayloadDecoder {
         })
     }
 
-    pub(super) fn request(&mut self, payload: &RawValue<'_>) -> Result<Payload<Operation>, String> {
+    pub(crate) fn request(&mut self, payload: &RawValue<'_>) -> Result<Payload<Operation>, String> {
         self.decode(payload, |decoder| {
             if !variant(payload).is_some_and(|(name, _)| ORDER_NAMES.contains(&name)) {
                 return decoder.shared(to_json(payload));
@@ -155,7 +154,7 @@ impl PayloadDecoder {
     }
 
     /// Decodes a server's response, which always has a protocol's own type.
-    pub(super) fn response(&mut self, payload: &RawValue<'_>) -> Result<CustomValue, String> {
+    pub(crate) fn response(&mut self, payload: &RawValue<'_>) -> Result<CustomValue, String> {
         let (name, fields) = variant(payload)
             .ok_or_else(|| format!("expected a name with its fields, found {payload}"))?;
         let info = self.all_types().find(|info| info.name == name);
@@ -163,7 +162,7 @@ impl PayloadDecoder {
     }
 
     /// Decodes a type that all protocols share.
-    pub(super) fn shared<T: DeserializeOwned>(&mut self, mut payload: Json) -> Result<T, String> {
+    pub(crate) fn shared<T: DeserializeOwned>(&mut self, mut payload: Json) -> Result<T, String> {
         self.ids.intern_payload(&mut payload);
         T::deserialize(&payload).map_err(|error| {
             self.ids.restore_ids(&hints::format_json_error(&error, &payload, &self.type_names()))
@@ -325,7 +324,7 @@ pub(super) fn variant<'v, 't>(payload: &'v RawValue<'t>) -> Option<(&'v str, &'v
 }
 
 /// Converts a value for serde. A number that serde would round becomes a text.
-pub(super) fn to_json(value: &RawValue<'_>) -> Json {
+pub(crate) fn to_json(value: &RawValue<'_>) -> Json {
     match value {
         RawValue::Null => Json::Null,
         RawValue::Bool(truth) => Json::Bool(*truth),

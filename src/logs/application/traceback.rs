@@ -10,11 +10,11 @@
 //! A traceback lasts until the next record. Its lines are skipped like other text, so one that
 //! contains an event's name still makes the event's rules unknown.
 
-use crate::checkers::history::parse::records::Entry;
+use crate::logs::records::Entry;
 
 /// The position of the next line relative to a traceback.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Traceback {
+pub(crate) enum Traceback {
     Outside,
     Inside,
     /// After `File "x.py", line 3`, where the source line follows.
@@ -24,7 +24,7 @@ pub(super) enum Traceback {
 
 impl Traceback {
     /// Advances over an entry, and returns whether it is text if it cannot be read as an event.
-    pub(super) fn advance(&mut self, entry: Entry<'_>) -> bool {
+    pub(crate) fn advance(&mut self, entry: Entry<'_>) -> bool {
         let has_prefix = match entry {
             Entry::Unrelated { text, .. } => {
                 if text.contains("File \"") && text.contains("\", line ") {
@@ -46,7 +46,7 @@ impl Traceback {
     }
 
     /// Ends the traceback, because the last entry was read as a record, unless it was a source line.
-    pub(super) fn end(&mut self) {
+    pub(crate) fn end(&mut self) {
         if *self != Self::AfterSource {
             *self = Self::Outside;
         }

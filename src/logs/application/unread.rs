@@ -7,15 +7,15 @@
 //!
 //! A name counts as a whole word, except as the name of a JSON field.
 
-use crate::checkers::{
-    history::parse::records::{Record, find_word},
-    support::verdicts::pluralize,
+use crate::{
+    base::text::plural::plural,
+    logs::records::{Record, find_word},
 };
 use std::fmt;
 
 /// A file and a 1-based line.
 #[derive(Clone, Copy)]
-pub(super) struct Position<'a>(pub(super) &'a str, pub(super) usize);
+pub(crate) struct Position<'a>(pub(crate) &'a str, pub(crate) usize);
 
 impl fmt::Display for Position<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -24,7 +24,7 @@ impl fmt::Display for Position<'_> {
 }
 
 /// The part of a line in which the name of an event is searched.
-pub(super) enum Mention<'r> {
+pub(crate) enum Mention<'r> {
     Text(&'r str),
     /// Anywhere in the values of a record, or in the text before it.
     Record(&'r Record<'r>),
@@ -59,26 +59,26 @@ impl Mention<'_> {
 
 /// The first line that may be an event, and was not read as one.
 #[derive(Clone, Debug)]
-pub(super) struct Doubt {
-    pub(super) reason: String,
+pub(crate) struct Doubt {
+    pub(crate) reason: String,
     /// Whether the line was read as another event, which is right if the log is an export.
-    pub(super) has_other_name: bool,
+    pub(crate) has_other_name: bool,
 }
 
 #[derive(Debug)]
-pub(super) struct UnreadLines {
+pub(crate) struct UnreadLines {
     events: Vec<&'static str>,
     /// One for each of `events`.
-    pub(super) doubts: Vec<Option<Doubt>>,
+    pub(crate) doubts: Vec<Option<Doubt>>,
     /// The first line whose time was taken from another field, because its own is damaged.
-    pub(super) untimed: Option<String>,
+    pub(crate) untimed: Option<String>,
     /// The number of lines of each kind, and a description of the first.
     skipped: (u64, String),
     unnamed: (u64, String),
 }
 
 impl UnreadLines {
-    pub(super) fn new(events: &[&'static str]) -> Self {
+    pub(crate) fn new(events: &[&'static str]) -> Self {
         Self {
             events: events.to_vec(),
             doubts: vec![None; events.len()],
@@ -88,11 +88,11 @@ impl UnreadLines {
         }
     }
 
-    pub(super) fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.skipped.0 + self.unnamed.0
     }
 
-    pub(super) fn add_skipped(&mut self, at: Position<'_>, mention: &Mention<'_>, reason: &str) {
+    pub(crate) fn add_skipped(&mut self, at: Position<'_>, mention: &Mention<'_>, reason: &str) {
         if self.skipped.0 == 0 {
             self.skipped.1 = format!("{at}: {reason}");
         }
@@ -101,7 +101,7 @@ impl UnreadLines {
     }
 
     /// Adds a record that has no name field.
-    pub(super) fn add_unnamed(&mut self, at: Position<'_>, mention: &Mention<'_>) {
+    pub(crate) fn add_unnamed(&mut self, at: Position<'_>, mention: &Mention<'_>) {
         if self.unnamed.0 == 0 {
             self.unnamed.1 = at.to_string();
         }
@@ -110,14 +110,14 @@ impl UnreadLines {
     }
 
     /// Adds a record whose name field may be the wrong one.
-    pub(super) fn add_misnamed(&mut self, at: Position<'_>, mention: &Mention<'_>) {
+    pub(crate) fn add_misnamed(&mut self, at: Position<'_>, mention: &Mention<'_>) {
         self.doubt(mention, &|name| {
             format!("{at} contains `{name}`, but not as its name: --name-field selects the field")
         });
     }
 
     /// Adds a record that has an event in a name field other than the chosen one.
-    pub(super) fn add_hidden(
+    pub(crate) fn add_hidden(
         &mut self,
         event: usize,
         at: Position<'_>,
@@ -134,7 +134,7 @@ impl UnreadLines {
     }
 
     /// Adds a line with a flag that may be the end of an event's name, or of a value that a rule tests.
-    pub(super) fn add_flag(&mut self, event: usize, at: Position<'_>, flag: &str) {
+    pub(crate) fn add_flag(&mut self, event: usize, at: Position<'_>, flag: &str) {
         self.doubts[event].get_or_insert_with(|| Doubt {
             reason: format!(
                 "{at} has `{flag}` without `=`, which may be part of a name or value: put values \
@@ -144,7 +144,7 @@ impl UnreadLines {
         });
     }
 
-    pub(super) fn add_untimed(&mut self, at: Position<'_>, problem: &str) {
+    pub(crate) fn add_untimed(&mut self, at: Position<'_>, problem: &str) {
         self.untimed.get_or_insert_with(|| format!("{at}: {problem}"));
     }
 
@@ -156,18 +156,16 @@ impl UnreadLines {
         }
     }
 
-    pub(super) fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if let (count @ 1.., first) = &self.skipped {
-            warnings.push(format!(
-                "skipped {}; the first is {first}",
-                pluralize(*count, "line", "lines")
-            ));
+            warnings.push(format!("skipped {}; the first is {first}", plural(count, "line")));
         }
         if let (count @ 1.., first) = &self.unnamed {
-            let lines = pluralize(*count, "line has", "lines have");
+            let lines = plural(count, "line");
+            let have = if *count == 1 { "has" } else { "have" };
             warnings.push(format!(
-                "{lines} no event name; the first is {first}: --name-field selects the field"
+                "{lines} {have} no event name; the first is {first}: --name-field selects the field"
             ));
         }
         warnings

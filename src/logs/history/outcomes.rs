@@ -7,7 +7,7 @@
 //! ```
 
 use super::{Event, EventKind, roles::parse_kind};
-use crate::checkers::history::parse::records::Raw;
+use crate::logs::records::Raw;
 
 /// The part of a record that states its outcome, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

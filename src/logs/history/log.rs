@@ -9,20 +9,22 @@
 //! numbered consecutively.
 
 use super::{
-    EventKind, LineError,
+    EventKind, EventPosition, Timing,
     decode::Decoder,
     order::{self, Order},
     outcomes::OutcomeSource,
     processes::Processes,
     roles::parse_kind,
 };
-use crate::base::order::CollectTree as _;
-use crate::base::order::Order as _;
-use crate::checkers::history::{
-    calls::{EventPosition, Timing},
-    linearizability::models::Model,
-    parse::records::{Field, Raw, ReadOptions, Skipped, Syntax},
-    text_interner::TextInterner,
+use crate::{
+    base::{
+        order::{CollectTree as _, Order as _},
+        text_interner::TextInterner,
+    },
+    logs::{
+        LineError,
+        records::{Field, Raw, ReadOptions, Skipped, Syntax},
+    },
 };
 use std::collections::BTreeSet;
 
@@ -164,7 +166,7 @@ pub(crate) struct EventLog {
     /// The line and the process of each event that has an error.
     pub(super) damaged: Vec<(usize, u32)>,
     /// Whether values are never `[key, value]` pairs.
-    is_unkeyed: bool,
+    pub(crate) is_unkeyed: bool,
 }
 
 impl EventLog {
@@ -370,14 +372,7 @@ impl EventLog {
         !self.events.is_empty() || !self.damaged.is_empty()
     }
 
-    /// Returns whether values may be `[key, value]` pairs, as Jepsen writes them.
-    pub(super) fn may_have_pairs(&self, model: Model) -> bool {
-        // Pairs are common elements, and only an invocation shows that a dequeue has a key.
-        let is_ambiguous = self.has_whole_calls() && matches!(model, Model::Queue | Model::Stack);
-        !self.is_unkeyed && !is_ambiguous
-    }
-
-    pub(super) fn has_whole_calls(&self) -> bool {
+    pub(crate) fn has_whole_calls(&self) -> bool {
         self.events.first().is_some_and(|event| event.is_whole_call)
     }
 

@@ -35,12 +35,12 @@ const UNINTERNED_VARIANTS: [&str; 5] = ["Synced", "Applied", "Recovered", "Refus
 
 /// A two-way mapping between external ids and numbers.
 #[derive(Clone, Debug, Default)]
-pub(super) struct IdInterner {
+pub(crate) struct IdInterner {
     texts: Vec<String>,
     ids: BTreeMap<String, u32>,
     clients: BTreeMap<String, ClientId>,
     /// Whether large numbers stay as they are. Those of an export already fit their fields.
-    pub(super) keeps_numbers: bool,
+    pub(crate) keeps_numbers: bool,
 }
 
 impl IdInterner {
@@ -78,7 +78,7 @@ impl IdInterner {
     }
 
     /// Replaces any value but `null` and a small integer with its interned id.
-    pub(super) fn intern(&mut self, value: &mut Json) {
+    pub(crate) fn intern(&mut self, value: &mut Json) {
         unquote_integer(value);
         let text = match value {
             Json::String(text) => std::mem::take(text),
@@ -101,7 +101,7 @@ impl IdInterner {
     }
 
     /// Resolves a client's number or name.
-    pub(super) fn client(&mut self, mut client: Json) -> Result<ClientId, String> {
+    pub(crate) fn client(&mut self, mut client: Json) -> Result<ClientId, String> {
         unquote_integer(&mut client);
         let number = client.as_u64().and_then(|number| u16::try_from(number).ok());
         if let Some(number) = number.filter(|number| self.keeps_numbers || *number < FIRST_CLIENT) {
@@ -120,7 +120,7 @@ impl IdInterner {
     }
 
     /// Replaces the interned ids in a message with their original text.
-    pub(super) fn restore_ids(&self, message: &str) -> String {
+    pub(crate) fn restore_ids(&self, message: &str) -> String {
         let (mut restored, mut rest) = (String::new(), message);
         while let Some(start) = rest.find(|letter: char| letter.is_ascii_digit()) {
             let (before, number) = rest.split_at(start);

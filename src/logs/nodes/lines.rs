@@ -9,12 +9,12 @@
 use super::{hints, payload::variant};
 use crate::{
     base::{text::diagnostic::suggest, time::Time},
-    checkers::history::parse::records::{Number, RawValue},
     engine::events::facts::Placement,
+    logs::records::{Number, RawValue},
 };
 
 /// The fields that carry a line's content.
-pub(super) const CONTENT_FIELDS: [&str; 9] =
+pub(crate) const CONTENT_FIELDS: [&str; 9] =
     ["states", "replays", "event", "asks", "answers", "hears", "waits", "nodes", "checks"];
 
 const EVENTS: [(&str, Event); 6] = [
@@ -27,15 +27,15 @@ const EVENTS: [(&str, Event); 6] = [
 ];
 
 /// A line that the checks read.
-pub(super) struct Line<'t> {
-    pub(super) time: Option<Time>,
-    pub(super) number: Option<u32>,
-    pub(super) node: Option<RawValue<'t>>,
-    pub(super) content: Content<'t>,
+pub(crate) struct Line<'t> {
+    pub(crate) time: Option<Time>,
+    pub(crate) number: Option<u32>,
+    pub(crate) node: Option<RawValue<'t>>,
+    pub(crate) content: Content<'t>,
 }
 
 /// The content of a line. A missing field is `Null`.
-pub(super) enum Content<'t> {
+pub(crate) enum Content<'t> {
     States(RawValue<'t>),
     Replays(RawValue<'t>),
     Asks {
@@ -58,7 +58,7 @@ pub(super) enum Content<'t> {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Event {
+pub(crate) enum Event {
     Crashed,
     Booted { keeps_facts: Option<bool> },
     Disturbed,
@@ -67,18 +67,18 @@ pub(super) enum Event {
     Ended,
 }
 
-pub(super) struct Header<'t> {
-    pub(super) format: Option<i64>,
-    pub(super) nodes: Vec<String>,
+pub(crate) struct Header<'t> {
+    pub(crate) format: Option<i64>,
+    pub(crate) nodes: Vec<String>,
     /// The role of each of `nodes`, or empty.
-    pub(super) roles: Vec<String>,
-    pub(super) checks: Vec<String>,
-    pub(super) types: Option<RawValue<'t>>,
+    pub(crate) roles: Vec<String>,
+    pub(crate) checks: Vec<String>,
+    pub(crate) types: Option<RawValue<'t>>,
     /// The wording of an exported run; see `Catalog::terms`.
-    pub(super) terms: Option<String>,
-    pub(super) saga_steps: Vec<String>,
+    pub(crate) terms: Option<String>,
+    pub(crate) saga_steps: Vec<String>,
     /// The placement of registers on `nodes`.
-    pub(super) placement: Option<Placement>,
+    pub(crate) placement: Option<Placement>,
 }
 
 /// Looks up and parses a field of a record.
@@ -86,7 +86,7 @@ pub(super) type Lookup<'a, 't> = &'a dyn Fn(&str) -> Result<Option<RawValue<'t>>
 
 impl<'t> Content<'t> {
     /// Returns the content of a record, or `None` if it is unrelated.
-    pub(super) fn of(get: Lookup<'_, 't>) -> Result<Option<Self>, String> {
+    pub(crate) fn of(get: Lookup<'_, 't>) -> Result<Option<Self>, String> {
         let or_null = |name| get(name).map(|value| value.unwrap_or(RawValue::Null));
         Ok(Some(if let Some(fact) = get("states")? {
             Self::States(fact)
@@ -109,7 +109,7 @@ impl<'t> Content<'t> {
     }
 
     /// Returns whether the line belongs to a node. Other lines may name their host as `node`.
-    pub(super) fn needs_node(&self) -> bool {
+    pub(crate) fn needs_node(&self) -> bool {
         matches!(
             self,
             Self::States(_)
@@ -193,7 +193,7 @@ fn is_payload(value: &RawValue<'_>) -> bool {
 }
 
 /// Explains why a record without content was probably meant to have some.
-pub(super) fn misplaced_content<'n>(
+pub(crate) fn misplaced_content<'n>(
     names: impl Iterator<Item = &'n str>,
     get: Lookup<'_, '_>,
 ) -> Option<String> {

@@ -11,7 +11,7 @@
 //! ignoring one can change a verdict.
 
 use super::{Raw, ReadOptions, Record, time::split_unit, value::repeated_key_message};
-use crate::checkers::history::text_interner::TextInterner;
+use crate::base::text_interner::TextInterner;
 
 /// The usual names of the time field, by priority. An export uses the first two.
 pub(crate) const TIME_FIELDS: &[&str] = &[

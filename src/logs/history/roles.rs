@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     base::text::diagnostic::suggest,
-    checkers::history::parse::records::{Field, Raw, Role, TIME_FIELDS},
+    logs::records::{Field, Raw, Role, TIME_FIELDS},
 };
 
 /// The parts of a history's record. Their names are the roles of `--field`.

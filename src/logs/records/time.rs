@@ -11,7 +11,7 @@
 //! Limits: times lie between 1970 and 2262. A time without a zone is UTC.
 
 use super::numbers::parse_number;
-use crate::checkers::prelude::*;
+use crate::base::time::{Duration, Time};
 use chrono::{DateTime, NaiveDate, NaiveDateTime};
 
 const SECOND: u64 = 1_000_000_000;

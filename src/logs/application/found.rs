@@ -9,25 +9,25 @@ use super::{
     repeats::Repeat,
     survey::Survey,
 };
-use crate::checkers::history::parse::records::{Raw, Record};
+use crate::logs::records::{Raw, Record};
 use smallvec::{SmallVec, smallvec};
 
 /// Values of a line, each with the index of its candidate field.
-pub(super) type Candidates<T> = SmallVec<[(usize, T); 3]>;
+pub(crate) type Candidates<T> = SmallVec<[(usize, T); 3]>;
 
 /// The values of a record that matter.
 #[derive(Clone)]
-pub(super) struct Found<'r> {
-    pub(super) times: Candidates<Raw<'r>>,
-    pub(super) names: Candidates<Raw<'r>>,
+pub(crate) struct Found<'r> {
+    pub(crate) times: Candidates<Raw<'r>>,
+    pub(crate) names: Candidates<Raw<'r>>,
     /// For each slot, the rank of the field that filled it and its value.
-    pub(super) slots: SmallVec<[Option<(usize, Raw<'r>)>; 10]>,
+    pub(crate) slots: SmallVec<[Option<(usize, Raw<'r>)>; 10]>,
 }
 
 impl<'r> Found<'r> {
     /// Takes the first value of each key, and returns the others that differ from it. `path` is a
     /// reusable buffer.
-    pub(super) fn of(
+    pub(crate) fn of(
         record: &Record<'r>,
         layout: &Layout,
         survey: &mut Survey,
@@ -64,7 +64,7 @@ impl<'r> Found<'r> {
         }
     }
 
-    pub(super) fn get(&self, purpose: Purpose) -> Option<Raw<'r>> {
+    pub(crate) fn get(&self, purpose: Purpose) -> Option<Raw<'r>> {
         let (values, wanted) = match purpose {
             Purpose::Time(field) => (&self.times[..], field),
             Purpose::Name(field) => (&self.names[..], field),
@@ -74,7 +74,7 @@ impl<'r> Found<'r> {
     }
 
     /// Sets a value, unless a field of a better rank has filled its slot.
-    pub(super) fn set(&mut self, purpose: Purpose, value: Raw<'r>) {
+    pub(crate) fn set(&mut self, purpose: Purpose, value: Raw<'r>) {
         let (values, field) = match purpose {
             Purpose::Time(field) => (&mut self.times, field),
             Purpose::Name(field) => (&mut self.names, field),

@@ -7,10 +7,9 @@
 //!
 //! A line may have several candidates for its time and its name. `survey` chooses among them.
 
-use super::super::{condition::AT, event_types::NODE, model::RuleSet};
 use crate::{
     base::symbol::Symbol,
-    checkers::history::parse::records::{NODE_FIELDS, ReadOptions, TIME_FIELDS, unit_of_field},
+    logs::records::{NODE_FIELDS, ReadOptions, TIME_FIELDS, unit_of_field},
 };
 
 /// The usual names of the field that names the event, by priority. An export uses the first two.
@@ -34,7 +33,7 @@ pub(crate) const NAME_FIELDS: &[&str] = &[
 ];
 
 /// The names of fields that often hold something else than the name of the event.
-pub(super) const GENERIC_NAME_FIELDS: [&str; 3] = ["type", "name", "body"];
+pub(crate) const GENERIC_NAME_FIELDS: [&str; 3] = ["type", "name", "body"];
 
 /// The name of the last line of an export, which says how the run ended.
 pub(crate) const RUN_ENDED: &str = "run.ended";
@@ -43,19 +42,29 @@ pub(crate) const RUN_ENDED: &str = "run.ended";
 pub(crate) const END_FIELDS: [&str; 3] = ["declared_events", "faults_ended_ns", "ending"];
 
 // The slots in which the values of a line are collected.
-pub(super) const NODE_SLOT: usize = 0;
-pub(super) const END: usize = 1;
+pub(crate) const NODE_SLOT: usize = 0;
+pub(crate) const END: usize = 1;
 const FIELDS: usize = END + END_FIELDS.len();
 
 /// The use of a field.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Purpose {
+pub(crate) enum Purpose {
     /// An index into [`Layout::time_fields`].
     Time(usize),
     /// An index into [`Layout::name_fields`].
     Name(usize),
     /// Of several fields for one slot, the lowest rank wins.
     Slot { slot: usize, rank: usize },
+}
+
+/// A field that is read from the events of one name.
+pub(crate) struct WantedField<'a> {
+    /// The index of the event's name.
+    pub(crate) event: usize,
+    pub(crate) name: &'a str,
+    pub(crate) symbol: Symbol,
+    /// Whether the parsed time replaces it, if it is the log's time field.
+    pub(crate) may_be_time: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -67,20 +76,26 @@ struct Wanted {
 }
 
 #[derive(Debug)]
-pub(super) struct Layout {
+pub(crate) struct Layout {
     /// The wanted paths, indexed by their length.
     by_length: Vec<Vec<Wanted>>,
     pub(super) slot_count: usize,
     /// For each event name of the rules, the fields to keep and their slots.
-    pub(super) kept: Vec<Vec<(Symbol, usize)>>,
+    pub(crate) kept: Vec<Vec<(Symbol, usize)>>,
     /// The candidates for the time by priority, each with the unit of its numbers if that is known.
-    pub(super) time_fields: Vec<(String, Option<u64>)>,
-    pub(super) name_fields: Vec<String>,
-    pub(super) node_fields: Vec<String>,
+    pub(crate) time_fields: Vec<(String, Option<u64>)>,
+    pub(crate) name_fields: Vec<String>,
+    pub(crate) node_fields: Vec<String>,
 }
 
 impl Layout {
-    pub(super) fn new(rules: &RuleSet, options: &ReadOptions) -> Self {
+    /// Creates the layout for `events` event names. Each keeps its node in the field `node`.
+    pub(crate) fn new(
+        events: usize,
+        node: Symbol,
+        fields: &[WantedField<'_>],
+        options: &ReadOptions,
+    ) -> Self {
         let candidates = |role: &str, usual: &[&str]| {
             let mut names: Vec<String> = Vec::new();
             for name in options.field(role).map_or_else(|| usual.to_vec(), |field| vec![field]) {
@@ -92,22 +107,16 @@ impl Layout {
         let (times, names) = (candidates("time", TIME_FIELDS), candidates("name", NAME_FIELDS));
         let mut slots = vec![candidates("node", NODE_FIELDS)];
         slots.extend(END_FIELDS.map(|field| vec![field.to_owned()]));
-        let mut kept = vec![vec![(Symbol::new(NODE), NODE_SLOT)]; rules.events.len()];
-        for rule in &rules.rules {
-            for selector in &rule.selectors {
-                let filtered = selector.fields();
-                let kept = &mut kept[selector.name_index];
-                for field in rule.per.iter().chain(filtered).chain(&rule.field) {
-                    // A query reads the parsed time, and not its spelling in the log.
-                    let is_time = rule.query.is_some() && field.name == AT && times == [AT];
-                    if is_time || kept.iter().any(|(name, _)| *name == field.symbol) {
-                        continue;
-                    }
-                    let known = (FIELDS..slots.len()).find(|slot| slots[*slot] == [field.name]);
-                    kept.push((field.symbol, known.unwrap_or(slots.len())));
-                    slots.extend(known.is_none().then(|| vec![field.name.to_owned()]));
-                }
+        let mut kept = vec![vec![(node, NODE_SLOT)]; events];
+        for field in fields {
+            let kept = &mut kept[field.event];
+            let is_time = field.may_be_time && times == [field.name];
+            if is_time || kept.iter().any(|(name, _)| *name == field.symbol) {
+                continue;
             }
+            let known = (FIELDS..slots.len()).find(|slot| slots[*slot] == [field.name]);
+            kept.push((field.symbol, known.unwrap_or(slots.len())));
+            slots.extend(known.is_none().then(|| vec![field.name.to_owned()]));
         }
         let mut by_length = Vec::<Vec<Wanted>>::new();
         let mut add = |paths: &[String], ignores_case, purpose: &dyn Fn(usize) -> Purpose| {
@@ -148,7 +157,7 @@ impl Layout {
         matching.map(|it| it.purpose)
     }
 
-    pub(super) fn time_field(&self, name: &str) -> Option<usize> {
+    pub(crate) fn time_field(&self, name: &str) -> Option<usize> {
         self.time_fields.iter().position(|(known, _)| known == name)
     }
 }

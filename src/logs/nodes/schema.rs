@@ -10,8 +10,8 @@
 
 use crate::{
     base::symbol::{intern, intern_list},
-    checkers::history::parse::records::RawValue,
     engine::events::custom::{CustomTypeInfo, FieldType, kind},
+    logs::records::RawValue,
 };
 
 const SCALARS: [(&str, FieldType); 8] = [
@@ -52,7 +52,7 @@ fn write_field(field: FieldType) -> String {
 }
 
 /// Parses the output of [`write_types`].
-pub(super) fn read_types(types: &RawValue<'_>) -> Result<Vec<&'static CustomTypeInfo>, String> {
+pub(crate) fn read_types(types: &RawValue<'_>) -> Result<Vec<&'static CustomTypeInfo>, String> {
     entries(types)?.into_iter().map(|(name, fields)| read_type(name, fields)).collect()
 }
 
