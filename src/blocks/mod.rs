@@ -52,12 +52,6 @@ pub mod database;
 
 pub mod event_log;
 
-pub(crate) mod replicated_log;
-
-pub(crate) mod saga_plan;
-
 pub mod bank_account;
 
 pub(crate) mod program;
-
-pub(crate) mod view_store;

@@ -6,10 +6,8 @@
 
 pub(super) use crate::{
     base::{
-        fields::{Fields, Scalar},
         ids::NodeId,
         list::List,
-        symbol::Symbol,
         table::Table,
         time::{Duration, Time},
     },

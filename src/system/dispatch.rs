@@ -6,7 +6,6 @@ mod guarantees;
 
 use crate::{
     base::settings::Described as _,
-    blocks::replicated_log::{self, Monitor},
     engine::{
         api::{
             card::{Card, CardContext},
@@ -22,6 +21,7 @@ use crate::{
             Ctx, broker, cache, card::Context, coverage, database, external, gateway, lease, model,
             queue, relay, service, view,
         },
+        mechanisms::replicated_log::{self, Monitor},
         model::{
             Component, Model,
             messages::{

@@ -11,10 +11,11 @@
 //!
 //! | layer | contains | imports |
 //! |---|---|---|
-//! | `settings` | the components and actions as a scenario writes them | |
-//! | `model` | the compiled system, and the messages and records of its nodes | `settings` |
-//! | `compile` | validation, and the translation into a model and a blueprint | `settings`, `model` |
-//! | `components` | the behaviour of each kind of node | `settings`, `model` |
+//! | `mechanisms` | the replicated log, the decisions of sagas, and the stores of views | |
+//! | `settings` | the components and actions as a scenario writes them | `mechanisms` |
+//! | `model` | the compiled system, and the messages and records of its nodes | `mechanisms`, `settings` |
+//! | `compile` | validation, and the translation into a model and a blueprint | `mechanisms`, `settings`, `model` |
+//! | `components` | the behaviour of each kind of node | `mechanisms`, `settings`, `model` |
 //! | `dispatch` | the `Protocol`, which hands each event to its node's component | all |
 //!
 //! One protocol hosts all components, instead of composing the other protocols, because a saga step,
@@ -26,6 +27,7 @@
 mod compile;
 mod components;
 mod dispatch;
+pub(crate) mod mechanisms;
 mod model;
 mod prelude;
 mod settings;

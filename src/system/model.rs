@@ -20,12 +20,11 @@ pub(crate) mod values;
 
 use crate::{
     base::{fields::NameMap, quantity::Probability, sampler::Sampler, text::source::Span},
-    blocks::{
-        program::Program, replicated_log::Group, rpc, saga_plan::SagaPlan, view_store::ViewSettings,
-    },
+    blocks::{program::Program, rpc},
     blueprint::server::ServerRule,
     sql::{Schema, Statement, server::ServerSchema},
     system::{
+        mechanisms::{replicated_log::Group, saga_plan::SagaPlan, view_store::ViewSettings},
         prelude::*,
         settings::{
             BrokerSettings, CacheSettings, ConsumerSettings, DatabaseSettings, ExternalSettings,

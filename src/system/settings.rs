@@ -41,7 +41,7 @@ pub(super) use storage::{
 
 use crate::{
     base::{fields::NameMap, symbol::Symbol},
-    blocks::view_store::ViewSettings,
+    system::mechanisms::view_store::ViewSettings,
 };
 use serde::Deserialize;
 

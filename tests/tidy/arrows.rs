@@ -103,12 +103,13 @@ const ALLOWED_IMPORTS: [(&str, &[&str]); 22] = [
 
 /// The layers of `system`, each with the others that it may import. `Config`, `Step` and `System`
 /// are the protocol's own types, which the engine's context is generic over.
-const SYSTEM_LAYERS: [(&str, &[&str]); 5] = [
-    ("settings", &[]),
-    ("model", &["settings"]),
-    ("compile", &["settings", "model", "Step"]),
-    ("components", &["settings", "model", "Step", "System"]),
-    ("dispatch", &["settings", "model", "compile", "components", "Config", "Step"]),
+const SYSTEM_LAYERS: [(&str, &[&str]); 6] = [
+    ("mechanisms", &[]),
+    ("settings", &["mechanisms"]),
+    ("model", &["mechanisms", "settings"]),
+    ("compile", &["mechanisms", "settings", "model", "Step"]),
+    ("components", &["mechanisms", "settings", "model", "Step", "System"]),
+    ("dispatch", &["mechanisms", "settings", "model", "compile", "components", "Config", "Step"]),
 ];
 
 /// The modules that may import everything.

@@ -18,11 +18,9 @@ use crate::{
             source::Span,
         },
     },
-    blocks::{
-        replicated_log::{self, CommitRule, Group},
-        rpc,
-    },
+    blocks::rpc,
     system::{
+        mechanisms::replicated_log::{self, CommitRule, Group},
         model::{
             Component, Named, OperationKind, OperationModel, Replicated, ServiceModel, TableModel,
             TopicModel,

@@ -25,10 +25,10 @@ use crate::{
             source::Span,
         },
     },
-    blocks::view_store::StoreKind,
     blueprint::tables::DeclaredTables,
     engine::{api::declarations::CallSignature, events::named::EventSchema},
     system::{
+        mechanisms::view_store::StoreKind,
         model::{
             Callee, Handler, Instruction, InstructionKind, Model, Named, OperationKind,
             control::Control,

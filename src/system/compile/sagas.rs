@@ -9,8 +9,8 @@
 use super::{Compiler, STORAGE_ATTEMPTS, handlers::Scope, transactions::Draft};
 use crate::{
     base::symbol::Symbol,
-    blocks::saga_plan::{FallbackAfter, PlannedStep, SagaPlan, StepRole},
     system::{
+        mechanisms::saga_plan::{FallbackAfter, PlannedStep, SagaPlan, StepRole},
         model::{
             Callee, SagaCallModel, SagaModel,
             values::{Shared, qualified},

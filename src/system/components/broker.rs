@@ -21,8 +21,8 @@ use super::{
     replicated::{ReplicatedState, StateMachine},
 };
 use crate::{
-    blocks::replicated_log::{self, Election, MonitorMessage, Position},
     system::{
+        mechanisms::replicated_log::{self, Election, MonitorMessage, Position},
         model::{
             Replicated,
             messages::{

@@ -9,10 +9,10 @@
 //! A cell's caption is a key, written as `--follow` takes it, so that the playground can follow it.
 
 use crate::{
-    blocks::replicated_log::Replica,
     engine::api::card::{Card, CardCell, CardContext, Tone},
     system::{
         System,
+        mechanisms::replicated_log::Replica,
         model::values::{REQUEST, ROWS},
         prelude::*,
     },

@@ -10,8 +10,9 @@
 
 use crate::{
     base::time::{Duration, Time},
-    blocks::{replicated_log::Position, rpc::CallId},
+    blocks::rpc::CallId,
     system::{
+        mechanisms::replicated_log::Position,
         model::{
             messages::broker::{Batch, Claim, Holding, Poll},
             values::{Event, Shared},

@@ -22,8 +22,8 @@ pub(super) use transaction::run_local;
 
 use super::{Ctx, coverage::count_sent, model, replicated::ReplicatedState};
 use crate::{
-    blocks::replicated_log::{self, Election, Group, MonitorMessage, Position},
     system::{
+        mechanisms::replicated_log::{self, Election, Group, MonitorMessage, Position},
         model::{
             Model, Replicated,
             forecast::Paired,

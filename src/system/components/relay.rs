@@ -11,13 +11,13 @@
 
 use super::{Ctx, client::Client, model};
 use crate::{
-    blocks::replicated_log::Position,
     engine::{
         api::card::{Card, Tone},
         network::tcp::Connection,
     },
     system::{
         Step,
+        mechanisms::replicated_log::Position,
         model::{
             Feed, FeedMode, Model,
             messages::{

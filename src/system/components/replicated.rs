@@ -10,15 +10,13 @@
 //! `decoding_waits` or `standby_waits`. A leader that steps down drops the held responses.
 
 use super::{Ctx, coverage::reach};
-use crate::{
-    blocks::replicated_log::{Position, Replica},
-    system::{
-        model::{
-            messages::{ReplyTo, Response},
-            values::{Shared, id_of, qualified},
-        },
-        prelude::*,
+use crate::system::{
+    mechanisms::replicated_log::{Position, Replica},
+    model::{
+        messages::{ReplyTo, Response},
+        values::{Shared, id_of, qualified},
     },
+    prelude::*,
 };
 use serde::Serialize;
 use std::collections::VecDeque;

@@ -33,10 +33,10 @@ use super::{
 };
 use crate::{
     base::{table::PagedMap, text::plural::plural},
-    blocks::saga_plan::SagaCall,
     blueprint::coverage::Observation,
     engine::{api::protocol::CircuitState, network::tcp::Connection},
     system::{
+        mechanisms::saga_plan::SagaCall,
         model::{
             Handler, Model, OperationKind, ServiceModel,
             messages::{Invocation, ReplyTo, Response, Timer, queue::Receipt},

@@ -17,10 +17,6 @@ use super::{
 };
 use crate::{
     base::text::plural::plural,
-    blocks::{
-        replicated_log::Position,
-        view_store::{OnSnapshot, ViewSettings, ViewStore},
-    },
     engine::{
         api::card::{Card, Tone},
         network::tcp::Connection,
@@ -28,6 +24,10 @@ use crate::{
     },
     system::{
         Step,
+        mechanisms::{
+            replicated_log::Position,
+            view_store::{OnSnapshot, ViewSettings, ViewStore},
+        },
         model::{
             Model,
             messages::{

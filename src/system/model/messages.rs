@@ -21,12 +21,12 @@ pub(crate) mod view;
 use super::values::{Context, Event, Reason, Shared, topic_of};
 use crate::{
     base::debug_text::debug_text,
-    blocks::{
-        replicated_log::{self, MonitorMessage, MonitorRecord, MonitorTimer, Position},
-        rpc,
-    },
+    blocks::rpc,
     embed,
-    system::prelude::*,
+    system::{
+        mechanisms::replicated_log::{self, MonitorMessage, MonitorRecord, MonitorTimer, Position},
+        prelude::*,
+    },
 };
 use attempt::{Attempt, NumberedRequest};
 use broker::{Batch, Poll, Produce};

@@ -9,8 +9,7 @@
 
 use crate::{
     base::{digest::digest, table::StableHashMap},
-    blocks::replicated_log::Position,
-    system::prelude::*,
+    system::{mechanisms::replicated_log::Position, prelude::*},
     vocabulary::system::{CommitId, EventCommitted, EventIntent, Exposed},
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};

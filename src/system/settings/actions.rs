@@ -15,8 +15,7 @@ use super::{
 };
 use crate::{
     base::{fields::NameMap, sampler::Distribution, settings::Described},
-    blocks::saga_plan::FallbackAfter,
-    system::prelude::*,
+    system::{mechanisms::saga_plan::FallbackAfter, prelude::*},
 };
 use serde::{Deserialize, Serialize};
 use std::fmt;

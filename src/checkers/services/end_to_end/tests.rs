@@ -9,10 +9,6 @@
 use super::*;
 use crate::{
     base::{fields::Scalar, text::decode::decode_named, time::Time},
-    blocks::view_store::{
-        ViewEvent, ViewStore,
-        tests::{fields, settings},
-    },
     checkers::{
         Verdict,
         support::litmus::{
@@ -25,6 +21,10 @@ use crate::{
             signal::SignalKind,
         },
         sim::runner::{Catalog, StopReason},
+    },
+    system::mechanisms::view_store::{
+        ViewEvent, ViewStore,
+        tests::{fields, settings},
     },
     vocabulary::system::*,
 };

@@ -12,9 +12,9 @@
 use super::Database;
 use crate::{
     base::{model_version::ModelVersion, order::Order as _},
-    blocks::replicated_log::Position,
     system::{
         components::{Ctx, model},
+        mechanisms::replicated_log::Position,
         model::{
             FeedMode, LONG_POLL,
             messages::{

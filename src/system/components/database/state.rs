@@ -9,9 +9,9 @@
 //! clock and makes no decision. Everything in one entry commits together.
 
 use crate::{
-    blocks::replicated_log::Position,
     system::{
         components::{Ctx, replicated::StateMachine},
+        mechanisms::replicated_log::Position,
         model::{
             Model,
             messages::database_log::{Change, Entry, FeedItem, Key, Row, SagaRow, StoredResult},

@@ -15,16 +15,14 @@ use super::{
     notes,
 };
 use crate::{
-    blocks::{
-        rpc::{self, Backoff},
-        saga_plan::{CallStatus, Next, SagaCall},
-    },
+    blocks::rpc::{self, Backoff},
     engine::{
         api::context::Delay,
         observe::work::{Input, Work},
     },
     system::{
         components::{Ctx, model},
+        mechanisms::saga_plan::{CallStatus, Next, SagaCall},
         model::{
             SagaModel,
             messages::{

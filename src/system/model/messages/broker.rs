@@ -4,8 +4,8 @@
 
 use crate::{
     base::debug_text::debug_text,
-    blocks::replicated_log::Position,
     system::{
+        mechanisms::replicated_log::Position,
         model::values::{Event, Shared},
         prelude::*,
     },

@@ -5,8 +5,8 @@
 use super::database_log::SagaRow;
 use crate::{
     base::{debug_text::debug_text, symbol::LOG_POSITION},
-    blocks::replicated_log::Position,
     system::{
+        mechanisms::replicated_log::Position,
         model::{
             forecast::Pairing,
             op::Op,

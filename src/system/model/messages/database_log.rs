@@ -4,9 +4,9 @@
 
 use super::Response;
 use crate::{
-    blocks::{replicated_log::Position, saga_plan::Progress},
     sql::{RowChange, WriteSet},
     system::{
+        mechanisms::{replicated_log::Position, saga_plan::Progress},
         model::{
             Model,
             forecast::Paired,

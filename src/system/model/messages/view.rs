@@ -4,8 +4,8 @@
 
 use crate::{
     base::debug_text::debug_text,
-    blocks::{replicated_log::Position, view_store::ViewEvent},
     system::{
+        mechanisms::{replicated_log::Position, view_store::ViewEvent},
         model::values::{Event, EventKind, Shared, qualified},
         prelude::*,
     },

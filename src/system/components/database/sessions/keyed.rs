@@ -9,7 +9,6 @@ use super::{
     execution::{JournalEntry, Stop},
 };
 use crate::{
-    blocks::replicated_log::Position,
     sql::{self, CommitNumber},
     system::{
         components::{
@@ -17,6 +16,7 @@ use crate::{
             database::{Database, transaction::Execution},
             model,
         },
+        mechanisms::replicated_log::Position,
         model::{
             Model,
             messages::database_log::{Change, Key, Row},

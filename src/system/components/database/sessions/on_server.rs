@@ -16,7 +16,6 @@ use super::{
     server::{Owner, ServerLink},
 };
 use crate::{
-    blocks::replicated_log::Record,
     engine::observe::work::Work,
     sql::{
         self, Outcome, Statement, TxnId,
@@ -27,6 +26,7 @@ use crate::{
             Ctx,
             database::{Database, transaction::Execution},
         },
+        mechanisms::replicated_log::Record,
         model::{
             Model,
             control::{Moment, load_row},

@@ -17,10 +17,10 @@ use super::{
     replies::send_reply,
 };
 use crate::{
-    blocks::replicated_log::Position,
     sql::{Engine, Environment, Isolation, TxnId},
     system::{
         components::{Ctx, coverage::row_of, database::Database, model},
+        mechanisms::replicated_log::Position,
         model::{
             control::Moment,
             messages::{

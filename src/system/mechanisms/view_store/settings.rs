@@ -11,7 +11,7 @@
 use super::graph::TRAVERSALS_LISTED_MAX;
 use crate::{
     base::settings::{Bounds, Described as _},
-    blocks::prelude::*,
+    system::prelude::*,
 };
 use serde::Deserialize;
 

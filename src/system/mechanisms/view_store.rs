@@ -25,7 +25,7 @@ mod wide_column;
 
 pub(crate) use settings::{OnSnapshot, StoreKind, ViewSettings};
 
-use crate::blocks::prelude::*;
+use crate::system::prelude::*;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

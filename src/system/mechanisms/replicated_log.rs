@@ -34,7 +34,8 @@ pub(crate) use monitor::{Monitor, MonitorMessage, MonitorRecord, MonitorTimer};
 
 use crate::{
     base::{debug_text::debug_text, ids::NodeSet},
-    blocks::prelude::*,
+    engine::api::{context::Ctx, protocol::Protocol},
+    system::prelude::*,
 };
 use leader::LeaderState;
 use serde::{Deserialize, Serialize};

@@ -13,7 +13,7 @@ use super::{
     latest::{LatestMap, Rank},
     one_field,
 };
-use crate::blocks::prelude::*;
+use crate::system::prelude::*;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 

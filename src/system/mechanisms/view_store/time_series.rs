@@ -11,7 +11,7 @@
 //! Limits: the store is append-only and ignores deletes.
 
 use super::{Aggregate, Store, ViewEvent, ViewSettings, integer, one_field, settings::OnDuplicate};
-use crate::{base::order::CollectTree as _, blocks::prelude::*};
+use crate::{base::order::CollectTree as _, system::prelude::*};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -17,7 +17,8 @@
 use super::{CommitRule, Group, Position, term_floor};
 use crate::{
     base::{debug_text::debug_text, ids::NodeSet},
-    blocks::prelude::*,
+    engine::api::{context::Ctx, protocol::Protocol},
+    system::prelude::*,
 };
 use serde::{Deserialize, Serialize};
 
@@ -190,7 +191,13 @@ impl Monitor {
                 }
                 watched.try_elect(group, force, ctx);
             }
-            _ => {}
+            MonitorMessage::Heartbeat { .. }
+            | MonitorMessage::Granted { .. }
+            | MonitorMessage::Deposed { .. }
+            | MonitorMessage::Resigned { .. }
+            | MonitorMessage::Fence { .. }
+            | MonitorMessage::Fenced { .. }
+            | MonitorMessage::Lead { .. } => {}
         }
     }
 

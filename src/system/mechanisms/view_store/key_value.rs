@@ -8,7 +8,7 @@ use super::{
     latest::{LatestMap, Rank},
     one_field,
 };
-use crate::blocks::prelude::*;
+use crate::system::prelude::*;
 use serde::Serialize;
 
 #[derive(Clone, Debug, Default, Serialize)]

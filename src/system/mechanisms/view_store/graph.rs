@@ -16,7 +16,7 @@ use super::{
     one_field,
     settings::OnMissingVertex,
 };
-use crate::{base::order::CollectTree as _, blocks::prelude::*};
+use crate::{base::order::CollectTree as _, system::prelude::*};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 

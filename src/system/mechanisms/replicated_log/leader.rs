@@ -10,7 +10,7 @@
 //! that lacks a committed entry.
 
 use super::{CommitRule, Election, Group, Host, Message, MonitorMessage, Record, Replica, Timer};
-use crate::{base::ids::NodeSet, blocks::prelude::*};
+use crate::{base::ids::NodeSet, engine::api::context::Ctx, system::prelude::*};
 use serde::Serialize;
 
 /// The interval at which the leader looks for followers that have not responded.

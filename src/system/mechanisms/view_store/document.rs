@@ -14,7 +14,7 @@ use super::{
     one_field,
     settings::{Join, Resolve},
 };
-use crate::blocks::prelude::*;
+use crate::system::prelude::*;
 use serde::Serialize;
 
 #[derive(Clone, Debug, Default, Serialize)]
