@@ -172,7 +172,7 @@ impl QuantitySyntax {
 }
 
 /// A parsed decimal number with its unvalidated unit.
-pub(crate) struct Decimal<'a> {
+pub(crate) struct NumberWithUnit<'a> {
     /// The explicit sign, `+` or `-`, if the text has one.
     pub(crate) sign: Option<char>,
     /// All digits as one integer.
@@ -183,7 +183,7 @@ pub(crate) struct Decimal<'a> {
     pub(crate) unit: &'a str,
 }
 
-impl<'a> Decimal<'a> {
+impl<'a> NumberWithUnit<'a> {
     /// Splits `text` into sign, digits and unit.
     pub(crate) fn split(text: &'a str, syntax: &QuantitySyntax) -> Result<Self, QuantityError> {
         let text = text.trim();

@@ -16,7 +16,7 @@
 //! an exponent to a millionth.
 
 use super::decimal::{
-    Decimal, QuantitySyntax, ScaledValue, deserialize_text, without_trailing_zeros,
+    NumberWithUnit, QuantitySyntax, ScaledValue, deserialize_text, without_trailing_zeros,
 };
 use super::time::{Duration, Time, UNITS, nanos_of};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -145,7 +145,7 @@ impl FromStr for Probability {
 }
 
 fn parse_percentage(text: &str) -> Result<(u128, u128), QuantityError> {
-    let decimal = Decimal::split(text, &PROBABILITY)?;
+    let decimal = NumberWithUnit::split(text, &PROBABILITY)?;
     if decimal.sign.is_some() {
         return Err(PROBABILITY.malformed(text, "it has no sign"));
     }
@@ -155,7 +155,7 @@ fn parse_percentage(text: &str) -> Result<(u128, u128), QuantityError> {
 }
 
 fn parse_integer(part: &str, text: &str) -> Result<u128, QuantityError> {
-    let decimal = Decimal::split(part, &PROBABILITY)?;
+    let decimal = NumberWithUnit::split(part, &PROBABILITY)?;
     let is_integer = decimal.sign.is_none() && decimal.decimals == 0 && decimal.unit.is_empty();
     if !is_integer {
         return Err(PROBABILITY.malformed(text, "a fraction has two whole numbers, as 1/64"));
@@ -203,7 +203,7 @@ impl fmt::Display for Rate {
 impl FromStr for Rate {
     type Err = QuantityError;
     fn from_str(text: &str) -> Result<Self, QuantityError> {
-        let decimal = Decimal::split(text, &RATE)?;
+        let decimal = NumberWithUnit::split(text, &RATE)?;
         let (unit, unit_nanos) = RATE.unit(text, strip_slash(decimal.unit, text)?)?;
         let events = match decimal.scaled(MILLION) {
             ScaledValue::Exact(events) => events,
@@ -278,7 +278,7 @@ impl fmt::Display for PartsPerMillion {
 impl FromStr for PartsPerMillion {
     type Err = QuantityError;
     fn from_str(text: &str) -> Result<Self, QuantityError> {
-        let decimal = Decimal::split(text, &DRIFT)?;
+        let decimal = NumberWithUnit::split(text, &DRIFT)?;
         DRIFT.unit(text, decimal.unit)?;
         if decimal.decimals > 0 {
             return Err(DRIFT.malformed(text, "it is a whole number of ppm"));
@@ -331,7 +331,7 @@ impl fmt::Display for Offset {
 impl FromStr for Offset {
     type Err = QuantityError;
     fn from_str(text: &str) -> Result<Self, QuantityError> {
-        let decimal = Decimal::split(text, &OFFSET)?;
+        let decimal = NumberWithUnit::split(text, &OFFSET)?;
         let (_, size) = OFFSET.unit(text, decimal.unit)?;
         let nanos = nanos_of(&decimal, size, text, &OFFSET)?;
         let signed = match decimal.sign {
@@ -366,7 +366,7 @@ impl fmt::Display for Exponent {
 impl FromStr for Exponent {
     type Err = QuantityError;
     fn from_str(text: &str) -> Result<Self, QuantityError> {
-        let decimal = Decimal::split(text, &EXPONENT)?;
+        let decimal = NumberWithUnit::split(text, &EXPONENT)?;
         if !decimal.unit.is_empty() || decimal.sign.is_some() || decimal.digits == 0 {
             return Err(EXPONENT.malformed(text, "it is a positive number without a unit"));
         }

@@ -14,7 +14,8 @@
 //! writes that format.
 
 use super::decimal::{
-    Decimal, QuantityError, QuantitySyntax, ScaledValue, deserialize_text, without_trailing_zeros,
+    NumberWithUnit, QuantityError, QuantitySyntax, ScaledValue, deserialize_text,
+    without_trailing_zeros,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
@@ -353,7 +354,7 @@ impl FromStr for Time {
 }
 
 fn nanos_from_text(text: &str, syntax: &QuantitySyntax) -> Result<u64, QuantityError> {
-    let decimal = Decimal::split(text, syntax)?;
+    let decimal = NumberWithUnit::split(text, syntax)?;
     if decimal.sign.is_some() {
         return Err(syntax.malformed(text, "it has no sign"));
     }
@@ -363,7 +364,7 @@ fn nanos_from_text(text: &str, syntax: &QuantitySyntax) -> Result<u64, QuantityE
 
 /// Converts `decimal` units of `size` nanoseconds each to nanoseconds, ignoring the sign.
 pub(crate) fn nanos_of(
-    decimal: &Decimal,
+    decimal: &NumberWithUnit,
     size: u64,
     text: &str,
     syntax: &QuantitySyntax,

@@ -51,13 +51,13 @@ use std::{cell::RefCell, sync::Arc};
 use successors::SuccessorGenerator;
 
 pub mod actions;
-mod coverage;
 mod describe;
+mod exercised;
 mod key;
 mod successors;
 pub mod witness;
 
-pub(super) use coverage::ExplorationCoverage;
+pub(super) use exercised::ExplorationCoverage;
 
 #[doc(hidden)]
 #[deprecated]

@@ -49,7 +49,7 @@ pub mod merge;
 pub(crate) mod model;
 pub mod summary;
 
-pub(crate) mod coverage;
+pub(crate) mod sweep_account;
 
 // Systematic experiments.
 pub mod ablate;

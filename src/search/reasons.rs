@@ -5,7 +5,7 @@
 //!   a run was cut off ────▶ its block again ───────▶ the seed, and its limit
 //! ```
 
-use super::{block::PanicCatcher, coverage::decided_seeds};
+use super::{block::PanicCatcher, sweep_account::decided_seeds};
 use crate::{engine::sim::runner::StopReason, scenario::accounting::Account, search::prelude::*};
 
 /// Adds the reason for each claimed property that no seed exercised.

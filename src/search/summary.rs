@@ -20,9 +20,9 @@ pub use json::to_json;
 
 use super::{
     confidence::{Interval, percent, wilson},
-    coverage::{self, Bound},
     quarantine::KnownFailure,
     sweep::{SweepResult, SweepStopReason},
+    sweep_account::{self, Bound},
     sweep_stats::{FailureSummary, PropertyStats, RuleStats},
     verdict::{SweepVerdict, illustrating_seed, verdict},
 };
@@ -73,7 +73,7 @@ pub fn render_text(header: &SweepHeader, result: &SweepResult) -> String {
     render_accounted(
         header,
         result,
-        &coverage::of_statistics(header, &result.tally),
+        &sweep_account::of_statistics(header, &result.tally),
         &Detail::Full(""),
     )
 }

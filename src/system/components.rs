@@ -8,7 +8,7 @@ pub(super) mod cache;
 pub(super) mod card;
 pub(super) mod client;
 pub(super) mod consumer;
-pub(super) mod coverage;
+pub(super) mod counting;
 pub(super) mod database;
 pub(super) mod deploy;
 pub(super) mod external;

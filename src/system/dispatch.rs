@@ -18,7 +18,7 @@ use crate::{
     system::{
         Config, Step, compile,
         components::{
-            Ctx, broker, cache, card::Context, coverage, database, external, gateway, lease, model,
+            Ctx, broker, cache, card::Context, counting, database, external, gateway, lease, model,
             queue, relay, service, view,
         },
         mechanisms::replicated_log::{self, Monitor},
@@ -136,7 +136,7 @@ impl Protocol for System {
 
     fn on_boot(&mut self, ctx: &mut Ctx<'_>) {
         if ctx.boot_nonce() > 0 {
-            coverage::reach_at(ctx.me(), Situation::Restarted, ctx);
+            counting::reach_at(ctx.me(), Situation::Restarted, ctx);
         }
         match self {
             Self::Monitor(monitor) => monitor.on_boot(&model(ctx).monitored, Step::Force, ctx),

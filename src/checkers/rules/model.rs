@@ -13,7 +13,7 @@ use super::{
     commits::WatchedTable,
     condition::{Condition, Input},
     query::RuleQuery,
-    value::{Decimal, Value},
+    value::{FixedPoint, Value},
 };
 use crate::{
     base::{
@@ -166,7 +166,7 @@ pub(super) struct Filter {
 #[derive(Debug)]
 pub(super) enum Test {
     Among { values: Vec<Literal>, is_negated: bool },
-    Range(Bound<Decimal>, Bound<Decimal>),
+    Range(Bound<FixedPoint>, Bound<FixedPoint>),
 }
 
 /// A value in a filter.
@@ -174,7 +174,7 @@ pub(super) enum Test {
 pub(super) struct Literal {
     pub(super) value: Value<'static>,
     /// Set if it is written as a number, which also equals a text such as `"19.90"`.
-    pub(super) number: Option<Decimal>,
+    pub(super) number: Option<FixedPoint>,
     /// Set if it is written as a field. The text itself still matches, since logs can contain it.
     pub(super) reference: Option<Reference>,
     pub(super) span: Span,
@@ -190,7 +190,9 @@ pub(super) struct Reference {
 impl Reference {
     fn equals(&self, value: &Value<'_>, other: &Value<'_>) -> bool {
         match (value.plain_number(), other.plain_number()) {
-            (Some(a), Some(b)) if self.is_negated => a.checked_add(b) == Some(Decimal::default()),
+            (Some(a), Some(b)) if self.is_negated => {
+                a.checked_add(b) == Some(FixedPoint::default())
+            }
             _ => !self.is_negated && value == other,
         }
     }

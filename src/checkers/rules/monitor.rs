@@ -10,7 +10,7 @@
 
 use super::{
     model::{EventIndex, Events, Field, Kind, Rule, RuleSet, Selector},
-    value::Decimal,
+    value::FixedPoint,
 };
 use crate::base::{digest::StableHasher, table::HashIndex};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ pub(super) struct RuleState {
     /// The state of each key, in the order of first appearance.
     pub(super) keys: Vec<KeyState>,
     /// For each key, the last value of `Increasing`, or the two sums of `TotalsEqual`.
-    pub(super) numbers: Vec<[Decimal; 2]>,
+    pub(super) numbers: Vec<[FixedPoint; 2]>,
     pub(super) obligations: Vec<Obligation>,
     /// The events that the query of a `Finally` reads.
     pub(super) selected: Vec<EventIndex>,
@@ -98,7 +98,7 @@ struct Match {
     event: EventIndex,
     groups: u64,
     key_hash: u64,
-    number: Decimal,
+    number: FixedPoint,
 }
 
 impl Monitor {
@@ -292,7 +292,7 @@ impl RuleState {
         };
         let number = match rule.field.map(|it| (it, events.field(event, &it).map(|it| it.number())))
         {
-            None => Decimal::default(),
+            None => FixedPoint::default(),
             Some((_, Some(Some(number)))) => number,
             Some((field, Some(None))) => return self.report(event, field, Problem::NotNumeric),
             Some((field, None)) => return self.report(event, field, Problem::Missing),
@@ -310,7 +310,7 @@ impl RuleState {
     fn add_key(&mut self, rule: &Rule, found: Match) -> usize {
         self.index.push(found.key_hash);
         self.keys.push(KeyState { first: found.event, groups: 0, last: [None; 2], open: None });
-        self.numbers.extend(rule.field.map(|_| [Decimal::default(); 2]));
+        self.numbers.extend(rule.field.map(|_| [FixedPoint::default(); 2]));
         self.keys.len() - 1
     }
 

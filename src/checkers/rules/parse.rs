@@ -13,7 +13,7 @@ use super::{
     model::{Field, Filter, Kind, Literal, Reference, Rule, RuleSet, Selector, Test},
     names::{Scope, one_line},
     syntax::{FILTERS, KINDS, SELECTOR},
-    value::{Decimal, Value},
+    value::{FixedPoint, Value},
 };
 use crate::base::{
     order::Order as _,
@@ -453,9 +453,9 @@ impl Parser<'_> {
         Some(Literal { value, number, reference, span: node.span })
     }
 
-    fn number(&mut self, node: &SyntaxNode) -> Option<Decimal> {
+    fn number(&mut self, node: &SyntaxNode) -> Option<FixedPoint> {
         let token = node.text(self.text);
-        Decimal::parse(&token.replace('_', "")).or_else(|| {
+        FixedPoint::parse(&token.replace('_', "")).or_else(|| {
             let help =
                 "write it without quotes, with at most 20 digits before the point and 18 after";
             self.fail(

@@ -11,7 +11,7 @@
 use super::{
     model::{EventIndex, Events, Kind, Rule},
     objective::Objective,
-    value::Decimal,
+    value::FixedPoint,
 };
 use crate::checkers::{Citation, prelude::*, support::evidence::ensure};
 use std::collections::BTreeMap;
@@ -107,14 +107,14 @@ impl Definition<'_> {
         Some(objective)
     }
 
-    fn number(&self, event: EventIndex) -> Option<Decimal> {
+    fn number(&self, event: EventIndex) -> Option<FixedPoint> {
         self.events.field(event, &self.rule.field?)?.number()
     }
 
     fn totals_differ(&self, event: EventIndex) -> bool {
         let total = |group| {
             self.peers(group, event)
-                .try_fold(Decimal::default(), |sum, it| sum.checked_add(self.number(it)?))
+                .try_fold(FixedPoint::default(), |sum, it| sum.checked_add(self.number(it)?))
         };
         total(0).zip(total(1)).is_some_and(|(left, right)| left != right)
     }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   7 · 7.0 · "7" ──▶ Int 7        19.90 ──▶ Text "19.9"        "19.90" ──▶ Text "19.90"
-//!                                                  └──── number() ────┴──▶ Decimal 19.9
+//!                                                  └──── number() ────┴──▶ FixedPoint 19.9
 //! ```
 //!
 //! Services often disagree on whether an id is a number or a text, so a text that spells an integer
@@ -50,20 +50,20 @@ impl<'a> Value<'a> {
         if let Ok(number) = spelling.parse() {
             return Self::Int(number);
         }
-        let number = Decimal::parse(spelling);
+        let number = FixedPoint::parse(spelling);
         number.map_or(Self::Text(spelling.into()), |number| Self::from_text(number.to_string()))
     }
 
-    pub(super) fn number(&self) -> Option<Decimal> {
+    pub(super) fn number(&self) -> Option<FixedPoint> {
         match self {
-            Self::Int(number) => Some(Decimal(i128::from(*number).wrapping_mul(ONE))),
+            Self::Int(number) => Some(FixedPoint(i128::from(*number).wrapping_mul(ONE))),
             Self::Bool(_) => None,
-            Self::Text(text) => Decimal::parse_rounded(text),
+            Self::Text(text) => FixedPoint::parse_rounded(text),
         }
     }
 
     /// Returns the number, unless it is spelt like an id, such as `007`, `+7` or `7e0`.
-    pub(super) fn plain_number(&self) -> Option<Decimal> {
+    pub(super) fn plain_number(&self) -> Option<FixedPoint> {
         let Self::Text(text) = self else { return self.number() };
         let digits = text.strip_prefix('-').unwrap_or(text);
         let is_plain = matches!(digits.as_bytes(), [b'0', b'.', ..] | [b'1'..=b'9', ..]);
@@ -108,9 +108,9 @@ const ONE: i128 = 10_i128.pow(PLACES);
 
 /// A fixed-point number, in units of 10^-18.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Decimal(i128);
+pub(super) struct FixedPoint(i128);
 
-impl Decimal {
+impl FixedPoint {
     /// Parses a number such as `-19.90` or `1e3`. Returns `None` unless it fits exactly.
     pub(super) fn parse(text: &str) -> Option<Self> {
         Self::read(text).and_then(|(number, is_exact)| is_exact.then_some(number))
@@ -158,7 +158,7 @@ impl Decimal {
     }
 }
 
-impl fmt::Display for Decimal {
+impl fmt::Display for FixedPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (units, one) = (self.0.unsigned_abs(), ONE.unsigned_abs());
         write!(f, "{}{}", if self.0 < 0 { "-" } else { "" }, units / one)?;
@@ -179,12 +179,12 @@ mod tests {
 
     #[test]
     fn decimals_add_exactly() {
-        let number = |text| Decimal::parse(text).unwrap();
+        let number = |text| FixedPoint::parse(text).unwrap();
         assert_eq!(number("0.1").checked_add(number("0.2")), Some(number("3e-1")));
         assert_eq!(number("-0.050").to_string(), "-0.05");
         assert_eq!(number("1.5E+3").to_string(), "1500");
         for text in ["", "-", ".", "1,5", "1.2.3", "1e", "1e-19", "1e21", "NaN", "--1"] {
-            assert_eq!(Decimal::parse(text), None, "{text}");
+            assert_eq!(FixedPoint::parse(text), None, "{text}");
         }
     }
 

@@ -26,10 +26,10 @@ use crate::{
     },
     scenario::accounting::Account,
     search::{
-        coverage::{self, UnknownBlocks},
         lines::{SweepLine, block_lines},
         merge::{MergedFiles, MergedSweep, merge_files},
         model::add_to_account,
+        sweep_account::{self, UnknownBlocks},
         sweep_stats::SweepStats,
     },
 };
@@ -117,10 +117,10 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
 
 /// Accounts for a merged sweep. Without its scenario, only the statistics are available.
 fn account(plan: Option<&Plan>, MergedSweep { head, swept, blocks, .. }: &MergedSweep) -> Account {
-    let Some(plan) = plan else { return coverage::of_statistics(head, &swept.tally) };
+    let Some(plan) = plan else { return sweep_account::of_statistics(head, &swept.tally) };
     let mut unknown = UnknownBlocks::default();
     blocks.iter().for_each(|(block, tally)| unknown.add(*block, tally));
-    coverage::of_sweep(plan, (head, swept), &unknown, &|work| catch_panic(work))
+    sweep_account::of_sweep(plan, (head, swept), &unknown, &|work| catch_panic(work))
 }
 
 /// Builds the CI test suite of a merged sweep. Includes traces if the local scenario file is

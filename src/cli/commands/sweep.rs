@@ -39,13 +39,13 @@ use crate::{
     },
     scenario::accounting::Account,
     search::{
-        coverage::{self, UnknownBlocks},
         floors::CoverageFloor,
         lines::{SweepLine, block_lines},
         model::add_to_account,
         quarantine::Day,
         seeds::{Seeds, Slice},
         sweep::{SweepParams, SweepResult, SweepStopReason, WorkerStopReason, sweep_with_model},
+        sweep_account::{self, UnknownBlocks},
         sweep_stats::SweepStats,
         verdict::{SweepVerdict, verdict},
     },
@@ -399,7 +399,8 @@ impl SweepSession<'_> {
             ));
         }
         order.conclude(&mut swept, model.as_ref());
-        let mut account = coverage::of_sweep(&file.plan, (head, &swept), &unknown, order.catch);
+        let mut account =
+            sweep_account::of_sweep(&file.plan, (head, &swept), &unknown, order.catch);
         add_to_account(&mut account, model, (head, &swept.tally), Some(&file.plan));
         (swept, account)
     }

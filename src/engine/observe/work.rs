@@ -200,7 +200,7 @@ pub(crate) enum Input {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Action {
-    pub(crate) kind: ActionKind,
+    pub(crate) kind: ActionEffect,
     /// A predicate in the past tense, such as `called psp.charge`.
     pub(crate) text: String,
     /// A node of the component that performs the action.
@@ -243,7 +243,7 @@ impl Selection {
 
 impl Action {
     pub(crate) fn new(
-        kind: ActionKind,
+        kind: ActionEffect,
         text: String,
         target: Option<NodeId>,
         fields: &Fields,
@@ -266,7 +266,7 @@ impl Action {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ActionKind {
+pub(crate) enum ActionEffect {
     Read,
     Write,
     /// The end of a transaction, without a statement.

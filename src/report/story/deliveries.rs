@@ -19,7 +19,7 @@ use crate::{
         architecture::Occasion,
         events::{EventKind, is_data},
     },
-    engine::observe::work::{ActionKind, Delivery, RequeueCause, Work, WorkNote},
+    engine::observe::work::{ActionEffect, Delivery, RequeueCause, Work, WorkNote},
     report::prelude::*,
     vocabulary::sentences::describe_event,
 };
@@ -184,7 +184,7 @@ fn add_hold(
     let incidental: Vec<Step> = activity
         .places(index)
         .filter(|place| {
-            !is_interrupted && activity.action(*place).action.kind == ActionKind::Compute
+            !is_interrupted && activity.action(*place).action.kind == ActionEffect::Compute
         })
         .flat_map(|place| activity.action_steps(place))
         .collect();

@@ -14,7 +14,7 @@ use crate::{
     },
     blueprint::{actions, events::is_data},
     engine::observe::work::{
-        Action, ActionKind, Answer, Delivery, Input, Selection, Work, WorkNote,
+        Action, ActionEffect, Answer, Delivery, Input, Selection, Work, WorkNote,
     },
     report::prelude::*,
 };
@@ -89,11 +89,11 @@ impl Performed<'_> {
     }
 
     pub(super) fn is_write(&self) -> bool {
-        matches!(self.action.kind, ActionKind::Write | ActionKind::Commit)
+        matches!(self.action.kind, ActionEffect::Write | ActionEffect::Commit)
     }
 
     pub(super) fn is_access(&self) -> bool {
-        self.is_write() || self.action.kind == ActionKind::Read
+        self.is_write() || self.action.kind == ActionEffect::Read
     }
 
     pub(super) fn rows(&self) -> Option<u64> {

@@ -88,7 +88,7 @@ fn passed_fields(
     let (execution, code) = (&activity.executions[index], code_of(activity));
     let Target::Action(action) = target else { return names.to_vec() };
     let action = execution.actions[action].action;
-    let writes_sql = action.kind == work::ActionKind::Write;
+    let writes_sql = action.kind == work::ActionEffect::Write;
     let is_cached = !writes_sql && action.writes.iter().any(|entry| entry.fixed.iter().len() == 1);
     let mut fields =
         if writes_sql && action.starts.is_empty() { Vec::new() } else { names.to_vec() };
@@ -204,7 +204,7 @@ fn opaque_inputs(
         }
         Target::End => (execution.actions.len(), &[][..]),
     };
-    if matches!(target, Target::Action(action) if execution.actions[action].action.kind == work::ActionKind::Read)
+    if matches!(target, Target::Action(action) if execution.actions[action].action.kind == work::ActionEffect::Read)
     {
         return Vec::new();
     }

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     base::symbol::Symbol,
     blueprint::{architecture::ComponentKind, events::EventKind},
-    engine::observe::work::ActionKind,
+    engine::observe::work::ActionEffect,
     report::prelude::*,
 };
 use std::collections::BTreeMap;
@@ -254,7 +254,7 @@ impl Slicer<'_> {
             activity.places(index).filter(|place| activity.action(*place).start.at <= self.horizon)
         {
             let performed = activity.action(place);
-            if performed.action.kind == ActionKind::Compute {
+            if performed.action.kind == ActionEffect::Compute {
                 found.extend(
                     (LONG <= activity.time_since(performed.start.at, place))
                         .then_some((Item::Action(place), 1)),
@@ -282,7 +282,7 @@ impl Slicer<'_> {
             Item::Action(place) => {
                 let performed = activity.action(place);
                 let is_lost =
-                    performed.answer.is_none() && performed.action.kind != ActionKind::Compute;
+                    performed.answer.is_none() && performed.action.kind != ActionEffect::Compute;
                 is_lost
                     || performed.has_failed()
                     || activity.waited_long(place)
@@ -319,7 +319,7 @@ impl Slicer<'_> {
         let (activity, execution) = (self.activity, &self.activity.executions[place.0]);
         let (performed, edge) =
             (activity.action(place), |item, length| Edge::new(item, length, until));
-        if performed.action.kind == ActionKind::Compute {
+        if performed.action.kind == ActionEffect::Compute {
             return Vec::new();
         }
         // The effect of a read is that of all the work of its request, and not that of a later request.
@@ -356,14 +356,14 @@ impl Slicer<'_> {
         }
         edges.extend(self.replaced(place).map(|version| version_edge(version, 1, true)));
         edges.extend(self.lock_holder(place).map(|holder| edge(holder, 1)));
-        if performed.action.kind == ActionKind::Call {
+        if performed.action.kind == ActionEffect::Call {
             let callees = activity
                 .receivers(place)
                 .filter(|callee| activity.executions[*callee].start.at <= performed.end());
             edges.extend(callees.map(|callee| edge(Item::End(callee), 1)));
         }
         if let Some(target) =
-            performed.action.target.filter(|_| performed.action.kind == ActionKind::Read)
+            performed.action.target.filter(|_| performed.action.kind == ActionEffect::Read)
         {
             let is_applied = |event: &Event| {
                 role_of(activity.run, event.node) == role_of(activity.run, target)

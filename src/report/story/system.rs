@@ -25,7 +25,7 @@ use crate::{
     checkers::{Citation, CitedEvent, Finding, FindingKind, Witness},
     engine::{
         events::{custom::DecodedValue, named::EventValue},
-        observe::work::{ActionKind, Input},
+        observe::work::{ActionEffect, Input},
     },
     report::{prelude::*, text::sanitize},
     vocabulary::system::{EventCommitted, Exposed, RowCommitted, SagaBegan},
@@ -168,7 +168,7 @@ fn roots(slicer: &Slicer<'_>, Anchor { event, index }: &Anchor) -> Vec<Edge> {
                 (activity.action(*place), activity.action(activity.commit_of(*place)));
             write.action.target.is_some_and(|target| {
                 role_of(activity.run, target) == role_of(activity.run, event.node)
-            }) && write.action.kind != ActionKind::Commit
+            }) && write.action.kind != ActionEffect::Commit
                 && (commit.start.at..=commit.end()).contains(&event.at)
         };
         match event.kind {

@@ -23,7 +23,7 @@ use crate::{
     checkers::Citation,
     engine::{
         events::{custom::CustomValue, named::EventValue},
-        observe::work::{ActionKind, Input},
+        observe::work::{ActionEffect, Input},
     },
     report::prelude::*,
     vocabulary::system::{Consumed, EventCommitted, Subscribed},
@@ -93,7 +93,7 @@ pub(super) fn add_occasions(
         .filter(|(place, _)| {
             let commit = activity.commit_of(*place);
             let mut own = activity.places(place.0).filter(|it| activity.commit_of(*it) == commit);
-            own.any(|it| activity.action(it).action.kind == ActionKind::Write)
+            own.any(|it| activity.action(it).action.kind == ActionEffect::Write)
         })
         .map(|(place, _)| activity.action(place))
         .filter(|read| !read.is_write());

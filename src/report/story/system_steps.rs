@@ -18,7 +18,7 @@ use crate::{
         architecture::ComponentKind,
         events::{EventKind, is_data},
     },
-    engine::observe::work::{ActionKind, Input, Work, WorkNote},
+    engine::observe::work::{ActionEffect, Input, Work, WorkNote},
     report::{prelude::*, text::format_duration},
     vocabulary::sentences::describe_event,
 };
@@ -193,7 +193,7 @@ impl Activity<'_> {
                 ..self.step(execution, note, &text(format_duration(time)))
             }
         };
-        if action.kind == ActionKind::Compute {
+        if action.kind == ActionEffect::Compute {
             return vec![lasting(performed.start, &|time| format!("computed for {time}"))];
         }
         let is_unprotected = self.is_call_of_provider(place) && !action.has_idempotency_key;
@@ -244,8 +244,8 @@ impl Activity<'_> {
             _ if performed.has_failed() => false,
             Some(since) => performed.start.at < since,
             // A statement precedes its own commit.
-            None if performed.position.is_some() => action.kind != ActionKind::Commit,
-            None => action.kind != ActionKind::Commit && performed.blocked.is_none(),
+            None if performed.position.is_some() => action.kind != ActionEffect::Commit,
+            None => action.kind != ActionEffect::Commit && performed.blocked.is_none(),
         };
         let result = outcome(if is_early { performed.start } else { note }, &text);
         // The retries of a call that succeeded in the end have named it already.

@@ -9,8 +9,8 @@ use crate::{
     scenario::accounting::Account,
     search::{
         confidence::{Interval, upper_bound, wilson},
-        coverage::{self, Bound},
         sweep::{SweepHeader, SweepResult},
+        sweep_account::{self, Bound},
         verdict::verdict,
     },
 };
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 /// Returns the summary of a sweep as a JSON object.
 pub fn to_json(header: &SweepHeader, result: &SweepResult) -> Value {
-    accounted_json(header, result, &coverage::of_statistics(header, &result.tally))
+    accounted_json(header, result, &sweep_account::of_statistics(header, &result.tally))
 }
 
 /// Like [`to_json`], with the gaps and omissions that the scenario itself reveals.
@@ -47,7 +47,7 @@ pub(crate) fn accounted_json(
         })
         .collect();
     let bound = (stats.failing == 0).then(|| Bound::of(header, stats));
-    let bounds = coverage::decided_seeds(header, stats).filter(|_| bound.is_some());
+    let bounds = sweep_account::decided_seeds(header, stats).filter(|_| bound.is_some());
     let bounds = bounds.map(|(name, seeds)| (name.to_owned(), json!(upper_bound(seeds))));
     json!({
         "schema": "splitbrain.event/1",

@@ -16,7 +16,7 @@ mod groups;
 
 use super::{
     Ctx,
-    coverage::count_direct,
+    counting::count_direct,
     model,
     replicated::{ReplicatedState, StateMachine},
 };

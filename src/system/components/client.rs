@@ -10,7 +10,7 @@
 //!
 //! Each attempt is a TCP connection (`engine::network::tcp`), which its timeout closes.
 
-use super::{Ctx, coverage::reach_at, deploy, model};
+use super::{Ctx, counting::reach_at, deploy, model};
 use crate::{
     blocks::rpc::{self, AbandonReason, CallOutcome, Caller, CompletedCall},
     engine::{api::protocol::CircuitState, network::tcp::Connection, observe::work::Work},

@@ -20,7 +20,7 @@ mod transaction;
 
 pub(super) use transaction::run_local;
 
-use super::{Ctx, coverage::count_sent, model, replicated::ReplicatedState};
+use super::{Ctx, counting::count_sent, model, replicated::ReplicatedState};
 use crate::{
     system::{
         mechanisms::replicated_log::{self, Election, Group, MonitorMessage, Position},

@@ -19,7 +19,7 @@ pub(super) use webhooks::webhook_id;
 use super::{
     Ctx,
     card::{self, LISTED_MAX, counted, work_cell},
-    coverage::reach_at,
+    counting::reach_at,
     model,
 };
 use crate::{

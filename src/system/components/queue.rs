@@ -17,7 +17,7 @@ mod scans;
 use super::{
     Ctx,
     card::{self, LISTED_MAX, counted, keyed_cell},
-    coverage::{count_direct, reach},
+    counting::{count_direct, reach},
     model,
 };
 use crate::{

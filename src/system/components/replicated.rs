@@ -9,7 +9,7 @@
 //! state is committed. Clients therefore see only committed data, unless a database turns off
 //! `decoding_waits` or `standby_waits`. A leader that steps down drops the held responses.
 
-use super::{Ctx, coverage::reach};
+use super::{Ctx, counting::reach};
 use crate::system::{
     mechanisms::replicated_log::{Position, Replica},
     model::{

@@ -13,9 +13,9 @@
 mod actions;
 mod card;
 mod connections;
-mod coverage;
 mod dual_writes;
 mod events;
+mod execution_counts;
 mod jobs;
 mod leases;
 mod notes;
@@ -27,7 +27,7 @@ use super::{
     Ctx,
     client::Client,
     consumer::{Consumer, Delivery},
-    coverage::count_handler,
+    counting::count_handler,
     external::webhook_id,
     model,
 };

@@ -27,11 +27,11 @@ use crate::{
     scenario::model::Expect,
     search::{
         boundary::{Boundary, find_boundaries},
-        coverage::Bound,
         floors::CoverageFloor,
         scale::Scale,
         summary::{program_flags, reproduce_command, smallest_failing_seed, to_json},
         sweep::{SweepParams, SweepResult, SweepStopReason, sweep},
+        sweep_account::Bound,
         verdict::verdict,
     },
 };

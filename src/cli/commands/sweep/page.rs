@@ -29,11 +29,11 @@ use crate::{
     },
     search::{
         confidence::{percent, upper_bound, wilson},
-        coverage::Bound,
         fingerprint::Fingerprint,
         seeds::Seeds,
         summary::{failure_groups, override_flag, program_flags, reproduce_command, shell_quote},
         sweep::{SweepHeader, SweepResult, SweepStopReason},
+        sweep_account::Bound,
         verdict::{SweepVerdict, panic_or_nondeterminism, verdict},
     },
 };

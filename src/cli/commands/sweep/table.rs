@@ -10,8 +10,8 @@
 
 use crate::search::{
     confidence::percent,
-    coverage::Bound,
     sweep::{SweepHeader, SweepResult},
+    sweep_account::Bound,
 };
 
 /// A table of sweep results with one row per scenario variant, in insertion order.

@@ -22,7 +22,7 @@ use crate::{
     },
     engine::{
         events::signal::Signal,
-        observe::work::{ActionKind, Input},
+        observe::work::{ActionEffect, Input},
     },
     report::{event_format::OperationFormatter, prelude::*, text::format_duration},
     vocabulary::sentences::describe_event,
@@ -52,7 +52,7 @@ pub(super) fn owner(activity: &Activity<'_>, step: &Step) -> Option<Owner> {
         let is_running = (execution.start.at..=activity.end_of(execution)).contains(&step.at);
         let causes = |it: &Performed<'_>| {
             (it.start.at..=it.end()).contains(&step.at)
-                && it.action.kind != ActionKind::Read
+                && it.action.kind != ActionEffect::Read
                 && it
                     .action
                     .target
@@ -142,7 +142,7 @@ fn action_row(activity: &Activity<'_>, place: Place, end: Time) -> Row {
     }));
     results.extend(match performed.answer {
         Some((_, answer)) => Some(answer.text.clone()).filter(|text| !text.is_empty()),
-        None => (action.kind != ActionKind::Compute).then(|| "no answer".to_owned()),
+        None => (action.kind != ActionEffect::Compute).then(|| "no answer".to_owned()),
     });
     let label = [action.text.clone()].into_iter().chain(results).collect::<Vec<_>>().join(" → ");
     let mark = Mark {

@@ -16,7 +16,7 @@
 
 use super::Broker;
 use crate::system::{
-    components::{Ctx, client::is_same_boot, coverage::reach, model},
+    components::{Ctx, client::is_same_boot, counting::reach, model},
     model::{
         Subscription,
         messages::{

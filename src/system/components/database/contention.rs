@@ -5,7 +5,7 @@
 
 use super::Database;
 use crate::system::{
-    components::{Ctx, coverage::reach, model},
+    components::{Ctx, counting::reach, model},
     model::{messages::database::Transaction, op::Op},
     prelude::*,
 };

@@ -21,7 +21,7 @@ use super::state::Data;
 use crate::{
     base::symbol::LOG_POSITION,
     system::{
-        components::{Ctx, coverage::perform_control, model},
+        components::{Ctx, counting::perform_control, model},
         model::{
             Model,
             control::{Caught, Frames, Moment},

@@ -19,7 +19,7 @@ use crate::{
         components::{
             Ctx,
             client::Client,
-            coverage::{count_handler, reach_at},
+            counting::{count_handler, reach_at},
         },
         model::{
             Component, Model, WebhookModel,

@@ -14,7 +14,7 @@ use crate::{
         observe::work::{RequeueCause, Work},
     },
     system::{
-        components::{Ctx, coverage::reach, model},
+        components::{Ctx, counting::reach, model},
         model::messages::{
             Timer,
             queue::{QueueRecord, Receipt, State},

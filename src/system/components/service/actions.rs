@@ -19,7 +19,7 @@ use crate::{
     engine::observe::work::Work,
     system::{
         components::{
-            Ctx, STEPS_PER_ACTION, coverage::perform_control, database::run_local, model,
+            Ctx, STEPS_PER_ACTION, counting::perform_control, database::run_local, model,
         },
         model::{
             Handler, Instruction, InstructionKind, StatementRole,

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     base::symbol::LOG_POSITION,
     system::{
-        components::{Ctx, consumer::Delivery, coverage::reach_at, model, relay::POLL_BACKOFF},
+        components::{Ctx, consumer::Delivery, counting::reach_at, model, relay::POLL_BACKOFF},
         model::{
             messages::{Request, Response, Timer, broker::Poll},
             values::{EventKind, qualified},

@@ -16,7 +16,7 @@ use crate::{
     blueprint::coverage::situations::Situation,
     engine::observe::work::Work,
     system::{
-        components::{Ctx, coverage::reach, model},
+        components::{Ctx, counting::reach, model},
         model::{
             Named, QueueRoutes,
             messages::{

@@ -16,7 +16,7 @@ use crate::{
         symbol::{LOG_POSITION, Symbol},
         text::plural::plural,
     },
-    engine::observe::work::{Action, ActionKind, Answer, Input, Selection, Work},
+    engine::observe::work::{Action, ActionEffect, Answer, Input, Selection, Work},
     sql::{self, server::wire},
     system::{
         components::Ctx,
@@ -132,13 +132,13 @@ pub(super) fn request(
 ) -> Action {
     let target = route.nodes.iter().next().expect("a component has a node");
     let store = Symbol::new(model.nodes[usize::from(target.0)].0.role);
-    let mut action = Action::new(ActionKind::Call, String::new(), Some(target), fields);
+    let mut action = Action::new(ActionEffect::Call, String::new(), Some(target), fields);
     action.text = match request {
         Request::Transaction(transaction) => {
             let ops = &transaction.ops;
             footprint::add_ops(&mut action, ops, model);
             action.kind =
-                if ops.iter().any(is_write) { ActionKind::Write } else { ActionKind::Read };
+                if ops.iter().any(is_write) { ActionEffect::Write } else { ActionEffect::Read };
             let place = if route.pick == Pick::Standby { " on a standby" } else { "" };
             format!("ran {}{place}", keyed_text(ops))
         }
@@ -156,7 +156,7 @@ pub(super) fn request(
             let key = cache.expect("a cache's role is its name").settings.key;
             let entry = footprint::by_key(store, key, &request.fields);
             if request.command == CacheCommand::Get {
-                (action.kind, action.reads) = (ActionKind::Read, vec![entry]);
+                (action.kind, action.reads) = (ActionEffect::Read, vec![entry]);
             } else {
                 action.writes.push(entry);
             }
@@ -179,7 +179,7 @@ pub(super) fn request(
             }
         }
         Request::Query(_) => {
-            action.kind = ActionKind::Read;
+            action.kind = ActionEffect::Read;
             format!("queried {store}")
         }
         _ => unreachable!("no handler sends the other requests"),
@@ -206,14 +206,14 @@ fn call_action(
 
 pub(super) fn saga_call(callee: Callee, is_undo: bool, call: &Invocation, model: &Model) -> Action {
     let target = callee.route.nodes.iter().next();
-    let action = Action::new(ActionKind::Call, String::new(), target, &call.context.fields);
+    let action = Action::new(ActionEffect::Call, String::new(), target, &call.context.fields);
     let mut action = call_action(call, callee.key, action, model);
     action.text += if is_undo { " to compensate" } else { "" };
     action
 }
 
 pub(super) fn compute(fields: &Fields) -> Action {
-    Action::new(ActionKind::Compute, "computed".to_owned(), None, fields)
+    Action::new(ActionEffect::Compute, "computed".to_owned(), None, fields)
 }
 
 pub(super) fn statement(statement: &Statement, sent: &StatementModel, model: &Model) -> Work {
@@ -221,9 +221,9 @@ pub(super) fn statement(statement: &Statement, sent: &StatementModel, model: &Mo
     if let (Some(request), Some(schema)) = (statement.wire(), &model.schemas[database]) {
         let (tables, is_write) = request.content.tables(schema);
         let kind = match is_write {
-            _ if request.content.is_commit() => ActionKind::Commit,
-            true => ActionKind::Write,
-            false => ActionKind::Read,
+            _ if request.content.is_commit() => ActionEffect::Commit,
+            true => ActionEffect::Write,
+            false => ActionEffect::Read,
         };
         let target = model.databases[database].group.members.iter().next();
         let action = Action::new(kind, format!("ran {request}"), target, &statement.context.fields);
@@ -235,10 +235,10 @@ pub(super) fn statement(statement: &Statement, sent: &StatementModel, model: &Mo
         };
     }
     let (kind, text) = match &statement.ops[..] {
-        ops if is_commit(ops) => (ActionKind::Commit, "COMMIT".to_owned()),
-        [Op::Begin] => (ActionKind::Read, "BEGIN".to_owned()),
+        ops if is_commit(ops) => (ActionEffect::Commit, "COMMIT".to_owned()),
+        [Op::Begin] => (ActionEffect::Read, "BEGIN".to_owned()),
         [Op::Sql(sql), ..] if statement.ops[0].savepoint_verb().is_some() => {
-            (ActionKind::Read, sql.with_values(&statement.context.fields))
+            (ActionEffect::Read, sql.with_values(&statement.context.fields))
         }
         ops => {
             let is_write = ops.iter().any(is_write);
@@ -246,7 +246,7 @@ pub(super) fn statement(statement: &Statement, sent: &StatementModel, model: &Mo
                 Some(sql) => sql.with_values(&statement.context.fields),
                 None => keyed_text(ops),
             };
-            (if is_write { ActionKind::Write } else { ActionKind::Read }, text)
+            (if is_write { ActionEffect::Write } else { ActionEffect::Read }, text)
         }
     };
     let target = model.databases[database].group.members.iter().next();

@@ -20,7 +20,7 @@ use crate::{
     system::{
         components::{
             Ctx,
-            coverage::{count, count_statement, perform_control, row_of},
+            counting::{count, count_statement, perform_control, row_of},
             database::Database,
         },
         model::{

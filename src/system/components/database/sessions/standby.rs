@@ -19,7 +19,7 @@ use super::{
 use crate::{
     sql::{Engine, Environment, Isolation, TxnId},
     system::{
-        components::{Ctx, coverage::row_of, database::Database, model},
+        components::{Ctx, counting::row_of, database::Database, model},
         mechanisms::replicated_log::Position,
         model::{
             control::Moment,

@@ -9,7 +9,7 @@ use super::{Flow, Phase, Task};
 use crate::system::{
     components::{
         Ctx,
-        service::{Service, coverage, dual_writes::Failure},
+        service::{Service, dual_writes::Failure, execution_counts},
     },
     model::{
         InstructionKind, StatementModel, StatementRole,
@@ -39,7 +39,7 @@ impl Service {
         }
         let (list, frames) = (task.list(handler), task.frames.clone());
         if reason == Reason::BadField {
-            coverage::count_bad_field(&list[failed], ctx);
+            execution_counts::count_bad_field(&list[failed], ctx);
         }
         let caught = task.frames.catch(reason, &mut task.next, &mut task.context);
         let (end, on_failure) = match caught {
@@ -49,7 +49,7 @@ impl Service {
                 else {
                     unreachable!("`on_failure` follows the end of its body")
                 };
-                coverage::count_branch(&list[task.next - 1], ctx);
+                execution_counts::count_branch(&list[task.next - 1], ctx);
                 (task.next, &list[task.next..][..length])
             }
             Caught::No if task.phase == Phase::Actions => (list.len(), &handler.on_failure[..]),

@@ -12,7 +12,7 @@ use crate::{
     system::{
         components::{
             Ctx,
-            coverage::{count, count_handler, reach},
+            counting::{count, count_handler, reach},
             model,
         },
         model::{
