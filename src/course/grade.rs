@@ -13,7 +13,10 @@ use super::{
     verify::{PartOutcome, PartReport, RejectionReason, ungraded_report},
 };
 use crate::{
-    base::text::diagnostic::position,
+    base::text::{
+        diagnostic::position,
+        xml::{XmlPlace, escape_xml},
+    },
     scenario::load::LoadError,
     search::summary::{override_flag, program_flags, shell_quote, shell_quote_path},
 };
@@ -208,22 +211,22 @@ pub(super) fn junit_of_submissions(
             (tests + one.parts.len(), failures + failed(one))
         });
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
-    let name = escape_xml(&course.title);
+    let name = attribute(&course.title);
     _ = writeln!(xml, "<testsuites name=\"{name}\" tests=\"{tests}\" failures=\"{failures}\">");
     for (prefix, one) in suites {
-        let (id, tests) = (escape_xml(&format!("{prefix}{}", one.exercise.id)), one.parts.len());
+        let (id, tests) = (attribute(&format!("{prefix}{}", one.exercise.id)), one.parts.len());
         let failures = failed(one);
         _ = writeln!(xml, "  <testsuite name=\"{id}\" tests=\"{tests}\" failures=\"{failures}\">");
         for reports in &one.parts {
             let (outcome, message) = (part_grade(reports).1, feedback(one.exercise, reports));
-            let case = format!("name=\"{}\" classname=\"{id}\"", escape_xml(&reports[0].file));
+            let case = format!("name=\"{}\" classname=\"{id}\"", attribute(&reports[0].file));
             if outcome == PartOutcome::Passed {
                 _ = writeln!(xml, "    <testcase {case}/>");
             } else if reports[0].is_open() {
-                let skipped = format!("<skipped message=\"{}\"/>", escape_xml(&message));
+                let skipped = format!("<skipped message=\"{}\"/>", attribute(&message));
                 _ = writeln!(xml, "    <testcase {case}>\n      {skipped}\n    </testcase>");
             } else {
-                let (outcome_name, message) = (outcome.word(), escape_xml(&message));
+                let (outcome_name, message) = (outcome.word(), attribute(&message));
                 _ = writeln!(
                     xml,
                     "    <testcase {case}>\n      <failure type=\"{outcome_name}\" message=\"{message}\"/>\n    \
@@ -237,27 +240,18 @@ pub(super) fn junit_of_submissions(
 }
 
 /// Escapes text for an XML attribute, and drops characters that XML does not allow.
-fn escape_xml(text: &str) -> String {
+fn attribute(text: &str) -> String {
     let allowed = |c: &char| !c.is_control() && !matches!(c, '\u{FFFE}' | '\u{FFFF}');
-    let mut safe = String::new();
-    for c in text.chars().map(|c| if c == '\n' { ' ' } else { c }).filter(allowed) {
-        match c {
-            '&' => safe.push_str("&amp;"),
-            '<' => safe.push_str("&lt;"),
-            '>' => safe.push_str("&gt;"),
-            '"' => safe.push_str("&quot;"),
-            c => safe.push(c),
-        }
-    }
-    safe
+    let line: String = text.replace('\n', " ").chars().filter(allowed).collect();
+    escape_xml(&line, XmlPlace::Attribute)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::escape_xml;
+    use super::attribute;
 
     #[test]
     fn special_characters_are_escaped_or_dropped() {
-        assert_eq!(escape_xml("a<b> & \"c\"\u{1b}[1m\n"), "a&lt;b&gt; &amp; &quot;c&quot;[1m ");
+        assert_eq!(attribute("a<b> & \"c\"\u{1b}[1m\n"), "a&lt;b&gt; &amp; &quot;c&quot;[1m ");
     }
 }

@@ -14,7 +14,11 @@ mod diff;
 pub(crate) use self::commands::Commands;
 use self::commands::{Command, expecting_no_violation};
 use crate::{
-    base::{ids::Seed, order::Order as _, text::plural::plural},
+    base::{
+        ids::Seed,
+        order::Order as _,
+        text::{plural::plural, wrap::wrap},
+    },
     checkers::{Verdict, support::wording::round_times},
     engine::events::{facts::Fact, signal::SignalKind},
     report::{
@@ -24,7 +28,6 @@ use crate::{
     scenario::{load::rewrite, write::comment},
     search::{
         shrink::CapturedRun,
-        summary::wrap,
         why::{
             self, Baseline, Change, CounterfactualKind, CounterfactualOutcome, Evidence,
             Experiment, Experimenter, Explanation, FailingRun, FixStatus, FixValidation, Involved,

@@ -11,7 +11,8 @@
 mod histories;
 mod searches;
 
-use super::{names_match, wrap};
+use super::names_match;
+use crate::base::text::wrap::paragraph;
 pub(super) use histories::HISTORY_TERMS;
 pub(super) use searches::SEARCH_TERMS;
 
@@ -39,7 +40,7 @@ pub(super) fn page(topic: &str) -> Option<String> {
         Some((*name, entry))
     };
     let (name, Term { text, example, .. }) = all().find_map(matching)?;
-    Some(format!("{name}\n\n{}\n\nExample:\n  {example}\n", wrap(text, "")))
+    Some(format!("{name}\n\n{}\n\nExample:\n  {example}\n", paragraph(text, "")))
 }
 
 /// Returns whether `topic` is only a further name of a glossary entry.

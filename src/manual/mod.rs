@@ -26,7 +26,10 @@ use crate::{
         settings::{
             ArgumentSchema as Described, Defaults, Described as _, SettingsSchema, VariantSchema,
         },
-        text::diagnostic::{Code as MistakeCode, suggest},
+        text::{
+            diagnostic::{Code as MistakeCode, suggest},
+            wrap::paragraph,
+        },
     },
     blocks,
     checkers::{self, CheckEntry, PropertyInfo},
@@ -90,7 +93,7 @@ fn see_also(registry: &Registry, topic: &str) -> String {
         paths => {
             let text =
                 format!("Settings of this name: `splitbrain explain {}`", paths.join("`, `"));
-            format!("\n{}\n", wrap(&text, ""))
+            format!("\n{}\n", paragraph(&text, ""))
         }
     }
 }
@@ -160,7 +163,7 @@ fn glossary_names(terms: &'static [glossary::Term]) -> impl Iterator<Item = &'st
 
 fn error_code_page(topic: &str) -> Option<String> {
     let code: MistakeCode = topic.parse().ok()?;
-    let text = wrap(code.explanation(), "");
+    let text = paragraph(code.explanation(), "");
     Some(format!("{code}: {}\n\n{text}\n", code.title()))
 }
 
@@ -204,17 +207,17 @@ fn format_guarantees(guarantees: &GuaranteeInfo) -> String {
     if properties.is_empty() {
         return String::new();
     }
-    let mut page = format!("\nGuarantees:\n{}\n", wrap(&properties.join(", "), "  "));
+    let mut page = format!("\nGuarantees:\n{}\n", paragraph(&properties.join(", "), "  "));
     for exception in exceptions {
         let (when, breaks) = (exception.condition(), exception.breaks.join(", "));
-        page += &wrap(&format!("not guaranteed with {when}: {breaks}"), "  ");
-        page += &format!("\n{}\n", wrap(&exception.reason(), "      "));
+        page += &paragraph(&format!("not guaranteed with {when}: {breaks}"), "  ");
+        page += &format!("\n{}\n", paragraph(&exception.reason(), "      "));
     }
     page
 }
 
 fn step_lines(step: &StepInfo) -> String {
-    let text = wrap(step.doc.trim(), "      ");
+    let text = paragraph(step.doc.trim(), "      ");
     format!("  {}  guards {}\n{text}\n", step.name, step.guards)
 }
 
@@ -230,7 +233,7 @@ fn step_pages(registry: &Registry, topic: &str) -> Option<String> {
 
 fn step_page(protocol: &str, step: &StepInfo) -> String {
     let StepInfo { name, guards, doc } = step;
-    let text = wrap(doc.trim(), "");
+    let text = paragraph(doc.trim(), "");
     format!(
         "{name} (a step of {protocol})\n\n{text}\n\n\
          Omit it with --set 'ablate=[\"{name}\"]': some seeds then violate {guards}.\n"
@@ -270,7 +273,7 @@ fn metric_page(topic: &str) -> Option<String> {
     let entry = metrics::ALL.iter().find(|metric| names_match(metric.name, topic))?;
     let settings = settings_of(entry.name, metrics::SETTINGS);
     let (name, unit) = (entry.name, entry.unit.words());
-    Some(format!("{name} (a metric, {unit})\n\n{}\n{settings}", wrap(entry.summary, "")))
+    Some(format!("{name} (a metric, {unit})\n\n{}\n{settings}", paragraph(entry.summary, "")))
 }
 
 /// Formats the settings of the entry called `name`. Returns an empty string if there is none.
@@ -300,7 +303,7 @@ fn choice_pages(topic: &str, kind: &str, all: &[VariantSchema]) -> Option<String
 }
 
 fn choice_page(choice: &VariantSchema, kind: &str) -> String {
-    let (name, meaning) = (settings::signature(choice), wrap(choice.meaning, ""));
+    let (name, meaning) = (settings::signature(choice), paragraph(choice.meaning, ""));
     let parameters = match settings::describe_parameters(choice) {
         parameters if parameters.is_empty() => parameters,
         parameters => format!("\nSettings:\n{parameters}"),
@@ -321,28 +324,6 @@ fn policy_choices() -> Vec<VariantSchema> {
         choices(ServerSelection::form()),
     ]
     .concat()
-}
-
-/// Wraps `text` at 92 columns and prefixes each line with `indentation`.
-pub(crate) fn wrap(text: &str, indentation: &str) -> String {
-    wrap_to(text, indentation, 92)
-}
-
-/// Wraps `text` at `width` columns and prefixes each line with `indentation`.
-pub(crate) fn wrap_to(text: &str, indentation: &str, width: usize) -> String {
-    let mut lines = vec![String::from(indentation)];
-    for word in text.split_whitespace() {
-        let line = lines.last_mut().expect("there is always a line");
-        if line.len() > indentation.len() && line.chars().count() + word.chars().count() >= width {
-            lines.push(format!("{indentation}{word}"));
-        } else {
-            if line.len() > indentation.len() {
-                line.push(' ');
-            }
-            line.push_str(word);
-        }
-    }
-    lines.join("\n")
 }
 
 fn indent(text: &str) -> String {

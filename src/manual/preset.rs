@@ -9,9 +9,9 @@
 //! The model's omissions appear on the same page as the values, because readers need them to tell
 //! whether a result applies to the real system.
 
-use super::{names_match, wrap};
+use super::names_match;
 use crate::{
-    base::text::sanitize::sanitize,
+    base::text::{sanitize::sanitize, wrap::paragraph},
     scenario::presets::{self, Preset, PresetValue, components::Omission},
 };
 
@@ -20,15 +20,15 @@ pub(super) fn page(topic: &str) -> Option<String> {
     let preset = presets::all().find(|preset| names_match(preset.name, topic))?;
     let Preset { name, system, protocols, values, left_out } = preset;
     let mut page = format!("{name} (a preset for {})\n\n", protocols.join(", "));
-    page += &wrap(system, "");
+    page += &paragraph(system, "");
     page += "\n\nIt sets these values, unless the scenario overrides them:\n";
     for PresetValue { setting, value, says: documented, source } in
         values.iter().chain(preset.network_order())
     {
-        let (documented, source) = (wrap(documented, "      "), wrap(source, "      "));
+        let (documented, source) = (paragraph(documented, "      "), paragraph(source, "      "));
         page += &format!("  {setting}: {value}\n{documented}\n{source}\n");
     }
-    page += &format!("\nNot modelled:\n{}\n", wrap(left_out, "  "));
+    page += &format!("\nNot modelled:\n{}\n", paragraph(left_out, "  "));
     page += &format!("\nTry it:\n  protocol: {}(preset: \"{name}\")\n", protocols[0]);
     page += &format!("  splitbrain run scenarios/presets/{name}.ron\n");
     Some(page)
@@ -37,7 +37,7 @@ pub(super) fn page(topic: &str) -> Option<String> {
 /// Formats the footer of a run that uses a preset: the real system and the model's omissions.
 pub(crate) fn footer(preset: &Preset) -> String {
     let Preset { name, system, left_out, .. } = preset;
-    let left_out = wrap(left_out, "          ");
+    let left_out = paragraph(left_out, "          ");
     let sources = format!("run `splitbrain explain {name}` to see where its values are documented");
     format!("preset    {system}\nleft out  {}\nsources   {sources}\n", left_out.trim_start())
 }
@@ -61,6 +61,6 @@ pub(super) fn protocol_presets(protocol: &str) -> String {
     let how = format!("{protocol}(preset: \"{}\")", names[0]);
     format!(
         "\nPresets with the defaults of real systems, used like {how}:\n{}\n",
-        wrap(&names.join(", "), "  ")
+        paragraph(&names.join(", "), "  ")
     )
 }

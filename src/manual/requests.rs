@@ -6,8 +6,9 @@
 //!   explain charge   supported by IdempotencyKey; sent by Charges
 //! ```
 
-use super::{names_match, wrap};
+use super::names_match;
 use crate::{
+    base::text::wrap::paragraph,
     engine::sim::runner::ProtocolFactory,
     scenario::{registry::Registry, supported_requests::workloads_issuing},
 };
@@ -29,7 +30,7 @@ pub(super) fn custom_type_page(registry: &Registry, topic: &str) -> Option<Strin
         let types = protocol.words().into_iter().filter(|info| names_match(info.name, topic));
         let page = |info: &crate::engine::events::custom::CustomTypeInfo| {
             let fields: Vec<&str> = info.fields.iter().map(|(name, _)| *name).collect();
-            let text = wrap(info.doc.trim(), "");
+            let text = paragraph(info.doc.trim(), "");
             let (name, protocol, fields) = (info.name, protocol.name(), fields.join(", "));
             format!("{name} (an event or request type of {protocol}): {fields}\n\n{text}\n")
         };

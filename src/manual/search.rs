@@ -13,9 +13,13 @@ mod patterns;
 mod phrase;
 mod synonyms;
 
-use super::{names_match, wrap};
+use super::names_match;
 use crate::{
-    base::{assets::SCENARIOS, order::Order as _, text::plural::plural},
+    base::{
+        assets::SCENARIOS,
+        order::Order as _,
+        text::{plural::plural, wrap::paragraph},
+    },
     scenario::{catalogue, registry::Registry},
 };
 use entries::{Entry, Kind};
@@ -83,7 +87,7 @@ pub(crate) fn next_steps(query: &str, is_available: &dyn Fn(&str) -> bool) -> St
     let path = format!("{name}.ron");
     let title = SCENARIOS.get(&path).and_then(catalogue::file_title);
     if let Some(title) = title.filter(|_| is_available(&path)) {
-        let heading = wrap(&format!("To run ({title}):"), "");
+        let heading = paragraph(&format!("To run ({title}):"), "");
         _ = writeln!(text, "{heading}\n  splitbrain run {}", pattern.scenario);
     }
     text
@@ -199,7 +203,11 @@ fn format_matches(query: &str, matches: &[Match<'_>], listing: Listing) -> Strin
     let mut text = format!("{} for `{query}`, best first.\n", plural(matches.len(), "match"));
     let related = synonyms::related(query);
     if !related.is_empty() {
-        _ = writeln!(text, "{}", wrap(&format!("Also searched for: {}.", related.join(", ")), ""));
+        _ = writeln!(
+            text,
+            "{}",
+            paragraph(&format!("Also searched for: {}.", related.join(", ")), "")
+        );
     }
     let mut kinds: Vec<Kind> = Vec::new();
     for one in matches {
@@ -218,7 +226,7 @@ fn format_matches(query: &str, matches: &[Match<'_>], listing: Listing) -> Strin
         }
         text.push('\n');
         for Match { entry, sentence, .. } in group.into_iter().take(limit) {
-            _ = writeln!(text, "  splitbrain {}\n{}", entry.command, wrap(sentence, "      "));
+            _ = writeln!(text, "  splitbrain {}\n{}", entry.command, paragraph(sentence, "      "));
         }
     }
     if hidden > 0 {

@@ -10,11 +10,14 @@
 //! The schemas used for validation are searched by path suffix, so every setting has a page.
 //! Settings with identical documentation are shown once, with all their paths.
 
-use super::{choices, fault_choices, names_match, settings, wrap};
+use super::{choices, fault_choices, names_match, settings};
 use crate::{
     base::{
         settings::{ArgumentSchema, Described as _, FieldSchema, SettingsSchema, VariantSchema},
-        text::source::{SyntaxNode, SyntaxTree},
+        text::{
+            source::{SyntaxNode, SyntaxTree},
+            wrap::paragraph,
+        },
     },
     checkers,
     scenario::{
@@ -89,7 +92,7 @@ pub(super) fn variant_page(registry: &Registry, topic: &str) -> Option<String> {
     }
     let one = |(meaning, lines): &(&str, Vec<String>)| {
         let shown: String = lines.iter().take(PATHS_MAX).map(String::as_str).collect();
-        format!("\n{}\n{shown}", wrap(meaning, ""))
+        format!("\n{}\n{shown}", paragraph(meaning, ""))
     };
     let pages: String = meanings.iter().take(PATHS_MAX).map(one).collect();
     Some(format!("{name} (a value of a setting)\n{pages}"))
@@ -110,7 +113,7 @@ pub(super) fn paths(registry: &Registry, topic: &str) -> Vec<String> {
 
 fn setting_page(entries: &[&IndexedSetting]) -> String {
     let FieldSchema { name, meaning, form, .. } = entries[0].setting;
-    let mut page = format!("{name} (a setting)\n\n{}\n", wrap(meaning, ""));
+    let mut page = format!("{name} (a setting)\n\n{}\n", paragraph(meaning, ""));
     page += &settings::describe_schema(form(), "  ");
     page.push('\n');
     // Variants of one setting may each have a field of this name.

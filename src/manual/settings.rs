@@ -11,7 +11,7 @@
 //! The output can be pasted into a scenario. RON is used instead of a table because it shows how
 //! settings nest. Each type is described only once per page.
 
-use super::wrap;
+use crate::base::text::wrap::paragraph;
 use crate::base::{
     settings::{Defaults, FieldSchema, Quantity, SettingsSchema, VariantSchema},
     text::source::{SyntaxNode, SyntaxTree},
@@ -171,7 +171,7 @@ impl SettingsWriter<'_> {
     }
 
     fn write_line(&mut self, text: &str, margin: &str) {
-        self.text.push_str(&wrap(text, margin));
+        self.text.push_str(&paragraph(text, margin));
         self.text.push('\n');
     }
 }

@@ -7,8 +7,11 @@
 //!
 //! Metrics, and fields shared with scenarios, have their own pages.
 
-use super::{names_match, wrap};
-use crate::study::closed_forms::{self, ParameterType};
+use super::names_match;
+use crate::{
+    base::text::wrap::paragraph,
+    study::closed_forms::{self, ParameterType},
+};
 
 /// The name, definition and example of each study term.
 pub(super) const TERMS: [(&str, &str, &str); 8] = [
@@ -70,7 +73,10 @@ pub(super) const TERMS: [(&str, &str, &str); 8] = [
 pub(super) fn page(topic: &str) -> Option<String> {
     let term = TERMS.iter().find(|(name, ..)| names_match(name, topic));
     let term = term.map(|(name, text, example)| {
-        format!("{name} (a term of study files)\n\n{}\n\nExample:\n  {example}\n", wrap(text, ""))
+        format!(
+            "{name} (a term of study files)\n\n{}\n\nExample:\n  {example}\n",
+            paragraph(text, "")
+        )
     });
     term.or_else(|| closed_form(topic))
 }
@@ -91,7 +97,7 @@ fn closed_form(topic: &str) -> Option<String> {
         format!("  {name}: {kind}\n")
     });
     let parameters: String = parameters.collect();
-    let (name, formula) = (form.name, wrap(form.formula, ""));
-    let source = wrap(&format!("Source: {}", form.source), "");
+    let (name, formula) = (form.name, paragraph(form.formula, ""));
+    let source = paragraph(&format!("Source: {}", form.source), "");
     Some(format!("{name} (a closed form)\n\n{formula}\n\nParameters:\n{parameters}\n{source}\n"))
 }

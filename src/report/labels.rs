@@ -1,7 +1,7 @@
 //! Measures labels, and places them so that none overlaps another or leaves its picture.
 //!
 //! ```text
-//!   text ──text_width, wrap──▶ Area ──Space::claim(candidates)──▶ the first that is free, or None
+//!   text ──text_width, fit_lines──▶ Area ──Space::claim(candidates)──▶ the first that is free, or None
 //! ```
 //!
 //! No font is available when a picture is written, so widths are those of DejaVu Sans, which is wider
@@ -50,7 +50,7 @@ pub(super) fn shorten(text: &str, font_size: f64, room: f64) -> String {
 
 /// Wraps a text into at most `lines_max` lines of `room` pixels, and shortens the last one. A word is
 /// split only if it is longer than a line.
-pub(super) fn wrap(text: &str, font_size: f64, room: f64, lines_max: usize) -> Vec<String> {
+pub(super) fn fit_lines(text: &str, font_size: f64, room: f64, lines_max: usize) -> Vec<String> {
     let text = sanitize(text);
     let (mut rest, mut lines) = (text.trim(), Vec::new());
     while lines.len() + 1 < lines_max {
@@ -156,10 +156,10 @@ mod tests {
         #![proptest_config(crate::base::property_tests::seeded(64))]
         #[test]
         fn wrapped_lines_fit_and_keep_every_letter(text in "[a-zW→ ]{0,80}", room in 30.0..300.0) {
-            let lines = wrap(&text, 12.0, room, usize::MAX);
+            let lines = fit_lines(&text, 12.0, room, usize::MAX);
             prop_assert!(block_width(&lines, 12.0) <= room + 1e-3);
             prop_assert_eq!(lines.concat().replace(' ', ""), text.replace(' ', ""));
-            let lines = wrap(&text, 12.0, room, 2);
+            let lines = fit_lines(&text, 12.0, room, 2);
             prop_assert!(lines.len() <= 2 && block_width(&lines, 12.0) <= room + 1e-3);
         }
     }

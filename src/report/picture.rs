@@ -191,7 +191,7 @@ impl Picture {
 
     pub(super) fn heading(&mut self, text: &str) {
         self.y += 4.0;
-        for line in labels::wrap(text, HEADING_SIZE, self.width - 2.0 * MARGIN, 3) {
+        for line in labels::fit_lines(text, HEADING_SIZE, self.width - 2.0 * MARGIN, 3) {
             self.y += 21.0;
             self.svg.text("heading", point(MARGIN, self.y - 3.0), &line);
         }
@@ -219,13 +219,15 @@ impl Picture {
     }
 
     pub(super) fn text_block(&mut self, left: f64, text: &str, colour: Colour) {
-        let lines = labels::wrap(text, FONT_SIZE, self.width - MARGIN - left, PARAGRAPH_LINES_MAX);
+        let lines =
+            labels::fit_lines(text, FONT_SIZE, self.width - MARGIN - left, PARAGRAPH_LINES_MAX);
         self.svg.lines(&colour.on("tinted"), point(left, self.y + 11.5), LINE_HEIGHT, &lines);
         self.y += LINE_HEIGHT * lines.len() as f64;
     }
 
     pub(super) fn footnote(&mut self, text: &str) {
-        let lines = labels::wrap(text, SMALL_SIZE, self.width - 2.0 * MARGIN, PARAGRAPH_LINES_MAX);
+        let lines =
+            labels::fit_lines(text, SMALL_SIZE, self.width - 2.0 * MARGIN, PARAGRAPH_LINES_MAX);
         self.svg.lines("footnote", point(MARGIN, self.y + 14.0), LINE_HEIGHT, &lines);
         self.y += 2.0 + LINE_HEIGHT * lines.len() as f64;
     }

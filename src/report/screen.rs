@@ -19,7 +19,7 @@ pub(crate) use brief::{brief_screen, story_text, verbose_screen, verdict_text};
 use super::{
     highlights::{Highlight, OMITTED_SYMBOL, highlights},
     spans::simulated_until,
-    text::{clip, display_width, pad, plural, sanitize, wrap},
+    text::{clip, display_width, pad, plural, sanitize, wrap_clipped},
 };
 use crate::{
     checkers::{CheckResult, Citation, Witness},
@@ -119,7 +119,7 @@ impl SummaryWriter {
     /// Writes wrapped text, with a heading in the margin of the first line.
     fn block(&mut self, heading: &str, prefix: &str, text: &str) {
         let indent = MARGIN + display_width(prefix);
-        for (nth, part) in wrap(text, WIDTH - indent).iter().enumerate() {
+        for (nth, part) in wrap_clipped(text, WIDTH - indent).iter().enumerate() {
             let margin = if nth == 0 { pad(heading, MARGIN) } else { " ".repeat(MARGIN) };
             let prefix =
                 if nth == 0 { prefix.to_owned() } else { " ".repeat(display_width(prefix)) };
@@ -179,7 +179,7 @@ impl SummaryWriter {
         for (highlight, time) in highlights.iter().zip(&times) {
             let prefix = format!("  {}  {} ", pad(time, width), highlight.symbol);
             let indent = display_width(&prefix);
-            for (nth, part) in wrap(&highlight.text, WIDTH - indent).iter().enumerate() {
+            for (nth, part) in wrap_clipped(&highlight.text, WIDTH - indent).iter().enumerate() {
                 let prefix = if nth == 0 { prefix.clone() } else { " ".repeat(indent) };
                 self.line(&format!("{prefix}{part}"));
             }
@@ -197,7 +197,7 @@ impl SummaryWriter {
             let name = pad(result.property, width);
             let reason = explanation(result);
             let indent = MARGIN + width + VERDICT_WIDTH;
-            let parts = wrap(&reason, WIDTH.saturating_sub(indent).max(20));
+            let parts = wrap_clipped(&reason, WIDTH.saturating_sub(indent).max(20));
             let margin = self.paint(FAINT, &pad(if nth == 0 { "checks" } else { "" }, MARGIN));
             let verdict = self.paint(style, &pad(verdict, VERDICT_WIDTH));
             self.line(format!("{margin}{name}{verdict}{}", parts[0]).trim_end());
@@ -230,7 +230,7 @@ impl SummaryWriter {
         let prefix = self.paint(style, met);
         let margin = self.paint(FAINT, &pad("expected", MARGIN));
         let indent = MARGIN + display_width(met);
-        let parts = wrap(&sanitize(&expected.text), WIDTH - indent);
+        let parts = wrap_clipped(&sanitize(&expected.text), WIDTH - indent);
         self.line(&format!("{margin}{prefix}{}", parts[0]));
         for part in &parts[1..] {
             self.line(&format!("{}{part}", " ".repeat(indent)));

@@ -33,7 +33,7 @@ pub(super) use self::{arrows::message_name, excerpt::violation_excerpt};
 use super::{
     event_format::is_global,
     svg::{PathKind, point},
-    text::{format_duration, plural, sanitize, wrap},
+    text::{format_duration, plural, sanitize, wrap_clipped},
 };
 use crate::report::prelude::*;
 use labels::LabelLayer;
@@ -98,7 +98,7 @@ fn heading(notes: &Notes<'_>, layout: &Layout<'_>) -> Vec<Line> {
     let (run, mut lines) = (notes.run, Vec::new());
     let mut add = |class, text: &str, char_width: f64| {
         let columns = ((layout.width - 2.0 * MARGIN) / char_width) as usize;
-        lines.extend(wrap(&sanitize(text), columns).into_iter().map(|line| (class, line)));
+        lines.extend(wrap_clipped(&sanitize(text), columns).into_iter().map(|line| (class, line)));
     };
     add("heading", &run.title, 9.6);
     let Run { name, seed, protocol, .. } = run;

@@ -45,7 +45,7 @@ pub use super::failure_summary::{
     how_decision_was_learned as learned,
 };
 
-use super::text::{display_width, sanitize, wrap};
+use super::text::{display_width, sanitize, wrap_clipped};
 use crate::{
     base::{
         ids::{OpId, Seed},
@@ -291,7 +291,7 @@ impl Story {
     /// Returns the property and the witness's sentence, wrapped.
     pub(crate) fn violation_lines(&self) -> Vec<String> {
         let text = format!("{}: {}", self.property, self.violation);
-        let mut lines = wrap(&text, WIDTH - 8);
+        let mut lines = wrap_clipped(&text, WIDTH - 8);
         if VIOLATION_LINES_MAX < lines.len() {
             lines.truncate(VIOLATION_LINES_MAX);
             lines[VIOLATION_LINES_MAX - 1].push_str(" …");
@@ -310,18 +310,18 @@ impl Story {
         for count in 2..=STEP_LINES_MAX {
             for (own, step) in counts.iter_mut().zip(&self.steps) {
                 let is_long =
-                    step.needs_wrapping(width) && count <= wrap(&step.text, room - 2).len();
+                    step.needs_wrapping(width) && count <= wrap_clipped(&step.text, room - 2).len();
                 if is_long && 0 < spare {
                     (*own, spare) = (count, spare - 1);
                 }
             }
         }
         self.steps.iter().zip(counts).flat_map(move |(step, count)| {
-            let count = if is_unclipped { wrap(&step.text, room - 2).len() } else { count };
+            let count = if is_unclipped { wrap_clipped(&step.text, room - 2).len() } else { count };
             if count == 1 {
                 return vec![(step.kind, step.line(width, &clip_middle(&step.text, room)))];
             }
-            let mut lines = wrap(&step.text, room - 2);
+            let mut lines = wrap_clipped(&step.text, room - 2);
             let rest = lines.split_off(count - 1).join(" ");
             lines.push(rest);
             let format = |(nth, line): (usize, &String)| match nth {

@@ -9,7 +9,10 @@
 //! control of escaping and number formatting.
 
 use super::text::sanitize;
-use crate::base::ids::EventId;
+use crate::base::{
+    ids::EventId,
+    text::xml::{XmlPlace, escape_xml},
+};
 use std::fmt::Write as _;
 
 /// An SVG document under construction.
@@ -196,18 +199,7 @@ pub(super) const fn point(x: f64, y: f64) -> Point {
 
 /// Replaces control characters and escapes the five XML special characters.
 pub(super) fn escape(text: &str) -> String {
-    let mut escaped = String::new();
-    for symbol in sanitize(text).chars() {
-        match symbol {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '"' => escaped.push_str("&quot;"),
-            '\'' => escaped.push_str("&#39;"),
-            plain => escaped.push(plain),
-        }
-    }
-    escaped
+    escape_xml(&sanitize(text), XmlPlace::Anywhere)
 }
 
 /// Escapes a sentence for HTML, and sets what it has between backticks as code.

@@ -5,7 +5,7 @@
 //! ```
 
 pub(super) use crate::base::text::{plural::plural, sanitize::sanitize};
-use crate::report::prelude::*;
+use crate::{base::text::wrap::fill_lines, report::prelude::*};
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// Returns the display width of `text` in terminal columns.
@@ -42,21 +42,8 @@ pub(crate) fn pad(text: &str, width: usize) -> String {
 }
 
 /// Wraps `text` at spaces into lines of at most `width` columns, truncating longer words.
-pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    for word in text.split(' ') {
-        let word = clip(word, width);
-        let line = lines.last_mut().expect("`lines` starts non-empty");
-        if line.is_empty() {
-            line.push_str(&word);
-        } else if display_width(line) + 1 + display_width(&word) <= width {
-            line.push(' ');
-            line.push_str(&word);
-        } else {
-            lines.push(word);
-        }
-    }
-    lines
+pub(super) fn wrap_clipped(text: &str, width: usize) -> Vec<String> {
+    fill_lines(text.split(' ').map(|word| clip(word, width)), width)
 }
 
 /// Formats a duration with two or three significant digits: `4.8s`, `120ms`.
@@ -121,7 +108,7 @@ mod tests {
 
         #[test]
         fn wrapped_lines_fit(text: String, width in 1_usize..40) {
-            for line in wrap(&sanitize(&text), width) {
+            for line in wrap_clipped(&sanitize(&text), width) {
                 prop_assert!(display_width(&line) <= width);
             }
         }

@@ -29,7 +29,7 @@ use super::{
 use crate::{
     base::{
         order::Order as _,
-        text::{plural::plural, sanitize::sanitize},
+        text::{plural::plural, sanitize::sanitize, wrap::wrap},
     },
     engine::faults::{chaos::Chaos, fault_name},
     scenario::{
@@ -148,21 +148,6 @@ pub fn shell_quote(argument: &str) -> String {
 /// Quotes a path for a shell, adding `./` if it would look like an option.
 pub fn shell_quote_path(path: &str) -> String {
     if path.starts_with('-') { shell_quote(&format!("./{path}")) } else { shell_quote(path) }
-}
-
-/// Wraps text to `width` columns without breaking words.
-pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    for (nth, word) in text.split(' ').enumerate() {
-        let line = lines.last_mut().expect("there is always a line");
-        if nth > 0 && width < line.chars().count() + 1 + word.chars().count() {
-            lines.push(word.to_owned());
-        } else {
-            *line += if nth == 0 { "" } else { " " };
-            *line += word;
-        }
-    }
-    lines
 }
 
 /// Returns the failures grouped by fingerprint: unexpected before expected, the most frequent

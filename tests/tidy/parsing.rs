@@ -51,7 +51,6 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("search/export", "without_numbers", "an exported path has only the text of a message"),
     ("search/fingerprint/shape", "", "fingerprints are released, and a user's checker has no kind"),
     ("search/shrink/retarget", "tokens", "ranks similar messages, and every guess is run"),
-    ("search/summary", "wrap", "wraps lines"),
     ("search/verdict", "is_located_in", "a panic has only its message"),
     ("search/verdict", "too_seldom", "a released verdict has only its reasons"),
 ];

@@ -25,6 +25,10 @@ pub mod sanitize;
 
 pub mod source;
 
+pub(crate) mod wrap;
+
+pub(crate) mod xml;
+
 #[doc(hidden)]
 #[deprecated]
 pub use super::compat::text::*;

@@ -10,7 +10,7 @@ use super::run::parse_override;
 use crate::{
     base::{
         order::CollectTree as _,
-        text::{plural::plural, sanitize::sanitize_lines},
+        text::{plural::plural, sanitize::sanitize_lines, wrap::paragraph},
     },
     checkers::rules::{EventType, Events as _, Recorder},
     cli::{
@@ -18,7 +18,6 @@ use crate::{
         prelude::*,
         support::{panics::catch_panic, threads::is_interrupted},
     },
-    manual::wrap,
     report::{
         events::{event_line, events_of},
         json::SCHEMA,
@@ -141,7 +140,7 @@ impl Row<'_> {
             format!("{}  ({} in seed {seed})\n", self.name, plural(self.count, "occurrence"));
         for (label, content) in [("", self.doc()), ("fields: ", &fields), ("example: ", &example)] {
             if !content.is_empty() {
-                text += &format!("{}\n", wrap(&format!("{label}{content}"), "  "));
+                text += &format!("{}\n", paragraph(&format!("{label}{content}"), "  "));
             }
         }
         text

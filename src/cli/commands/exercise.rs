@@ -18,7 +18,7 @@ mod workspace;
 
 use self::workspace::{Progress, Workspace};
 use crate::{
-    base::text::diagnostic::suggest,
+    base::text::{diagnostic::suggest, wrap::paragraph},
     cli::{
         Format,
         prelude::*,
@@ -35,7 +35,6 @@ use crate::{
         trial::RunEnvironment,
         verify::{PartOutcome, PartReport, RejectionReason, VerifyError, counterexample_trace},
     },
-    manual::wrap,
     search::block::PanicCatcher,
 };
 use clap::Subcommand;
@@ -240,7 +239,7 @@ impl<'a> ExerciseContext<'a> {
         let seen = progress.hints_read(&exercise.id);
         let revealed = (seen + 1).min(hints.len());
         for (index, hint) in hints.iter().take(revealed).enumerate() {
-            let text = wrap(hint, "  ");
+            let text = paragraph(hint, "  ");
             let number = index + 1;
             self.environment.print(&format!("hint {number} of {}\n{text}\n", hints.len()));
         }

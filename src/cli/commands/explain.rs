@@ -7,11 +7,12 @@
 //! ```
 
 use crate::{
+    base::text::wrap::paragraph,
     cli::{Environment, exit, support::embedded},
     manual::{
         self, book, names_match,
         search::{HelpText, Listing, next_steps, search},
-        topics, wrap,
+        topics,
     },
 };
 use clap::CommandFactory as _;
@@ -108,7 +109,7 @@ fn format_topics(environment: &Environment<'_>, shows_all: bool) -> String {
             0 => String::new(),
             count => format!(" and {count} more"),
         };
-        wrap(&format!("{kind}: {}{rest}", words[..shown].join(", ")), "  ") + "\n"
+        paragraph(&format!("{kind}: {}{rest}", words[..shown].join(", ")), "  ") + "\n"
     });
     let hint = if shows_all { "" } else { "\n`splitbrain explain --all` lists every topic.\n" };
     format!("{USAGE}\n{}{hint}", lines.collect::<String>())

@@ -11,7 +11,7 @@
 mod groups;
 
 use crate::{
-    base::text::diagnostic::Code as MistakeCode,
+    base::text::{diagnostic::Code as MistakeCode, wrap::paragraph_within},
     cli::{
         Format,
         prelude::*,
@@ -21,7 +21,6 @@ use crate::{
             loading::{scenario_files, study_files},
         },
     },
-    manual::wrap_to,
     scenario::{catalogue, presets},
     study::{
         closed_forms::{self, ClosedForm},
@@ -254,5 +253,5 @@ fn row(name: &str, description: &str, width: usize) -> String {
     if line.chars().count() <= columns_max {
         return format!("{}\n", line.trim_end());
     }
-    format!("{name}\n{}\n", wrap_to(description, "    ", columns_max))
+    format!("{name}\n{}\n", paragraph_within(description, "    ", columns_max))
 }

@@ -3,7 +3,7 @@
 //! Clap has no headings for subcommands. They are therefore hidden from its own list, and written
 //! into the help's template. Completions and `explain` use the definition without this change.
 
-use crate::manual::wrap_to;
+use crate::base::text::wrap::paragraph_within;
 use std::fmt::Write as _;
 
 /// The headings with their commands, in the order of use.
@@ -34,7 +34,7 @@ pub(super) fn group_commands(command: clap::Command, program: &str) -> clap::Com
         _ = writeln!(template, "{header}{heading}:{header:#}");
         for child in members.iter().filter_map(|name| command.find_subcommand(name)) {
             let about = child.get_about().map(ToString::to_string).unwrap_or_default();
-            let (name, about) = (child.get_name(), wrap_to(&about, &indentation, WIDTH));
+            let (name, about) = (child.get_name(), paragraph_within(&about, &indentation, WIDTH));
             _ = writeln!(template, "  {literal}{name:column$}{literal:#}  {}", about.trim_start());
         }
         template.push('\n');

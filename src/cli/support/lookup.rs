@@ -17,8 +17,8 @@ use super::{
 };
 use crate::base::order::Order as _;
 use crate::{
-    base::text::diagnostic::suggest,
-    manual::{search::scenarios_of, wrap},
+    base::text::{diagnostic::suggest, wrap::paragraph},
+    manual::search::scenarios_of,
 };
 use std::path::{Path, PathBuf};
 
@@ -70,7 +70,7 @@ fn has_name(file: &Path, name: &str) -> bool {
 /// Builds the error for a name that several of the `known` scenarios have.
 fn ambiguity_message(name: &str, several: &[PathBuf], known: &[PathBuf]) -> String {
     let list: Vec<String> = several.iter().map(|file| unique_suffix(file, known)).collect();
-    let list = wrap(&list.join(", "), "  ");
+    let list = paragraph(&list.join(", "), "  ");
     format!("`{name}` is the name of several scenarios; write one of\n{list}")
 }
 

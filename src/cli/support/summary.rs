@@ -11,9 +11,11 @@
 //! single scenario.
 
 use crate::{
-    base::{order::Order as _, text::plural::plural},
+    base::{
+        order::Order as _,
+        text::{plural::plural, wrap::paragraph},
+    },
     cli::{commands::sweep::table::SweepTable, prelude::*},
-    manual::wrap,
     search::{sweep::SweepResult, verdict::verdict},
 };
 
@@ -74,7 +76,7 @@ impl Summary {
         for SummaryEntry { name, code, reason } in
             self.entries.iter().filter(|one| label(one.code) != AS_EXPECTED)
         {
-            let wrapped = wrap(&format!("{name}: {reason}"), &" ".repeat(MARGIN));
+            let wrapped = paragraph(&format!("{name}: {reason}"), &" ".repeat(MARGIN));
             text += &format!("{:MARGIN$}{}\n", label(*code), wrapped.trim_start());
         }
         text

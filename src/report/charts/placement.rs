@@ -53,7 +53,7 @@ pub(super) fn add(picture: &mut Picture, chart: &str, rows: Range<f64>) -> Strin
 /// keeps the unit in its final parentheses.
 pub(super) fn vertical_title(title: &str, room: f64) -> Vec<String> {
     const LINES_MAX: usize = 3;
-    let mut lines = labels::wrap(title, FONT_SIZE, room, LINES_MAX);
+    let mut lines = labels::fit_lines(title, FONT_SIZE, room, LINES_MAX);
     let unit = title.rfind(" (").filter(|_| title.ends_with(')')).map(|start| &title[start..]);
     if let Some((last, unit)) = lines.last_mut().zip(unit) {
         let rest = room - text_width(unit, FONT_SIZE);

@@ -110,7 +110,7 @@ impl XyPlot {
         let ticks = ticks(&self.x, projection.x);
         let room = (RIGHT - projection.left) / ticks.len().max(1) as f64 - 8.0;
         let wrap = |(value, name): (f64, String)| match self.x.is_categorical() {
-            true => (value, labels::wrap(&name, FONT_SIZE, room, TICK_LINES_MAX)),
+            true => (value, labels::fit_lines(&name, FONT_SIZE, room, TICK_LINES_MAX)),
             false => (value, vec![name]),
         };
         let ticks: Vec<(f64, Vec<String>)> = ticks.into_iter().map(wrap).collect();

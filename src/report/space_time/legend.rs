@@ -8,7 +8,7 @@ use super::{MARGIN, layout::Layout, shapes::draw_shape};
 use crate::report::{
     prelude::*,
     svg::{Point, point},
-    text::wrap,
+    text::wrap_clipped,
 };
 
 const SHAPES: [(&[TraceKind], &str); 12] = [
@@ -65,7 +65,9 @@ impl Legend {
         ];
         let text: Vec<&str> = sentences.iter().filter(|it| it.0).map(|it| it.1).collect();
         y += 3.0;
-        for line in wrap(&text.join(" "), ((layout.width - 2.0 * MARGIN) / CHAR_WIDTH) as usize) {
+        for line in
+            wrap_clipped(&text.join(" "), ((layout.width - 2.0 * MARGIN) / CHAR_WIDTH) as usize)
+        {
             y += LINE_HEIGHT;
             items.push((None, point(MARGIN, y), line));
         }

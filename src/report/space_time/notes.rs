@@ -19,7 +19,7 @@ use crate::{
         architecture::partitioned_nodes,
         event_format::describe_injection,
         prelude::*,
-        text::{format_duration, sanitize, wrap},
+        text::{format_duration, sanitize, wrap_clipped},
     },
     vocabulary::sentences::describe_event,
 };
@@ -170,7 +170,9 @@ impl<'a> Notes<'a> {
         for ((cited, _), number) in citations.filter(|((_, on), _): &(_, u32)| **on == row.event) {
             let node = cited.node.map(|node| self.formatter.name(node.into()) + " ");
             let text = format!("[{number}] {}{}", node.unwrap_or_default(), sanitize(&cited.says));
-            lines.extend(wrap(&text, BOLD_COLUMNS).into_iter().map(|line| ("verdict", line)));
+            lines.extend(
+                wrap_clipped(&text, BOLD_COLUMNS).into_iter().map(|line| ("verdict", line)),
+            );
             said += &text;
             entry = index_of(self.run, cited.event).map_or(row, |index| &self.run.entries[index]);
         }
@@ -284,14 +286,14 @@ fn fields(event: &NamedEvent) -> Option<String> {
 
 /// Wraps `text` and `tail`, dropping the last fields or words of `text` until they fit.
 fn shortened(text: &str, tail: &str, columns: usize, lines_max: usize) -> Vec<String> {
-    let mut lines = wrap(&format!("{text}{tail}"), columns);
+    let mut lines = wrap_clipped(&format!("{text}{tail}"), columns);
     let limit = text.char_indices().nth(2 * columns * lines_max);
     let mut kept = limit.map_or(text, |(end, _)| &text[..end]);
     while lines_max < lines.len() {
         let field = kept.rfind(", ").map(|at| at + 1).filter(|at| kept.len() < at + columns / 3);
         let Some(end) = field.or_else(|| kept.rfind(' ')) else { break };
         kept = &kept[..end];
-        lines = wrap(&format!("{kept} …{tail}"), columns);
+        lines = wrap_clipped(&format!("{kept} …{tail}"), columns);
     }
     lines
 }

@@ -10,12 +10,14 @@
 //! Limits: a sentence states a setting that permits the violation, and no rerun confirms it.
 
 use super::{
-    super::text::{clip, sanitize, wrap},
+    super::text::{clip, sanitize},
     Candidate, Subject, WIDTH,
 };
 use crate::{
-    base::order::Order as _, blueprint::architecture::Occasion, engine::api::protocol::StepInfo,
-    report::prelude::*,
+    base::order::Order as _,
+    blueprint::architecture::Occasion,
+    engine::api::protocol::StepInfo,
+    report::{prelude::*, text::wrap_clipped},
 };
 
 /// The width of a line, without its heading.
@@ -75,7 +77,7 @@ fn caveats(run: &Run, subject: &Subject) -> Vec<String> {
 /// Wraps the sentences that [`fit`] has kept for this many lines, and clips the last line.
 pub(super) fn lines(sentences: &[String], room: usize) -> Vec<String> {
     let mut lines: Vec<String> =
-        sentences.iter().flat_map(|sentence| wrap(sentence, TEXT_WIDTH)).collect();
+        sentences.iter().flat_map(|sentence| wrap_clipped(sentence, TEXT_WIDTH)).collect();
     if room < lines.len() {
         let rest = lines.split_off(room - 1).join(" ");
         lines.push(clip(&rest, TEXT_WIDTH));
@@ -87,7 +89,7 @@ pub(super) fn lines(sentences: &[String], room: usize) -> Vec<String> {
 pub(super) fn fit(sentences: Vec<String>, mut room: usize) -> Vec<String> {
     let mut kept = Vec::new();
     for sentence in sentences {
-        let needed = wrap(&sentence, TEXT_WIDTH).len();
+        let needed = wrap_clipped(&sentence, TEXT_WIDTH).len();
         if needed <= room {
             room -= needed;
             kept.push(sentence);

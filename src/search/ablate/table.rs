@@ -14,10 +14,10 @@
 use super::{AblationResult, AblationRow, ControlFailure, Detection, StepOutcome};
 use crate::base::order::Order as _;
 use crate::{
-    base::text::plural::plural,
+    base::text::{plural::plural, wrap::wrap},
     search::{
         confidence::{percent, upper_bound, wilson},
-        summary::{run_command, wrap},
+        summary::run_command,
     },
 };
 use serde_json::{Value, json};

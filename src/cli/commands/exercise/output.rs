@@ -12,6 +12,7 @@
 
 use super::workspace::Progress;
 use crate::{
+    base::text::wrap::paragraph,
     cli::support::shell,
     course::{
         claims::{ClaimResult, ClaimStatus},
@@ -20,7 +21,6 @@ use crate::{
         page::level_description,
         verify::{PartOutcome, PartReport},
     },
-    manual::wrap,
 };
 use serde_json::{Value, json};
 use std::path::Path;
@@ -116,7 +116,7 @@ pub(super) fn next_hint(exercise: &Exercise, read: usize) -> String {
 
 /// Formats the takeaway of a solved exercise and points to the next one.
 pub(super) fn solved(exercise: &Exercise, next_unsolved: Option<&Exercise>) -> String {
-    let mut text = format!("\nsolved\n{}\n", wrap(&exercise.file.aha, "  "));
+    let mut text = format!("\nsolved\n{}\n", paragraph(&exercise.file.aha, "  "));
     text += &match next_unsolved {
         Some(next) => format!("\nnext  {}/task.md: {}\n", next.folder, next.file.title),
         None => "\nAll exercises are solved.\n".to_owned(),

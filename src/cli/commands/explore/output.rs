@@ -14,7 +14,7 @@
 
 use super::memory::format_size;
 use crate::{
-    base::text::{plural::plural, sanitize::sanitize},
+    base::text::{plural::plural, sanitize::sanitize, wrap::paragraph},
     checkers::PropertyInfo,
     cli::prelude::*,
     engine::{
@@ -27,7 +27,6 @@ use crate::{
         models::ModelEntry,
         world::{Checks, ClientTimeouts, Network, WorldModel, WorldOptions},
     },
-    manual::wrap,
 };
 use serde_json::json;
 use std::fmt::Write;
@@ -277,7 +276,7 @@ impl ExplorationView<'_> {
         if !never.is_empty() {
             _ = write!(probes, " (never: {})", never.join(", "));
         }
-        let probes = wrap(&probes, &" ".repeat(11));
+        let probes = paragraph(&probes, &" ".repeat(11));
         _ = writeln!(text, "probes     {}", probes.trim_start());
     }
 

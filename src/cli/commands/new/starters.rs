@@ -11,8 +11,9 @@
 //! uses its own example, without faults.
 
 use crate::{
+    base::text::wrap::paragraph,
     engine::sim::runner::{ExampleScenario, ProtocolFactory},
-    manual::{settings, wrap},
+    manual::settings,
 };
 
 /// The protocol-specific parts of a starter scenario.
@@ -260,7 +261,7 @@ pub(super) fn starter(protocol: &dyn ProtocolFactory) -> String {
     let Starter { settings: given, latency, workload, faults, checks, step, violates, .. } = entry;
     let faults = if faults.is_empty() { String::new() } else { format!("        {faults},\n") };
     let omitted = steps.iter().find(|one| one.name == *step).map_or_else(String::new, |one| {
-        let doc = wrap(&format!("{step}: {}", one.doc.trim()), "    // ");
+        let doc = paragraph(&format!("{step}: {}", one.doc.trim()), "    // ");
         let guards = one.guards;
         let violates = match *violates {
             "" => format!("Violates(\"{guards}\")"),
@@ -272,7 +273,7 @@ pub(super) fn starter(protocol: &dyn ProtocolFactory) -> String {
              that this violation is expected.\n    // expect: {violates},\n"
         )
     });
-    let summary = wrap(&format!("{name}: {}", protocol.summary()), "// ");
+    let summary = paragraph(&format!("{name}: {}", protocol.summary()), "// ");
     let settings = settings_comment(protocol);
     format!(
         r#"{summary}

@@ -12,7 +12,10 @@
 //! Limits: a summary is capped at 1 MiB; cases that do not fit are omitted and counted.
 
 use super::{CiCase, CiFailure, CiOutcome, CiSuite};
-use crate::base::digest::hash_text;
+use crate::base::{
+    digest::hash_text,
+    text::xml::{XmlPlace, escape_xml},
+};
 use std::{borrow::Cow, fmt::Write as _, io::Write as _, path::Path};
 
 /// The environment variable that holds the path of the step summary.
@@ -167,7 +170,7 @@ fn escape_cell(text: &str) -> String {
 
 /// Escapes text for an HTML block. Empty lines, which would end the block, get a zero-width space.
 fn escape_html(text: &str) -> String {
-    let escaped = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let escaped = escape_xml(text, XmlPlace::Content);
     let lines = escaped.trim_end().lines();
     lines.map(|line| if line.is_empty() { "&#8203;" } else { line }).collect::<Vec<_>>().join("\n")
 }

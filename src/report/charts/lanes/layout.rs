@@ -167,7 +167,7 @@ impl<'a> LaneLayout<'a> {
     /// Returns whether the label has room in its bar, at the start or after a number.
     fn label_inside(&mut self, bar: &Item) -> bool {
         let (from, to) = self.axis.extent(bar);
-        let lines = labels::wrap(&bar.label, FONT_SIZE, f64::MAX, 1);
+        let lines = labels::fit_lines(&bar.label, FONT_SIZE, f64::MAX, 1);
         let width = block_width(&lines, FONT_SIZE);
         let after_badges = self.badges.iter().map(|(centre, _)| centre.x + CLEARANCE);
         let starts = [from + 5.0].into_iter().chain(after_badges);
@@ -181,7 +181,7 @@ impl<'a> LaneLayout<'a> {
     fn label_outside(&mut self, bar: &Item) {
         let (from, to) = self.axis.extent(bar);
         let room = self.axis.right - self.axis.left - 8.0;
-        let lines = labels::wrap(&bar.label, FONT_SIZE, room, LABEL_LINES_MAX);
+        let lines = labels::fit_lines(&bar.label, FONT_SIZE, room, LABEL_LINES_MAX);
         // The area includes a gap on both sides.
         let width = block_width(&lines, FONT_SIZE) + 12.0;
         let at = |left| Area::new(left, 0.0, width, block_height(&lines));
@@ -215,7 +215,7 @@ impl<'a> LaneLayout<'a> {
         let is_after =
             labels::text_width(&event.label, FONT_SIZE) + 10.0 <= after || before <= after;
         let room = if is_after { after } else { before } - 10.0;
-        let lines = labels::wrap(&event.label, FONT_SIZE, room, LABEL_LINES_MAX);
+        let lines = labels::fit_lines(&event.label, FONT_SIZE, room, LABEL_LINES_MAX);
         let width = block_width(&lines, FONT_SIZE) + 10.0;
         let left = if is_after { start } else { start - width };
         let candidate = [Area::new(left, 0.0, marks + width, block_height(&lines))];

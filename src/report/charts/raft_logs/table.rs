@@ -129,7 +129,7 @@ impl LogTable<'_> {
         let mut cuts = self.spans.partitions.iter();
         let is_cut = cuts.any(|cut| cut.since <= *at && cut.until.is_none_or(|end| *at < end));
         let caption = format!("{caption}{}", if is_cut { ", during a partition" } else { "" });
-        let lines = labels::wrap(&caption, FONT_SIZE, self.panel_width - 14.0, 4);
+        let lines = labels::fit_lines(&caption, FONT_SIZE, self.panel_width - 14.0, 4);
         svg.lines(&colour.on("tinted"), point(corner.x, corner.y + 39.0), LINE_HEIGHT, &lines);
         corner.y + 28.0 + LINE_HEIGHT * lines.len() as f64
     }

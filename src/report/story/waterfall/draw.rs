@@ -142,7 +142,7 @@ impl<'a> Layout<'a> {
         } else {
             (from - CLEARANCE, before, true)
         };
-        Label { lines: labels::wrap(&text, FONT_SIZE, room, LABEL_LINES_MAX), x, is_before }
+        Label { lines: labels::fit_lines(&text, FONT_SIZE, room, LABEL_LINES_MAX), x, is_before }
     }
 
     fn row_height(&self, row: &Row) -> f64 {
