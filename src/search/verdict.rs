@@ -193,9 +193,16 @@ pub(crate) fn panic_or_nondeterminism(
     worst
 }
 
-/// Whether a panic came from splitbrain and not from a protocol.
+/// Whether a panic is a bug in splitbrain, and not a finding about the simulated design.
+///
+/// Every location in this crate is internal, except the built-in protocols and the public blocks:
+/// a scenario can omit a step that their assertions rely on, and a user's protocol can misuse a
+/// block. The methods of `Ctx` that reject their arguments report the location of their caller.
 pub fn is_internal_panic(panic: &str) -> bool {
-    is_checker_panic(panic) || is_located_in(panic, &["src/engine/", "src/base/"])
+    let is_in_design = is_located_in(panic, &["src/protocols/", "src/blocks/"]);
+    // These only host a user's program, whose own failures are not Rust panics.
+    let is_in_host = is_located_in(panic, &["src/protocols/process", "src/blocks/program"]);
+    is_in_host || is_located_in(panic, &["src/"]) && !is_in_design
 }
 
 /// Whether a panic came from a checker, including a failed re-verification of a counterexample.
@@ -203,12 +210,13 @@ pub(crate) fn is_checker_panic(panic: &str) -> bool {
     is_located_in(panic, &["src/checkers/", "src/trackers/"])
 }
 
-/// Whether a panic came from one of this crate's directories. A user's crate may have directories
-/// with the same names.
-pub(crate) fn is_located_in(panic: &str, directories: &[&str]) -> bool {
+/// Whether a panic came from a file of this crate whose path starts with one of `prefixes`. A
+/// user's crate may have files with the same names.
+fn is_located_in(panic: &str, prefixes: &[&str]) -> bool {
     let crate_root = &file!()[..file!().len() - "src/search/verdict.rs".len()];
     let location = panic.strip_prefix("panicked at ").and_then(|at| at.strip_prefix(crate_root));
-    location.is_some_and(|path| directories.iter().any(|directory| path.starts_with(directory)))
+    let path = location.unwrap_or_default().replace('\\', "/");
+    prefixes.iter().any(|prefix| path.starts_with(prefix))
 }
 
 /// Describes the first property or fault rule that too few seeds exercised. A property's own

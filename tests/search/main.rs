@@ -16,6 +16,7 @@ mod faulty;
 mod fingerprints;
 mod matrix;
 mod model;
+mod panics;
 #[path = "../common/parallel.rs"]
 mod parallel;
 mod planted;

@@ -42,6 +42,7 @@ use crate::{
             TIME_BOUNDED_PROPERTIES,
         },
         summary::program_flags,
+        verdict::is_internal_panic,
     },
 };
 use serde_json::{Value, json};
@@ -136,9 +137,9 @@ pub(crate) fn matrix(environment: &Environment<'_>, arguments: &Arguments) -> Co
             environment.eprint(&format!("error: {}: {error}\n", arguments.path.display()));
             Code::NothingToRun
         }
-        Err(error @ matrix::MatrixError::Panic(_)) => {
+        Err(ref error @ matrix::MatrixError::Panic(ref panic)) => {
             environment.eprint(&format!("error: {}: {error}\n", arguments.path.display()));
-            Code::NotAsExpected
+            if is_internal_panic(panic) { Code::OurBug } else { Code::NotAsExpected }
         }
     }
 }

@@ -6,7 +6,7 @@ use super::Arguments;
 use crate::{
     cli::{prelude::*, support::loading::LoadedScenario},
     engine::api::random::RNG_NOT_EXPLORABLE,
-    search::verdict::is_located_in,
+    search::verdict::is_internal_panic,
 };
 
 pub(super) fn report_panic(
@@ -24,7 +24,7 @@ pub(super) fn report_panic(
         "error[SB0502]: {name}: {protocol} panicked on some path: {panic}\n{}\n",
         arguments.command(file)
     ));
-    if is_located_in(panic, &["src/engine/", "src/explore/"]) {
+    if is_internal_panic(panic) {
         environment.eprint("this is a bug in splitbrain, not in your scenario\n");
         return Code::OurBug;
     }
