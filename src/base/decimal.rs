@@ -79,7 +79,9 @@ impl QuantitySyntax {
 
     /// If `text` mixes units, as in `1s500ms`, returns an error suggesting the single-unit form.
     fn mixed_units_error(&self, text: &str) -> Option<QuantityError> {
-        let (mut rest, mut sum, mut parts) = (text, 0_u128, Vec::new());
+        let mut rest = text;
+        let mut sum = 0_u128;
+        let mut parts = Vec::new();
         while !rest.trim().is_empty() {
             let (digits, suffix) = split_digits(rest.trim_start());
             let suffix = suffix.trim_start();

@@ -171,7 +171,8 @@ impl AttemptCounts {
             return large.next(key);
         }
         let mask = self.index.len() - 1;
-        let (mut cell, tag) = (key.0 as usize & mask, tag_bits(key, mask));
+        let mut cell = key.0 as usize & mask;
+        let tag = tag_bits(key, mask);
         while self.index[cell] != 0 {
             // Out of range if the tag bits differ.
             let nth = ((self.index[cell] ^ tag) as usize).wrapping_sub(1);

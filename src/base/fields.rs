@@ -205,7 +205,8 @@ impl<'de, T: Deserialize<'de>> de::Visitor<'de> for NameMapVisitor<T> {
     }
 
     fn visit_map<A: de::MapAccess<'de>>(self, mut access: A) -> Result<NameMap<T>, A::Error> {
-        let (mut map, mut seen) = (NameMap::default(), std::collections::BTreeSet::new());
+        let mut map = NameMap::default();
+        let mut seen = std::collections::BTreeSet::new();
         while let Some(name) = access.next_key::<Symbol>()? {
             if !seen.insert(name) {
                 return Err(de::Error::custom(format!("`{name}` is given twice; remove one")));
@@ -339,7 +340,8 @@ mod tests {
 
     #[test]
     fn a_scalar_hashes_as_its_variant_index_and_contents() {
-        let (text, decimal) = (Symbol::new("paid"), Decimal::parse("1.5").unwrap());
+        let text = Symbol::new("paid");
+        let decimal = Decimal::parse("1.5").unwrap();
         for (scalar, expected) in [
             (Scalar::Int(-7), digest(&(0, -7))),
             (Scalar::Bool(true), digest(&(1, true))),

@@ -79,7 +79,8 @@ mod tests {
 
     #[test]
     fn ids_are_stable_as_the_index_grows() {
-        let (mut index, mut stored) = (InternIndex::default(), Vec::new());
+        let mut index = InternIndex::default();
+        let mut stored = Vec::new();
         for round in 0..2 {
             for value in 0..5_000_u64 {
                 // Four values share each hash.

@@ -67,7 +67,8 @@ impl<T: 'static> Pool<T> {
     #[inline(always)]
     fn visit(visit: impl FnOnce(&mut Self)) {
         _ = POOLS.try_with(|slots| {
-            let (type_id, mut first) = (TypeId::of::<T>(), SlotHasher(0));
+            let type_id = TypeId::of::<T>();
+            let mut first = SlotHasher(0);
             type_id.hash(&mut first);
             let first = first.0 as usize % TYPES_MAX;
             let mut slots = slots.borrow_mut();

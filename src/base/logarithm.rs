@@ -66,7 +66,8 @@ pub(crate) const fn high_half(factor: u64, fraction: u64) -> u64 {
 #[inline]
 fn interpolate(table: &[u64; 257], fraction: u64) -> u64 {
     let entry = (fraction >> 56) as usize;
-    let (low, high) = (table[entry], table[entry + 1]);
+    let low = table[entry];
+    let high = table[entry + 1];
     low + high_half(high - low, fraction << 8)
 }
 
@@ -170,7 +171,8 @@ mod tests {
         fn both_functions_are_monotonic(input: u64, step in 0..1_u64 << 40) {
             let next = input.saturating_add(step);
             prop_assert!(minus_ln(next) <= minus_ln(input));
-            let (low, high) = (input >> 2, next >> 2);
+            let low = input >> 2;
+            let high = next >> 2;
             prop_assert!(times_power_of_two(12_345, low) <= times_power_of_two(12_345, high));
         }
     }

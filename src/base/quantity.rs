@@ -77,7 +77,8 @@ impl Probability {
         if numerator == 0 || numerator == denominator {
             return if numerator == 0 { Self::NEVER } else { Self::ALWAYS };
         }
-        let (mut quotient, mut rest) = (0_u64, numerator);
+        let mut quotient = 0_u64;
+        let mut rest = numerator;
         for _ in 0..u64::BITS {
             rest *= 2;
             let bit = rest >= denominator;
@@ -111,8 +112,10 @@ impl fmt::Display for Probability {
         // Adjacent values are 100 apart in units of 2^-64 percent, so an error below 50 still
         // round-trips.
         let percent = u128::from(self.0) * 100;
-        let (mut digits, mut rest) = (percent >> 64, u128::from(percent as u64));
-        let (mut width, mut half_gap) = (0, 50_u128);
+        let mut digits = percent >> 64;
+        let mut rest = u128::from(percent as u64);
+        let mut width = 0;
+        let mut half_gap = 50_u128;
         while rest >= half_gap && (1 << 64) - rest >= half_gap {
             digits = digits * 10 + ((rest * 10) >> 64);
             rest = u128::from((rest * 10) as u64);
@@ -120,7 +123,8 @@ impl fmt::Display for Probability {
         }
         digits += u128::from(rest >= half_gap);
         let scale = 10_u128.pow(width);
-        let (whole, fraction) = ((digits / scale) as u64, (digits % scale) as u64);
+        let whole = (digits / scale) as u64;
+        let fraction = (digits % scale) as u64;
         f.pad(&(without_trailing_zeros(whole, fraction, width as usize) + "%"))
     }
 }
@@ -195,7 +199,8 @@ impl Rate {
 
 impl fmt::Display for Rate {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        let (whole, rest) = (self.events_millionths / MILLION, self.events_millionths % MILLION);
+        let whole = self.events_millionths / MILLION;
+        let rest = self.events_millionths % MILLION;
         f.pad(&format!("{}/{}", without_trailing_zeros(whole, rest, 6), self.unit))
     }
 }

@@ -350,7 +350,9 @@ mod tests {
     /// Applies random pushes and pops to the queue and to a sorted set, and asserts that they
     /// agree. As in a simulation, most events are due soon and a few much later.
     fn compare_with_model(seed: u64, spread: u64, instants: u64) {
-        let (mut queue, mut model, mut now) = (EventQueue::default(), BTreeSet::new(), 0);
+        let mut queue = EventQueue::default();
+        let mut model = BTreeSet::new();
+        let mut now = 0;
         let mut random = seed;
         for sequence in 0..30_000_u64 {
             random = random.wrapping_mul(0x5851_F42D_4C95_7F2D).wrapping_add(1);

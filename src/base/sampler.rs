@@ -151,11 +151,13 @@ impl Distribution {
                 mean_excess: (*mean - *floor).as_nanos(),
             },
             Self::LogUniform(lowest, highest) => {
-                let (lowest, highest) = (lowest.as_nanos(), highest.as_nanos());
+                let lowest = lowest.as_nanos();
+                let highest = highest.as_nanos();
                 InverseCdf::LogUniform { lowest, highest, log2_ratio: log2(highest) - log2(lowest) }
             }
             Self::Pareto { scale, shape } => {
-                let (one, shape) = (Exponent::ONE.as_millionths(), shape.as_millionths());
+                let one = Exponent::ONE.as_millionths();
+                let shape = shape.as_millionths();
                 let inverse_shape = (u128::from(one) << 64) / u128::from(shape);
                 InverseCdf::Pareto { scale: scale.as_nanos(), inverse_shape: inverse_shape as u64 }
             }
@@ -327,7 +329,8 @@ impl Sampler {
             InverseCdf::Uniform { lowest, width } => lowest + width / 2,
             InverseCdf::Exponential { floor, mean_excess } => floor + mean_excess,
             InverseCdf::LogUniform { lowest, highest, log2_ratio } => {
-                let (rise, logarithm) = (highest - lowest, times_ln_2(*log2_ratio));
+                let rise = highest - lowest;
+                let logarithm = times_ln_2(*log2_ratio);
                 let mean = (u128::from(rise) << EXPONENT_BITS).checked_div(logarithm.into());
                 mean.map_or(*lowest, |mean| u64::try_from(mean).unwrap_or(u64::MAX))
                     .clamp(*lowest, *highest)

@@ -175,7 +175,8 @@ mod tests {
 
     #[test]
     fn equal_lists_are_stored_once() {
-        let (first, second) = (intern_list(vec![1_u8, 2]), intern_list(vec![1_u8, 2]));
+        let first = intern_list(vec![1_u8, 2]);
+        let second = intern_list(vec![1_u8, 2]);
         assert!(std::ptr::eq(first, second));
         assert_eq!(intern_list(vec![1_u16, 2]), [1, 2]);
     }

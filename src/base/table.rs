@@ -459,7 +459,8 @@ mod tests {
             probe in 0..32_u8,
             end in 0..32_u8,
         ) {
-            let (mut table, mut model) = (Table::new(), BTreeMap::new());
+            let mut table = Table::new();
+            let mut model = BTreeMap::new();
             for action in &actions {
                 apply(action, &mut table, &mut model);
             }

@@ -487,7 +487,8 @@ impl<E: Clone> Broker<E> {
             }
             Message::Poll { group, topics, standing: membership, done } => {
                 // Recycles the buffers.
-                let (topics, done) = (List::from(topics), List::from(done));
+                let topics = List::from(topics);
+                let done = List::from(done);
                 self.on_poll((group, from), &topics, membership, &done, config, ctx);
             }
             Message::Ack { group, done } => self.on_ack((group, from), done, config, ctx),
@@ -550,7 +551,8 @@ impl<E: Clone> Broker<E> {
                 return self.reorder_buffer.insert(partition, stamp, event);
             }
         }
-        let (mut next_event, mut acked_sequence) = (Some((stamp, event)), stamp.sequence);
+        let mut next_event = Some((stamp, event));
+        let mut acked_sequence = stamp.sequence;
         while let Some((stamp, event)) = next_event {
             acked_sequence = stamp.sequence;
             next_event = self.reorder_buffer.take_successor(partition, stamp);

@@ -81,7 +81,8 @@ mod tests {
 
     #[test]
     fn nothing_after_a_gap_is_acknowledged_until_the_gap_is_filled() {
-        let (mut sender, mut receiver) = (Outgoing::default(), Incoming::default());
+        let mut sender = Outgoing::default();
+        let mut receiver = Incoming::default();
         "abc".chars().for_each(|item| sender.push(item));
         receiver.deliver(0);
         receiver.deliver(2);

@@ -194,7 +194,8 @@ mod tests {
     #[test]
     fn a_reserved_position_blocks_subscribers_until_it_is_filled() {
         let mut log = EventLog::default();
-        let (early, late) = (log.begin(), log.begin());
+        let early = log.begin();
+        let late = log.begin();
         append(&mut log, late, 7, 1, 'b');
         assert_eq!((log.last(), log.settled()), (2, 0));
         append(&mut log, early, 9, 2, 'a');

@@ -198,7 +198,9 @@ impl Journal {
     /// Encodes the next frame and returns its file offset and bytes.
     fn encode_frame(&mut self, kind: Kind, payload: &[u8]) -> (u32, List<u8>) {
         let mut bytes = List::new();
-        let (previous, lsn, synced) = (self.checksum, self.last, self.synced);
+        let previous = self.checksum;
+        let lsn = self.last;
+        let synced = self.synced;
         self.checksum = Frame { previous, lsn, synced, kind, payload }.encode(&mut bytes);
         let offset = self.offset;
         if self.stale_frames.contains(&(offset + bytes.len() as u32, self.checksum)) {

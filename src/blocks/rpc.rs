@@ -66,8 +66,9 @@ debug_text!(CallId {
 /// system counts in decimal: `disk * 10^14 + boot * 10^9 + serial`. The other patterns use
 /// `high << 32 | boot << 20 | serial`.
 pub(crate) fn id_text(id: u64) -> String {
-    let (disk, boot, serial) =
-        (id / 10_u64.pow(14), id / 10_u64.pow(9) % 100_000, id % 10_u64.pow(9));
+    let disk = id / 10_u64.pow(14);
+    let boot = id / 10_u64.pow(9) % 100_000;
+    let serial = id % 10_u64.pow(9);
     match (disk, boot, serial) {
         (0, 0, _) => serial.to_string(),
         (0, ..100, ..10_000_000) => format!("{boot}.{serial}"),

@@ -176,8 +176,8 @@ impl ModelCoverage {
             }
         }
         for (index, action) in code.actions.iter().enumerate() {
-            let (row, subject) =
-                (Row(tally.row(index)), || subject(code.step_of(index), action.span.start));
+            let row = Row(tally.row(index));
+            let subject = || subject(code.step_of(index), action.span.start);
             let is_statement = action.statement.is_some()
                 || action.step.is_some() && matches!(action.kind, ActionKind::Row { .. });
             let is_program_with_sql =

@@ -37,7 +37,8 @@ impl Blueprint {
         field: Symbol,
         needs: ParameterUse,
     ) -> Option<Diagnostic> {
-        let (code, step) = (&self.code, self.code.step_of(action));
+        let code = &self.code;
+        let step = self.code.step_of(action);
         let handler = Some(code.handler_of(action)).filter(|handler| handler.name == call.to)?;
         let is_replaced = code.actions[handler.actions.clone()].iter().any(|other| {
             other.span.start < code.actions[action].span.start
@@ -56,7 +57,8 @@ impl Blueprint {
                 (format!("{step} cannot take: {}", errors?.first()?), None)
             }
             ParameterUse::Matched(column) => {
-                let (stored, first) = (self.fixed_texts(column)?, values().next()?);
+                let stored = self.fixed_texts(column)?;
+                let first = values().next()?;
                 let may_match = |value: Scalar| match value {
                     Scalar::Text(text) => stored.contains(&text.as_str()),
                     Scalar::Int(_) => stored.iter().any(|text| text.parse::<i64>().is_ok()),

@@ -65,12 +65,14 @@ impl Blueprint {
         let mut keyed = self.tables.iter().flat_map(|database| &database.keyed);
         if let Some(table) = keyed.find(|table| table.name == name) {
             let seed = table.initial.iter().map(|row| (0, row.clone())).collect();
-            let (key, columns) = (vec![table.key], table.columns.clone());
+            let key = vec![table.key];
+            let columns = table.columns.clone();
             return Some(TableShape { is_keyed: true, key, columns, seed });
         }
         self.tables.iter().filter_map(|database| database.schema.as_ref()).find_map(|schema| {
             let index = schema.tables().iter().position(|table| table.name == name)?;
-            let (table, rows) = (&schema.tables()[index], schema.seed_rows(index));
+            let table = &schema.tables()[index];
+            let rows = schema.seed_rows(index);
             let columns = table.column_names().to_vec();
             Some(TableShape {
                 is_keyed: false,

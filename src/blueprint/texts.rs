@@ -63,7 +63,8 @@ pub(crate) struct TextOrdering {
 impl TextFlows {
     /// Returns a name, and every column or field whose text can flow into it.
     fn origins(&self, name: Symbol) -> Vec<Symbol> {
-        let (mut names, mut visited) = (vec![name], 0);
+        let mut names = vec![name];
+        let mut visited = 0;
         while let Some(&name) = names.get(visited) {
             for &(target, source) in &self.flows {
                 if let TextSource::Name(other) = source
@@ -80,7 +81,8 @@ impl TextFlows {
 
     /// Returns every text that a column or a field can hold, or `None` if that is unknown.
     fn possible(&self, name: Symbol) -> Option<Set<Symbol>> {
-        let (names, mut texts) = (self.origins(name), Set::new());
+        let names = self.origins(name);
+        let mut texts = Set::new();
         for (_, source) in self.flows.iter().filter(|(target, _)| names.contains(target)) {
             match *source {
                 TextSource::Literal(text) => _ = texts.insert(text),
@@ -105,7 +107,8 @@ impl Blueprint {
             let (Some(schema), Some(within)) = (&tables.schema, tables.schema_literal) else {
                 continue;
             };
-            let (owner, texts) = (tables.schema_name(), schema.index_texts());
+            let owner = tables.schema_name();
+            let texts = schema.index_texts();
             let test = |(name, text)| (owner, TextTest { name, text, within });
             tests.extend(texts.tests.into_iter().map(test));
             nulls.extend(texts.compares_with_null.then_some((owner, within)));

@@ -223,7 +223,8 @@ impl Checker for Rules {
         let Some(rule) = rules.rules.iter().find(|rule| rule.property == property) else {
             return no_such_property(property);
         };
-        let (mut events, mut faults) = (self.events.clone(), FaultStatus::default());
+        let mut events = self.events.clone();
+        let mut faults = FaultStatus::default();
         events.clear();
         signals.iter().for_each(|signal| faults.on_signal(signal));
         let ids: Vec<_> =

@@ -179,7 +179,8 @@ pub fn call(registry: &Registry, arguments: impl IntoIterator<Item = OsString>) 
                 return support::shell::report_clap_error(error, escapes_ci_commands);
             }
         };
-    let (stdout_closed, stdout_failed) = (AtomicBool::new(false), AtomicBool::new(false));
+    let stdout_closed = AtomicBool::new(false);
+    let stdout_failed = AtomicBool::new(false);
     let annotates = format == FormatOption::Github;
     let format = match format {
         FormatOption::Human | FormatOption::Github => Format::Human,

@@ -85,7 +85,8 @@ impl<'a> Sweep<'a> {
     }
 
     fn new(registry: &'a Registry, scenario: ScenarioSource) -> Self {
-        let (sets, seeds) = (Vec::new(), 1..=1_000);
+        let sets = Vec::new();
+        let seeds = 1..=1_000;
         Self {
             registry,
             scenario,
@@ -173,7 +174,8 @@ impl<'a> Sweep<'a> {
             // The other failures may not repeat, so they can be neither shown nor shrunk.
             unexpected.retain(|(fingerprint, _)| fingerprint.property == NONDETERMINISM);
         }
-        let (failing, seeds) = (result.tally.failing, result.tally.seeds);
+        let failing = result.tally.failing;
+        let seeds = result.tally.seeds;
         let mut summary = match unexpected.is_empty() {
             true => format!("{}: {reason}", self.name()),
             false => format!(
@@ -197,7 +199,8 @@ impl<'a> Sweep<'a> {
     }
 
     fn seed_range(&self) -> Result<Seeds, String> {
-        let (first, last) = (*self.seeds.start(), *self.seeds.end());
+        let first = *self.seeds.start();
+        let last = *self.seeds.end();
         match last.checked_sub(first) {
             Some(others) => Seeds::range(first, others.saturating_add(1)),
             None => Err(format!("the range of seeds {first}..={last} is empty")),

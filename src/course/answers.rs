@@ -176,7 +176,8 @@ impl AnswerChecker<'_> {
         };
         let mut samples = Samples::default();
         let mut measure = || {
-            let (mut runner, mut watch) = (plan.runner(), MetricsCollector::default());
+            let mut runner = plan.runner();
+            let mut watch = MetricsCollector::default();
             for seed in 1..=SEEDS {
                 watch.reset();
                 let checked = runner.judged_before(Seed(seed), &mut watch);
@@ -202,7 +203,8 @@ impl AnswerChecker<'_> {
                 tolerance * 100.0
             )));
         }
-        let (given, value) = (format_value(given, unit), format_value(value, unit));
+        let given = format_value(given, unit);
+        let value = format_value(value, unit);
         Ok((
             ClaimStatus::Met,
             format!("{field}: you predicted {given}; the measured value is {value}"),

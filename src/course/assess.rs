@@ -51,7 +51,8 @@ impl Frequency {
         if self.seeds == 0 || other.seeds == 0 {
             return false;
         }
-        let (n, m) = (self.seeds as f64, other.seeds as f64);
+        let n = self.seeds as f64;
+        let m = other.seeds as f64;
         let gap = self.count as f64 / n - other.count as f64 / m;
         2.0 * gap * gap > LOG_ODDS * (1.0 / n + 1.0 / m)
     }

@@ -156,7 +156,8 @@ impl TreeDiff<'_> {
         submitted: &SyntaxNode,
         path: &str,
     ) {
-        let (starter_text, text) = (self.starter_text, self.text);
+        let starter_text = self.starter_text;
+        let text = self.text;
         for (key, value) in original_entries {
             let name = key_name(key, starter_text);
             let path = join_path(path, name);

@@ -214,11 +214,13 @@ pub(super) fn junit_of_submissions(
     let name = attribute(&course.title);
     _ = writeln!(xml, "<testsuites name=\"{name}\" tests=\"{tests}\" failures=\"{failures}\">");
     for (prefix, one) in suites {
-        let (id, tests) = (attribute(&format!("{prefix}{}", one.exercise.id)), one.parts.len());
+        let id = attribute(&format!("{prefix}{}", one.exercise.id));
+        let tests = one.parts.len();
         let failures = failed(one);
         _ = writeln!(xml, "  <testsuite name=\"{id}\" tests=\"{tests}\" failures=\"{failures}\">");
         for reports in &one.parts {
-            let (outcome, message) = (part_grade(reports).1, feedback(one.exercise, reports));
+            let outcome = part_grade(reports).1;
+            let message = feedback(one.exercise, reports);
             let case = format!("name=\"{}\" classname=\"{id}\"", attribute(&reports[0].file));
             if outcome == PartOutcome::Passed {
                 _ = writeln!(xml, "    <testcase {case}/>");
@@ -226,7 +228,8 @@ pub(super) fn junit_of_submissions(
                 let skipped = format!("<skipped message=\"{}\"/>", attribute(&message));
                 _ = writeln!(xml, "    <testcase {case}>\n      {skipped}\n    </testcase>");
             } else {
-                let (outcome_name, message) = (outcome.word(), attribute(&message));
+                let outcome_name = outcome.word();
+                let message = attribute(&message);
                 _ = writeln!(
                     xml,
                     "    <testcase {case}>\n      <failure type=\"{outcome_name}\" message=\"{message}\"/>\n    \

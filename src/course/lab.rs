@@ -58,7 +58,9 @@ pub(crate) fn exercise(number: u16, id: &str, scenarios: Files) -> Exercise {
         hints: Vec::new(),
         aha: String::new(),
     };
-    let (id, folder, text) = (id.to_owned(), String::new(), String::new());
+    let id = id.to_owned();
+    let folder = String::new();
+    let text = String::new();
     Exercise { number, id, folder, file, text, files: scenarios }
 }
 
@@ -123,7 +125,8 @@ fn run_seeds(plan: &Plan, catch: &PanicCatcher, seeds: u64) -> Result<(), ClaimR
 fn check_run(run: &CheckedRun, seed: u64) -> Result<(), ClaimResult> {
     for result in &run.judgements {
         if let Verdict::Violated(witness) = &result.verdict {
-            let (property, sentence) = (result.property, &witness.sentence);
+            let property = result.property;
+            let sentence = &witness.sentence;
             let message = format!("{property} is violated in seed {seed}: {sentence}");
             return Err(unmet(property, ClaimStatus::Broken, message, Some(seed)));
         }

@@ -85,7 +85,8 @@ pub(crate) fn table(rows: &[SubmissionGrade<'_>]) -> String {
         cells.push([sanitize(&row.name), format!("{score} of {score_max}"), reason]);
     }
     let width = |column: usize| cells.iter().map(|row| display_width(&row[column])).max();
-    let (name_width, points_width) = (width(0).unwrap_or(0), width(1).unwrap_or(0));
+    let name_width = width(0).unwrap_or(0);
+    let points_width = width(1).unwrap_or(0);
     let mut text = String::new();
     for [name, points, reason] in &cells {
         let name = pad(name, name_width);

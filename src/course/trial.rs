@@ -176,7 +176,8 @@ pub(super) fn run(
             Worker { catch, variations, current: None, watch: MetricsCollector::default() };
         let blocks = &blocks;
         Box::new(move |job| {
-            let (variation, block) = (job as usize / blocks.len(), job as usize % blocks.len());
+            let variation = job as usize / blocks.len();
+            let block = job as usize % blocks.len();
             BlockTally(worker.run_block(variation, blocks[block]))
         })
     };

@@ -137,8 +137,12 @@ const UNGRADED: &str = "open";
 
 impl PartReport {
     pub(super) fn new(part: Part<'_>) -> Self {
-        let (file, goal, points) = (part.file().to_owned(), part.goal().to_owned(), part.points());
-        let (found, elsewhere, refusal) = (Vec::new(), Vec::new(), None);
+        let file = part.file().to_owned();
+        let goal = part.goal().to_owned();
+        let points = part.points();
+        let found = Vec::new();
+        let elsewhere = Vec::new();
+        let refusal = None;
         Self { file, goal, points, outcome: PartOutcome::Passed, found, elsewhere, refusal }
     }
 
@@ -152,7 +156,8 @@ impl PartReport {
         stage.found.retain(|found| found.stands != ClaimStatus::Met);
         stage.elsewhere.retain(|one| !one.found.is_empty());
         if !stage.found.is_empty() || stage.elsewhere.is_empty() {
-            let (name, sets) = (label.to_owned(), Vec::new());
+            let name = label.to_owned();
+            let sets = Vec::new();
             self.elsewhere.push(PerturbationReport { name, sets, found: stage.found });
         }
         for one in stage.elsewhere {
@@ -201,7 +206,8 @@ pub fn ungraded_report(part: Part<'_>) -> PartReport {
 /// Creates the report for a part that has no verdict. `seed` is the run that did not finish.
 pub(crate) fn not_graded(part: Part<'_>, reason: &str, seed: Option<u64>) -> PartReport {
     let message = format!("not graded: {reason}");
-    let (name, status) = (UNGRADED.to_owned(), ClaimStatus::Inconclusive);
+    let name = UNGRADED.to_owned();
+    let status = ClaimStatus::Inconclusive;
     let found = vec![ClaimResult { name, stands: status, says: message, seed }];
     PartReport { outcome: PartOutcome::Inconclusive, found, ..PartReport::new(part) }
 }
@@ -265,7 +271,8 @@ fn describe_forbidden_edits(
     let unchecked = [&fence[..], &IGNORED_FIELDS.map(str::to_owned)].concat();
     let mut lines = Vec::new();
     for edit in forbidden_edits((starter_tree, starter), (tree, text), &unchecked) {
-        let (line, path) = (line(edit.span), edit.path);
+        let line = line(edit.span);
+        let path = edit.path;
         lines.push(match edit.was.as_str() {
             "" => format!("line {line}: you added {path}"),
             was => format!("line {line}: you changed {path}, which was {was}"),
@@ -275,12 +282,14 @@ fn describe_forbidden_edits(
         lines.push(format!("you may change only {}", fence.join(", ")));
     }
     for step in untested_omissions(part, (starter_tree, starter), (tree, text)) {
-        let (line, step) = (line(step.span), step.text(text));
+        let line = line(step.span);
+        let step = step.text(text);
         lines.push(format!("line {line}: you added {step} to ablate, but this exercise does not test a run without that step; remove it"));
     }
     let given = forged_events(&starter_tree.root, starter);
     for event in forged_events(&tree.root, text) {
-        let (line, action) = (line(event.span), event.text(text));
+        let line = line(event.span);
+        let action = event.text(text);
         if !given.iter().any(|given| given.text(starter) == action) {
             lines.push(format!(
                 "line {line}: {action} imitates an event of the simulator; remove it"
@@ -382,7 +391,9 @@ impl PartVerifier<'_> {
             let Some(seed) = tally.deviating_seed(expected, &variation.claims) else { continue };
             let name = "salted seeds".to_owned();
             let says = "the answer passes the public seeds but fails far more often in other seeds";
-            let (says, stands, seed) = (says.to_owned(), ClaimStatus::Broken, Some(seed));
+            let says = says.to_owned();
+            let stands = ClaimStatus::Broken;
+            let seed = Some(seed);
             let found = vec![ClaimResult { name: name.clone(), stands, says, seed }];
             let sets = variation.overrides.to_vec();
             report.elsewhere.push(PerturbationReport { name, sets, found });
@@ -406,7 +417,8 @@ impl PartVerifier<'_> {
             let mut found = tally.evaluate(&variation.claims);
             if let Some((seed, error_message)) = &tally.first_error {
                 let message = format!("the run with seed {seed} did not finish: {error_message}");
-                let (name, status) = ("panic".to_owned(), ClaimStatus::Broken);
+                let name = "panic".to_owned();
+                let status = ClaimStatus::Broken;
                 found.insert(
                     0,
                     ClaimResult { name, stands: status, says: message, seed: Some(*seed) },
@@ -423,7 +435,8 @@ impl PartVerifier<'_> {
                 report.found = found;
             } else {
                 found.retain(|found| found.stands != ClaimStatus::Met);
-                let (name, sets) = (variation.name.to_owned(), variation.overrides.to_vec());
+                let name = variation.name.to_owned();
+                let sets = variation.overrides.to_vec();
                 report.elsewhere.push(PerturbationReport { name, sets, found });
             }
         }

@@ -101,7 +101,8 @@ impl Report<'_> {
 
     /// Returns the scenario with the best fix, if one is confirmed.
     pub(crate) fn repaired_scenario(&self) -> Option<String> {
-        let (change, plan) = (&self.explanation.best_fix()?.0.change, self.failing.plan);
+        let change = &self.explanation.best_fix()?.0.change;
+        let plan = self.failing.plan;
         let sets: Vec<_> =
             change.sets.iter().cloned().chain(expecting_no_violation(plan)).collect();
         let note = comment(&format!("The repair of {}, {}.", plan.name, change.description));

@@ -42,7 +42,8 @@ pub(super) enum Omitted {
 
 /// Returns the effect of omitting a field of the innermost struct, if it is known.
 pub(super) fn of(context: &Context<'_>, field: &FieldSchema) -> Option<Omitted> {
-    let (registry, steps) = (context.registry, &context.steps[..]);
+    let registry = context.registry;
+    let steps = &context.steps[..];
     match (&context.trail[..], steps) {
         ([SCENARIO, "protocol", ..], [_, inner @ ..]) if !inner.is_empty() => {
             let has_preset = field.name != PRESET && inner.iter().any(|it| preset(it).is_some());

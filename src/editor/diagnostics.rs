@@ -53,7 +53,8 @@ fn scenario_with_files(registry: &Registry, text: &str, read: &ReadFile<'_>) -> 
         Ok(None) => return scenario(registry, text),
         Err(error) => return vec![error],
     };
-    let (files, mut all) = (EmbeddedFile::all(&whole.text), scenario(registry, &whole.text));
+    let files = EmbeddedFile::all(&whole.text);
+    let mut all = scenario(registry, &whole.text);
     for diagnostic in &mut all {
         if let Some((moved, file)) =
             files.iter().find_map(|file| Some((file.adopt(&whole.text, diagnostic)?, file)))
@@ -100,8 +101,8 @@ fn study(registry: &Registry, text: &str, read: &ReadFile<'_>) -> Vec<Diagnostic
         BaseScenario::Inline(span) => (None, *span),
         BaseScenario::File { path, span } => match read(path) {
             Ok(base) => {
-                let (mut base, folder) =
-                    (EditedText::new(base), path.rfind('/').map_or("", |end| &path[..=end]));
+                let mut base = EditedText::new(base);
+                let folder = path.rfind('/').map_or("", |end| &path[..=end]);
                 _ = embed(&mut base, &|name| read(&format!("{folder}{name}")));
                 (Some(base.text), *span)
             }

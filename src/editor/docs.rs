@@ -68,7 +68,8 @@ pub(super) fn field(context: &Context<'_>, field: &FieldSchema) -> Doc {
 }
 
 pub(super) fn choice(choice: &Choice) -> Doc {
-    let (name, holds) = (choice.name, choice.holds);
+    let name = choice.name;
+    let holds = choice.holds;
     let title = Some(signature(&VariantSchema { name, meaning: "", holds }))
         .filter(|it| it.len() <= TITLE_BYTES_MAX && matches!(holds, Schema::Tuple(_)));
     let mut doc = Doc::new(&title.unwrap_or_else(|| format!("{name}(…)")), &choice.meaning);

@@ -71,7 +71,8 @@ impl<'t> Node<'t> {
 
     /// Returns the node and all nodes within it, in the order of the text.
     pub(super) fn descendants(&self) -> Vec<&Self> {
-        let (mut all, mut pending) = (Vec::new(), vec![self]);
+        let mut all = Vec::new();
+        let mut pending = vec![self];
         while let Some(node) = pending.pop() {
             all.push(node);
             pending.extend(node.children.iter().rev());
@@ -109,7 +110,9 @@ enum Lexeme<'t> {
 
 /// Splits a text into lexemes. Also returns whether the cursor is in a comment.
 fn scan(text: &str, cursor: usize) -> (Vec<Lexeme<'_>>, bool) {
-    let (mut lexemes, mut is_in_comment, mut at) = (Vec::new(), false, 0);
+    let mut lexemes = Vec::new();
+    let mut is_in_comment = false;
+    let mut at = 0;
     while let Some(first) = text[at..].chars().next() {
         let rest = &text[at..];
         if first.is_whitespace() {
@@ -140,7 +143,8 @@ fn line_end(text: &str, from: usize) -> usize {
 }
 
 fn block_comment_length(text: &str) -> Option<usize> {
-    let (mut depth, mut at) = (0_usize, 0);
+    let mut depth = 0_usize;
+    let mut at = 0;
     loop {
         match text.as_bytes().get(at..at + 2)? {
             b"/*" => (depth, at) = (depth + 1, at + 2),

@@ -254,7 +254,8 @@ impl Network {
         self.last_fault_id += 1;
         let id = self.last_fault_id;
         let endpoints = |nodes: &[NodeId]| nodes.iter().copied().map(Endpoint::from).collect();
-        let (from, to) = (endpoints(from), endpoints(to));
+        let from = endpoints(from);
+        let to = endpoints(to);
         self.slowdowns.push(LinkSlowdown { id, rule, from, to, factor });
         id
     }
@@ -461,7 +462,8 @@ impl ActivePartition {
         let group = |endpoint: Endpoint| {
             self.groups.get(usize::from(endpoint.0)).copied().unwrap_or(u8::MAX)
         };
-        let (from, to) = (group(from), group(to));
+        let from = group(from);
+        let to = group(to);
         match self.direction {
             _ if from == u8::MAX || to == u8::MAX || from == to => false,
             PartitionDirection::Both => true,

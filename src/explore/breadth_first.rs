@@ -391,7 +391,8 @@ impl<'a, M: Model> Search<'a, M> {
         let ancestry = self.visited.ancestry(*id);
         let (_, start) = self.visited.origin(ancestry[0]);
         let mut state = nth_initial(self.model, start).expect("a model has its initial states");
-        let (mut steps, mut descriptions) = (Vec::new(), Vec::new());
+        let mut steps = Vec::new();
+        let mut descriptions = Vec::new();
         for next in &ancestry[1..] {
             let key = self.visited.key(*next);
             let (ordinal, successor) =

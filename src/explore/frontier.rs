@@ -169,7 +169,8 @@ impl Frontier {
         let mut path = vec![None; self.level_ends.len()];
         let mut edges = Vec::with_capacity(3 * states.len());
         for state in states.clone() {
-            let (mut at, shared) = (Some(StateId(state)), edges.len());
+            let mut at = Some(StateId(state));
+            let shared = edges.len();
             for (depth, latest) in path.iter_mut().enumerate().rev() {
                 let Some(id) = at.filter(|_| at != *latest) else { break };
                 let (parent, ordinal) = self.visited.origin(id);
@@ -200,7 +201,8 @@ impl Frontier {
         &mut self,
         BatchResult { states, successors, coverage, replay_result, .. }: BatchResult,
     ) {
-        let (mut totals, mut index) = (self.merged, 0);
+        let mut totals = self.merged;
+        let mut index = 0;
         for state in states {
             let parent = StateId(totals.expanded);
             totals.expanded += 1;

@@ -111,7 +111,8 @@ pub fn step<M: Model>(model: &M, state: &M::State, ordinal: Ordinal) -> Option<M
 
 /// Returns the initial state with this index.
 pub fn nth_initial<M: Model>(model: &M, position: Ordinal) -> Option<M::State> {
-    let (mut at, mut matching) = (0, None);
+    let mut at = 0;
+    let mut matching = None;
     model.initial(&mut |state| {
         if at == position.0 {
             matching = Some(state.clone());

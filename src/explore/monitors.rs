@@ -222,7 +222,8 @@ mod tests {
         let text = EditedText::new(SCENARIOS.get("quorum/small_register.ron").unwrap());
         let plan = load(&Registry::built_in(), "small", &text).expect("the scenario is valid");
         let mut monitors = Monitors::new(plan.checkers());
-        let (write, read) = (OpId(1), OpId(2));
+        let write = OpId(1);
+        let read = OpId(2);
         let invoke = |op, what| {
             (SignalSource::Invoked(op), SignalKind::Invoked(op, ClientId(op.0 as u16), what))
         };

@@ -143,7 +143,8 @@ impl VisitedSet {
     /// Returns the key's state, or the empty slot in which to insert it.
     #[inline]
     fn find(&self, key: u128) -> Result<StateId, usize> {
-        let (high, low) = ((key >> 64) as u64, key as u64);
+        let high = (key >> 64) as u64;
+        let low = key as u64;
         let mask = self.slots.len() - 1;
         let (mut index, tag) = self.home_slot(key);
         loop {
@@ -162,7 +163,8 @@ impl VisitedSet {
     /// Returns the first slot to probe for a key, and the key's hash tag.
     #[inline]
     fn home_slot(&self, key: u128) -> (usize, u32) {
-        let (hash, mask) = (hash_key((key >> 64) as u64, key as u64), self.slots.len() - 1);
+        let hash = hash_key((key >> 64) as u64, key as u64);
+        let mask = self.slots.len() - 1;
         (hash as usize & mask, (hash >> 32) as u32 & !(mask as u32))
     }
 

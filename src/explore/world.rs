@@ -209,7 +209,8 @@ pub struct WorldState {
 
 impl Clone for WorldState {
     fn clone(&self) -> Self {
-        let (nodes, messages) = (self.nodes.clone(), self.messages.clone());
+        let nodes = self.nodes.clone();
+        let messages = self.messages.clone();
         Self { nodes, messages, operations: self.operations.clone(), ..*self }
     }
 

@@ -238,7 +238,8 @@ pub(crate) fn find_word(text: &str, word: &str) -> impl Iterator<Item = usize> {
             || ["\\n", "\\r", "\\t"].iter().any(|it| text.ends_with(it))
     };
     text.match_indices(word).map(|(at, _)| at).filter(move |&at| {
-        let (before, after) = (&text[..at], &text[at + word.len()..]);
+        let before = &text[..at];
+        let after = &text[at + word.len()..];
         !after.starts_with(is_letter) && (!before.ends_with(is_letter) || ends_with_escape(before))
     })
 }

@@ -103,7 +103,8 @@ fn pages() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 fn split(page: &'static str, text: &'static str) -> Vec<Section> {
-    let (mut sections, mut is_open) = (Vec::<Section>::new(), false);
+    let mut sections = Vec::<Section>::new();
+    let mut is_open = false;
     for text in text.lines() {
         let is_fence = text.trim_start().starts_with("```");
         is_open ^= is_fence;
@@ -212,7 +213,8 @@ fn resolve(page: &str, target: &str) -> String {
 
 /// Replaces each `[label](target)` with `replacement(label, target)`.
 fn replace_links(text: &str, replacement: impl Fn(&str, &str) -> String) -> String {
-    let (mut replaced, mut rest) = (String::new(), text);
+    let mut replaced = String::new();
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once("](")
         && let Some((before, label)) = before.rsplit_once('[')
         && let Some((target, after)) = after.split_once(')')

@@ -209,7 +209,8 @@ fn format_guarantees(guarantees: &GuaranteeInfo) -> String {
     }
     let mut page = format!("\nGuarantees:\n{}\n", paragraph(&properties.join(", "), "  "));
     for exception in exceptions {
-        let (when, breaks) = (exception.condition(), exception.breaks.join(", "));
+        let when = exception.condition();
+        let breaks = exception.breaks.join(", ");
         page += &paragraph(&format!("not guaranteed with {when}: {breaks}"), "  ");
         page += &format!("\n{}\n", paragraph(&exception.reason(), "      "));
     }
@@ -272,7 +273,8 @@ fn workload_page(registry: &Registry, topic: &str) -> Option<String> {
 fn metric_page(topic: &str) -> Option<String> {
     let entry = metrics::ALL.iter().find(|metric| names_match(metric.name, topic))?;
     let settings = settings_of(entry.name, metrics::SETTINGS);
-    let (name, unit) = (entry.name, entry.unit.words());
+    let name = entry.name;
+    let unit = entry.unit.words();
     Some(format!("{name} (a metric, {unit})\n\n{}\n{settings}", paragraph(entry.summary, "")))
 }
 
@@ -303,7 +305,8 @@ fn choice_pages(topic: &str, kind: &str, all: &[VariantSchema]) -> Option<String
 }
 
 fn choice_page(choice: &VariantSchema, kind: &str) -> String {
-    let (name, meaning) = (settings::signature(choice), paragraph(choice.meaning, ""));
+    let name = settings::signature(choice);
+    let meaning = paragraph(choice.meaning, "");
     let parameters = match settings::describe_parameters(choice) {
         parameters if parameters.is_empty() => parameters,
         parameters => format!("\nSettings:\n{parameters}"),

@@ -25,7 +25,8 @@ pub(super) fn page(topic: &str) -> Option<String> {
     for PresetValue { setting, value, says: documented, source } in
         values.iter().chain(preset.network_order())
     {
-        let (documented, source) = (paragraph(documented, "      "), paragraph(source, "      "));
+        let documented = paragraph(documented, "      ");
+        let source = paragraph(source, "      ");
         page += &format!("  {setting}: {value}\n{documented}\n{source}\n");
     }
     page += &format!("\nNot modelled:\n{}\n", paragraph(left_out, "  "));

@@ -31,7 +31,9 @@ pub(super) fn custom_type_page(registry: &Registry, topic: &str) -> Option<Strin
         let page = |info: &crate::engine::events::custom::CustomTypeInfo| {
             let fields: Vec<&str> = info.fields.iter().map(|(name, _)| *name).collect();
             let text = paragraph(info.doc.trim(), "");
-            let (name, protocol, fields) = (info.name, protocol.name(), fields.join(", "));
+            let name = info.name;
+            let protocol = protocol.name();
+            let fields = fields.join(", ");
             format!("{name} (an event or request type of {protocol}): {fields}\n\n{text}\n")
         };
         types.map(page).collect::<Vec<_>>()

@@ -33,7 +33,8 @@ pub(crate) fn full_paths(registry: &Registry, text: &str, wrong: &str) -> Vec<St
         walker.visit(section.name, Some((section.form)()), None, 0);
     }
     for field in root.fields() {
-        let (name, kind) = (field.name(text), field.value.name(text).unwrap_or_default());
+        let name = field.name(text);
+        let kind = field.value.name(text).unwrap_or_default();
         let schema = match name {
             "protocol" => {
                 let protocol = registry.nameable_protocols().find(|known| known.name() == kind);

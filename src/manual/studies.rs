@@ -97,7 +97,8 @@ fn closed_form(topic: &str) -> Option<String> {
         format!("  {name}: {kind}\n")
     });
     let parameters: String = parameters.collect();
-    let (name, formula) = (form.name, paragraph(form.formula, ""));
+    let name = form.name;
+    let formula = paragraph(form.formula, "");
     let source = paragraph(&format!("Source: {}", form.source), "");
     Some(format!("{name} (a closed form)\n\n{formula}\n\nParameters:\n{parameters}\n{source}\n"))
 }

@@ -64,12 +64,14 @@ pub(super) fn cards(backend: &Backend<'_>, request: &CardsRequest) -> Result<Str
 }
 
 pub(super) fn cards_after(plan: &Plan, seed: Seed, event: u32) -> Result<Cards, String> {
-    let (initial, simulation) = (start(plan, seed), rerun(plan, seed, event)?);
+    let initial = start(plan, seed);
+    let simulation = rerun(plan, seed, event)?;
     let names = &plan.catalog.nodes;
     let card = |node| {
         simulation.card(node).unwrap_or_else(|| {
             let read = |state: Option<String>| Outline::of(&state.unwrap_or_default(), names);
-            let (now, first) = (simulation.marked_state(node), initial.marked_state(node));
+            let now = simulation.marked_state(node);
+            let first = initial.marked_state(node);
             let card = default_card(&read(now), &read(first));
             match simulation.gauges(node).inbox {
                 0 => card,
@@ -114,7 +116,8 @@ fn rerun(plan: &Plan, seed: Seed, event: u32) -> Result<Box<dyn Simulation>, Str
 
 /// Lists the latest requests, and counts those that wait or have recently timed out.
 fn clients_card(history: &[HistoryEntry], catalog: &Catalog) -> Card {
-    let (mut finished, mut timeouts) = (0, 0);
+    let mut finished = 0;
+    let mut timeouts = 0;
     let outcomes = history.iter().rev().filter_map(|entry| entry.ending);
     for (_, outcome) in outcomes.take(COUNTED_REQUESTS) {
         finished += 1;

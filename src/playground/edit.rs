@@ -124,7 +124,8 @@ fn make_room(
     text: String,
     period: &Period,
 ) -> Result<(String, Option<String>), String> {
-    let (heal_at, end) = (plan.setup.heal_at, plan.setup.end);
+    let heal_at = plan.setup.heal_at;
+    let end = plan.setup.end;
     let DurationSpec::Between(_, longest) = period.duration else {
         let note = |at| format!("The quiet tail repairs the nodes at {at}, which ends this fault.");
         return Ok((text, heal_at.map(note)));
@@ -134,7 +135,8 @@ fn make_room(
     if excess.is_zero() {
         return Ok((text, None));
     }
-    let (before, step) = (scenario(&text)?.run.r#for, Duration::from_millis(100).as_nanos());
+    let before = scenario(&text)?.run.r#for;
+    let step = Duration::from_millis(100).as_nanos();
     let recovery = if heal_at.is_some() { Duration::ZERO } else { RECOVERY };
     let added = excess.as_nanos().div_ceil(step).saturating_mul(step);
     let after = before.as_nanos().saturating_add(added).saturating_add(recovery.as_nanos());
@@ -182,14 +184,16 @@ fn apply(backend: &Backend<'_>, subject: &Subject, action: &Action) -> Result<St
             add_fault(&backend.plan(subject)?, &format!("crash_{node}"), period, crash)
         }
         Action::Pause { node, period } => {
-            let (target, r#for) = (TargetNode::Node(node.clone()), period.duration.clone());
+            let target = TargetNode::Node(node.clone());
+            let r#for = period.duration.clone();
             let pause = FaultSpec::Pause { node: target, r#for };
             add_fault(&backend.plan(subject)?, &format!("pause_{node}"), period, pause)
         }
         Action::Cut { from, to, period } => {
             let plan = backend.plan(subject)?;
             let other = to.as_ref().map_or(Group::Rest, |to| group(&plan, to));
-            let (groups, r#for) = (vec![group(&plan, from), other], period.duration.clone());
+            let groups = vec![group(&plan, from), other];
+            let r#for = period.duration.clone();
             let id = to.as_ref().map_or(format!("isolate_{from}"), |to| format!("cut_{from}_{to}"));
             let cut = FaultSpec::Cut { groups, r#for, held: PartitionMode::default() };
             add_fault(&plan, &id, period, cut)
@@ -256,7 +260,8 @@ fn group(plan: &Plan, endpoint: &str) -> Group {
 
 /// Appends a fault rule whose id is `stem`, numbered if that is taken.
 fn add_fault(plan: &Plan, stem: &str, period: &Period, fault: FaultSpec) -> Result<String, String> {
-    let (at, until) = (Time::from_nanos(period.at), plan.setup.heal_at.unwrap_or(plan.setup.end));
+    let at = Time::from_nanos(period.at);
+    let until = plan.setup.heal_at.unwrap_or(plan.setup.end);
     if until <= at {
         return Err(format!(
             "a fault at {at} would have no effect, because faults end at {until}: choose an \
@@ -264,7 +269,8 @@ fn add_fault(plan: &Plan, stem: &str, period: &Period, fault: FaultSpec) -> Resu
         ));
     }
     let stem = stem.replace(['.', '['], "_"); // `why` addresses a rule by a path with its id.
-    let (mut id, mut number) = (stem.clone(), 1);
+    let mut id = stem.clone();
+    let mut number = 1;
     while plan.setup.rules.iter().any(|rule| rule.id == id) {
         number += 1;
         id = format!("{stem}_{number}");

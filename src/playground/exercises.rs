@@ -125,7 +125,8 @@ fn question(question: &Question, starter: &str) -> Value {
 /// Returns the settings that the student may change, and the errors of the text. A path that has no
 /// schema, such as an answer or a handler, is one setting in scenario syntax.
 pub(super) fn editable(backend: &Backend<'_>, request: &PartRequest) -> Result<Value, String> {
-    let (course, text) = (course()?, &request.text);
+    let course = course()?;
+    let text = &request.text;
     let part = request.part(find(&course, &request.id)?)?;
     let tree = match SyntaxTree::parse(text) {
         Ok(tree) => tree,
@@ -174,9 +175,11 @@ fn diagnostics(LoadError { text, mistakes }: &LoadError) -> Vec<Value> {
 pub(super) fn verify(backend: &Backend<'_>, request: &PartRequest) -> Result<Value, String> {
     let course = course()?;
     let exercise = find(&course, &request.id)?;
-    let (part, text) = (request.part(exercise)?, normalize_spaces(&request.text));
+    let part = request.part(exercise)?;
+    let text = normalize_spaces(&request.text);
     let Backend { registry, catch, on_progress, .. } = *backend;
-    let (runs, runs_max) = (AtomicU64::new(0), run_count(part));
+    let runs = AtomicU64::new(0);
+    let runs_max = run_count(part);
     // Every run passes through the panic catcher. After a cancellation, it skips the remaining ones.
     let catch = move |work: &mut dyn FnMut()| {
         if has_stopped() {

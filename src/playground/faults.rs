@@ -37,7 +37,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 pub(super) fn faults(plan: &Plan, run: &Run) -> Option<Value> {
-    let (text, scenario) = (&plan.text, Scenario::parse(&plan.text)?);
+    let text = &plan.text;
+    let scenario = Scenario::parse(&plan.text)?;
     let tree = SyntaxTree::parse(text).ok()?;
     let items = |path| tree.find(text, path).map_or(&[][..], SyntaxNode::items);
     let rules = scenario.faults.iter().zip(items("faults")).map(|(fault, node)| {

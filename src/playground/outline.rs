@@ -132,11 +132,13 @@ impl Outline {
 /// Summarizes a state by its outermost fields that are not empty. Fields that still have their
 /// `initial` value are left out, because most are settings.
 pub(super) fn default_card(state: &Outline, initial: &Outline) -> Card {
-    let (mut fields, mut initial_fields) = (Vec::new(), Vec::new());
+    let mut fields = Vec::new();
+    let mut initial_fields = Vec::new();
     state.summarize(0, &mut fields);
     initial.summarize(0, &mut initial_fields);
     fields.retain(|field| !initial_fields.contains(field));
-    let (mut card, mut shown) = (Card::new(), Vec::new());
+    let mut card = Card::new();
+    let mut shown = Vec::new();
     for level in 0..=DEPTH_MAX {
         for (_, name, value) in fields.iter().filter(|(depth, ..)| *depth == level) {
             if shown.len() < CARD_FIELDS_MAX && !shown.contains(name) {
@@ -176,7 +178,8 @@ fn words(identifier: &str) -> String {
 /// Calls `visit` with the position of each character outside brackets and literals, and of each
 /// outermost bracket.
 fn visit_top_level(text: &str, visit: &mut dyn FnMut(usize, char)) {
-    let (mut at, mut depth) = (0, 0_u32);
+    let mut at = 0;
+    let mut depth = 0_u32;
     while let Some(letter) = text[at..].chars().next() {
         depth = depth.saturating_sub(u32::from(matches!(letter, ')' | ']' | '}')));
         if depth == 0 {
@@ -189,19 +192,23 @@ fn visit_top_level(text: &str, visit: &mut dyn FnMut(usize, char)) {
 
 /// Splits a text that ends in a closing bracket into its head, the opening bracket and the body.
 fn last_group(text: &str) -> Option<(&str, char, &str)> {
-    let (mut opening, mut closing) = (None, None);
+    let mut opening = None;
+    let mut closing = None;
     visit_top_level(text, &mut |at, letter| match letter {
         '(' | '[' | '{' => opening = Some((at, letter)),
         ')' | ']' | '}' => closing = Some(at),
         _ => {}
     });
-    let ((start, bracket), end) = (opening?, closing.filter(|end| end + 1 == text.len())?);
+    let (start, bracket) = opening?;
+    let end = closing.filter(|end| end + 1 == text.len())?;
     Some((&text[..start], bracket, text.get(start + 1..end)?))
 }
 
 /// Splits the body of a group into names, which may be empty, and values.
 fn items(body: &str) -> Vec<(&str, &str)> {
-    let (mut items, mut name, mut from) = (Vec::new(), None, 0);
+    let mut items = Vec::new();
+    let mut name = None;
+    let mut from = 0;
     visit_top_level(body, &mut |at, letter| {
         if letter == ',' {
             items.push((name.take().unwrap_or(""), body[from..at].trim()));

@@ -54,7 +54,8 @@ pub(super) struct FindRequest {
 pub(super) fn find(backend: &Backend<'_>, request: &FindRequest) -> Result<Value, String> {
     let count = check_runs("count", request.count)?;
     let plan = backend.plan(&request.subject)?;
-    let (mut runner, mut tried) = (plan.runner(), 0);
+    let mut runner = plan.runner();
+    let mut tried = 0;
     for seed in (request.from.0.0..=u64::MAX).take(count as usize).map(Seed) {
         let results = backend.guarded(|| runner.judge(seed).1);
         if has_stopped() {
@@ -117,7 +118,8 @@ impl FailureRequest {
 pub(super) fn shrink(backend: &Backend<'_>, request: &FailureRequest) -> Result<Value, String> {
     let (plan, _, fingerprint) = request.select(backend)?;
     let Backend { registry, catch, on_progress, .. } = *backend;
-    let (runs, runs_max) = (AtomicU64::new(0), request.budget);
+    let runs = AtomicU64::new(0);
+    let runs_max = request.budget;
     // The shrinker passes every run through its panic catcher.
     let catch = move |work: &mut dyn FnMut()| {
         on_progress(runs.fetch_add(1, Ordering::Relaxed).min(runs_max.into()), runs_max.into());
@@ -146,7 +148,8 @@ pub(super) fn why(backend: &Backend<'_>, request: &FailureRequest) -> Result<Val
         target: &fingerprint,
         can_sweep: true,
     };
-    let (budget, on_progress) = (request.budget, |percent| (backend.on_progress)(percent, 100));
+    let budget = request.budget;
+    let on_progress = |percent| (backend.on_progress)(percent, 100);
     let explanation =
         explain(Experimenter::new(failing, budget, &SequentialExecutor, &on_progress));
     // The commands refer to the downloaded file, because the text may differ from a shipped one.
@@ -154,7 +157,8 @@ pub(super) fn why(backend: &Backend<'_>, request: &FailureRequest) -> Result<Val
     let commands = Commands::Scenario { name: path.clone(), sets: &[] };
     let command = format!("splitbrain why {path}@{}", request.subject.seed.0);
     let timed_out = has_stopped();
-    let (address, surface) = (request.address(), Surface::Playground { command, timed_out });
+    let address = request.address();
+    let surface = Surface::Playground { command, timed_out };
     let report = Report { failing, address, path, explanation, commands, budget, surface };
     Ok(json!({ "text": report.text(), "report": report.json(), "timed_out": timed_out }))
 }

@@ -201,7 +201,8 @@ impl<'a> SettingValue<'a> {
 
     fn child(self, select: impl Fn(Syntax<'a>) -> Option<&'a SyntaxNode>) -> Self {
         let child = |parent: Syntax<'a>| {
-            let (text, node) = (parent.0, select(parent)?);
+            let text = parent.0;
+            let node = select(parent)?;
             match (node.name(text), node.items()) {
                 (Some("Some"), [inner]) => Some((text, inner)),
                 _ => Some((text, node)),

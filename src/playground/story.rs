@@ -106,7 +106,8 @@ pub(super) fn follow(backend: &Backend<'_>, request: &FollowRequest) -> Result<V
     let total = steps.len();
     keep_nearest(&mut steps, Time::from_nanos(request.at));
     locate_faults(&run, &mut steps);
-    let (violation, setup) = (String::new(), Vec::new());
+    let violation = String::new();
+    let setup = Vec::new();
     let story = Story { property: "", violation, steps, keys: vec![key], setup, setup_room: 0 };
     Ok(json!({
         "steps": steps_json(&run, &story.steps),
@@ -120,7 +121,8 @@ fn keep_nearest(steps: &mut Vec<Step>, at: Time) {
     let distance = |step: &Step| step.at.as_nanos().abs_diff(at.as_nanos());
     let mut nearest: Vec<(u64, usize)> = steps.iter().map(distance).zip(0..).collect();
     nearest.order();
-    let (mut requests, mut kept) = (Vec::<OpId>::new(), Vec::new());
+    let mut requests = Vec::<OpId>::new();
+    let mut kept = Vec::new();
     for (_, index) in nearest {
         let new = steps[index].operation.filter(|request| !requests.contains(request));
         if kept.len() < STEPS_MAX && (new.is_none() || requests.len() < REQUESTS_MAX) {

@@ -388,8 +388,9 @@ impl Protocol for Cqrs {
         match record {
             Record::Appended(events) => {
                 for stored in events {
-                    let (position, stream, command) =
-                        (stored.position, stored.stream, stored.command);
+                    let position = stored.position;
+                    let stream = stored.stream;
+                    let command = stored.command;
                     facts.emit(Fact::Commits { number: position, key: stream, event: command });
                     facts.emit_custom(&specification::projection_fact(stored));
                 }

@@ -410,7 +410,9 @@ impl Protocol for EventSourcing {
                 stream.events.iter().for_each(|it| facts.emit_custom(&event_fact(it)));
             }
             Record::Saved(account, state) => {
-                let (stream, version, to) = (*account, state.version, state.cents());
+                let stream = *account;
+                let version = state.version;
+                let to = state.cents();
                 facts.emit(Fact::Holds { key: stream, value: to, beside: 0 });
                 facts.emit_custom(&AddsUp { stream, version, to, replayed: 0 });
             }
@@ -448,9 +450,11 @@ impl Protocol for EventSourcing {
     }
 
     fn waiting(&self) -> Option<String> {
-        let (commands, transfers) = (self.pending.len(), self.open_transfers.len());
+        let commands = self.pending.len();
+        let transfers = self.open_transfers.len();
         let is_idle = commands + transfers + self.open_transactions.len() == 0;
-        let (commands, transfers) = (plural(commands, "command"), plural(transfers, "transfer"));
+        let commands = plural(commands, "command");
+        let transfers = plural(transfers, "transfer");
         (!is_idle).then(|| format!("{commands} and {transfers} to finish"))
     }
 }

@@ -608,7 +608,8 @@ impl Server {
         let derived = ctx.config().keys != KeyStorage::Nothing && ctx.step(Step::DeriveKey);
         let order = ProviderRequest { key: derived.then_some(key), charge: Charge { key, amount } };
         self.provider_calls.insert(id, (request, reserved));
-        let (provider, settings) = (ctx.config().provider(), &ctx.config().provider_call);
+        let provider = ctx.config().provider();
+        let settings = &ctx.config().provider_call;
         let completed = self.caller.call(id, (provider, order), settings, ctx);
         self.on_call_completed(completed, ctx);
     }

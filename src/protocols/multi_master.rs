@@ -244,7 +244,8 @@ impl Protocol for MultiMaster {
     }
 
     fn facts(Record::Holds(key, row): &Record, facts: &mut Facts) {
-        let (key, items) = (*key, row.items());
+        let key = *key;
+        let items = row.items();
         for (beside, value) in (0..).zip(&items) {
             facts.emit(Fact::Holds { key, value: *value, beside });
         }

@@ -560,10 +560,11 @@ impl PrimaryReplica {
     /// Sends a replica the entries after its match index, or a heartbeat if there are none.
     fn send_append(&self, to: NodeId, ctx: &mut Ctx<'_>) {
         let after = self.leader.match_index.get(&to).copied().unwrap_or(self.log.last());
-        let (term, term_start) = (self.last_led_term, self.leader.term_start);
+        let term = self.last_led_term;
+        let term_start = self.leader.term_start;
         let committed = Some(self.commit_index).filter(|committed| *committed >= term_start);
-        let (entries, request_id) =
-            (self.log.entries_after(after, APPEND_ENTRIES_MAX), self.lease_request_id());
+        let entries = self.log.entries_after(after, APPEND_ENTRIES_MAX);
+        let request_id = self.lease_request_id();
         ctx.send(
             to,
             Message::Ship(AppendEntries { term, after, entries, committed, question: request_id }),

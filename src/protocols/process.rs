@@ -105,8 +105,10 @@ impl Protocol for Process {
     }
 
     fn on_boot(&mut self, ctx: &mut Ctx<'_>) {
-        let (config, me) = (ctx.config(), ctx.me());
-        let (bound, log) = (config.bound(), std::mem::take(&mut self.log));
+        let config = ctx.config();
+        let me = ctx.me();
+        let bound = config.bound();
+        let log = std::mem::take(&mut self.log);
         let NodeSpec { name, role, .. } = &bound.nodes[usize::from(me.0)];
         let steps = (0..).zip(&bound.manifest.steps).filter(|(index, _)| ctx.is_ablated(*index));
         let ablated: Value = steps.map(|(_, step)| step.name).collect();
@@ -128,7 +130,8 @@ impl Protocol for Process {
 
     fn on_request(&mut self, op: OpId, operation: Operation, ctx: &mut Ctx<'_>) {
         let (name, body) = requests::describe(op, operation, ctx);
-        let (client, kind) = (ctx.asked_by(op), quote(&name));
+        let client = ctx.asked_by(op);
+        let kind = quote(&name);
         let members = format!(r#","op":{},"client":"{client}","type":{kind},"body":{body}"#, op.0);
         self.call(
             ctx,

@@ -530,7 +530,8 @@ impl Quorum {
     /// Stores a read's result on a write quorum before replying, so that no later read returns an
     /// older one.
     fn write_back(&mut self, op: OpId, query: QueryPhase, newest: Versions, ctx: &mut Ctx<'_>) {
-        let (key, answer) = (query.key, Answer::Value(newest.value()));
+        let key = query.key;
+        let answer = Answer::Value(newest.value());
         let acked = query.up_to_date(&newest);
         let is_on_quorum = newest.is_empty() || acked.len() >= ctx.config().w();
         if is_on_quorum || !ctx.step(Step::WriteBack) {
@@ -621,7 +622,8 @@ impl Quorum {
         let key = store.key;
         let all_acked = store.contacted.minus(store.acked).is_empty();
         if store.reply.is_some() && store.has_quorum(ctx) {
-            let (answer, context) = (store.reply.take(), std::mem::take(&mut store.context));
+            let answer = store.reply.take();
+            let context = std::mem::take(&mut store.context);
             let answer = answer.expect("checked above");
             self.reply(op, key, answer, &context, ctx);
         }
@@ -654,8 +656,11 @@ fn new_store_phase(
     answer: Answer,
     ctx: &mut Ctx<'_>,
 ) -> StorePhase {
-    let (acked, hint_acked, fallbacks) = (NodeSet::EMPTY, NodeSet::EMPTY, List::new());
-    let (answer, context) = (Some(answer), VersionVector::default());
+    let acked = NodeSet::EMPTY;
+    let hint_acked = NodeSet::EMPTY;
+    let fallbacks = List::new();
+    let answer = Some(answer);
+    let context = VersionVector::default();
     let contacted = choose_replicas(key, ctx.config().w(), ctx);
     StorePhase {
         key,

@@ -339,7 +339,8 @@ impl Producer {
 }
 
 fn publish(item: Item, ctx: &mut Ctx<'_>) {
-    let (broker, retry_interval) = (ctx.config().broker(), ctx.config().retry_interval);
+    let broker = ctx.config().broker();
+    let retry_interval = ctx.config().retry_interval;
     ctx.send(broker, toy_broker::Message::Publish { id: item.id, event: item });
     ctx.set_timer(retry_interval, Timer::Retry(item.id));
 }
@@ -347,7 +348,8 @@ fn publish(item: Item, ctx: &mut Ctx<'_>) {
 /// Polling and idempotent processing.
 impl Consumer {
     fn poll(&mut self, ctx: &mut Ctx<'_>) {
-        let (broker, poll_interval) = (ctx.config().broker(), ctx.config().poll_interval);
+        let broker = ctx.config().broker();
+        let poll_interval = ctx.config().poll_interval;
         ctx.send(broker, toy_broker::Message::Fetch { offset: self.offset });
         ctx.set_timer(poll_interval, Timer::Poll);
     }
@@ -542,7 +544,8 @@ mod tests {
     }
 
     fn fault_free() -> RunSetup {
-        let (until, end) = (Time::from_millis(500), Time::from_secs(3));
+        let until = Time::from_millis(500);
+        let end = Time::from_secs(3);
         let heal_at = Some(Time::from_secs(1));
         RunSetup { until, heal_at, end, ..RunSetup::fault_free(Arc::new(Appends)) }
     }
@@ -552,7 +555,8 @@ mod tests {
         let mut setup = fault_free();
         let one_in_five = Probability::from_ratio(1, 5);
         (setup.link.loss, setup.link.duplication) = (one_in_five, one_in_five);
-        let (min, max) = (Duration::from_micros(500), Duration::from_millis(30));
+        let min = Duration::from_micros(500);
+        let max = Duration::from_millis(30);
         setup.link.latency = sampler(Distribution::Uniform(min, max));
         setup
     }
@@ -591,7 +595,8 @@ mod tests {
     /// Asserts exactly-once delivery for each seed. Returns the total numbers of items and crashes.
     fn assert_guarantees_hold(setup: RunSetup, seeds: u64) -> (usize, u64) {
         let mut world = world(setup);
-        let (mut items, mut crashes) = (0, 0);
+        let mut items = 0;
+        let mut crashes = 0;
         for seed in 0..seeds {
             let tally = run(&mut world, seed);
             assert_eq!(tally.violated_property(), None, "seed {seed}: {tally:?}");

@@ -361,7 +361,8 @@ impl Protocol for SagaChoreography {
             // Each node before the broker is a service with a group of its own.
             return Self::Broker(Broker::expecting_groups(me.0));
         }
-        let (plan, step) = (config.plan(), me.0);
+        let plan = config.plan();
+        let step = me.0;
         let topics = config.topics(&plan, step);
         Self::Service(Service {
             step_config: config.step_config(&plan, step),

@@ -441,7 +441,8 @@ impl TwoPhaseCommit {
         if presume == Presume::Commit {
             self.apply(ctx.force(Step::ForceCollecting, Record::Collecting(txn, cohort)));
         }
-        let (read_only, no) = (NodeSet::EMPTY, NodeSet::EMPTY);
+        let read_only = NodeSet::EMPTY;
+        let no = NodeSet::EMPTY;
         self.vote_tallies.insert(txn, VoteTally { presume, cohort, yes, read_only, no });
         let request = PrepareRequest { txn, operation, presume, cohort };
         ctx.broadcast(cohort.minus(yes), &Message::Prepare(request));
@@ -714,7 +715,9 @@ impl TwoPhaseCommit {
     /// Explicitly aborts an undecided transaction during recovery, as presumed commit requires.
     fn abort_collecting(&mut self, txn: TxnId, cohort: NodeSet, ctx: &mut Ctx<'_>) {
         let presume = Presume::Commit;
-        let (yes, read_only, no) = (NodeSet::EMPTY, NodeSet::EMPTY, NodeSet::EMPTY);
+        let yes = NodeSet::EMPTY;
+        let read_only = NodeSet::EMPTY;
+        let no = NodeSet::EMPTY;
         self.vote_tallies.insert(txn, VoteTally { presume, cohort, yes, read_only, no });
         self.decide(txn, Decision::Abort, DecisionTrigger::TimedOut, ctx);
     }

@@ -185,7 +185,8 @@ pub fn latency(run: &Run) -> Chart {
     let svg = frame.draw_run(run, |root| {
         let milliseconds = points.iter().map(|dot| dot.latency.as_nanos() as f64 / 1e6);
         let scale = Scale::of(milliseconds);
-        let (times, latencies) = (frame::time_range(run), scale.range.clone());
+        let times = frame::time_range(run);
+        let latencies = scale.range.clone();
         let mut chart = frame::plot_area(root, frame::HEADER_HEIGHT, 64, times, latencies);
         frame::draw_fault_bands(&mut chart, run, &RunSpans::of(run));
         let label = |value: &f64| scale.label(*value);
@@ -226,11 +227,9 @@ fn latency_point(run: &Run, entry: &HistoryEntry) -> LatencyPoint {
 
 fn latency_title(points: &[LatencyPoint]) -> String {
     let count_of = |outcome| points.iter().filter(|dot| dot.outcome == outcome).count();
-    let (done, not_done, unknown) = (
-        count_of(OperationOutcome::Done),
-        count_of(OperationOutcome::NotDone),
-        count_of(OperationOutcome::Unknown),
-    );
+    let done = count_of(OperationOutcome::Done);
+    let not_done = count_of(OperationOutcome::NotDone);
+    let unknown = count_of(OperationOutcome::Unknown);
     let total = points.len();
     format!("Operations: {done} ok, {not_done} not done, {unknown} unknown (n = {total})")
 }

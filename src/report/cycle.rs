@@ -46,7 +46,8 @@ pub fn text(anomaly: &Anomaly) -> String {
         text.push('\n');
     }
     for dependency in &anomaly.dependencies {
-        let (from, to) = (dependency.between.0 + 1, dependency.between.1 + 1);
+        let from = dependency.between.0 + 1;
+        let to = dependency.between.1 + 1;
         let reason = sanitize(&dependency.words);
         _ = writeln!(text, "  T{from} ─{}▶ T{to}  {reason}", dependency.kind);
     }
@@ -137,7 +138,8 @@ pub fn svg(anomaly: &Anomaly, all: &[TransactionSummary], title: &str) -> String
     for (number, dependency) in anomaly.dependencies.iter().enumerate() {
         let (from, to) = dependency.between;
         let (Some(from), Some(to)) = (row(from), row(to)) else { continue };
-        let (from_y, to_y) = (middle(from) + 5.0, middle(to) - 5.0);
+        let from_y = middle(from) + 5.0;
+        let to_y = middle(to) - 5.0;
         let x = lane(number);
         svg.group("", &dependency.words);
         let route =

@@ -147,7 +147,8 @@ pub struct EventFormatter<'a> {
 impl<'a> EventFormatter<'a> {
     /// Creates a formatter by indexing the run's trace and history.
     pub fn of(run: &'a Run) -> Self {
-        let (mut arrived, mut duplicates) = (Set::new(), Set::new());
+        let mut arrived = Set::new();
+        let mut duplicates = Set::new();
         let mut forced = Table::new();
         for entry in &run.entries {
             match entry.kind {
@@ -193,7 +194,8 @@ impl<'a> EventFormatter<'a> {
 
     /// Formats the endpoints of an event, such as `p1 ← c`, if it has any.
     pub(super) fn endpoints(&self, entry: &TraceEntry) -> Option<String> {
-        let (actor, peer) = (self.name(entry.who), self.name(entry.peer));
+        let actor = self.name(entry.who);
+        let peer = self.name(entry.peer);
         match entry.kind {
             TraceKind::Send | TraceKind::Reply | TraceKind::Lose(_) | TraceKind::Invoke => {
                 Some(format!("{actor} → {peer}"))

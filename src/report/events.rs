@@ -48,7 +48,8 @@ fn line(nanos: u64, name: &str, fields: Vec<(&str, Json)>) -> String {
 
 /// Exports the events of a recorded run.
 pub(crate) fn export(run: &Run) -> String {
-    let (events, mut faults) = (events_of(run), FaultStatus::default());
+    let events = events_of(run);
+    let mut faults = FaultStatus::default();
     run.signals.iter().for_each(|signal| faults.on_signal(signal));
     let (end, ending) = match run.end.outcome {
         StopReason::LimitReached => (run.end.quiet_at, "cut_off"),

@@ -87,7 +87,8 @@ pub fn history(run: &Run) -> String {
     }
     events.order();
     let initial = Some(0).filter(|zero| unwritten_values(&run.history).contains(zero));
-    let (processes, decoder) = (assign_processes(run), CustomHistory::of(run));
+    let processes = assign_processes(run);
+    let decoder = CustomHistory::of(run);
     let mut lines = String::new();
     for (index, (at, _, entry_index, is_end)) in events.into_iter().enumerate() {
         let entry = &run.history[entry_index];
@@ -313,7 +314,8 @@ fn micros(at: Time) -> f64 {
 /// Converts an entry to trace events. Sends and deliveries become 1 ns slices, because flow arrows
 /// must attach to slices. Other entries become instant events.
 fn trace_events(formatter: &EventFormatter<'_>, entry: &TraceEntry) -> Vec<Json> {
-    let (ts, pid) = (micros(entry.at), usize::from(entry.who.0) + 1);
+    let ts = micros(entry.at);
+    let pid = usize::from(entry.who.0) + 1;
     let description = formatter.describe(entry);
     let args = json!({"event": entry.event.0, "cause": entry.cause.0});
     let slice = |arrow: &str, id: EventId| {
@@ -388,7 +390,8 @@ mod tests {
             ending,
         };
         let until = |at, ending| Some((Time::from_nanos(at), ending));
-        let (read, write) = (Operation::Read { key: 3 }, Operation::Write { key: 3, value: 5 });
+        let read = Operation::Read { key: 3 };
+        let write = Operation::Write { key: 3, value: 5 };
         run.clients = 2;
         run.history = vec![
             entry(1, 0, write, 10, until(20, OpOutcome::Ok(None))),

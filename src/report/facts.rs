@@ -104,7 +104,8 @@ fn custom_fields(catalog: &Catalog, signals: &[Signal]) -> Option<(String, usize
         }
         other => value_json(catalog, &other)?,
     };
-    let (node, payload) = (json!(catalog.node(value.node)), json_object([(info.name, fields)]));
+    let node = json!(catalog.node(value.node));
+    let payload = json_object([(info.name, fields)]);
     let line = match (value.role, invocation) {
         (ValueRole::States, None) => {
             let verb = if value.replayed { "replays" } else { "states" };
@@ -116,7 +117,8 @@ fn custom_fields(catalog: &Catalog, signals: &[Signal]) -> Option<(String, usize
         (ValueRole::Asks(op), Some((invoked, client, operation)))
             if (op, value.said.operation()) == (invoked, operation) =>
         {
-            let (client, op) = (client.0, op.0);
+            let client = client.0;
+            let op = op.0;
             format!(r#""client":{client},"operation":{op},"server":{node},"asks":{payload}"#)
         }
         _ => return None,

@@ -47,7 +47,8 @@ pub fn how_decision_was_learned(violated: &Run, other: &Run) -> Option<String> {
         |signal| matches!(signal.what, SignalKind::Stated(at, Fact::Decided(of, _)) if (at, of) == (node, txn)),
     )?;
     let handled = triggering_event(other, decided.event)?;
-    let (name, at) = (other.catalog.node(node), decided.at);
+    let name = other.catalog.node(node);
+    let at = decided.at;
     Some(round_times(match handled.kind {
         TraceKind::Deliver => {
             let from = other.catalog.endpoint(handled.peer);

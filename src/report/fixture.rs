@@ -339,7 +339,8 @@ impl TestScenario {
     pub(crate) fn run(self, seed: u64) -> Run {
         let configured =
             TypedProtocol::<FixtureCommitProtocol>::new(Config { names: self.names.clone() });
-        let (clients, rules) = (self.clients, self.rules.clone());
+        let clients = self.clients;
+        let rules = self.rules.clone();
         let mut simulation = configured.simulation(Arc::new(self.setup()));
         simulation.reset(Seed(seed), Recording::Full);
         let mut collector = SignalCollector::default();

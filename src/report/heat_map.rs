@@ -111,10 +111,12 @@ impl HeatMap {
         let width = |part: fn(&HeatMapRow) -> &String| {
             self.rows.iter().map(|row| display_width(&sanitize(part(row)))).max().unwrap_or(0)
         };
-        let (kinds, names) = (width(|row| &row.kind), width(|row| &row.of).max("where".len()));
+        let kinds = width(|row| &row.kind);
+        let names = width(|row| &row.of).max("where".len());
         let mut text = String::new();
         let mut line = |kind: &str, target: &str, cells: &str| {
-            let (kind, target) = (pad(kind, kinds), pad(target, names));
+            let kind = pad(kind, kinds);
+            let target = pad(target, names);
             _ = writeln!(text, "  {}", format!("{kind}  {target}  {cells}").trim_end());
         };
         line("", "what", &self.columns.iter().map(|column| column.what).collect::<String>());

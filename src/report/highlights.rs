@@ -94,12 +94,14 @@ fn first_violation(run: &Run) -> Option<Time> {
 
 /// Returns the elections of a system's databases and brokers, and its restores and change stream gaps.
 fn system_events(run: &Run) -> (Vec<Highlight>, Vec<Highlight>) {
-    let (mut elections, mut data_losses) = (Vec::new(), Vec::new());
+    let mut elections = Vec::new();
+    let mut data_losses = Vec::new();
     let signals = if run.catalog.is_system() { &run.signals[..] } else { &[] };
     for value in FactDecoder::all(signals).filter(|value| !value.replayed) {
         let Some(event) = NamedEvent::decode(&value.said) else { continue };
         let (component, kind) = run.catalog.event_kind(event.name);
-        let (at, node) = (value.signal.at, node_name(run, value.node));
+        let at = value.signal.at;
+        let node = node_name(run, value.node);
         let (list, symbol, text) = match kind {
             _ if run.catalog.nodes_of(component).is_none_or(|own| !own.contains(&value.node)) => {
                 continue;
@@ -237,7 +239,9 @@ fn group_highlight(run: &Run, group: &InDoubtGroup, length: Duration) -> Highlig
         names.push(format!("and {more} more"));
     }
     let still = if group.until.is_some() { "" } else { ", until the run ended" };
-    let (names, txn, length) = (names.join(", "), group.txn, format_duration(length));
+    let names = names.join(", ");
+    let txn = group.txn;
+    let length = format_duration(length);
     let text = format!("{names} in doubt about transaction {txn} for {length}{still}");
     Highlight { at: group.since, until: group.until, symbol: '┃', text }
 }

@@ -62,7 +62,8 @@ impl IntervalDiagram {
             events.extend(call.ended.map(|ended| (ended.rank, index, true)));
         }
         events.order();
-        let (mut from, mut to) = (vec![0; calls.len()], vec![None; calls.len()]);
+        let mut from = vec![0; calls.len()];
+        let mut to = vec![None; calls.len()];
         let mut column = 0;
         for (_, index, is_end) in events {
             if is_end {
@@ -105,7 +106,8 @@ impl IntervalDiagram {
                 None => ("╌", events.len(), "▶"),
             };
             let drawn = format!("{}├{}{end}", " ".repeat(from), line.repeat(to - from - 1));
-            let (process, label) = (pad(&bar.process, name_width), pad(&bar.label, label_width));
+            let process = pad(&bar.process, name_width);
+            let label = pad(&bar.label, label_width);
             let line = format!(
                 "{process}  {label}  {}  {}",
                 pad(&drawn, events.len() + 1),

@@ -52,7 +52,8 @@ pub(super) fn shorten(text: &str, font_size: f64, room: f64) -> String {
 /// split only if it is longer than a line.
 pub(super) fn fit_lines(text: &str, font_size: f64, room: f64, lines_max: usize) -> Vec<String> {
     let text = sanitize(text);
-    let (mut rest, mut lines) = (text.trim(), Vec::new());
+    let mut rest = text.trim();
+    let mut lines = Vec::new();
     while lines.len() + 1 < lines_max {
         let length = prefix_length(rest, font_size, room);
         if length == rest.len() || length == 0 {

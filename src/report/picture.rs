@@ -253,7 +253,8 @@ impl Picture {
     /// Labels as many instants as have room, and draws a line `height` pixels down from each.
     pub(super) fn time_axis(&mut self, ticks: &[(f64, Time)], height: f64) {
         const GAP: f64 = 16.0;
-        let (mut space, mut previous) = (Space::between(-GAP / 2.0, self.width + GAP / 2.0), None);
+        let mut space = Space::between(-GAP / 2.0, self.width + GAP / 2.0);
+        let mut previous = None;
         for &(x, at) in ticks {
             let text = at.as_seconds_text(3).to_string();
             let width = text_width(&text, SMALL_SIZE) + GAP;

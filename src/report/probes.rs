@@ -80,7 +80,8 @@ impl GaugeSeries {
     }
 
     fn record(&mut self, node: usize, gauges: NodeGauges) {
-        let (at, inbox) = (gauges.at, gauges.inbox as u64);
+        let at = gauges.at;
+        let inbox = gauges.inbox as u64;
         if self.inboxes[node].last().map_or(0, |last| last.1) != inbox {
             push_sample(&mut self.inboxes[node], at, inbox);
         }
@@ -166,7 +167,8 @@ mod tests {
 
     #[test]
     fn the_last_sample_of_an_instant_wins() {
-        let (at, mut samples) = (Time::from_millis, Vec::new());
+        let at = Time::from_millis;
+        let mut samples = Vec::new();
         for (instant, value) in [(1, 1), (1, 2), (2, 0)] {
             push_sample(&mut samples, at(instant), value);
         }

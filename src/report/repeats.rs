@@ -35,7 +35,8 @@ pub(super) fn collapse_repeats(
     for id in &ids {
         prefix_sums.push(prefix_sums[prefix_sums.len() - 1] + id);
     }
-    let (mut rows, mut index) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut index = 0;
     while index < ids.len() {
         let Some((length, times)) = find_repeat(&ids, &prefix_sums, index) else {
             rows.push(CollapsedRow::Single(index));
@@ -51,11 +52,15 @@ pub(super) fn collapse_repeats(
 
 /// Assigns an id to each entry, equal for entries that display identically.
 fn display_ids(entries: &[&TraceEntry], must_show: impl Fn(EventId) -> bool) -> Vec<u64> {
-    let (mut known, mut ids) = (Table::new(), Vec::new());
+    let mut known = Table::new();
+    let mut ids = Vec::new();
     for (index, &entry) in entries.iter().enumerate() {
         let loss_reason = if let TraceKind::Lose(lost) = entry.kind { lost as u8 } else { 0 };
         let unique = if must_show(entry.event) { index + 1 } else { 0 };
-        let (who, peer, label, text) = (entry.who, entry.peer, entry.label, entry.text.as_str());
+        let who = entry.who;
+        let peer = entry.peer;
+        let label = entry.label;
+        let text = entry.text.as_str();
         let next = known.len() as u64;
         let key = (symbol(entry.kind), loss_reason, unique, who, peer, label, text);
         ids.push(*known.or_insert_with(key, || next));

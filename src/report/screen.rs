@@ -241,7 +241,8 @@ impl SummaryWriter {
         let steps =
             (0..).zip(run.catalog.steps).filter(|(index, _)| run.catalog.is_omitted(*index));
         let describe = |(_, step): (u16, &StepInfo)| {
-            let (name, property) = (sanitize(step.name), sanitize(step.guards));
+            let name = sanitize(step.name);
+            let property = sanitize(step.guards);
             format!("step {name} was disabled; the property {property} depends on it")
         };
         self.list("omitted", &steps.map(describe).collect::<Vec<_>>());
@@ -422,7 +423,8 @@ pub(super) struct CostTotals {
 impl CostTotals {
     /// Sums the counters of `run`.
     pub(super) fn of(run: &Run) -> Self {
-        let (catalog, counters) = (&run.catalog, &run.counters);
+        let catalog = &run.catalog;
+        let counters = &run.counters;
         let mut totals = Self::default();
         for role in 0..catalog.roles.len() {
             for label in 0..catalog.messages.names().len() {

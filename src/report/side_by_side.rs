@@ -130,7 +130,8 @@ pub fn table(title: &str, headers: [&str; 2], rows: &[ComparisonRow], filter: Ro
     };
     let mut lines = format!("{}\n", line(title, headers, "").trim_end());
     for row in visible {
-        let (name, values) = (format!("  {}", row.name), [value(row, 0), value(row, 1)]);
+        let name = format!("  {}", row.name);
+        let values = [value(row, 0), value(row, 1)];
         let output = line(&name, [&values[0], &values[1]], &row.note);
         _ = writeln!(lines, "{}", output.trim_end());
     }
@@ -147,7 +148,8 @@ mod tests {
 
     #[test]
     fn only_different_runs_have_different_counters() {
-        let (one, other) = (TestScenario::busy().run(7), TestScenario::busy().run(8));
+        let one = TestScenario::busy().run(7);
+        let other = TestScenario::busy().run(8);
         assert!(counters([&one, &one]).iter().all(|row| !row.differs()));
         assert_eq!(
             table("counters", ["A", "B"], &verdicts([&one, &one])[..0], RowFilter::All),
@@ -164,8 +166,8 @@ mod tests {
 
     #[test]
     fn a_property_checked_in_only_one_run_has_a_row() {
-        let (results, mut other) =
-            (TestScenario::coordinator_crash().run(42), TestScenario::busy().run(7));
+        let results = TestScenario::coordinator_crash().run(42);
+        let mut other = TestScenario::busy().run(7);
         other.judgements.clear();
         let rows = verdicts([&results, &other]);
         assert!(rows.iter().all(|row| row.values[1].is_none() && row.differs()));

@@ -95,7 +95,8 @@ const HEADING_LINE_HEIGHT: f64 = 20.0;
 
 /// Returns the lines above the diagram: title, run address, omitted steps and verdict.
 fn heading(notes: &Notes<'_>, layout: &Layout<'_>) -> Vec<Line> {
-    let (run, mut lines) = (notes.run, Vec::new());
+    let run = notes.run;
+    let mut lines = Vec::new();
     let mut add = |class, text: &str, char_width: f64| {
         let columns = ((layout.width - 2.0 * MARGIN) / char_width) as usize;
         lines.extend(wrap_clipped(&sanitize(text), columns).into_iter().map(|line| (class, line)));
@@ -151,7 +152,8 @@ fn description(run: &Run, layout: &Layout<'_>) -> String {
 fn draw_rows(svg: &mut SvgWriter, notes: &Notes<'_>, layout: &Layout<'_>) {
     let ends = layout.rows.first().zip(layout.rows.last());
     let span = ends.map_or(0, |(first, last)| last.entry.at.as_nanos() - first.entry.at.as_nanos());
-    let (decimals, mut above) = (if span < 5_000_000 { 6 } else { 3 }, String::new());
+    let decimals = if span < 5_000_000 { 6 } else { 3 };
+    let mut above = String::new();
     for row in layout.rows.iter().filter(|row| !row.lines.is_empty()) {
         if notes.is_cited(row.entry) {
             let size = point(layout.width - 16.0, row.lines.len() as f64 * LINE_HEIGHT + 3.0);

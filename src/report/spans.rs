@@ -150,7 +150,8 @@ fn prepared_spans<P: PreparedState, T>(
     run: &Run,
     subject: impl Fn(NodeId, P) -> T,
 ) -> Vec<TimeSpan<T>> {
-    let (mut promises, mut finished) = (PreparedTracker::default(), Vec::new());
+    let mut promises = PreparedTracker::default();
+    let mut finished = Vec::new();
     run.signals.iter().for_each(|signal| promises.on_signal(signal, |bound| finished.push(bound)));
     promises.finish(|bound| finished.push(bound));
     finished.order_by_key(|bound: &PreparedInterval<P>| (bound.made.at, bound.made.event));

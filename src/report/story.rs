@@ -265,10 +265,13 @@ impl Story {
         subject.candidates.extend(faults::candidates(run, &subject, faults));
         let violation = sanitize(&witness.sentence.replace('\n', " "));
         let sentences = setup::of(run, result.property, &subject);
-        let (property, keys) = (result.property, subject.keys);
-        let (steps, setup) = (Vec::new(), Vec::new());
+        let property = result.property;
+        let keys = subject.keys;
+        let steps = Vec::new();
+        let setup = Vec::new();
         let mut story = Self { property, violation, steps, keys, setup, setup_room: 0 };
-        let (candidates, lines) = (fold(subject.candidates), story.room());
+        let candidates = fold(subject.candidates);
+        let lines = story.room();
         let needed = candidates.iter().filter(|step| step.distance <= NEAR).count().min(STEPS_MAX);
         let told = candidates.len();
         let spare = lines.saturating_sub(needed.max(told.min(STEPS_MIN)));
@@ -302,7 +305,8 @@ impl Story {
     /// Returns the lines of each step.
     pub(crate) fn step_lines(&self, length: Length) -> impl Iterator<Item = (StepKind, String)> {
         let width = time_width(&self.steps);
-        let (room, indent) = (WIDTH - width - MARK_WIDTH, width + MARK_WIDTH + 2);
+        let room = WIDTH - width - MARK_WIDTH;
+        let indent = width + MARK_WIDTH + 2;
         let mut spare = self.room() - self.steps.len();
         let mut counts = vec![1; self.steps.len()];
         let is_unclipped = length == Length::Whole || self.steps.iter().any(Step::has_source);
@@ -354,7 +358,8 @@ fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
     numbered.order_by_key(|(index, Candidate { step, .. })| {
         (step.at, step.kind == StepKind::Missing, step.event.unwrap_or(EventId(u32::MAX)), *index)
     });
-    let (mut folded, mut known) = (Vec::<(Candidate, usize)>::new(), Table::new());
+    let mut folded = Vec::<(Candidate, usize)>::new();
+    let mut known = Table::new();
     for (_, candidate) in numbered {
         let Candidate { step, execution, .. } = &candidate;
         let is_fault = step.kind == StepKind::Fault;

@@ -31,7 +31,8 @@ pub(super) struct Point {
 impl SvgWriter {
     /// Starts a document with the given size, root class, title and description.
     pub(super) fn open(size: Point, class: &str, title: &str, description: &str) -> Self {
-        let (width, height) = (format_coordinate(size.x), format_coordinate(size.y));
+        let width = format_coordinate(size.x);
+        let height = format_coordinate(size.y);
         let mut svg = Self { out: String::new(), open: vec!["svg"] };
         _ = writeln!(
             svg.out,
@@ -115,7 +116,8 @@ impl SvgWriter {
     pub(super) fn rect(&mut self, class: &str, corner: Point, size: Point, radius: f64) {
         let [x, y, width, height] =
             [corner.x, corner.y, size.x.max(0.0), size.y.max(0.0)].map(format_coordinate);
-        let (class, radius) = (escape(class), format_coordinate(radius));
+        let class = escape(class);
+        let radius = format_coordinate(radius);
         _ = write!(
             self.out,
             "<rect class=\"{class}\" x=\"{x}\" y=\"{y}\" width=\"{width}\" height=\"{height}\" \
@@ -154,7 +156,8 @@ impl SvgWriter {
 
     pub(super) fn text(&mut self, class: &str, at: Point, text: &str) {
         let [x, y] = [at.x, at.y].map(format_coordinate);
-        let (class, text) = (escape(class), escape(&with_quotation_marks(text)));
+        let class = escape(class);
+        let text = escape(&with_quotation_marks(text));
         _ = write!(self.out, "<text class=\"{class}\" x=\"{x}\" y=\"{y}\">{text}</text>");
     }
 

@@ -181,8 +181,9 @@ fn write_failures(out: &mut String, cases: &[SweepCase], details: &[CaseDetails]
     for (index, case) in cases.iter().enumerate() {
         let is_explained = case.failures.iter().any(|failure| !failure.is_expected);
         if case.standing == ExpectationStatus::NotMet && !is_explained {
-            let (title, expected, name) =
-                (escape(&case.title), prose(&case.expected), code(&case.name));
+            let title = escape(&case.title);
+            let expected = prose(&case.expected);
+            let name = code(&case.name);
             let html = format!(
                 "<article class=\"failure\"><h3>{title} {name}</h3>\n<p class=\"violation\">\
                  <strong>✗ not as expected</strong> {expected}</p></article>\n"
@@ -321,7 +322,8 @@ fn write_model(out: &mut String, case: &SweepCase, model: &ModelCoverage) {
     for (subject, text, counts, successes) in rows {
         let class = if successes == 0 { " class=\"idle\"" } else { "" };
         let statement = if text.is_empty() { String::new() } else { format!("<br>{}", code(text)) };
-        let (name, counts) = (breakable(&subject.name), prose(&counts));
+        let name = breakable(&subject.name);
+        let counts = prose(&counts);
         _ = writeln!(
             out,
             "<tr><th scope=\"row\">{name}{statement}</th><td>{}</td><td{class}>{counts}</td></tr>",

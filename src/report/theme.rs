@@ -26,7 +26,8 @@ fn substitute(sheet: &str, selector: &str) -> String {
 
 /// Returns a style sheet that needs no page around it.
 pub(super) fn standalone(sheet: &str) -> String {
-    let (light, dark) = (substitute(sheet, LIGHT), substitute(&substitute(sheet, DARK), LIGHT));
+    let light = substitute(sheet, LIGHT);
+    let dark = substitute(&substitute(sheet, DARK), LIGHT);
     let changed = dark.lines().zip(light.lines()).filter(|(dark, light)| dark != light);
     let changed: String = changed.map(|(rule, _)| format!("{rule}\n")).collect();
     debug_assert!(!light.contains("var("), "page.css defines every variable of {light}");

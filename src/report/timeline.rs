@@ -92,7 +92,8 @@ fn render(run: &Run, options: &TimelineOptions, line_width_max: usize) -> String
         return "no recorded event matches\n".to_owned();
     }
     let width = options.width.max(WIDTH_MIN);
-    let (lanes, cited) = (lanes(run, &formatter, width), cited_events(run));
+    let lanes = lanes(run, &formatter, width);
+    let cited = cited_events(run);
     Timeline { formatter, lanes, cited, width, line_width_max, time_width: 0, out: String::new() }
         .draw(&entries)
 }

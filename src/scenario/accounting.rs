@@ -145,7 +145,8 @@ pub(crate) struct Untested {
 impl Untested {
     /// Examines the latest run of `runner`, which gave `results`.
     pub(crate) fn of(plan: &Plan, runner: &Runner<'_>, results: &[CheckResult]) -> Self {
-        let (rules, simulation) = (runner.rules(), runner.simulation());
+        let rules = runner.rules();
+        let simulation = runner.simulation();
         let mut warnings = faults::untested(plan, &rules, simulation.history(), results);
         warnings.extend(requests::cut_short(plan, simulation));
         warnings.extend(follow_ups::unsent(plan, simulation));
@@ -209,7 +210,8 @@ fn seed_as_text<S: Serializer>(seed: &Option<u64>, serializer: S) -> Result<S::O
 
 impl Gap {
     fn new(severity: Severity, kind: GapKind, property: Option<&str>, message: String) -> Self {
-        let (property, help) = (property.map(str::to_owned), Vec::new());
+        let property = property.map(str::to_owned);
+        let help = Vec::new();
         Self { severity, kind, property, seed: None, code: None, line: None, message, help }
     }
 
@@ -294,7 +296,8 @@ impl Account {
         let Some(chaos) = plan.setup.script.chaos.as_ref().filter(|it| !it.is_aimed()) else {
             return;
         };
-        let (all, mut runner) = (chaos.fault_free_successes(), plan.runner());
+        let all = chaos.fault_free_successes();
+        let mut runner = plan.runner();
         let is_starved = |seed: &&Seed| {
             runner.judge(**seed);
             runner.simulation().counters().operations.ok * STARVED_DIVISOR < all
@@ -336,7 +339,8 @@ impl Account {
     /// Adds a warning if too few of a sweep's seeds exercised a property that is to hold.
     pub(crate) fn add_coverage(&mut self, property: &str, exercised: u64, seeds: u64) {
         if u128::from(exercised) * 100 < u128::from(seeds) * u128::from(EXERCISED_PERCENT_MIN) {
-            let (missed, all) = (seeds - exercised, plural(seeds, "seed"));
+            let missed = seeds - exercised;
+            let all = plural(seeds, "seed");
             let message = format!("{missed} of {all} did not exercise {property}");
             self.gaps.push(Gap::new(Severity::Warning, GapKind::Seeds, Some(property), message));
         }

@@ -261,7 +261,8 @@ fn is_drawn_by_default(
     earlier: &[FaultKind],
     is_built_in: bool,
 ) -> bool {
-    let (setup, protocol) = (&plan.setup, plan.protocol.as_str());
+    let setup = &plan.setup;
+    let protocol = plan.protocol.as_str();
     let checked = || plan.checks.iter().flat_map(|check| check.properties).map(|it| it.name);
     let guaranteed = |faults: &[&str]| {
         let properties = plan.configured.promised(&|fault| faults.contains(&fault));

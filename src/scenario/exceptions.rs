@@ -125,8 +125,10 @@ impl Plan {
             let violated = results.iter().filter(is_unexpected).map(|result| result.property);
             let covered: Vec<_> = violated.filter(|name| exception.breaks.contains(name)).collect();
             if !covered.is_empty() && exception.has_its_fault(&|fault| self.has_fault(fault)) {
-                let (protocol, covered) = (&self.protocol, covered.join(", "));
-                let (condition, why) = (exception.condition(), exception.why);
+                let protocol = &self.protocol;
+                let covered = covered.join(", ");
+                let condition = exception.condition();
+                let why = exception.why;
                 notes.push(format!(
                     "note: {protocol} does not guarantee {covered} with {condition}\n      {why}\n"
                 ));

@@ -84,7 +84,8 @@ mod tests {
 
     #[test]
     fn an_unmet_expectation_names_every_difference() {
-        let (one, both) = (["p".to_owned(), OTHERS.to_owned()], ["p".to_owned(), "q".to_owned()]);
+        let one = ["p".to_owned(), OTHERS.to_owned()];
+        let both = ["p".to_owned(), "q".to_owned()];
         let only_p = || Expect::Violates("p".to_owned());
         for (expect, violated, sentence) in [
             (Expect::Holds, &["a", "b", "c"][..], "no violation, but a, b and c are violated"),

@@ -323,8 +323,9 @@ impl FaultSpec {
             }
             FaultAction::FailForce { node, down, keeps } => {
                 let surviving = surviving.unwrap_or(*keeps);
-                let (keeps, names, sectors) =
-                    (surviving.records, surviving.names, surviving_sectors(surviving));
+                let keeps = surviving.records;
+                let names = surviving.names;
+                let sectors = surviving_sectors(surviving);
                 Self::FailForce {
                     node: target(node),
                     down: duration_spec(down),
@@ -340,7 +341,8 @@ impl FaultSpec {
                         Self::Cut { groups: sides, r#for: duration_spec(duration), held: *held }
                     }
                     PartitionDirection::OneWay => {
-                        let (to, from) = (sides.remove(1), sides.remove(0));
+                        let to = sides.remove(1);
+                        let from = sides.remove(0);
                         Self::CutOneWay { from, to, r#for: duration_spec(duration), held: *held }
                     }
                 }

@@ -139,7 +139,8 @@ fn event_at(
 
 /// Returns the fields of a custom value at any depth, each with its innermost name.
 pub(crate) fn custom_fields(catalog: &Catalog, value: &CustomValue) -> Vec<NamedField> {
-    let (mut fields, mut pending) = (Vec::new(), Vec::new());
+    let mut fields = Vec::new();
+    let mut pending = Vec::new();
     pending.extend(catalog.value(value).map(|value| ("", value)));
     while let Some((name, value)) = pending.pop() {
         let mut add = |value: EventValue| fields.push((name, value));

@@ -199,14 +199,16 @@ impl Loader<'_> {
         let end = Time::ZERO + scenario.run.r#for;
         let heal_at = self.heal_at(&scenario, end);
         let samplers = self.links_and_force(&scenario);
-        let (protocol, catalog) = (protocol?, catalog?);
+        let protocol = protocol?;
+        let catalog = catalog?;
         self.check_requests(&catalog, workload.as_deref());
         self.errors.extend(server_faults::refused(self.text, self.root, &catalog));
         let clients = workload.as_ref().map_or(0, |workload| workload.clients());
         self.check_endpoint_count(catalog.nodes.len(), clients)?;
         let target_names = workload.as_ref().map_or_else(Vec::new, |workload| workload.named());
         let resolved = self.resolve_names(&scenario, &catalog, clients, &target_names, end);
-        let (workload, (link, client_link, force)) = (workload?, samplers?);
+        let workload = workload?;
+        let (link, client_link, force) = samplers?;
         warnings.extend(self.warnings(&scenario, (protocol.as_ref(), catalog.as_ref()), heal_at));
         let links = resolved.links.into_iter();
         let mut setup = RunSetup {
@@ -267,7 +269,8 @@ impl Loader<'_> {
             self.errors.extend(workload.learn(&protocol.catalog().words));
         }
         let calls = &workload.as_ref().map_or_else(Vec::new, |workload| workload.calls());
-        let (text, node) = (self.text, self.root.field(self.text, "protocol")?);
+        let text = self.text;
+        let node = self.root.field(self.text, "protocol")?;
         let mut context = LoadContext {
             text,
             node,
@@ -453,7 +456,9 @@ impl Loader<'_> {
 
     /// Rejects requests that the protocol does not support, which would make the run vacuous.
     fn check_requests(&mut self, catalog: &Catalog, workload: Option<&dyn Workload>) {
-        let (text, root, registry) = (self.text, self.root, self.registry);
+        let text = self.text;
+        let root = self.root;
+        let registry = self.registry;
         let of = |field| root.field(text, field);
         if let (Some(workload), Some(node), Some(protocol)) =
             (workload, of("workload"), of("protocol").and_then(|node| node.name(text)))
@@ -493,9 +498,11 @@ impl Loader<'_> {
                 let diagnostic = Diagnostic::error(Code::DuplicateField, named.name_span, message);
                 self.errors.push(diagnostic.label("duplicate"));
             }
-            let (name, properties, build) =
-                (entry.name, configured.unwrap_or(entry.properties), entry.build);
-            let (node, gaps) = (node.clone(), CheckGaps::default());
+            let name = entry.name;
+            let properties = configured.unwrap_or(entry.properties);
+            let build = entry.build;
+            let node = node.clone();
+            let gaps = CheckGaps::default();
             uses.push(ConfiguredCheck { name, properties, build, node, gaps });
         }
         uses
@@ -742,7 +749,8 @@ fn link_overrides(
             }
             _ => continue,
         };
-        let (loss, distance) = (link.loss, link.distance);
+        let loss = link.loss;
+        let distance = link.distance;
         links.push((
             endpoints,
             Box::new(move |default: &Link| Link {

@@ -303,7 +303,8 @@ impl Runner<'_> {
     /// Checks a run that was interrupted, as if it had reached the event limit.
     pub fn stopped(&mut self, seed: Seed) -> Run {
         let at = self.simulation.entries().last().map_or(Time::ZERO, |entry| entry.at);
-        let (outcome, end) = (StopReason::LimitReached, self.plan.setup.end);
+        let outcome = StopReason::LimitReached;
+        let end = self.plan.setup.end;
         let end = RunSummary { outcome, quiet_at: at, progress_at: at, end, healed: false };
         let output = self.finish(end);
         self.recheck_and_build(seed, output)
@@ -335,7 +336,8 @@ impl Runner<'_> {
     /// verdicts.
     pub fn so_far(&mut self, seed: Seed) -> Run {
         let at = self.simulation.entries().last().map_or(Time::ZERO, |entry| entry.at);
-        let (outcome, end) = (StopReason::Finished, self.plan.setup.end);
+        let outcome = StopReason::Finished;
+        let end = self.plan.setup.end;
         let end = RunSummary { outcome, quiet_at: at, progress_at: at, end, healed: false };
         let signals = self.checks.signals.take().unwrap_or_default();
         let details = self.simulation.trace().details().clone();
@@ -434,7 +436,8 @@ impl Runner<'_> {
         let results_of = |checkers: &mut [Box<dyn Checker>]| -> Vec<CheckResult> {
             checkers.iter_mut().flat_map(|checker| checker.finish(&finish)).collect()
         };
-        let (mut results, strict_results) = (results_of(checkers), results_of(strict));
+        let mut results = results_of(checkers);
+        let strict_results = results_of(strict);
         let run = FinishedRun {
             plan: self.plan,
             setup: &self.setup,

@@ -276,8 +276,12 @@ impl Resolver<'_> {
             let written = root.field(text, field).map_or(&[][..], SyntaxNode::items);
             written.iter().chain(std::iter::repeat(root)) // A candidate's lines have no spans.
         };
-        let (messages, forces, timers) = (list("messages"), list("forces"), list("timers"));
-        let (choices, clocks, syncs) = (list("choices"), list("clocks"), list("syncs"));
+        let messages = list("messages");
+        let forces = list("forces");
+        let timers = list("timers");
+        let choices = list("choices");
+        let clocks = list("clocks");
+        let syncs = list("syncs");
         for (line, syntax) in script.messages.iter().zip(messages) {
             self.message_line(line, syntax, &mut resolved);
         }

@@ -135,7 +135,8 @@ mod tests {
         let ask = |at: u64, op: u64, ask: &str| format!("(at: \"{at}ms\", op: {op}, ask: {ask})");
         let plain = (1..).zip(REQUESTS).map(|(op, request)| ask(1_000 + op * 100, op, request));
         let cancelled = (0..).zip(CANCELLED_AFTER).flat_map(|(nth, after)| {
-            let (at, order) = (2_500 + nth * 100, 20 + nth);
+            let at = 2_500 + nth * 100;
+            let order = 20 + nth;
             let cancel = format!("Own(kind: 2, key: {order}, value: 0)");
             [ask(at, order, REQUESTS[9]), ask(at + after, order + 10, &cancel)]
         });

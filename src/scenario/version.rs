@@ -42,7 +42,8 @@ impl ModelVersion {
 
     /// Fails with a message and its fix if this build has no such version.
     pub(crate) fn check_supported(self) -> Result<(), (String, String)> {
-        let (first, current) = (Self::UNSTATED, Self::CURRENT);
+        let first = Self::UNSTATED;
+        let current = Self::CURRENT;
         if self < first {
             let message = format!("`version` is {self}, but versions start at {first}");
             return Err((message, format!("the current version is {current}")));

@@ -355,7 +355,9 @@ mod tests {
             },
         };
         let event = Event::Deliver("Yes".to_owned());
-        let (node, peer, topic) = (Some("c".to_owned()), None, None);
+        let node = Some("c".to_owned());
+        let peer = None;
+        let topic = None;
         Draft {
             story: vec!["The coordinator \"dies\".".to_owned()],
             title: "a \"quoted\" title".to_owned(),

@@ -237,7 +237,8 @@ fn run_variants(
     let jobs = blocks * steps.len() as u64;
     let make_worker = || -> JobFn<'_, SeedFailures> {
         Box::new(|job| {
-            let (step, block) = (steps[(job / blocks) as usize], job % blocks);
+            let step = steps[(job / blocks) as usize];
+            let block = job % blocks;
             let start = params.start + block * SEEDS_PER_JOB;
             let end = start.saturating_add(SEEDS_PER_JOB).min(params.start + params.seeds);
             run_seeds(&scenario.plan, step, start..end, params.catch)

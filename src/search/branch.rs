@@ -218,7 +218,8 @@ impl OriginalRun<'_> {
             TrafficKind::Reply => format!("the response to o{}", message.name.topic.0),
         };
         let MessageKey { from, to, .. } = message.name;
-        let (from, to) = (catalog.endpoint(from), catalog.endpoint(to));
+        let from = catalog.endpoint(from);
+        let to = catalog.endpoint(to);
         let description =
             format!("{message_text} from {from} to {to}, sent at {}, {change}", message.sent);
         let text = self.with_message(&message_line(catalog, message.name, delivery));
@@ -236,7 +237,8 @@ impl OriginalRun<'_> {
             let sent = message.sent;
             return Err(format!("that message is not sent until {sent}: go there first"));
         }
-        let (sent_at, after_at) = (self.entry(message.sent)?.at, self.entry(after)?.at);
+        let sent_at = self.entry(message.sent)?.at;
+        let after_at = self.entry(after)?.at;
         let next = self.run.entries.iter().find(|entry| entry.event > after && entry.at > after_at);
         let gap_nanos = next.map_or(u64::MAX, |next| next.at.saturating_since(after_at).as_nanos());
         let offset = Duration::from_nanos(u64::from(gap_nanos > 1));
@@ -246,7 +248,8 @@ impl OriginalRun<'_> {
             DeliveryOutcome::Lost => vec![latency],
         };
         *latencies.last_mut().expect("a delivered message has at least one copy") = latency;
-        let (sent, change) = (message.sent, format!("arrives right after {after}"));
+        let sent = message.sent;
+        let change = format!("arrives right after {after}");
         let branch =
             self.branch_with_delivery(message, delivery_with_latencies(latencies), &change)?;
         let arrived = self.divergence(&branch).is_some_and(|(_, entry)| {
@@ -284,7 +287,9 @@ impl OriginalRun<'_> {
         for (nth, (when, target, crash_point)) in triggers.into_iter().enumerate() {
             let down = DurationSpec::Between(down, down);
             let disk = CrashMode::default();
-            let (keeps, sectors, names) = (None, None, None);
+            let keeps = None;
+            let sectors = None;
+            let names = None;
             let r#do = FaultSpec::Crash {
                 node: target,
                 down,
@@ -381,7 +386,8 @@ impl OriginalRun<'_> {
 
     /// Returns the length of the common prefix and the branch's first differing entry.
     fn divergence<'b>(&self, branch: &'b Branch) -> Option<(usize, Option<&'b TraceEntry>)> {
-        let (origin, other) = (undescribed_events(self.run), undescribed_events(&branch.run));
+        let origin = undescribed_events(self.run);
+        let other = undescribed_events(&branch.run);
         let divergence = first_difference(&origin, &other, EventEquality::ToTheBit)?;
         let event = divergence.other.map(|happening| happening.event);
         let entry = branch.run.entries.iter().find(|entry| Some(entry.event) == event);
@@ -402,7 +408,8 @@ impl OriginalRun<'_> {
 
     /// Returns the scenario's text with the script line for a message added or replaced.
     fn with_message(&self, message: &MessageLine) -> Result<String, PathError> {
-        let (text, path) = (&self.plan.text, "script.messages");
+        let text = &self.plan.text;
+        let path = "script.messages";
         let tree = SyntaxTree::parse(text).map_err(|error| PathError::Source(Box::new(error)))?;
         let items = tree.find(text, path).map_or(&[][..], |list| list.items());
         let same = items.iter().find(|item| {

@@ -43,7 +43,8 @@ pub fn wilson(failed: u64, seeds: u64) -> Interval {
     if seeds == 0 {
         return Interval { low: 0.0, high: 1.0 };
     }
-    let (k, n) = (failed as f64, seeds as f64);
+    let k = failed as f64;
+    let n = seeds as f64;
     let middle = k + Z * Z / 2.0;
     let width = Z * libm::sqrt(k * (n - k) / n + Z * Z / 4.0);
     let share = |value: f64| (value / (n + Z * Z)).clamp(0.0, 1.0);

@@ -73,7 +73,8 @@ pub fn first_difference<'r>(
         EventEquality::InWords => (one.at, &one.told) == (other.at, &other.told),
     };
     let same = one.iter().zip(other).take_while(same).count();
-    let (one, other) = (one.get(same), other.get(same));
+    let one = one.get(same);
+    let other = other.get(same);
     (one.is_some() || other.is_some()).then_some(Divergence { same, one, other })
 }
 
@@ -110,7 +111,8 @@ mod tests {
 
     #[test]
     fn equal_runs_have_no_difference_and_a_prefix_has_one() {
-        let (whole, part) = (run(&[1, 2, 3]), run(&[1, 2]));
+        let whole = run(&[1, 2, 3]);
+        let part = run(&[1, 2]);
         assert_eq!(first_difference(&whole, &whole, EventEquality::ToTheBit), None);
         assert_eq!(first_difference(&[], &[], EventEquality::InWords), None);
         let divergence = first_difference(&whole, &part, EventEquality::ToTheBit)
@@ -122,7 +124,8 @@ mod tests {
 
     #[test]
     fn events_with_equal_text_can_have_different_hashes() {
-        let (one, other) = (run(&[1, 2, 3]), run(&[1, 102, 4]));
+        let one = run(&[1, 2, 3]);
+        let other = run(&[1, 102, 4]);
         let by_hash =
             first_difference(&one, &other, EventEquality::ToTheBit).expect("the runs differ");
         assert_eq!((by_hash.same, by_hash.reads_alike()), (1, true));

@@ -339,7 +339,8 @@ impl<'a> Exporter<'a> {
         let Some(name) = pending else { return Ok(false) };
         self.finished_disk_ops.push(name);
         let ended = disk_completion_times(&run, node).count();
-        let (script, nth) = (&mut self.draft.script, name.nth);
+        let script = &mut self.draft.script;
+        let nth = name.nth;
         let (label, lines) = match name.awaited {
             DelaySource::Force(label) => {
                 (run.catalog.records.names()[usize::from(label)].clone(), &mut script.forces)
@@ -405,7 +406,9 @@ impl<'a> Exporter<'a> {
             FaultSpec::Crash { node: TargetNode::Node(name), .. } => name.clone(),
             _ => return,
         };
-        let (nth, peer, topic) = (before as u32 + 1, None, None);
+        let nth = before as u32 + 1;
+        let peer = None;
+        let topic = None;
         fault.when =
             TriggerSpec::Inside { event: Event::Boot, effects, nth, node: Some(name), peer, topic };
         if let FaultSpec::Crash { node, .. } = &mut fault.r#do {
@@ -445,7 +448,8 @@ impl<'a> Exporter<'a> {
             let Some((name, label)) = choices.nth(self.choices_made) else { continue };
             self.choices_made += 1;
             let node = run.catalog.node(name.node).to_owned();
-            let (topic, nth) = (name.topic.0, name.nth);
+            let topic = name.topic.0;
+            let nth = name.nth;
             self.draft.script.choices.push(ChoiceLine { node, label, topic, nth, is: value });
         }
         Ok(())

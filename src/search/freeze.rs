@@ -232,7 +232,9 @@ impl ScriptedScenarioBuilder<'_> {
                 RandomDecision::Clock(endpoint, offset, drift)
                     if offset.as_nanos() != 0 || drift.as_parts() != 0 =>
                 {
-                    let (node, offset, drift) = (self.catalog.endpoint(*endpoint), *offset, *drift);
+                    let node = self.catalog.endpoint(*endpoint);
+                    let offset = *offset;
+                    let drift = *drift;
                     script.clocks.push(ClockLine { node, offset, drift });
                 }
                 RandomDecision::Core(core) => {
@@ -497,7 +499,8 @@ pub(crate) fn message_line(catalog: &Catalog, key: MessageKey, fate: DeliverySpe
         TrafficKind::Request => REQUEST.to_owned(),
         TrafficKind::Reply => REPLY.to_owned(),
     };
-    let (from, to) = (catalog.endpoint(key.from), catalog.endpoint(key.to));
+    let from = catalog.endpoint(key.from);
+    let to = catalog.endpoint(key.to);
     MessageLine { from, to, label, topic: key.topic.0, nth: key.nth, fate }
 }
 

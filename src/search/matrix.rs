@@ -386,7 +386,8 @@ impl MatrixBuilder<'_> {
     /// and most timers re-arm themselves.
     fn estimated_runs(&self) -> u64 {
         use TraceKind::*;
-        let (faults, entries) = (&self.faults, self.baseline.run.entries.iter());
+        let faults = &self.faults;
+        let entries = self.baseline.run.entries.iter();
         let effects = entries.filter(|entry| {
             matches!(entry.kind, Send | Write | Force | Step | Reply | FileWrite | Sync | Timer)
         });
@@ -441,7 +442,9 @@ impl MatrixBuilder<'_> {
             Ok(run) => (verdict(run), longest_in_doubt(run), run.hash),
             Err(_) => (CellVerdict::Violated(vec![PANIC.to_owned()]), None, 0),
         };
-        let (id, row, column) = (fault.id.clone(), fault.row.clone(), fault.column);
+        let id = fault.id.clone();
+        let row = fault.row.clone();
+        let column = fault.column;
         Ok((Cell { id, row, column, verdict, blocked, hash, fault }, result.ok()))
     }
 
@@ -524,9 +527,11 @@ fn baseline_cell(baseline: &Baseline) -> Cell {
     let id = "calm".to_owned();
     let row = Row { kind: "calm", of: String::new() };
     let column = EventId(0);
-    let (faults, messages) = (Vec::new(), Vec::new());
+    let faults = Vec::new();
+    let messages = Vec::new();
     let fault = MatrixFault { id: id.clone(), row: row.clone(), column, faults, messages };
-    let (verdict, blocked) = (verdict(&baseline.run), longest_in_doubt(&baseline.run));
+    let verdict = verdict(&baseline.run);
+    let blocked = longest_in_doubt(&baseline.run);
     Cell { id, row, column, verdict, blocked, hash: baseline.run.hash, fault }
 }
 
@@ -557,7 +562,8 @@ fn verdict(run: &Run) -> CellVerdict {
 
 /// The longest time that a node was in doubt about a transaction.
 fn longest_in_doubt(run: &Run) -> Option<Duration> {
-    let (mut doubts, end) = (PreparedTracker::<TxnId>::default(), simulated_until(&run.end));
+    let mut doubts = PreparedTracker::<TxnId>::default();
+    let end = simulated_until(&run.end);
     let mut longest = None;
     let mut on_resolved =
         |doubt: PreparedInterval<TxnId>| longest = longest.max(Some(doubt.lasted(end)));

@@ -124,7 +124,8 @@ pub(crate) fn merge_files(files: &[(String, String)]) -> Result<MergedFiles, Str
                 .to_owned(),
         );
     };
-    let (sweeps, unreached) = (longest.parts.len(), Vec::from(longest.unreached.clone()));
+    let sweeps = longest.parts.len();
+    let unreached = Vec::from(longest.unreached.clone());
     let planned = sweeps + unreached.len();
     for (name, file) in &parsed {
         if let Some(count) = file.planned_sweeps().filter(|count| *count != planned) {
@@ -276,7 +277,8 @@ fn add_group(
     let Some((block, stats)) = part.blocks.last_mut() else {
         return Err("a failure belongs to no block".to_owned());
     };
-    let (smallest, count) = (failure.smallest, failure.seeds);
+    let smallest = failure.smallest;
+    let count = failure.seeds;
     if !seeds.block(*block).any(|seed| seed.0 == smallest) {
         return Err(format!("seed {smallest} of {fingerprint} is not in block {block}"));
     }
@@ -291,7 +293,8 @@ fn add_group(
 /// Validates an end line, which announces this number of blocks and these totals.
 fn validate_end(part: &ShardResults, blocks: u64, counts: &SweepStats) -> Result<(), String> {
     if blocks != part.blocks.len() as u64 {
-        let (announced, found) = (plural(blocks, "block"), part.blocks.len());
+        let announced = plural(blocks, "block");
+        let found = part.blocks.len();
         return Err(format!("the end record announces {announced}, not {found}"));
     }
     if part.stop_reason == Some(SweepStopReason::Complete) && !part.is_complete() {

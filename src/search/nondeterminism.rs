@@ -43,13 +43,15 @@ pub(crate) fn find(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<Stri
         let captured = CapturedRun::of(plan, seed, catch);
         (captured.panic.as_deref() != Some(CANCELLED_MESSAGE)).then_some(captured)
     };
-    let (one, other) = (record()?, with_fresh_child(record)?);
+    let one = record()?;
+    let other = with_fresh_child(record)?;
     if let Some(statement) = differing_statement(&one.run, &other.run) {
         return Some(format!(
             "the SQL is not deterministic: two runs get different results from `{statement}`; {SQL_CAUSES}"
         ));
     }
-    let (entries, others) = (&one.run.entries, &other.run.entries);
+    let entries = &one.run.entries;
+    let others = &other.run.entries;
     let same = entries.iter().zip(others).take_while(|(one, other)| one.word == other.word).count();
     let difference = if same < entries.len().max(others.len()) {
         let [first, second] = [entries, others].map(|entries| describe(plan, entries.get(same)));
@@ -95,7 +97,8 @@ fn differing_report(plan: &Plan, one: &Run, other: &Run) -> Option<String> {
             let fields = event.fields.iter().map(|(name, value)| (name, value));
             describe_event(event.name.as_str(), fields)
         });
-        let (node, at) = (plan.catalog.node(value.node), value.signal.at);
+        let node = plan.catalog.node(value.node);
+        let at = value.signal.at;
         format!("`{text:.TEXT_MAX$}` ({node}, at {at})")
     });
     (same < ones.len().max(others.len()))

@@ -40,7 +40,8 @@ pub(super) fn add_cut_off(
     catch: &PanicCatcher,
 ) {
     let example = seeds.find_map(|seed| {
-        let (mut runner, mut outcome) = (plan.runner(), None);
+        let mut runner = plan.runner();
+        let mut outcome = None;
         catch(&mut || outcome = Some(runner.judged(seed).end.outcome)).ok()?;
         (outcome == Some(StopReason::LimitReached)).then(|| (seed, runner.limit_reason()))
     });

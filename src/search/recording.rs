@@ -260,7 +260,8 @@ impl RecordedRun {
 
     /// Decodes the stored events. Their hashes have 32 bits; see [`RecordedRun::shortened`].
     pub fn happenings(&self) -> Vec<EventSummary> {
-        let (mut event, mut at) = (0, 0);
+        let mut event = 0;
+        let mut at = 0;
         let columns = self.event.iter().zip(&self.at).zip(self.word.iter().zip(&self.told));
         columns
             .map(|((event_delta, at_delta), (&hash, &string_index))| {
@@ -289,7 +290,8 @@ impl RecordedRun {
     /// Locates a divergence beyond the stored events by comparing prefix hashes. Returns the start
     /// and the length of the first range of events that differs.
     pub fn first_stride(&self, trace: &Trace) -> Option<(EventId, u32)> {
-        let (mine, theirs) = (u64::from(self.stride), u64::from(trace.stride()));
+        let mine = u64::from(self.stride);
+        let theirs = u64::from(trace.stride());
         let stride = mine.max(theirs);
         let every = |hashes: Vec<String>, own: u64| {
             let width = (stride / own) as usize;
@@ -299,7 +301,8 @@ impl RecordedRun {
             return None; // Strides are doubled; other ones come from another build.
         }
         let hex_hashes = trace.prefixes().iter().map(|hash| format!("{hash:016x}")).collect();
-        let (mine, theirs) = (every(self.prefixes.clone(), mine), every(hex_hashes, theirs));
+        let mine = every(self.prefixes.clone(), mine);
+        let theirs = every(hex_hashes, theirs);
         let same = mine.iter().zip(&theirs).take_while(|(one, other)| one == other).count();
         Some((EventId((same as u64 * stride) as u32), stride as u32))
     }

@@ -103,7 +103,9 @@ mod tests {
     #[test]
     fn bisection_ends_at_adjacent_values_of_three_digits() {
         for (limit, expected) in [(0, (0, 1)), (7, (7, 8)), (99_950, (99_900, 100_000))] {
-            let (mut low, mut high, mut steps) = (0, u64::MAX, 0);
+            let mut low = 0;
+            let mut high = u64::MAX;
+            let mut steps = 0;
             while let Some(middle) = midpoint(low, high) {
                 *(if middle <= limit { &mut low } else { &mut high }) = middle;
                 steps += 1;

@@ -118,7 +118,8 @@ impl FromStr for Seeds {
                     )
                 })
             };
-            let (first, last) = (number(first)?, number(last)?);
+            let first = number(first)?;
+            let last = number(last)?;
             if last < first {
                 return Err(format!("`{part}` is an empty range: write the smaller seed first"));
             }

@@ -206,7 +206,8 @@ impl SummaryWriter<'_> {
 
     /// Writes a label and a list, wrapping between items.
     fn list(&mut self, label: &str, prefix: &str, items: &[String]) {
-        let (mut label, mut line) = (label, prefix.to_owned());
+        let mut label = label;
+        let mut line = prefix.to_owned();
         for (nth, item) in items.iter().enumerate() {
             let item = format!("{item}{}", if nth + 1 < items.len() { " · " } else { "" });
             if nth > 0 && TEXT_WIDTH < line.chars().count() + item.trim_end().chars().count() {
@@ -233,7 +234,8 @@ impl SummaryWriter<'_> {
     fn checks(&mut self) {
         let header = self.header;
         let width = header.properties.iter().map(String::len).max().unwrap_or(0);
-        let (tally, is_brief) = (&self.result.tally, self.is_brief);
+        let tally = &self.result.tally;
+        let is_brief = self.is_brief;
         let counts = |property| tally.properties.get(property).copied().unwrap_or_default();
         let is_shown =
             |it: PropertyStats| !is_brief || it.violated + it.unknown > 0 || it.exercised == 0;
@@ -280,7 +282,8 @@ impl SummaryWriter<'_> {
             if nth == 0 {
                 self.out.push('\n');
             }
-            let (rate, smallest) = (self.format_rate(failure.seeds), failure.smallest);
+            let rate = self.format_rate(failure.seeds);
+            let smallest = failure.smallest;
             let expected = match self.header.quarantined(fingerprint) {
                 _ if self.header.expects(fingerprint) => ", as expected".to_owned(),
                 Some(known) => format!(", in quarantine until {}", known.until),
@@ -305,7 +308,9 @@ impl SummaryWriter<'_> {
     fn format_rate(&self, failed: u64) -> String {
         let seeds = self.result.tally.seeds;
         let Interval { low, high } = wilson(failed, seeds);
-        let (seeds, low, high) = (plural(seeds, "seed"), percent(low), percent(high));
+        let seeds = plural(seeds, "seed");
+        let low = percent(low);
+        let high = percent(high);
         format!("in {failed} of {seeds} (95 % CI {low} to {high})")
     }
 
@@ -356,7 +361,8 @@ impl SummaryWriter<'_> {
     }
 
     fn expectation(&mut self) {
-        let (header, stats) = (self.header, &self.result.tally);
+        let header = self.header;
+        let stats = &self.result.tally;
         let expected = header.expectation();
         let verdict = verdict(header, self.result);
         let text = match verdict.why() {
@@ -382,7 +388,8 @@ impl SummaryWriter<'_> {
             self.bound();
         }
         if let Some(why) = describe_stop_reason(self.result.ending) {
-            let (done, all) = (stats.seeds, header.seeds.count());
+            let done = stats.seeds;
+            let all = header.seeds.count();
             self.line("ended", &format!("{why}, after {done} of {all}", all = plural(all, "seed")));
         }
     }
@@ -420,7 +427,8 @@ impl SummaryWriter<'_> {
             }
         }
         for (nth, omission) in account.shown_omissions(is_verbose).enumerate() {
-            let (label, text) = (if nth == 0 { "left out" } else { "" }, omission.to_string());
+            let label = if nth == 0 { "left out" } else { "" };
+            let text = omission.to_string();
             match omission.is_one_line() {
                 true => self.line(label, &text),
                 false => self.paragraph(label, "", &text),

@@ -289,7 +289,8 @@ pub(crate) fn sweep_with_model(
     workers: &dyn JobExecutor,
     on_block: &mut dyn FnMut(u64, &SweepStats),
 ) -> (SweepResult, Option<ModelCoverage>) {
-    let (plan, mut tally) = (params.plan, Tally::default());
+    let plan = params.plan;
+    let mut tally = Tally::default();
     let result = run_jobs(params, workers, on_block, &mut tally);
     let model = |system| ModelCoverage::new(system, &plan.text, &tally);
     (result, plan.catalog.blueprint().map(model))
@@ -307,7 +308,8 @@ fn run_jobs(
     total: &mut Tally,
 ) -> SweepResult {
     let SweepParams { plan, seeds, slice, failures_max, known, catch } = *params;
-    let (tally, ending) = (SweepStats::of(plan), SweepStopReason::Complete);
+    let tally = SweepStats::of(plan);
+    let ending = SweepStopReason::Complete;
     let mut result = SweepResult { tally, failed: Vec::new(), ending };
     let size = seeds_per_job(params, workers.parallelism());
     let jobs_per_block = SEEDS_PER_BLOCK / size;
@@ -317,7 +319,8 @@ fn run_jobs(
     let make_worker = || -> JobFn<'_> {
         let mut worker = Worker::new(plan, catch);
         Box::new(move |job| {
-            let (block, part) = (slice.block(job / jobs_per_block), job % jobs_per_block);
+            let block = slice.block(job / jobs_per_block);
+            let part = job % jobs_per_block;
             worker.uses_fresh_children = plan.catalog.uses_processes() && (block, part) == (0, 0);
             let seeds = seeds.block(block).skip((part * size) as usize).take(size as usize);
             let result = worker.run_part(job / jobs_per_batch, seeds);

@@ -200,7 +200,8 @@ mod tests {
         };
         let seeds = |first, count| Seeds::range(first, count).expect("the range is valid");
         let stats_of = |seeds: &Seeds| {
-            let (plan, slice) = (&plan, Slice::WHOLE);
+            let plan = &plan;
+            let slice = Slice::WHOLE;
             let params =
                 SweepParams { plan, seeds, slice, failures_max: None, known: &[], catch: &catch };
             sweep(&params, &SequentialExecutor, &mut |_, _| {}).tally

@@ -93,7 +93,8 @@ pub fn verdict(header: &SweepHeader, result: &SweepResult) -> SweepVerdict {
         return SweepVerdict::Undecided("no seed was run".to_owned());
     }
     if let Some(property) = missing_violation(header, stats) {
-        let (seeds, minimum) = (of_all(violated(property)), header.violated_min);
+        let seeds = of_all(violated(property));
+        let minimum = header.violated_min;
         let why = format!("{property} is violated {seeds}, expected in at least {minimum}");
         return match result.ending {
             SweepStopReason::Complete | SweepStopReason::FailuresMax => {
@@ -141,7 +142,8 @@ pub(crate) fn illustrating_seed(header: &SweepHeader, stats: &SweepStats) -> Opt
 
 /// Returns the unexpectedly violated properties and their seed counts, by smallest failing seed.
 fn unexpected_violations<'h>(header: &'h SweepHeader, stats: &SweepStats) -> Vec<(&'h str, u64)> {
-    let (expect, failures) = (header.expectation(), header.unexpected(stats));
+    let expect = header.expectation();
+    let failures = header.unexpected(stats);
     let count = |property: &'h String| {
         let violated = stats.properties.get(property).map_or(0, |p| p.violated);
         let seeds = violated.saturating_sub(quarantined_seeds(header, stats, property));

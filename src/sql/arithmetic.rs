@@ -50,7 +50,8 @@ impl Operator {
             Value::Text(text) => Value::guess(text).unwrap_or(value),
             _ => value,
         };
-        let (left, right) = (spelled(left), spelled(right));
+        let left = spelled(left);
+        let right = spelled(right);
         if left.is_null() || right.is_null() {
             return Ok(Value::Null);
         }
@@ -114,7 +115,8 @@ impl Operator {
             ),
             (&Interval { days, micros }, number) | (number, &Interval { days, micros }) => {
                 let number = number.normalized().as_decimal()?;
-                let (digits, unit) = (number.digits(), 10_i128.checked_pow(number.scale())?);
+                let digits = number.digits();
+                let unit = 10_i128.checked_pow(number.scale())?;
                 let (times, over) = match self {
                     Divide => (unit * digits.signum(), digits.abs()),
                     _ => (digits, unit),
@@ -163,11 +165,14 @@ fn leading_group(number: Decimal) -> (i32, u128) {
 }
 
 fn divide(a: Decimal, b: Decimal) -> Option<Decimal> {
-    let ((a_position, a_group), (b_position, b_group)) = (leading_group(a), leading_group(b));
+    let (a_position, a_group) = leading_group(a);
+    let (b_position, b_group) = leading_group(b);
     let position = a_position - b_position - i32::from(a_group <= b_group);
     let scale = ((16 - 4 * position).max(0) as u32).max(a.scale()).max(b.scale());
-    let (dividend, divisor) = (a.digits().abs(), b.digits().abs());
-    let (mut quotient, mut rest) = (dividend / divisor, dividend % divisor);
+    let dividend = a.digits().abs();
+    let divisor = b.digits().abs();
+    let mut quotient = dividend / divisor;
+    let mut rest = dividend % divisor;
     for _ in 0..scale - a.scale() + b.scale() {
         quotient = quotient.checked_mul(10)?.checked_add(rest * 10 / divisor)?;
         rest = rest * 10 % divisor;

@@ -63,8 +63,11 @@ impl Schema {
         use ReferentialAction::{NoAction, Restrict, SetDefault};
         let own = write.changes(&self.tables()[write.table]).into_iter();
         let mut pending: Vec<_> = own.map(|(verb, columns)| (write.table, verb, columns)).collect();
-        let (own_count, mut cascades, mut next) = (pending.len(), Vec::new(), 0);
-        let (mut checked, mut followed) = (BTreeSet::new(), BTreeSet::new());
+        let own_count = pending.len();
+        let mut cascades = Vec::new();
+        let mut next = 0;
+        let mut checked = BTreeSet::new();
+        let mut followed = BTreeSet::new();
         while let Some((table, verb, columns)) = pending.get(next).cloned() {
             let is_direct = next < own_count;
             next += 1;
@@ -85,7 +88,8 @@ impl Schema {
                 }
             }
             for &index in &self.tables()[table].referenced_by {
-                let (key, is_delete) = (&self.foreign_keys()[index], verb == Verb::Delete);
+                let key = &self.foreign_keys()[index];
+                let is_delete = verb == Verb::Delete;
                 let applies = is_delete || verb == Verb::Update && touches(&key.parent_columns);
                 // A key that is reached again, as in a tree, covers other rows.
                 if !applies || !followed.insert((index, is_delete, is_direct)) {

@@ -140,9 +140,11 @@ impl Clauses {
             _ => None,
         };
         let parameters = tokens.0.iter().filter_map(parameter).collect();
-        let (end, where_end) = (tokens.end(), tokens.end_of_where());
+        let end = tokens.end();
+        let where_end = tokens.end_of_where();
         tokens.normalize_names();
-        let (mut label, mut qualifier) = (String::new(), None);
+        let mut label = String::new();
+        let mut qualifier = None;
         let (tree, _) = tokens.statement()?;
         let has_with = |index| tokens.is_word(index, "WITH") && !tokens.is_word(index + 1, "TIME");
         if (0..tokens.0.len()).any(has_with) || is_compound(&tree) {
@@ -219,7 +221,8 @@ impl Tokens {
 
     /// Returns the end of the last token before the clause that follows the outermost `WHERE`.
     fn end_of_where(&self) -> usize {
-        let (mut depth, mut has_begun) = (0, false);
+        let mut depth = 0;
+        let mut has_begun = false;
         for (index, token) in self.0.iter().enumerate() {
             depth +=
                 i32::from(token.token == Token::LParen) - i32::from(token.token == Token::RParen);

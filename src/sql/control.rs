@@ -96,7 +96,8 @@ fn set_constraints(tokens: &[TokenWithSpan], schema: &Schema) -> Resolved<Comman
             [_, period, last] if period.token == Token::Period => name(last),
             _ => None,
         };
-        let (wanted, all) = (wanted.ok_or_else(malformed)?, schema.foreign_keys());
+        let wanted = wanted.ok_or_else(malformed)?;
+        let all = schema.foreign_keys();
         let count = keys.len();
         for (index, key) in all.iter().enumerate().filter(|(_, key)| key.name == folded(&wanted)) {
             if is_deferred && key.deferral == Deferral::NotDeferrable {

@@ -160,7 +160,8 @@ impl Engine {
 
     /// Replays a commit from the log. Only transactions of a standby may be open.
     pub(crate) fn apply(&mut self, number: CommitNumber, writes: &WriteSet) {
-        let (txn, work) = (self.store.begin(Isolation::ReadCommitted), self.store.work);
+        let txn = self.store.begin(Isolation::ReadCommitted);
+        let work = self.store.work;
         writes.rows.iter().for_each(|change| self.store.write_row(txn, change.clone()));
         writes.keys.iter().for_each(|key| self.store.write_key(txn, *key));
         self.store.work = work; // The primary has counted these writes.
@@ -264,7 +265,8 @@ impl Engine {
             let mut values: Vec<Value> =
                 statement.parameters().iter().map(|p| field(p.0)).collect();
             statement.bind(&mut values)?;
-            let (tables, entropy) = (schema.tables(), environment.entropy);
+            let tables = schema.tables();
+            let entropy = environment.entropy;
             let context =
                 Context { tables, txn, parameters: &values, entropy, ..Context::new(now) };
             let mut run = Run::new(&statement.plan, context, store);
@@ -354,8 +356,10 @@ impl Engine {
     pub(crate) fn describe_locks(&self, txn: TxnId) -> Vec<String> {
         let describe = |target: &Target| match *target {
             Target::Row(table, _) => {
-                let (table, chain) = (&self.schema.tables()[table], self.store.chain(*target));
-                let (name, column) = (table.name, table.key_column());
+                let table = &self.schema.tables()[table];
+                let chain = self.store.chain(*target);
+                let name = table.name;
+                let column = table.key_column();
                 match chain.iter().rev().find_map(|version| version.row.as_ref()) {
                     Some(row) => format!("{name} {}={}", table.column_names()[column], row[column]),
                     None => format!("a deleted row of {name}"),
@@ -427,7 +431,8 @@ impl Engine {
         let has_failed = self.store.txn(txn).has_failed;
         let result = if has_failed { Err(aborted()) } else { self.store.prepare(txn) };
         result.inspect_err(|_| self.rollback(txn))?;
-        let (state, all) = (self.store.txn(txn), &self.store.sequences);
+        let state = self.store.txn(txn);
+        let all = &self.store.sequences;
         assert!(state.deferred.is_empty(), "`check_commit` has run the deferred checks");
         assert!(state.suspended.is_none(), "the last statement has finished");
         let (sequences, advanced) = if all.len() > LOGGED_SEQUENCES_MAX && self.store.is_corrected()

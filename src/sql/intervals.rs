@@ -27,7 +27,9 @@ fn micros(text: &str) -> Option<i64> {
 
 /// Reads the interval whose amount is the lexeme at `index`.
 fn micros_at(lexemes: &[Lexeme<'_>], index: usize) -> Option<i64> {
-    let (before, own, after) = (&lexemes[..index], lexemes[index], &lexemes[index + 1..]);
+    let before = &lexemes[..index];
+    let own = lexemes[index];
+    let after = &lexemes[index + 1..];
     if let (Kind::Number, [.., unit, equals, arrow]) = (own.kind, before) {
         let is_named = unit.is_any(&NAMED_UNITS) && equals.is("=") && arrow.is(">");
         return micros(&format!("{} {}", own.text, unit.text)).filter(|_| is_named);

@@ -144,7 +144,8 @@ fn dollar_tag(text: &str) -> Option<&str> {
 
 /// The text starts with its quote, which it can contain doubled.
 fn quoted_length(text: &str, has_escapes: bool) -> usize {
-    let (bytes, mut index) = (text.as_bytes(), 1);
+    let bytes = text.as_bytes();
+    let mut index = 1;
     while let Some(&byte) = bytes.get(index) {
         match byte {
             b'\\' if has_escapes => index += 2,
@@ -158,7 +159,8 @@ fn quoted_length(text: &str, has_escapes: bool) -> usize {
 
 /// Block comments nest.
 fn comment_length(bytes: &[u8]) -> usize {
-    let (mut depth, mut index) = (1_usize, 2);
+    let mut depth = 1_usize;
+    let mut index = 2;
     while depth > 0 && index < bytes.len() {
         (depth, index) = match &bytes[index..] {
             [b'/', b'*', ..] => (depth + 1, index + 2),

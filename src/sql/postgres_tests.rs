@@ -63,7 +63,9 @@ type Tally = BTreeMap<String, usize>;
 /// Checks that the SQL engine reproduces PostgreSQL's results (`theirs`) for some of the decisions
 /// that the server is free to make. At the serializable level, its commits must also be serializable.
 fn check(schedule: &Schedule, theirs: &[String], tally: &mut Tally) -> Result<(), String> {
-    let (mut bits, mut bit_count, mut best) = (0, 0, None);
+    let mut bits = 0;
+    let mut bit_count = 0;
+    let mut best = None;
     while bits < 1 << bit_count {
         let run = || {
             let mut model = Model::new(schedule, bits);
@@ -166,7 +168,8 @@ fn recorded_path() -> std::path::PathBuf {
 /// match those recorded from PostgreSQL.
 fn replay(level: Isolation) {
     let recorded = std::fs::read_to_string(recorded_path()).unwrap();
-    let (mut lines, mut tally) = (recorded.lines(), Tally::new());
+    let mut lines = recorded.lines();
+    let mut tally = Tally::new();
     let mut recorded_steps = 0;
     for seed in 0..RECORDED_SEEDS {
         let schedule = draw_schedule(level, seed);

@@ -172,7 +172,8 @@ impl Store {
 
     /// Queues or defers the checks for the changes from `start`, which are of one statement.
     fn queue_checks(&mut self, id: TxnId, schema: &Schema, start: usize) {
-        let (keys, mut checks) = (schema.foreign_keys(), Vec::new());
+        let keys = schema.foreign_keys();
+        let mut checks = Vec::new();
         for change in &self.txn(id).changes[start..] {
             let table = &schema.tables()[change.table];
             for &key in &table.referenced_by {

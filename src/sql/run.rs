@@ -52,7 +52,8 @@ pub(super) struct Context<'a> {
 
 impl Context<'_> {
     pub(super) fn new(now: Value) -> Self {
-        let (txn, work_max) = (TxnId(0), WORK_MAX);
+        let txn = TxnId(0);
+        let work_max = WORK_MAX;
         Self { tables: &[], txn, inputs: &[], parameters: &[], now, entropy: 0, work_max }
     }
 }
@@ -108,7 +109,8 @@ fn truth(value: Option<bool>) -> Value {
 
 impl<'a> Run<'a> {
     pub(super) fn new(plan: &'a Plan, context: Context<'a>, store: &'a mut Store) -> Self {
-        let (slots, scans) = (vec![None; plan.last_slot + 1], vec![None; plan.last_slot + 1]);
+        let slots = vec![None; plan.last_slot + 1];
+        let scans = vec![None; plan.last_slot + 1];
         let answers = StableHashMap::default();
         Self {
             plan,
@@ -237,7 +239,8 @@ impl<'a> Run<'a> {
 
     /// Evaluates the most frequent operators, without a vector for their operands.
     fn binary(&mut self, function: Function, operands: &[Expr]) -> Step<Value> {
-        let (left, right) = (self.evaluate(&operands[0])?, self.evaluate(&operands[1])?);
+        let left = self.evaluate(&operands[0])?;
+        let right = self.evaluate(&operands[1])?;
         Ok(match function {
             Function::Compare(wanted, flag) => {
                 truth(left.compare(&right)?.map(|order| (order == wanted) == flag))
@@ -377,7 +380,8 @@ impl<'a> Run<'a> {
     }
 
     fn is_in_select(&mut self, index: usize, operand: &Expr) -> Step<Value> {
-        let (value, answer) = (self.evaluate(operand)?, self.answer(index, usize::MAX)?);
+        let value = self.evaluate(operand)?;
+        let answer = self.answer(index, usize::MAX)?;
         if value.is_null() {
             return Ok(truth(answer.rows.is_empty().then_some(false)));
         }

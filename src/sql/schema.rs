@@ -244,7 +244,8 @@ impl Table {
     }
 
     pub(super) fn column(&self, name: &ast::Ident) -> Resolved<usize> {
-        let (wanted, names) = (folded(name), self.column_names.iter().map(|name| name.as_str()));
+        let wanted = folded(name);
+        let names = self.column_names.iter().map(|name| name.as_str());
         let position = names.clone().position(|known| known == wanted);
         position.ok_or_else(|| unknown("column", name, names))
     }

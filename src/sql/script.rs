@@ -82,8 +82,9 @@ impl<'a> Script<'a> {
 
     /// Reads up to the next semicolon outside parentheses and `BEGIN ATOMIC`.
     fn read_lexemes(&mut self) -> Vec<Lexeme<'a>> {
-        let (mut lexemes, mut parentheses, mut blocks) =
-            (Vec::<Lexeme<'a>>::new(), 0_usize, 0_usize);
+        let mut lexemes = Vec::<Lexeme<'a>>::new();
+        let mut parentheses = 0_usize;
+        let mut blocks = 0_usize;
         while let Some(lexeme) = self.lexer.next() {
             match lexeme.text {
                 "\\" => {

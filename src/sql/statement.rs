@@ -84,8 +84,8 @@ impl Statement {
         columns: Vec<Symbol>,
         pieces: Vec<(String, Option<Symbol>)>,
     ) -> Self {
-        let (takes_locks, command) =
-            (remote.usage.has_effects, Command::OnServer(Box::new(remote)));
+        let takes_locks = remote.usage.has_effects;
+        let command = Command::OnServer(Box::new(remote));
         Self { parameters, columns, takes_locks, ..Self::new(command, pieces) }
     }
 

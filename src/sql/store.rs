@@ -311,7 +311,8 @@ impl Store {
     }
 
     fn new_version(&mut self, writer: TxnId, row: Option<Row>) -> Version {
-        let (xid, statement) = (self.xid(writer), self.txn(writer).statement);
+        let xid = self.xid(writer);
+        let statement = self.txn(writer).statement;
         Version {
             row,
             writer,
@@ -367,7 +368,8 @@ impl Store {
         let time = self.clock;
         let txn = self.txn_mut(id);
         txn.committed = Some(time);
-        let (changes, keys) = (std::mem::take(&mut txn.changes), std::mem::take(&mut txn.keys));
+        let changes = std::mem::take(&mut txn.changes);
+        let keys = std::mem::take(&mut txn.keys);
         let rows = changes.iter().map(|change| Target::Row(change.table, change.id));
         for target in rows.chain(keys.into_iter().map(Target::Key)) {
             let chain = match target {

@@ -51,7 +51,9 @@ pub(super) fn apply(function: Function, values: &[Value]) -> Result<Value, Error
 
 /// Only the last `%` needs to be tried at further positions.
 fn is_like(text: &str, pattern: &str) -> Result<bool, Error> {
-    let (mut text, mut pattern, mut retry) = (text.chars(), pattern.chars(), None);
+    let mut text = text.chars();
+    let mut pattern = pattern.chars();
+    let mut retry = None;
     loop {
         let is_match = match pattern.next() {
             None if text.as_str().is_empty() => return Ok(true),

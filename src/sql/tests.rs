@@ -270,7 +270,8 @@ fn values_round_trip_through_fields_facts_and_text() {
         assert_eq!(Scalar::from_spelling(&scalar.to_string()), Some(scalar));
         let text = Value::text(&value.to_string());
         assert_eq!(text.to_scalar(), Some(scalar), "a generated text is not interned");
-        let (values, mut numbers) = ([value, text, Value::Null, Value::interned("é")], Vec::new());
+        let values = [value, text, Value::Null, Value::interned("é")];
+        let mut numbers = Vec::new();
         values.iter().for_each(|value| value.encode(&mut numbers));
         let mut rest = &numbers[..];
         assert_eq!(std::iter::from_fn(|| Value::decode(&mut rest)).collect::<Vec<_>>(), values);
@@ -317,8 +318,8 @@ fn equality_joins_and_correlated_subqueries_take_linear_work() {
              INSERT INTO t SELECT i, i, 0 FROM generate_series(1, {count}) i"
         );
         let schema = Schema::parse(&seed).unwrap().0;
-        let (statement, mut store): (_, Store) =
-            (Statement::parse(sql, &schema).unwrap(), schema.seed.clone());
+        let statement = Statement::parse(sql, &schema).unwrap();
+        let mut store: Store = schema.seed.clone();
         let txn = store.begin(Isolation::Serializable);
         store.begin_statement(txn);
         let context = Context { tables: schema.tables(), txn, ..Context::new(Value::Null) };

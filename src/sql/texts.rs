@@ -157,7 +157,8 @@ impl<'a> Walk<'a> {
         tables: &'a [Table],
         inputs: &'a [(usize, Vec<Symbol>)],
     ) -> Self {
-        let (selects, slots) = (&plan.selects[..], vec![&[][..]; plan.last_slot + 1]);
+        let selects = &plan.selects[..];
+        let slots = vec![&[][..]; plan.last_slot + 1];
         let mut walk = Self {
             selects,
             result: plan.result,
@@ -200,7 +201,8 @@ impl<'a> Walk<'a> {
     }
 
     fn write(&mut self, write: &Write) {
-        let (columns, selects) = (self.tables[write.table].column_names(), self.selects);
+        let columns = self.tables[write.table].column_names();
+        let selects = self.selects;
         self.slots[write.slot] = columns;
         match &write.change {
             Change::Insert(rows, on_conflict) => {

@@ -180,7 +180,9 @@ impl Tokens {
 
     fn check_chains(&self) -> Result<(), Problem> {
         // For each open bracket: the length of the chain around it, and the longest one before.
-        let (mut open, mut length, mut longest) = (Vec::new(), 0, 0);
+        let mut open = Vec::new();
+        let mut length = 0;
+        let mut longest = 0;
         for token in &self.0 {
             match token.token {
                 Token::LParen if open.len() == PARENTHESES_MAX => {
@@ -310,7 +312,9 @@ impl Tokens {
 
     /// Splits the text after each parameter, and puts it on one line without comments.
     pub(super) fn pieces(&self, text: &str) -> Vec<(String, Option<Symbol>)> {
-        let (mut pieces, mut piece, mut end) = (Vec::new(), String::new(), usize::MAX);
+        let mut pieces = Vec::new();
+        let mut piece = String::new();
+        let mut end = usize::MAX;
         for token in &self.0 {
             let range = range_of(token.span);
             piece.push_str(if end < range.start { " " } else { "" });

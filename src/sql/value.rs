@@ -130,7 +130,8 @@ impl Value {
 
     /// The timestamp `nanos` after the Unix epoch, rounded down to microseconds.
     pub(crate) fn unix_time(nanos: i128) -> Self {
-        let (first, last) = (TIMESTAMPS.start.into(), (TIMESTAMPS.end - 1).into());
+        let first = TIMESTAMPS.start.into();
+        let last = (TIMESTAMPS.end - 1).into();
         Self::Timestamp(nanos.div_euclid(1_000).clamp(first, last) as i64)
     }
 
@@ -282,7 +283,8 @@ impl Value {
     pub(super) fn normalized(&self) -> Self {
         match *self {
             Self::Numeric(number) => {
-                let (mut digits, mut scale) = (number.digits(), number.scale());
+                let mut digits = number.digits();
+                let mut scale = number.scale();
                 while scale > 0 && digits % 10 == 0 {
                     (digits, scale) = (digits / 10, scale - 1);
                 }

@@ -111,12 +111,15 @@ struct Ratio {
 }
 
 fn ratio(pairs: impl Iterator<Item = SeedSample> + Clone) -> Ratio {
-    let (mut sum, mut trials, mut seeds) = (0_u128, 0_u128, 0_u64);
+    let mut sum = 0_u128;
+    let mut trials = 0_u128;
+    let mut seeds = 0_u64;
     for pair in pairs.clone() {
         (sum, trials) = (sum + u128::from(pair.sum), trials + u128::from(pair.of));
         seeds += u64::from(pair.of > 0);
     }
-    let (value, all) = (sum as f64 / trials as f64, trials as f64);
+    let value = sum as f64 / trials as f64;
+    let all = trials as f64;
     let residuals: f64 = pairs
         .map(|pair| pair.sum as f64 - value * pair.of as f64)
         .map(|residual| residual * residual)
@@ -160,7 +163,8 @@ fn wilson(proportion: f64, trials: f64, deviations: f64) -> Interval {
     let square = deviations * deviations;
     let middle = proportion + square / (2.0 * trials);
     let spread = proportion * (1.0 - proportion) / trials + square / (4.0 * trials * trials);
-    let (width, scale) = (deviations * libm::sqrt(spread), 1.0 + square / trials);
+    let width = deviations * libm::sqrt(spread);
+    let scale = 1.0 + square / trials;
     let low = if proportion <= 0.0 { 0.0 } else { ((middle - width) / scale).max(0.0) };
     let high = if 1.0 <= proportion { 1.0 } else { ((middle + width) / scale).min(1.0) };
     Interval { low, high }
@@ -178,7 +182,8 @@ fn quantile(samples: &Samples, level: f64) -> (f64, Intervals) {
     let interval_at = |deviations: f64| {
         trials.and_then(|trials| {
             let half = deviations * libm::sqrt(level * (1.0 - level) / trials) * count;
-            let (low, high) = (level * count - half, level * count + half + 1.0);
+            let low = level * count - half;
+            let high = level * count + half + 1.0;
             // There is no interval if either rank falls outside the sample.
             let in_sample = 1.0 <= low && high <= count;
             let value_at = |rank: f64| sorted[self::rank_to_index(rank, sorted.len())] as f64;
@@ -209,7 +214,8 @@ fn student_t(degrees: u64) -> f64 {
         return *known;
     }
     let degrees = degrees as f64;
-    let (cube, fifth) = (Z * Z * Z, Z * Z * Z * Z * Z);
+    let cube = Z * Z * Z;
+    let fifth = Z * Z * Z * Z * Z;
     let seventh = fifth * Z * Z;
     Z + (cube + Z) / (4.0 * degrees)
         + (5.0 * fifth + 16.0 * cube + 3.0 * Z) / (96.0 * degrees * degrees)

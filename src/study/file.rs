@@ -220,7 +220,9 @@ impl StudyParser<'_> {
         let complete = measures.len() == model.measure.len();
         let charts =
             if complete { self.charts(model.charts, &axes, &measures) } else { Vec::new() };
-        let (title, finding, seeds) = (model.title, model.finding, model.seeds);
+        let title = model.title;
+        let finding = model.finding;
+        let seeds = model.seeds;
         let text = self.text.to_owned();
         Some(Study { text, title, finding, base: base?, axes, seeds, measures, charts })
     }
@@ -337,7 +339,8 @@ impl StudyParser<'_> {
             let (Some((metric, metric_node)), false) = (metric, matches!(form, Some(None))) else {
                 continue;
             };
-            let (name, closed_form) = (measure.name.clone(), form.flatten());
+            let name = measure.name.clone();
+            let closed_form = form.flatten();
             measures.push(Measure { name, metric, node: metric_node, closed_form });
         }
         measures
@@ -449,7 +452,9 @@ impl StudyParser<'_> {
         measures: &[Measure],
     ) -> Option<ChartSpec> {
         let span = |field| node.field(self.text, field).map_or(node.anchor(), |node| node.span);
-        let (at_x, at_y, at_only) = (span("x"), span("y"), span("only"));
+        let at_x = span("x");
+        let at_y = span("y");
+        let at_only = span("only");
         let axis_names = || axes.iter().map(|axis| axis.name.as_str());
         let measure_names = || measures.iter().map(|measure| measure.name.as_str());
         let x = self.resolve_name("axis", "axes", &chart.x, at_x, axis_names());
@@ -460,7 +465,8 @@ impl StudyParser<'_> {
             let labels = axes[axis].points.iter().map(|point| point.label.as_str());
             only.push((axis, self.resolve_name("point", "points", label, at_only, labels)?));
         }
-        let (x, y) = (x?, y?);
+        let x = x?;
+        let y = y?;
         let free = |index: &usize| *index != x && only.iter().all(|(fixed, _)| fixed != index);
         let series: usize =
             (0..axes.len()).filter(free).map(|index| axes[index].points.len()).product();
@@ -469,7 +475,8 @@ impl StudyParser<'_> {
                 format!("{series} lines are too many for one chart: select fewer with `only`");
             self.error(Code::OutOfRange, node.anchor(), message);
         }
-        let (x_scale, y_scale) = (chart.x_scale, chart.y_scale);
+        let x_scale = chart.x_scale;
+        let y_scale = chart.y_scale;
         Some(ChartSpec { finding: chart.finding, x, y, x_scale, y_scale, only })
     }
 

@@ -565,7 +565,8 @@ fn resolve_indices(
     if let Some(index) = known.iter().position(|name| name == requested) {
         return Ok(vec![index]);
     }
-    let (given, list) = (requested.as_str(), format!("{noun}s"));
+    let given = requested.as_str();
+    let list = format!("{noun}s");
     let span = super::file::option_span(text, named, field);
     let diagnostic = Diagnostic::error(code, span, format!("there is no {noun} `{given}`"));
     Err(vec![diagnostic.suggest(given, &list, known.iter().copied())])

@@ -245,7 +245,9 @@ pub fn observed<'a>(
         losses,
         ..
     } = collector;
-    let (siblings, scans, replays) = (collector.siblings, &collector.scans, &collector.replays);
+    let siblings = collector.siblings;
+    let scans = &collector.scans;
+    let replays = &collector.replays;
     let diverged = collector.diverged;
     let changes = copies.changes(full_copies(catalog));
     let changes = || changes.iter().map(|slowest| slowest.change);

@@ -86,7 +86,8 @@ fn series_axes(results: &StudyResults<'_>, chart: &ChartSpec) -> Vec<usize> {
 
 /// Says what the legend's values are, unless they are names of axes that have no label.
 fn legend_note(results: &StudyResults<'_>, chart: &ChartSpec, labels: &Labels) -> Option<String> {
-    let (mut names, mut is_needed) = (Vec::new(), false);
+    let mut names = Vec::new();
+    let mut is_needed = false;
     for index in series_axes(results, chart) {
         let axis = &results.study.axes[index];
         let label = labels.axis(&axis.name);
@@ -165,7 +166,8 @@ fn notes(results: &StudyResults<'_>, chart: &ChartSpec, labels: &Labels) -> Vec<
         Some(Statistic::Share) => "shares",
         Some(Statistic::Mean) | None => "means",
     };
-    let (seeds, n) = (results.seeds, results.trials(chart.y));
+    let seeds = results.seeds;
+    let n = results.trials(chart.y);
     let mut notes: Vec<String> = legend_note(results, chart, labels).into_iter().collect();
     notes.push(format!(
         "{statistic} of n = {n} per point, {seeds} each; bars: 95 % intervals",

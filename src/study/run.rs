@@ -151,7 +151,8 @@ fn estimate_cell(
         let factor = measure.metric.unit.factor();
         let Estimate { value, interval, tolerance, trials } = metric.statistic.estimate(samples);
         let scaled = |Interval { low, high }| Interval { low: low * factor, high: high * factor };
-        let (interval, tolerance) = (interval.map(scaled), tolerance.map(scaled));
+        let interval = interval.map(scaled);
+        let tolerance = tolerance.map(scaled);
         Estimate { value: value.map(|value| value * factor), interval, tolerance, trials }
     });
     CellResult { estimates: estimates.collect(), first_hash }

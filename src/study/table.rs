@@ -59,7 +59,8 @@ impl StudyResults<'_> {
     /// Renders the results as Markdown, to accompany the charts.
     pub fn caption(&self) -> String {
         let Study { title, finding, .. } = self.study;
-        let (title, finding) = (escape_markdown(title), escape_markdown(finding));
+        let title = escape_markdown(title);
+        let finding = escape_markdown(finding);
         let table = format!("{}\n{}", self.rows(), self.footnotes());
         let mut fence = "```".to_owned();
         while table.contains(&fence) {
@@ -100,7 +101,8 @@ impl StudyResults<'_> {
 
     /// Formats the footnotes: seeds, metrics, sample sizes and agreement with closed forms.
     fn footnotes(&self) -> String {
-        let (cells, last) = (self.cells.len(), self.first + (self.seeds - 1));
+        let cells = self.cells.len();
+        let last = self.first + (self.seeds - 1);
         let mut rows = vec![vec![
             "seeds".to_owned(),
             format!(
@@ -142,7 +144,8 @@ impl StudyResults<'_> {
             return Vec::new();
         };
         let count = |interval_of: fn(&Estimate) -> Option<Interval>| {
-            let (mut inside, mut compared) = (0, 0);
+            let mut inside = 0;
+            let mut compared = 0;
             for (cell, measured) in self.cells.iter().zip(self.measured) {
                 if let (Some(form), Some(interval)) =
                     (cell.closed_forms[index], interval_of(&measured.estimates[index]))

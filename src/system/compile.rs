@@ -257,7 +257,8 @@ impl Compiler<'_> {
 
     /// Returns a route to the leader of a database or broker, or to a single node.
     fn storage_route(&mut self, nodes: NodeSet, timeout: Duration, attempts_max: u16) -> Route {
-        let (base, cap) = (Duration::from_millis(10), Duration::from_millis(500));
+        let base = Duration::from_millis(10);
+        let cap = Duration::from_millis(500);
         let retry = Retry::Exponential { base, cap, jitter: Jitter::Equal };
         self.route(
             nodes,
@@ -279,8 +280,10 @@ impl Compiler<'_> {
             }
             return 0;
         }
-        let (index, base) = (super::Step::ALL.len() + steps.len(), intern(name));
-        let (mut name, mut number) = (base, self.step_names.get(base).copied().unwrap_or(1));
+        let index = super::Step::ALL.len() + steps.len();
+        let base = intern(name);
+        let mut name = base;
+        let mut number = self.step_names.get(base).copied().unwrap_or(1);
         while self.step_names.contains_key(name) {
             number += 1;
             name = intern(&format!("{base}{number}"));

@@ -133,7 +133,8 @@ mod tests {
             (9, (1, Fact::Applied(2))),
             (9, (1, Fact::Lacks { key: 5 })),
         ];
-        let (mut copies, mut lags) = (CopyLagTracker::default(), Vec::new());
+        let mut copies = CopyLagTracker::default();
+        let mut lags = Vec::new();
         for (at, (node, fact)) in timed_facts {
             let what = SignalKind::Stated(NodeId(node), fact);
             let signal = Signal { at: Time::from_nanos(at), event: EventId(1), what };

@@ -68,7 +68,8 @@ impl CopyLags {
         self.scopes.on_signal(signal);
         let SignalKind::Stated(node, fact) = signal.what else { return };
         self.position += 1;
-        let (position, signal) = (self.position, *signal);
+        let position = self.position;
+        let signal = *signal;
         match (fact, self.scopes.of(node)) {
             (Fact::Commits { number, key, .. }, _) => {
                 self.commits.entry_or_default(key).push(RowEvent { position, number, signal });

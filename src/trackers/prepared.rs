@@ -224,7 +224,8 @@ mod tests {
     /// Feeds timestamped events to a tracker, and returns the length of each in-doubt or locked
     /// period in nanoseconds.
     fn durations<P: PreparedState>(signals: &[(u64, SignalKind)]) -> Vec<u64> {
-        let (mut tracker, mut durations) = (PreparedTracker::<P>::default(), Vec::new());
+        let mut tracker = PreparedTracker::<P>::default();
+        let mut durations = Vec::new();
         let mut on_close =
             |interval: PreparedInterval<P>| durations.push(interval.lasted(Time::from_nanos(100)));
         for &(at, what) in signals {

@@ -124,7 +124,8 @@ mod tests {
         ];
         let mut tracker = QueueTracker::of(QueueKind::Unpublished);
         for (at, fact) in trace {
-            let (at, what) = (Time::from_nanos(at), SignalKind::Stated(NodeId(1), fact));
+            let at = Time::from_nanos(at);
+            let what = SignalKind::Stated(NodeId(1), fact);
             tracker.on_signal(&Signal { at, event: EventId(1), what });
         }
         let lasted = tracker.items().map(|(item, wait)| (item, wait.lasted(Time::from_nanos(20))));

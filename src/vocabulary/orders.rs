@@ -94,7 +94,8 @@ impl OrderRequest {
         let order = OpId(key);
         match (kind, value) {
             (PLACE_ORDER, 0..) => {
-                let (item, quantity) = ((value >> QUANTITY_BITS) as u32, value as u32);
+                let item = (value >> QUANTITY_BITS) as u32;
+                let quantity = value as u32;
                 Some(Self::Place { customer: key, item, quantity })
             }
             (CANCEL_ORDER, 0) => Some(Self::Cancel { order }),

@@ -157,7 +157,8 @@ fn describe_fact(catalog: &Catalog, fact: Fact) -> String {
 }
 
 fn describe_shared_fact(catalog: &Catalog, fact: Fact) -> String {
-    let (name, step) = (|key| describe_key(catalog, key), |step| describe_step(catalog, step));
+    let name = |key| describe_key(catalog, key);
+    let step = |step| describe_step(catalog, step);
     match fact {
         Fact::Voted(txn, Vote::Yes) => format!("voted yes on {txn}"),
         Fact::Voted(txn, Vote::No) => format!("voted no on {txn}"),

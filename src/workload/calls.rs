@@ -176,7 +176,8 @@ fn build(text: &str, named: &NamedValue<'_>) -> Result<Arc<dyn Workload>, Vec<Di
         );
         return Err(vec![error(named.name_span, &reason)]);
     }
-    let (mut calls, mut errors) = (Calls { streams: Vec::new(), clients: 0 }, Vec::new());
+    let mut calls = Calls { streams: Vec::new(), clients: 0 };
+    let mut errors = Vec::new();
     for ((settings, links), node) in list.into_iter().zip(links).zip(nodes) {
         let span_of = |field| node.field(text, field).map_or(node.anchor(), |value| value.span);
         errors.extend(settings.problems().iter().map(|(at, reason)| error(span_of(at), reason)));
@@ -315,7 +316,8 @@ impl Workload for Calls {
     }
 
     fn followed(&self, op: OpId) -> Option<OpId> {
-        let (index, clients) = (op.0.checked_sub(1)?, u32::from(self.clients));
+        let index = op.0.checked_sub(1)?;
+        let clients = u32::from(self.clients);
         let client = ClientId(u16::try_from(index.checked_rem(clients)?).ok()?);
         Some(self.number(self.followed_client(client)?, (index / clients).into()))
     }

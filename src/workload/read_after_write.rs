@@ -105,7 +105,8 @@ impl Workload for ReadAfterWrite {
 
     fn streams(&self) -> Vec<RequestStream> {
         let operations = self.rounds.map(|rounds| rounds * self.round_length());
-        let (from, until) = (Duration::ZERO, self.until);
+        let from = Duration::ZERO;
+        let until = self.until;
         vec![RequestStream { clients: 0..self.clients, from, until, operations, open_loop: None }]
     }
 
@@ -118,8 +119,10 @@ impl Workload for ReadAfterWrite {
     }
 
     fn next(&self, draw: &mut OperationRng<'_>) -> ClientRequest {
-        let (client, nth) = (u64::from(draw.client().0), draw.nth());
-        let (round, index) = (nth / self.round_length(), nth % self.round_length());
+        let client = u64::from(draw.client().0);
+        let nth = draw.nth();
+        let round = nth / self.round_length();
+        let index = nth % self.round_length();
         let reads = index + 1 == self.round_length();
         let rounds = self.rounds.unwrap_or(OPERATIONS_MAX / self.round_length());
         let timing = match reads {

@@ -114,7 +114,8 @@ impl OperationGenerator for RegisterGenerator {
         if self.is_read(draw) {
             return Operation::Read { key };
         }
-        let (value, cas) = (unique_value(draw) as i64, self.settings.cas);
+        let value = unique_value(draw) as i64;
+        let cas = self.settings.cas;
         if cas != Probability::NEVER && cas.happens(draw.draw_u64("cas")) {
             return Operation::Cas { key, expected: self.last_written(key, draw), value };
         }
@@ -177,7 +178,8 @@ mod tests {
 
     #[test]
     fn every_compare_and_set_of_a_single_client_succeeds() {
-        let (mut values, mut successes) = ([0; 2], 0);
+        let mut values = [0; 2];
+        let mut successes = 0;
         for operation in operations(&ENTRY, r#"Registers(keys: 2, cas: "50%")"#, 0, 400) {
             if let Operation::Cas { key, expected, .. } = operation {
                 assert_eq!(expected, values[key as usize]);

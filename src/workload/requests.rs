@@ -222,7 +222,8 @@ impl Workload for Requests {
     }
 
     fn next(&self, draw: &mut OperationRng<'_>) -> ClientRequest {
-        let (client, nth) = (draw.client(), draw.nth());
+        let client = draw.client();
+        let nth = draw.nth();
         let request = self.request(client, nth).expect("the client has another listed request");
         let timing = match self.request(client, nth + 1) {
             Some(next) => NextTiming::After(next.at - request.at),

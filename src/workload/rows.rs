@@ -123,7 +123,9 @@ mod tests {
     fn operations_match_the_configured_shares() {
         const SAMPLES: usize = 40_000;
         let text = r#"Rows(keys: 5, reads: "10%", deletes: "20%", renames: "30%")"#;
-        let (mut reads, mut deletes, mut renames) = (0_usize, 0_usize, 0_usize);
+        let mut reads = 0_usize;
+        let mut deletes = 0_usize;
+        let mut renames = 0_usize;
         for operation in operations(&ENTRY, text, 0, SAMPLES as u64) {
             match operation {
                 Operation::Read { .. } => reads += 1,

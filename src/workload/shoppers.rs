@@ -66,7 +66,8 @@ impl OperationGenerator for Shoppers {
     }
 
     fn operation(&self, draw: &mut OperationRng<'_>) -> Operation {
-        let (key, mut rest) = (draw.below("item", self.items.into()) as u32, draw.draw_u64("kind"));
+        let key = draw.below("item", self.items.into()) as u32;
+        let mut rest = draw.draw_u64("kind");
         let drawn = self.shares().into_iter().find_map(|(share, kind)| {
             let hit = share.happens(rest);
             rest = rest.saturating_sub(share.as_word());

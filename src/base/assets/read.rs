@@ -33,7 +33,8 @@ pub(super) fn files_below(folder: &Path) -> io::Result<Vec<(String, String)>> {
 fn gather(folder: &Path, paths: &mut Vec<PathBuf>) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         let name = name.to_string_lossy();
         if name.starts_with('.') || name.ends_with('~') || name == "__pycache__" {
             continue;

@@ -91,7 +91,8 @@ pub(crate) fn divide_rounding(dividend: i128, divisor: i128) -> i128 {
 }
 
 fn write_clock(f: &mut fmt::Formatter<'_>, micros: u64) -> fmt::Result {
-    let (seconds, fraction) = (micros / SECOND as u64, micros % SECOND as u64);
+    let seconds = micros / SECOND as u64;
+    let fraction = micros % SECOND as u64;
     write!(f, "{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)?;
     f.write_str(format!(".{fraction:06}").trim_end_matches('0').trim_end_matches('.'))
 }
@@ -158,7 +159,10 @@ pub(crate) fn write_interval(f: &mut fmt::Formatter<'_>, days: i32, micros: i64)
 /// Reads `1 day 02:00:00`, `90s` or `1.5 hours` as days and microseconds.
 pub(crate) fn parse_interval(text: &str) -> Option<(i32, i64)> {
     let text = text.to_ascii_lowercase();
-    let (mut rest, mut days, mut micros, mut seen) = (text.trim(), 0_i64, 0_i64, Vec::new());
+    let mut rest = text.trim();
+    let mut days = 0_i64;
+    let mut micros = 0_i64;
+    let mut seen = Vec::new();
     while !rest.is_empty() {
         let is_numeric = |c: char| c.is_ascii_digit() || "+-.:".contains(c);
         let (number, tail) = rest.split_at(rest.find(|c| !is_numeric(c)).unwrap_or(rest.len()));

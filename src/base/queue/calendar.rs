@@ -157,7 +157,8 @@ impl<T: Default> CalendarQueue<T> {
     #[inline(never)]
     fn insert_into_bucket(&mut self, bucket: usize, slot: usize) {
         let Slot { at, tag, .. } = self.slots[slot];
-        let (mut before, mut next) = (END, self.ring.heads[bucket]);
+        let mut before = END;
+        let mut next = self.ring.heads[bucket];
         for _ in 0..BUCKET_LEN_MAX {
             let other = self.slots.get(usize::from(next));
             let Some(earlier) = other.filter(|other| key(other.at, other.tag) < key(at, tag))
@@ -301,7 +302,8 @@ mod tests {
             |max_pending| [3, 5_000, 20_000_000, 3_000_000_000].map(|span| (max_pending, span));
         for (max_pending, span) in [1, 300, 3 * HEAP_MAX, 40].into_iter().flat_map(spans) {
             let key = Draws::new(Seed(max_pending as u64)).key(Purpose::Tie, [0; 4]);
-            let (mut model, mut now) = (BTreeMap::new(), 0);
+            let mut model = BTreeMap::new();
+            let mut now = 0;
             calendar.clear();
             for step in 0..60_000 {
                 let draw = |word, bound| below(key.word(step, word), bound);

@@ -172,7 +172,8 @@ impl TimingWheel {
     fn cascade(&mut self) {
         let mut far = std::mem::take(&mut self.far);
         self.far_first = u64::MAX;
-        let (at, shift) = (self.current, self.shift);
+        let at = self.current;
+        let shift = self.shift;
         far.retain(|&key| {
             let bucket = nanos(key) >> shift;
             let is_far = bucket - at >= BUCKETS as u64;

@@ -5,7 +5,9 @@
 //! ```
 
 pub(super) fn to_ron(debug: &str) -> String {
-    let (mut ron, mut closers, mut rest) = (String::new(), Vec::new(), debug);
+    let mut ron = String::new();
+    let mut closers = Vec::new();
+    let mut rest = debug;
     while let Some(at) = rest.find(['"', '{', '}']) {
         ron += &rest[..at];
         rest = &rest[at..];

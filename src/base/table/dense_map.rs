@@ -197,7 +197,8 @@ mod tests {
 
     #[test]
     fn dense_map_matches_a_table_for_small_and_large_keys() {
-        let (mut map, mut table) = (DenseMap::new(), Table::new());
+        let mut map = DenseMap::new();
+        let mut table = Table::new();
         for step in 0..3_000_u64 {
             let key = [0, DENSE_KEYS_END - 20, 1 << 40][step as usize % 3] + step * step % 43;
             match step % 7 {

@@ -107,7 +107,8 @@ mod tests {
 
     #[test]
     fn lookups_match_a_linear_scan_despite_collisions() {
-        let (mut index, mut items) = (HashIndex::default(), Vec::new());
+        let mut index = HashIndex::default();
+        let mut items = Vec::new();
         for item in (0..5_000_u64).map(|step| step * step % 401) {
             let hash = item % 50 * 16;
             let found = index.find(hash, |position| items[position] == item);

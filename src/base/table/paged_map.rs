@@ -299,7 +299,8 @@ mod tests {
         #![proptest_config(crate::base::property_tests::seeded(256))]
         #[test]
         fn paged_map_behaves_like_a_btree_map(actions in prop::collection::vec((any::<bool>(), 0_u16..400, any::<u8>()), 0..900)) {
-            let (mut pages, mut model) = (PagedMap::new(), BTreeMap::new());
+            let mut pages = PagedMap::new();
+            let mut model = BTreeMap::new();
             for (inserts, key, value) in actions {
                 if inserts {
                     prop_assert_eq!(pages.insert(key, value), model.insert(key, value));

@@ -160,7 +160,8 @@ mod tests {
         #![proptest_config(crate::base::property_tests::seeded(256))]
         #[test]
         fn set_behaves_like_a_btree_set(steps in proptest::collection::vec((0..3_u8, 0..40_u16), 0..200)) {
-            let (mut set, mut tree) = (Set::new(), BTreeSet::new());
+            let mut set = Set::new();
+            let mut tree = BTreeSet::new();
             for (step, item) in steps {
                 match step {
                     0 | 1 => prop_assert_eq!(set.insert(item), tree.insert(item)),

@@ -53,7 +53,8 @@ impl<E> Consumer<E> {
     /// Creates a member of `group`. All members must subscribe to the same topics.
     pub fn new(broker: NodeId, group: GroupId, topics: Vec<TopicId>) -> Self {
         let done = Table::new();
-        let (assigned, membership) = (Vec::new(), MembershipStatus::Joins);
+        let assigned = Vec::new();
+        let membership = MembershipStatus::Joins;
         Self {
             broker,
             group,
@@ -161,14 +162,16 @@ impl<E> Consumer<E> {
     }
 
     fn send_poll<P: Peer<E>>(&self, ctx: &mut Ctx<'_, P>) {
-        let (topics, mut done) = (List::from(&self.topics[..]).into(), List::new());
+        let topics = List::from(&self.topics[..]).into();
+        let mut done = List::new();
         match self.membership {
             MembershipStatus::Joins => done.extend(self.positions()),
             MembershipStatus::Stays => {
                 done.extend(self.assigned.iter().map(|&partition| self.position(partition)));
             }
         }
-        let (group, membership) = (self.group, self.membership);
+        let group = self.group;
+        let membership = self.membership;
         ctx.send(
             self.broker,
             Message::Poll { group, topics, standing: membership, done: done.into() },

@@ -183,7 +183,8 @@ impl<E: Clone> Producer<E> {
         let PublishAck { partition, sequence } = acked;
         let config = self.with_session_id(config, ctx);
         let queue = self.queue(partition);
-        let (before, unacked_before) = (queue.acked_sequence(), queue.open.len());
+        let before = queue.acked_sequence();
+        let unacked_before = queue.open.len();
         match config.settings.producers {
             Producers::Idempotent => queue.ack_through(sequence),
             Producers::Plain => queue.ack_one(sequence),

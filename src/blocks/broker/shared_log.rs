@@ -108,9 +108,11 @@ mod tests {
 
     #[test]
     fn a_shared_log_behaves_like_a_queue() {
-        let (mut log, mut model) = (SharedLog::new(), VecDeque::new());
+        let mut log = SharedLog::new();
+        let mut model = VecDeque::new();
         for (pushes, drops) in [(3, 1), (200, 70), (0, 58), (10, 90), (64, 64), (130, 1)] {
-            let (before, model_before) = (log.clone(), model.clone());
+            let before = log.clone();
+            let model_before = model.clone();
             for item in 0..pushes {
                 log.push(item);
                 model.push_back(item);

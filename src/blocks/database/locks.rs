@@ -141,7 +141,8 @@ impl<R: Copy + Ord> Locks<R> {
 
     /// Returns a wait-for cycle that begins with `txn`.
     pub(crate) fn cycle(&self, txn: TxnId) -> Option<Vec<TxnId>> {
-        let (mut seen, mut path) = (Vec::new(), vec![txn]);
+        let mut seen = Vec::new();
+        let mut path = vec![txn];
         self.find_cycle(txn, &mut seen, &mut path).then_some(path)
     }
 
@@ -373,9 +374,11 @@ mod tests {
         fn locks_match_the_reference_model_and_every_waiter_has_a_blocker(
             script in prop::collection::vec((1_u32..7, 0_u8..4, any::<bool>(), 0_u8..5), 1..120),
         ) {
-            let (mut locks, mut model) = (Locks::default(), ReferenceModel::default());
+            let mut locks = Locks::default();
+            let mut model = ReferenceModel::default();
             for (txn, row, exclusive, action) in script {
-                let (txn, mode) = (TxnId(txn), if exclusive { Exclusive } else { Shared });
+                let txn = TxnId(txn);
+                let mode = if exclusive { Exclusive } else { Shared };
                 if action == 0 {
                     model.held.retain(|&(_, holder), _| holder != txn);
                     model.requests.retain(|request| request.0 != txn);

@@ -637,7 +637,8 @@ proptest! {
     fn the_database_matches_the_reference_model_across_crashes(
         handlers in prop::collection::vec((prop::collection::vec(any_action(), 1..10), 0..6_u8), 1..20),
     ) {
-        let (mut node, mut model) = (node(), ReferenceModel::default());
+        let mut node = node();
+        let mut model = ReferenceModel::default();
         let mut newest: BTreeMap<RowId<Name>, u64> = BTreeMap::new();
         for (actions, crash_choice) in handlers {
             let mut txn = ModelTxn::default();

@@ -234,7 +234,8 @@ impl<'a, S: Schema> Transaction<'a, S> {
         for (&row, access) in
             self.state.accessed.iter().filter(|(row, access)| should_validate(row, access))
         {
-            let (expected, found) = (access.version, self.database.version_at(row));
+            let expected = access.version;
+            let found = self.database.version_at(row);
             if found != expected {
                 return Err(TransactionError::Stale { row, expected, found });
             }

@@ -140,7 +140,8 @@ struct FrameChainReader<'a> {
 
 impl<'a> FrameChainReader<'a> {
     fn new(segments: &'a [Segment], verify: Verify) -> Self {
-        let (entries, zero) = (Vec::new(), Lsn(0));
+        let entries = Vec::new();
+        let zero = Lsn(0);
         let log = RecoveredLog {
             entries,
             base: zero,

@@ -130,7 +130,8 @@ fn every_prefix_of_the_bytes_is_a_prefix_of_the_changes() {
 fn every_flipped_bit_is_detected_or_lies_in_the_unsealed_tail() {
     let image = batches();
     let full_log = image.read();
-    let (mut rejected, mut truncated) = (0, 0);
+    let mut rejected = 0;
+    let mut truncated = 0;
     for segment in 0..2 {
         for bit in 0..image.files[segment].bytes.len() * 8 {
             let mut image = image.clone();
@@ -157,7 +158,8 @@ fn every_flipped_bit_is_detected_or_lies_in_the_unsealed_tail() {
         }
     }
     // Later frames cover the two seals and twelve changes, but not the last four.
-    let (seals, changes) = (2 * 32 * 8, 16 * 48 * 8);
+    let seals = 2 * 32 * 8;
+    let changes = 16 * 48 * 8;
     assert_eq!((rejected, truncated), (seals + changes * 3 / 4, changes / 4));
 }
 
@@ -183,13 +185,14 @@ fn any_subset_of_unsynced_sectors_recovers_a_prefix_with_all_synced_entries() {
         image.append(&[change; 12]);
     }
     let full_log = image.read();
-    let (before, after) = (&image.synced[0].bytes, &image.files[0].bytes);
+    let before = &image.synced[0].bytes;
+    let after = &image.files[0].bytes;
     let sectors = after.len().div_ceil(SECTOR_BYTES);
     for survivors in 0..1_u32 << sectors {
         let mut bytes = before.clone();
         for sector in (0..sectors).filter(|sector| survivors >> sector & 1 == 1) {
-            let (start, end) =
-                (sector * SECTOR_BYTES, after.len().min((sector + 1) * SECTOR_BYTES));
+            let start = sector * SECTOR_BYTES;
+            let end = after.len().min((sector + 1) * SECTOR_BYTES);
             bytes.resize(bytes.len().max(end), 0);
             bytes[start..end].copy_from_slice(&after[start..end]);
         }

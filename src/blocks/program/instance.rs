@@ -87,7 +87,9 @@ impl Instance {
         call: &Call<'_>,
         perform: &mut impl FnMut(&mut Ctx<'_, P>, &str, &mut Object<'_>) -> Result<(), String>,
     ) {
-        let (event, at, now) = (ctx.handled_event(), ctx.true_time(), ctx.now().as_nanos());
+        let event = ctx.handled_event();
+        let at = ctx.true_time();
+        let now = ctx.now().as_nanos();
         let uptime = at.saturating_since(ctx.booted_at()).as_nanos();
         let handled = self.send(call, at, now, uptime).and_then(|reply| {
             let invalid =
@@ -114,8 +116,10 @@ impl Instance {
             Ok(())
         });
         if let Err(failure) = handled {
-            let (me, seed) = (ctx.me(), ctx.run_seed());
-            let (node, description) = (ctx.core().catalog.node(me), call.description);
+            let me = ctx.me();
+            let seed = ctx.run_seed();
+            let node = ctx.core().catalog.node(me);
+            let description = call.description;
             self.fail(
                 failure,
                 &format!("on {node} at {at} in seed {seed}, handling {description}"),
@@ -204,7 +208,8 @@ impl Instance {
 
 impl Clone for Instance {
     fn clone(&self) -> Self {
-        let (program, inputs) = (self.program.clone(), self.inputs.clone());
+        let program = self.program.clone();
+        let inputs = self.inputs.clone();
         Self { program, inputs, slot: RefCell::new(None), ..*self }
     }
 }

@@ -93,7 +93,8 @@ pub(crate) fn items(text: &str) -> Result<Vec<&str>, String> {
 fn split<'a>(text: &'a str, bracket: char, expected: &str) -> Result<Vec<&'a str>, String> {
     serde_json::from_str::<IgnoredAny>(text).map_err(|error| format!("not JSON: {error}"))?;
     let inside = text.trim_start().strip_prefix(bracket);
-    let (mut rest, mut parts) = (inside.ok_or_else(|| format!("expected {expected}"))?, Vec::new());
+    let mut rest = inside.ok_or_else(|| format!("expected {expected}"))?;
+    let mut parts = Vec::new();
     loop {
         rest = rest.trim_start_matches([',', ':', ' ', '\t', '\r', '\n']);
         if rest.starts_with([']', '}']) {

@@ -319,7 +319,8 @@ impl<Q: Clone> Caller<Q> {
         ctx: &mut Ctx<'_, P>,
     ) -> Option<CompletedCall<Q, A>> {
         let pending = self.open.get_mut(&id)?;
-        let (attempts, callee) = (pending.attempts, pending.to.first);
+        let attempts = pending.attempts;
+        let callee = pending.to.first;
         pending.to.first = next.unwrap_or(callee);
         if let (BreakerPolicy::On { failures, window, open_for, .. }, Some(admission)) =
             (settings.breaker, pending.admission.take())

@@ -149,7 +149,8 @@ crate::settings! {
 
 impl Default for Settings {
     fn default() -> Self {
-        let (base, cap) = (Duration::from_millis(10), Duration::from_secs(1));
+        let base = Duration::from_millis(10);
+        let cap = Duration::from_secs(1);
         Self {
             timeout: Duration::from_millis(50),
             attempts_max: 5,
@@ -166,10 +167,8 @@ impl Settings {
     pub fn idle(&self) -> Vec<UnusedSetting> {
         let never = self.retry == Retry::Never;
         let once = !never && self.attempts_max == 1;
-        let (no_retry, one_attempt) = (
-            "calls are not retried with `retry: Never`",
-            "calls are not retried with `attempts_max: 1`",
-        );
+        let no_retry = "calls are not retried with `retry: Never`";
+        let one_attempt = "calls are not retried with `attempts_max: 1`";
         UnusedSetting::among(&[
             (never && self.attempts_max > 1, "attempts_max", no_retry),
             (never, "budget", no_retry),

@@ -142,7 +142,8 @@ impl StatementCounts {
 
 impl HandlerCounts {
     fn finding(&self) -> Option<ModelFinding<'_>> {
-        let (subject, name) = (&self.subject, &self.subject.name);
+        let subject = &self.subject;
+        let name = &self.subject.name;
         let has_arrived = self.started + self.rejected > 0;
         let (kind, message, fix) = match self.trigger {
             TriggerKind::Timer if !has_arrived => (

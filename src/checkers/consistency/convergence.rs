@@ -100,7 +100,8 @@ impl Checker for Convergence {
             return vec![check_result(CONVERGENCE, None, 0, FAULTS_NEVER_ENDED.to_owned())];
         }
         let mut first_reads: Table<u32, (Signal, Signal, i64)> = Table::new();
-        let (mut exercised, mut violation) = (0, None);
+        let mut exercised = 0;
+        let mut violation = None;
         let writes = self.last_writes();
         for (invoked, ended) in self.operations.values() {
             let SignalKind::Invoked(_, client, Operation::Read { key }) = invoked.what else {

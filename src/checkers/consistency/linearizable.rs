@@ -381,8 +381,8 @@ mod tests {
         assert_ne!(key(&one), key(&write(1, 0, 5)));
         // A pending operation may still take effect.
         let open = |operation| key(&[invoke(1, 0, operation)]);
-        let (read, write) =
-            (Operation::Read { key: 7 }, |value| Operation::Write { key: 7, value });
+        let read = Operation::Read { key: 7 };
+        let write = |value| Operation::Write { key: 7, value };
         let cas = |expected, value| Operation::Cas { key: 7, expected, value };
         let opened = [read, write(5), write(6), cas(5, 6), cas(5, 7), cas(6, 6)];
         let keys: Set<u128> = opened.map(open).into_iter().collect();

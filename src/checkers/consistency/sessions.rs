@@ -148,7 +148,8 @@ fn order_constraints(
             || cited.iter().any(is_cas_between)
             || writers(one).any(|one| writers(other).any(|other| one.came_before(other)))
     };
-    let (mut own_constraints, mut constraints) = (Vec::new(), Vec::new());
+    let mut own_constraints = Vec::new();
+    let mut constraints = Vec::new();
     for call in cited {
         // This is harmless for a compare-and-set that never took effect, as no read saw its value.
         if let Operation::Cas { expected, value, .. } = call.operation {

@@ -314,7 +314,8 @@ impl TableReplicaChecker {
     fn order(&self) -> CheckResult {
         let phantom = || {
             let (node, state) = self.phantom()?;
-            let (node, at) = (self.catalog.node(node), state.signal.at);
+            let node = self.catalog.node(node);
+            let at = state.signal.at;
             let RowVersion { number, key, .. } = state;
             let description = state.describe();
             let message = format!(
@@ -426,7 +427,8 @@ impl TableReplicaChecker {
             Some((copy, None)) if exposers > usize::from(behind.is_some()) => self.lacks(copy),
             _ => "no replica had applied it".to_owned(),
         };
-        let (row, at) = (commit.describe(), signal.at);
+        let row = commit.describe();
+        let at = signal.at;
         let message = format!(
             "the source committed {row} at {at} (commit {number}), but at the end of the run \
              {what}"

@@ -272,7 +272,8 @@ impl EventStreams {
         let Happened { stream, version, command, adds, .. } = *event;
         let at = decoded.signal.at;
         if version > 1 && !self.streams.events.contains_key(&(stream, version - 1)) {
-            let (name, missing) = (self.catalog.node(decoded.node), version - 1);
+            let name = self.catalog.node(decoded.node);
+            let missing = version - 1;
             let message = format!(
                 "{name} appended version {version} to account {stream} at {at}, but version \
                  {missing} does not exist"
@@ -365,7 +366,8 @@ fn same_version_events(
     one: usize,
     other: usize,
 ) -> Option<(Happened, Happened)> {
-    let (one, other): (Happened, Happened) = (decode_at(facts, one)?, decode_at(facts, other)?);
+    let one: Happened = decode_at(facts, one)?;
+    let other: Happened = decode_at(facts, other)?;
     ((one.stream, one.version) == (other.stream, other.version)).then_some((one, other))
 }
 
@@ -386,7 +388,9 @@ fn stream_total(facts: &[DecodedSpan], stream: u32, version: u64) -> Option<i64>
 }
 
 fn is_unbalanced(facts: &[DecodedSpan], transfer: u64, grace: &GracePeriod) -> bool {
-    let (mut known, mut sum, mut is_due) = (Vec::new(), 0, transfer > 0);
+    let mut known = Vec::new();
+    let mut sum = 0;
+    let mut is_due = transfer > 0;
     for DecodedSpan { decoded, .. } in facts {
         let Some(event) = decoded.said.decode::<Happened>() else { continue };
         if !known.contains(&(event.stream, event.version)) {

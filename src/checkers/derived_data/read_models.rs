@@ -325,7 +325,8 @@ impl NodePositions {
 impl ReadModels {
     fn on_custom_fact(&mut self, signal: &Signal) {
         let Some(decoded) = self.run.decoder.feed(signal) else { return };
-        let (node, signal) = (decoded.node, decoded.signal);
+        let node = decoded.node;
+        let signal = decoded.signal;
         if let Some(event) = decoded.said.decode::<Projects>() {
             self.run.views.of(node).log_end = event.position;
             if !decoded.replayed {
@@ -356,7 +357,8 @@ impl ReadModels {
     fn on_response(&mut self, op: OpId, node: NodeId, shows: &Shows, signal: Signal) {
         let Shows { shape, row, to, upto: as_of } = *shows;
         let catalog = Arc::clone(&self.catalog);
-        let (view, total) = (catalog.node(node), self.run.log.last((shape, row), as_of).1);
+        let view = catalog.node(node);
+        let total = self.run.log.last((shape, row), as_of).1;
         self.count_exercise(PROJECTION);
         if total != to {
             let message = format!(
@@ -439,7 +441,8 @@ impl ReadModels {
         (view.is_view, view.applied_at_last_report) = (true, view.applied);
         view.visited.clear();
         if !was_there || end != ends {
-            let (monitor, view) = (self.catalog.node(monitor), self.catalog.node(of));
+            let monitor = self.catalog.node(monitor);
+            let view = self.catalog.node(of);
             let truth = if was_there {
                 format!("the log was at position {ends}")
             } else {

@@ -45,7 +45,8 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
     }],
     build: |text, named, catalog| {
         named.decode::<NoSettings>(text)?;
-        let (catalog, cutovers) = (Arc::clone(catalog), CutoverTracker::default());
+        let catalog = Arc::clone(catalog);
+        let cutovers = CutoverTracker::default();
         Ok(Box::new(CutoverChecker {
             catalog,
             cutovers,

@@ -345,7 +345,8 @@ impl History {
         let mut rounds: Table<u32, (u32, u32)> = Table::from_pool();
         let mut keys = crate::base::list::List::new();
         for &moment in moments.iter() {
-            let (end, call) = (moment.2 & 1, &self.calls[(moment.2 >> 1) as usize]);
+            let end = moment.2 & 1;
+            let call = &self.calls[(moment.2 >> 1) as usize];
             let (round, last) = rounds.entry_or_default(call.process);
             *round += u32::from(*last == 1 && end == 0);
             *last = end;

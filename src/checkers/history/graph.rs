@@ -37,7 +37,8 @@ impl Graph {
 
     /// Adds an edge.
     pub(super) fn add_edge(&mut self, from: u32, to: u32) {
-        let (edge, (first, last)) = (self.edges.len() as u32, &mut self.edge_lists[from as usize]);
+        let edge = self.edges.len() as u32;
+        let (first, last) = &mut self.edge_lists[from as usize];
         match std::mem::replace(last, edge) {
             NONE => *first = edge,
             previous => self.edges[previous as usize].1 = edge,
@@ -48,9 +49,11 @@ impl Graph {
     /// Returns the strongly connected component of each node.
     pub(super) fn components(&self) -> List<u32> {
         let nodes = self.edge_lists.len();
-        let (mut preorder, mut low_link) = (List::filled(0_u32, nodes), List::filled(0_u32, nodes));
+        let mut preorder = List::filled(0_u32, nodes);
+        let mut low_link = List::filled(0_u32, nodes);
         let mut component = List::filled(u32::MAX, nodes);
-        let (mut visit_count, mut component_count) = (0, 0);
+        let mut visit_count = 0;
+        let mut component_count = 0;
         let mut stack: List<u32> = List::new();
         let mut path: List<(u32, u32)> = List::new();
         for root in 0..nodes as u32 {

@@ -93,7 +93,8 @@ fn check_with_proof(
     let note = and_count(note, " on ", count as u64, ["object", "objects"]);
     let note = and_count(note, ", with ", exercised, ["response", "responses"]) + " to verify";
     objects.order_by_key(|calls| calls.len());
-    let (mut violations, mut gave_up) = (Vec::new(), None);
+    let mut violations = Vec::new();
+    let mut gave_up = None;
     for states_max in [FIRST_PASS_STATES_MAX.min(config.states_max), config.states_max] {
         let config = ModelConfig { states_max, ..config.clone() };
         gave_up = None;

@@ -72,7 +72,9 @@ impl HistoryRecorder {
             {
                 self.indexes.insert(op, self.calls.len());
                 let process = u32::from(client.0);
-                let (invoked, ended, next_invocation) = (*signal, None, usize::MAX);
+                let invoked = *signal;
+                let ended = None;
+                let next_invocation = usize::MAX;
                 self.calls.push(RecordedCall {
                     invoked,
                     process,

@@ -156,7 +156,9 @@ fn check_guarantees(history: &History, config: &ModelConfig) -> Vec<PropertyResu
     calls.sort_by_key(|call| call.key);
     let objects: Vec<&[Call]> = calls.chunk_by(|one, other| one.key == other.key).collect();
     let check_one = |(&property, guarantee): (&&'static str, Guarantee)| {
-        let (mut exercised, mut violation, mut unknown) = (0, None, None);
+        let mut exercised = 0;
+        let mut violation = None;
+        let mut unknown = None;
         for object in &objects {
             match check_object(history, object, config, guarantee) {
                 Ok(outcome) => {
@@ -253,7 +255,8 @@ impl Versions {
         let mut written: List<Value> = written.chain([initial]).collect();
         written.sort_unstable();
         if let Some(duplicate) = written.windows(2).find(|two| two[0] == two[1]) {
-            let (value, key) = (history.names.text(duplicate[0]), calls[0].key);
+            let value = history.names.text(duplicate[0]);
+            let key = calls[0].key;
             let object = key_name(history, key);
             return Err(format!(
                 "{value} is written to {object} more than once, so a read of it does not identify \
@@ -497,7 +500,8 @@ mod tests {
             let value = Value::number(index as i64).expect("the number fits in a `Value`");
             let action =
                 if index < 3 { Action::Write(value) } else { Action::Read(Observed::One(value)) };
-            let (invoked, ended) = (moment(10 * index), Some(moment(10 * index + 5)));
+            let invoked = moment(10 * index);
+            let ended = Some(moment(10 * index + 5));
             history.add(Call { process: 0, key: Value::NOTHING, action, invoked, ended });
         }
         history.rank();

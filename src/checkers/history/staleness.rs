@@ -73,7 +73,9 @@ fn check_bounds(
 ) -> Vec<PropertyResult> {
     let mut calls = history.calls.clone();
     calls.sort_by_key(|call| call.key);
-    let (mut unknown, mut future_read, mut lags) = (None, None, Vec::new());
+    let mut unknown = None;
+    let mut future_read = None;
+    let mut lags = Vec::new();
     for object in calls.chunk_by(|one, other| one.key == other.key) {
         match collect_versions(history, object, config.initial_value()) {
             Ok(versions) => {
@@ -196,8 +198,10 @@ fn read_lags(calls: &[Call], versions: &[Version]) -> Vec<ReadLag> {
     let mut reads: Vec<usize> =
         (0..calls.len()).filter(|&call| observed_value(&calls[call]).is_some()).collect();
     order_by_number(&mut reads, |&call| calls[call].invoked.rank);
-    let (mut ended, mut next) = (FenwickTree::new(writes.len()), by_end.into_iter().peekable());
-    let (mut lags, mut newest) = (Vec::new(), None);
+    let mut ended = FenwickTree::new(writes.len());
+    let mut next = by_end.into_iter().peekable();
+    let mut lags = Vec::new();
+    let mut newest = None;
     for read in reads {
         let began = calls[read].invoked;
         while let Some(index) = next.next_if(|&index| calls[writes[index]].end_rank() < began.rank)
@@ -340,7 +344,8 @@ impl FenwickTree {
 
     /// Counts the marked indexes at or after `index`.
     fn count_from(&self, index: usize) -> u64 {
-        let (mut before, mut at) = (0, index);
+        let mut before = 0;
+        let mut at = index;
         while at > 0 {
             before += self.sums[at];
             at &= at - 1;

@@ -59,7 +59,8 @@ impl<'h> UniqueVersions<'h> {
                 .filter(|&last| end_rank(last) > end_rank(index));
             key_writes.push((rank, last.unwrap_or(index)));
         }
-        let (mut history, mut synthetic_sources) = (Cow::Borrowed(original), Vec::new());
+        let mut history = Cow::Borrowed(original);
+        let mut synthetic_sources = Vec::new();
         if !initial_writes.is_empty() {
             let history = history.to_mut();
             for (index, call) in original.calls.iter().enumerate() {
@@ -75,8 +76,10 @@ impl<'h> UniqueVersions<'h> {
                 let action = with_values(call.action, observed.map(|(_, value)| value), written);
                 history.calls[index].action = action;
                 if let Some((last, value)) = observed {
-                    let (invoked, ended) = (EventPosition::default(), original.calls[last].ended);
-                    let (process, action) = (SYNTHETIC_PROCESS, Action::Write(value));
+                    let invoked = EventPosition::default();
+                    let ended = original.calls[last].ended;
+                    let process = SYNTHETIC_PROCESS;
+                    let action = Action::Write(value);
                     history.add(Call { process, action, invoked, ended, ..*call });
                     synthetic_sources.push(last);
                 }

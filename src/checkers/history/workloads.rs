@@ -112,10 +112,12 @@ impl Workload {
         log: &'l EventLog,
         mut parse: impl FnMut(&Event<'l>, Option<RawValue<'l>>) -> Result<Option<T>, String>,
     ) -> Result<Vec<Call<T>>, WorkloadError> {
-        let (mut calls, mut errors) = (Vec::new(), Vec::new());
+        let mut calls = Vec::new();
+        let mut errors = Vec::new();
         for (invoke, end) in log.calls() {
             if !self.functions().contains(&invoke.function) {
-                let (function, known) = (invoke.function, self.functions().join(", "));
+                let function = invoke.function;
+                let known = self.functions().join(", ");
                 let message = format!("`f` is {function:?}; a {} has {known}", self.name());
                 errors.push(LineError { line: invoke.line, message });
                 continue;

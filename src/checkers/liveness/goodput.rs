@@ -156,7 +156,8 @@ impl Checker for Goodput {
                     let measured = recheck::measured_operations(signals, self.settings);
                     let served =
                         measured.iter().filter(|(_, outcome)| matches!(outcome, OpOutcome::Ok(_)));
-                    let (served, all) = (served.count() as u64, measured.len() as u64);
+                    let served = served.count() as u64;
+                    let all = measured.len() as u64;
                     ensure(!matches!(outcome, OpOutcome::Ok(_)), "that one was answered in time")?;
                     ensure(
                         measured.iter().any(|(measured, _)| *measured == op),

@@ -230,7 +230,8 @@ impl Delivery {
         let missing = accepted().filter(|(item, _)| !took_effect(item));
         let violation =
             missing.min_by_key(|(_, signal)| signal_order(signal)).map(|(item, signal)| {
-                let (node, at) = (node_name(&self.catalog, signal), signal.at);
+                let node = node_name(&self.catalog, signal);
+                let at = signal.at;
                 let message =
                     format!("{node} accepted item {item} at {at}, but it never took effect");
                 witness(message, &[*signal])
@@ -243,7 +244,8 @@ impl Delivery {
         };
         let violation = violation.or_else(|| {
             let (item, signal, ack) = forgotten().find(|(item, ..)| !took_effect(item))?;
-            let (node, at) = (node_name(&self.catalog, &signal), ack.at);
+            let node = node_name(&self.catalog, &signal);
+            let at = ack.at;
             let message = format!(
                 "item {item} was acknowledged to its client at {at}, but {node} lost it in a \
                  crash and it never took effect"
@@ -257,7 +259,8 @@ impl Delivery {
 
     fn at_most_once(&self) -> CheckResult {
         let violation = self.first_duplicate.map(|(item, one, other)| {
-            let (first, again) = (node_name(&self.catalog, &one), node_name(&self.catalog, &other));
+            let first = node_name(&self.catalog, &one);
+            let again = node_name(&self.catalog, &other);
             let message = format!(
                 "item {item} took effect twice: on {first} at {} and on {again} at {}",
                 one.at, other.at

@@ -385,7 +385,8 @@ impl Publication {
 
     fn exactly_once(&self) -> CheckResult {
         let violation = self.duplicate_effect.map(|(event, one, other)| {
-            let (first, again) = (self.node_name(&one), self.node_name(&other));
+            let first = self.node_name(&one);
+            let again = self.node_name(&other);
             let message = format!(
                 "event {event} took effect twice: on {first} at {} and on {again} at {}",
                 one.at, other.at

@@ -84,7 +84,8 @@ impl Checker for PaymentRejectionChecker {
             SignalKind::Invoked(op, _, Operation::Charge { key, amount }) => {
                 let is_down = self.down.iter().any(|(_, down)| *down);
                 let overlaps_fault = is_down || self.is_fault_active || self.last_fault.is_some();
-                let (invoked, is_pending) = (*signal, true);
+                let invoked = *signal;
+                let is_pending = true;
                 self.requests
                     .insert(op, Request { key, amount, invoked, is_pending, overlaps_fault });
             }

@@ -99,8 +99,10 @@ impl Checker for ConcurrentWrites {
     }
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
-        let (mut exercised, mut violation) = (0, None);
-        let (mut last_writes, mut last_deletes) = (PagedMap::new(), PagedMap::new());
+        let mut exercised = 0;
+        let mut violation = None;
+        let mut last_writes = PagedMap::new();
+        let mut last_deletes = PagedMap::new();
         for write in self.writes.values() {
             let last = last_writes.entry_or_default(write.key);
             *last = Some((write.invoked.at, write.invoked.event)).max(*last);

@@ -191,7 +191,8 @@ impl Failover {
         self.stats.with_writes += u64::from(self.log.any_write(|write| write.acked.is_some()));
         self.stats.lost += acked.len() as u64;
         self.stats.lag += lag;
-        let (name, at) = (self.catalog.node(node), signal.at);
+        let name = self.catalog.node(node);
+        let at = signal.at;
         let writes = pluralize(acked.len() as u64, "acknowledged write", "acknowledged writes");
         let description = format!("{name} took over at {at} with the log up to LSN {last_lsn}");
         if last_lsn < reached {
@@ -261,11 +262,13 @@ impl Failover {
 /// Returns the highest LSN of the authoritative log that the node had reported.
 fn reached_lsn(before: &[Signal], node: NodeId) -> u64 {
     if recheck::announced_term(before, node).is_some() {
-        let (log, own) = (recheck::rebuild_log(before).0, recheck::own_log(before, node));
+        let log = recheck::rebuild_log(before).0;
+        let own = recheck::own_log(before, node);
         return (common_prefix_len(&log, &own) as u64).min(reported_prefix_len(before, node));
     }
     let mut reached = 0;
-    let (mut length, mut primary) = (0, None);
+    let mut length = 0;
+    let mut primary = None;
     for (_, by, fact) in emitted_facts(before) {
         match fact {
             Fact::Logged { lsn, .. } if *primary.get_or_insert(by) == by && lsn == length + 1 => {
@@ -293,7 +296,8 @@ fn common_prefix_len(one: &[WriteId], other: &[WriteId]) -> usize {
 /// Returns the length of the log prefix that the node has reported, excluding entries that a newer
 /// leader has since truncated.
 fn reported_prefix_len(before: &[Signal], node: NodeId) -> u64 {
-    let (mut reported_len, mut newest) = (0, None);
+    let mut reported_len = 0;
+    let mut newest = None;
     for (at, by, fact) in emitted_facts(before) {
         match fact {
             Fact::Recovered(last_lsn) => {

@@ -54,7 +54,8 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
     ],
     build: |text, named, catalog| {
         named.decode::<NoSettings>(text)?;
-        let (catalog, authoritative) = (Arc::clone(catalog), AuthoritativeLog::default());
+        let catalog = Arc::clone(catalog);
+        let authoritative = AuthoritativeLog::default();
         Ok(Box::new(LogShipping {
             catalog,
             log: authoritative,
@@ -137,7 +138,8 @@ impl LogShipping {
             return;
         }
         self.applied += 1;
-        let (name, at) = (self.catalog.node(node), signal.at);
+        let name = self.catalog.node(node);
+        let at = signal.at;
         let Some((logged, origin)) = logged.zip(origin) else {
             let message = format!("{name} applied LSN {lsn} at {at}, but no node had logged it");
             self.out_of_order_apply
@@ -203,7 +205,9 @@ struct LogHistory {
 }
 
 fn log_history(all: &[Signal]) -> LogHistory {
-    let (mut entries, mut primary, mut signals) = (Vec::new(), None, Vec::new());
+    let mut entries = Vec::new();
+    let mut primary = None;
+    let mut signals = Vec::new();
     for (at, &signal) in all.iter().enumerate() {
         match signal.what {
             SignalKind::Stated(node, Fact::Logged { lsn, key, value }) => {
@@ -242,7 +246,8 @@ fn verify_out_of_order_apply(cited: &[IndexedSignal], signals: &[Signal]) -> Res
     let LogHistory { entries, signals: before, .. } = log_history(&signals[..at]);
     let Some(logged) = entry_at(&entries, lsn) else { return Ok(()) };
     ensure(node_of(&logged.what) != Some(node), "a node may apply what it logged")?;
-    let (mut last, mut furthest) = (0, 0);
+    let mut last = 0;
+    let mut furthest = 0;
     for (_, by, fact) in emitted_facts(&before) {
         match fact {
             Fact::Logged { lsn: lsn @ 1.., .. } if by == node => {

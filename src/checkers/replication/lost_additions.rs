@@ -65,8 +65,10 @@ pub(crate) const COUNTS_ENTRY: CheckEntry = CheckEntry {
     build: |text, named, catalog| {
         with_deadlines(DEADLINES, text, named, || {
             let grace = GracePeriod::new(named.decode(text)?);
-            let (catalog, faults) = (Arc::clone(catalog), FaultStatus::default());
-            let (held, updates) = (RegisterTracker::default(), Table::new());
+            let catalog = Arc::clone(catalog);
+            let faults = FaultStatus::default();
+            let held = RegisterTracker::default();
+            let updates = Table::new();
             Ok(Box::new(CounterChecker { grace, catalog, faults, registers: held, updates }))
         })
     },
@@ -103,7 +105,8 @@ type LastReplacements = [Option<(Time, EventId)>; 2];
 fn last_replacements(updates: &Table<OpId, Update>) -> PagedMap<u32, LastReplacements> {
     let mut by_key = PagedMap::<u32, LastReplacements>::new();
     for update in updates.values().filter(|update| update.replaces) {
-        let (last, until) = (by_key.entry_or_default(update.key), Some(update.effective_until()));
+        let last = by_key.entry_or_default(update.key);
+        let until = Some(update.effective_until());
         *last = [last[0].max(until), last[1].max(last[0].min(until))];
     }
     by_key
@@ -158,7 +161,8 @@ impl Checker for NoLostAdditions {
     }
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
-        let (mut exercised, mut violation) = (0, None);
+        let mut exercised = 0;
+        let mut violation = None;
         let replacements = last_replacements(&self.updates);
         for update in self.updates.values() {
             let (Some(value), Some((done, OpOutcome::Ok(_)))) = (update.value, update.ended) else {
@@ -240,7 +244,8 @@ impl Checker for CounterChecker {
 
     fn finish(&mut self, finish: &EndOfRun<'_>) -> Vec<CheckResult> {
         self.grace.finish(&self.faults, finish);
-        let (mut exercised, mut violation) = (0, None);
+        let mut exercised = 0;
+        let mut violation = None;
         for (node, key, stored) in self.registers.live_registers() {
             let additions = || self.updates.values().filter(|update| update.key == key);
             let Some(last) = additions().map(|update| update.invoked.at).max() else { continue };
@@ -249,7 +254,8 @@ impl Checker for CounterChecker {
                 continue;
             }
             exercised += 1;
-            let (mut min, mut max) = (0, 0);
+            let mut min = 0;
+            let mut max = 0;
             for update in additions() {
                 let value = update.value.unwrap_or(0);
                 match update.ended {
@@ -317,7 +323,9 @@ impl CounterChecker {
                 outcomes.or_insert_with(op, || outcome);
             }
         }
-        let (mut acknowledged, mut uncertain, mut additions) = (0, Vec::new(), 0);
+        let mut acknowledged = 0;
+        let mut uncertain = Vec::new();
+        let mut additions = 0;
         for signal in signals {
             let SignalKind::Invoked(op, _, request) = signal.what else { continue };
             let Some((_, value, _)) = as_update(request).filter(|(of, ..)| *of == key) else {

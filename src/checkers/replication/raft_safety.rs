@@ -170,7 +170,8 @@ impl RaftSafety {
             self.state.positions.or_insert_with(appended.node, || (0, appended));
         }
         if let Some((term, last)) = self.state.leaders.get_mut(&appended.node) {
-            let (term, last) = (*term, std::mem::replace(last, appended));
+            let term = *term;
+            let last = std::mem::replace(last, appended);
             let is_append = entry.index > last.entry.index;
             self.check(Property::LeaderAppendOnly, is_append, [last, appended], |[leader, _]| {
                 format!(
@@ -375,7 +376,8 @@ impl Checker for RaftSafety {
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
         let State { exercised, violations, gaps, .. } = &self.state;
         let result = |index: usize| {
-            let (count, (one, many)) = (exercised[index], COUNTED[index]);
+            let count = exercised[index];
+            let (one, many) = COUNTED[index];
             let note = pluralize(count, one, many);
             let mut result = check_result(NAMES[index], violations[index].clone(), count, note);
             // Malformed events can also fake a violation.

@@ -241,7 +241,8 @@ impl ReplicaStateChecker {
             self.healthy().flat_map(|(_, replica)| replica.registers.keys().copied()).collect();
         keys.sort_unstable();
         keys.dedup();
-        let (mut compared, mut violation) = (0, None);
+        let mut compared = 0;
+        let mut violation = None;
         for &key in &keys {
             let mut replicas = self.healthy().filter(|(node, replica)| {
                 (replica.registers.contains_key(&key) || is_home(&self.catalog, *node, key))
@@ -298,7 +299,8 @@ impl ReplicaStateChecker {
 
     fn check_retention(&self) -> CheckResult {
         let acked = self.writes.values().filter_map(|write| Some((write, write.acked?)));
-        let (mut exercised, mut violation) = (0, None);
+        let mut exercised = 0;
+        let mut violation = None;
         let mut latest = Table::new();
         for write in self.writes.values() {
             let known = latest.or_insert_with(write.key, || signal_order(&write.invoked));
@@ -423,7 +425,8 @@ impl Replica {
 
     /// A register that was neither written nor deleted holds 0, like one that was rolled back.
     fn agrees_with(&self, other: &Self, key: u32) -> bool {
-        let (ours, theirs) = (self.values(key), other.values(key));
+        let ours = self.values(key);
+        let theirs = other.values(key);
         match (&ours[..], &theirs[..]) {
             ([], [0]) => !self.emptied.contains_key(&key),
             ([0], []) => !other.emptied.contains_key(&key),

@@ -48,8 +48,10 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
     build: |text, named, catalog| {
         with_deadlines(DEADLINES, text, named, || {
             let grace = GracePeriod::new(named.decode(text)?);
-            let (faults, held) = (FaultStatus::default(), RegisterTracker::default());
-            let (deleted, writes) = (Vec::new(), Table::new());
+            let faults = FaultStatus::default();
+            let held = RegisterTracker::default();
+            let deleted = Vec::new();
+            let writes = Table::new();
             let catalog = Arc::clone(catalog);
             Ok(Box::new(NoResurrection {
                 grace,

@@ -136,7 +136,8 @@ impl Commits {
         let value = |_| sql::Value::decode(&mut numbers).expect("a row has all of its columns");
         let row = values.is_some().then(|| (0..width).map(value).collect());
         self.parts.clear();
-        let (key, event) = (Scalar::Int(id as i64), self.last_event.unwrap_or(table));
+        let key = Scalar::Int(id as i64);
+        let event = self.last_event.unwrap_or(table);
         self.changes.push(Change { commit, table: index, key, row, signal, event });
     }
 

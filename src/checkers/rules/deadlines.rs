@@ -95,7 +95,8 @@ impl Deadlines {
                 }
             }
         }
-        let (missed, open) = (missed_count, unmet.open);
+        let missed = missed_count;
+        let open = unmet.open;
         let met = obligations.len() as u64 - missed - open;
         unmet.objective = self.share.map(|share| Objective { share, met, missed, open });
         // Misses that the objective tolerates are no violation.

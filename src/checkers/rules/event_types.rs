@@ -76,7 +76,8 @@ pub(crate) struct EventType {
 
 impl EventType {
     fn new(name: &str, doc: &str) -> Self {
-        let (name, doc) = (name.to_owned(), doc.trim().to_owned());
+        let name = name.to_owned();
+        let doc = doc.trim().to_owned();
         Self { name, doc, fields: Vec::new(), has_other_fields: false, choices: Vec::new() }
     }
 

@@ -68,7 +68,8 @@ impl Rule {
             let Test::Among { values, .. } = &filter.test else { continue };
             for literal in values.iter().filter(|literal| literal.reference.is_none()) {
                 if let Value::Text(text) = &literal.value {
-                    let (name, text) = (filter.field.symbol, Symbol::new(text));
+                    let name = filter.field.symbol;
+                    let text = Symbol::new(text);
                     tests.push(TextTest { name, text, within: literal.span });
                 }
             }

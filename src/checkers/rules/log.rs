@@ -132,7 +132,8 @@ impl Log {
         mut lines: impl BufRead,
     ) -> io::Result<Vec<LineError>> {
         let options = self.options.clone();
-        let (mut reader, mut decoder) = (FileReader::new(self, file), LogDecoder::new(&options));
+        let mut reader = FileReader::new(self, file);
+        let mut decoder = LogDecoder::new(&options);
         let mut head = Vec::new();
         lines.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
         let is_utf_16 = matches!(
@@ -193,7 +194,8 @@ impl Log {
     }
 
     fn monitor_sorted_events(&self) -> Vec<CheckResult> {
-        let (store, mut monitor) = (&self.store, Monitor::new(Arc::clone(&self.rules)));
+        let store = &self.store;
+        let mut monitor = Monitor::new(Arc::clone(&self.rules));
         let mut first = 0;
         for instant in store.entries.chunk_by(|a, b| a.at == b.at) {
             let events =

@@ -77,7 +77,8 @@ impl RuleSet {
     /// Creates a selector for all events of a name.
     pub(super) fn selector(&mut self, name: &str, span: Span, group: u32) -> Selector {
         let (name, name_index) = (intern(name), self.name_index(name));
-        let (filters, inputs) = (Vec::new(), Vec::new());
+        let filters = Vec::new();
+        let inputs = Vec::new();
         Selector { name, name_index, span, group, filters, condition: None, inputs }
     }
 }
@@ -301,7 +302,8 @@ impl Kind {
 impl Rule {
     /// Returns a rule without a key, a numeric field or a query.
     pub(super) fn new(property: &'static str, kind: Kind, selectors: Vec<Selector>) -> Self {
-        let (per, starts) = (Vec::new(), Vec::new());
+        let per = Vec::new();
+        let starts = Vec::new();
         Self {
             property,
             kind,
@@ -352,7 +354,8 @@ impl Rule {
     }
 
     fn definition(&self) -> String {
-        let (first, second) = (self.describe_group(0), self.describe_group(1));
+        let first = self.describe_group(0);
+        let second = self.describe_group(1);
         let field = self.field.map_or("", |field| field.name);
         let query = self.query.as_ref().map_or("", |query| &query.text);
         let definition = match self.kind {

@@ -135,7 +135,8 @@ impl Monitor {
     pub(super) fn observe(&mut self, events: &impl Events, event: EventIndex, name: usize) {
         self.occurrences[name] += 1;
         for &index in &self.readers[name] {
-            let (rule, state) = (&self.rules.rules[index], &mut self.states[index]);
+            let rule = &self.rules.rules[index];
+            let state = &mut self.states[index];
             if let Some(found) = state.select(rule, events, event, name) {
                 state.apply(rule, events, found);
             }
@@ -230,7 +231,9 @@ impl RuleState {
         events: &impl Events,
         event: EventIndex,
     ) -> Option<bool> {
-        let (mut passes, mut is_complete, mut not_numeric) = (true, true, None);
+        let mut passes = true;
+        let mut is_complete = true;
+        let mut not_numeric = None;
         for (index, filter) in selector.filters.iter().enumerate() {
             let Some(value) = events.field(event, &filter.field) else {
                 is_complete = false;
@@ -243,7 +246,8 @@ impl RuleState {
             }
         }
         for (index, input) in (selector.filters.len()..).zip(&selector.inputs) {
-            let (present, bit) = (&mut self.coverage[position].present, filter_bit(index));
+            let present = &mut self.coverage[position].present;
+            let bit = filter_bit(index);
             if *present & bit == 0 && events.field(event, &input.field).is_some() {
                 *present |= bit;
             }
@@ -320,7 +324,8 @@ impl RuleState {
 
     fn apply(&mut self, rule: &Rule, events: &impl Events, found: Match) {
         let Match { event, groups, number, .. } = found;
-        let (is_first, is_second) = (groups & 1 != 0, groups & 2 != 0);
+        let is_first = groups & 1 != 0;
+        let is_second = groups & 2 != 0;
         let known = self.find_key(rule, events, found);
         match rule.kind {
             Kind::Never { .. } => self.violate(None, event),

@@ -236,7 +236,8 @@ impl<'a> Scope<'a> {
             let message = "the query reads no table and no event";
             return Err(Problem::new(0..text.len(), message, "name one after FROM"));
         }
-        let (mut sources, mut selectors) = (Vec::new(), Vec::new());
+        let mut sources = Vec::new();
+        let mut selectors = Vec::new();
         for (id, columns) in query.inputs() {
             sources.push(match &targets[*id] {
                 Target::Table(table) => table_source(set, table, columns),

@@ -194,7 +194,8 @@ impl Parser<'_> {
         owner: &str,
         known: &[FieldSchema],
     ) -> Option<()> {
-        let (text, errors_before) = (self.text, self.errors.len());
+        let text = self.text;
+        let errors_before = self.errors.len();
         if matches!(node.kind, SyntaxKind::Tuple(_)) {
             let help = format!("write `{}: …`", known[0].name);
             return self.fail(
@@ -221,7 +222,8 @@ impl Parser<'_> {
 
     fn required<'n>(&mut self, node: &'n SyntaxNode, name: &str) -> Option<&'n SyntaxNode> {
         node.field(self.text, name).or_else(|| {
-            let (message, help) = (format!("`{name}` is missing"), format!("add `{name}: …`"));
+            let message = format!("`{name}` is missing");
+            let help = format!("add `{name}: …`");
             self.fail(Code::MissingField, node.anchor(), message, &help)
         })
     }
@@ -347,7 +349,8 @@ impl Parser<'_> {
     }
 
     fn selector(&mut self, node: &SyntaxNode, group: u32) -> Option<Selector> {
-        let (mut name_node, mut filters) = (node, Vec::new());
+        let mut name_node = node;
+        let mut filters = Vec::new();
         if matches!(node.kind, SyntaxKind::Fields(_)) {
             self.check_arguments(node, "an event", SELECTOR)?;
             name_node = self.required(node, "name")?;
@@ -368,14 +371,16 @@ impl Parser<'_> {
 
     fn filters(&mut self, node: &SyntaxNode) -> Option<Vec<Filter>> {
         let SyntaxKind::Map(entries) = &node.kind else {
-            let (message, help) = ("`where` takes a map in braces", "write {\"field\": Is(7)}");
+            let message = "`where` takes a map in braces";
+            let help = "write {\"field\": Is(7)}";
             return self.fail(Code::WrongType, node.anchor(), message, help);
         };
         Some(entries.iter().filter_map(|(field, test)| self.filter(field, test)).collect())
     }
 
     fn filter(&mut self, field: &SyntaxNode, node: &SyntaxNode) -> Option<Filter> {
-        let (field, name) = (self.field(field)?, self.variant(node, FILTERS, "filter")?.name);
+        let field = self.field(field)?;
+        let name = self.variant(node, FILTERS, "filter")?.name;
         let is_list = |node: &SyntaxNode| matches!(node.kind, SyntaxKind::List(_));
         let (words, separator, test) = match (name, node.items()) {
             ("Is", [_]) => ("", "", self.among(node.items(), false)?),
@@ -399,7 +404,8 @@ impl Parser<'_> {
                 ("at least ", "", Test::Range(Included(self.number(low)?), Unbounded))
             }
             ("Between", [low, high]) => {
-                let (low, high) = (self.number(low)?, self.number(high)?);
+                let low = self.number(low)?;
+                let high = self.number(high)?;
                 if high < low {
                     let message = format!("no number lies from {low} to {high}");
                     return self.fail(

@@ -54,7 +54,8 @@ impl QueryRun<'_> {
         if !origins.iter().any(is_of_commit) {
             origins.push(Origin::Change(last));
         }
-        let (database, at) = (commit.database, self.format_time(signal.at));
+        let database = commit.database;
+        let at = self.format_time(signal.at);
         let sentence = format!("after the commit of {database} at {at}, {}", self.describe(rows));
         self.witness(sentence, origins)
     }
@@ -77,7 +78,8 @@ impl QueryRun<'_> {
         };
         let lost = self.changes().find(|(_, it)| !logs.contains(&it.commit) && is_related(it));
         if let Some((index, Change { commit, signal, .. })) = lost {
-            let (database, at) = (commit.database, self.format_time(signal.at));
+            let database = commit.database;
+            let at = self.format_time(signal.at);
             sentence += &format!("; {database} lost its commit at {at}");
             origins.push(Origin::Change(index));
         }
@@ -136,7 +138,8 @@ impl QueryRun<'_> {
 
     /// Returns few rows of one input with which the query still returns `row`.
     fn reduce(&self, relations: &[Relation], input: usize, row: &Row, now: Time) -> Vec<usize> {
-        let (all, now) = (&relations[input].rows, timestamp(self.events, now));
+        let all = &relations[input].rows;
+        let now = timestamp(self.events, now);
         let total: usize = relations.iter().map(|relation| relation.rows.len()).sum();
         let mut runs_left = (ROWS_MAX / total.max(1)).min(RUNS_MAX);
         let suffices = |kept: &[usize]| {

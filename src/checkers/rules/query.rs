@@ -239,8 +239,10 @@ impl QueryRun<'_> {
     /// Returns the first violation of an `Always`, or why a commit before it could not be checked.
     pub(super) fn after_each_commit(&self) -> Result<Option<Witness>, String> {
         let changes: Vec<_> = self.changes().collect();
-        let (mut relations, mut term) = (Vec::<Relation>::new(), None);
-        let (mut maintained, mut work) = (Maintained::NotYet, 0);
+        let mut relations = Vec::<Relation>::new();
+        let mut term = None;
+        let mut maintained = Maintained::NotYet;
+        let mut work = 0;
         let work_max = RunLimit::current().work;
         let mut commits = changes.chunk_by(|a, b| a.1.commit == b.1.commit).zip(1_u64..).peekable();
         while let Some((changes, count)) = commits.next() {

@@ -85,7 +85,8 @@ impl Definition<'_> {
         let from = if after_faults { self.faults_end } else { Some(Time::ZERO) };
         let mut next_response = BTreeMap::new();
         for &event in self.all.iter().rev() {
-            let (at, mut key) = (self.events.time(event), StableHasher::NEW);
+            let at = self.events.time(event);
+            let mut key = StableHasher::NEW;
             let values = self.rule.per.iter().filter_map(|field| self.events.field(event, field));
             values.for_each(|value| value.hash(&mut key));
             if self.is_in(0, event) {

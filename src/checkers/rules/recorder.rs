@@ -234,7 +234,8 @@ impl Recorder {
         self.is_idle = false;
         let [request, response, ..] = self.selection.general;
         request.or(response)?;
-        let (kind, known) = (RequestKind::of(operation), &self.types.requests);
+        let kind = RequestKind::of(operation);
+        let known = &self.types.requests;
         let index = known.iter().position(|it| it.kind.is(kind)).unwrap_or(known.len() - 1);
         let record = RecordKind::Client(client, index as u16, None);
         let event = self.push(signal, record, op, &numbers_of(operation));
@@ -255,7 +256,8 @@ impl Recorder {
     }
 
     fn named_position(&self, name: i64) -> Option<usize> {
-        let (name, selected) = (Symbol::from_bits(name as u64), self.selection.named.as_ref());
+        let name = Symbol::from_bits(name as u64);
+        let selected = self.selection.named.as_ref();
         selected.map_or(Some(0), |names| names.iter().position(|known| *known == name))
     }
 
@@ -360,7 +362,8 @@ impl Recorder {
 
     fn decode(&self, event: EventIndex, fields: &[DerivedField], name: &str) -> Option<Value<'_>> {
         let &(_, index, decoding) = fields.iter().find(|field| field.0 == name)?;
-        let ((record, numbers), catalog) = (self.record(event), &self.types.catalog);
+        let (record, numbers) = self.record(event);
+        let catalog = &self.types.catalog;
         let number = *numbers.get(index)?;
         Some(match decoding {
             Decoding::Unsigned if number < 0 => Value::Text((number as u64).to_string().into()),

@@ -44,7 +44,8 @@ pub(super) fn is_typo(written: &str, seen: &str) -> bool {
     if !written.matches(char::is_numeric).eq(seen.matches(char::is_numeric)) {
         return false;
     }
-    let (a, b) = (letters(written), letters(seen));
+    let a = letters(written);
+    let b = letters(seen);
     a.len().abs_diff(b.len()) <= 1
         && strsim::damerau_levenshtein(&a, &b) <= (a.len().max(b.len()) / 4).min(2)
 }
@@ -220,7 +221,8 @@ impl Evaluation<'_> {
             _ => run.at_end(ending.at),
         };
         let witness = found.map_err(|reason| *failure = Some(reason)).ok().flatten();
-        let (commits, selected) = (run.commit_count(), state.selected.len() as u64);
+        let commits = run.commit_count();
+        let selected = state.selected.len() as u64;
         let mut note = match rule.selectors.len() {
             0 => pluralize(commits, "commit", "commits"),
             all if all == query.sources.len() => pluralize(selected, "event", "events"),
@@ -317,7 +319,8 @@ impl Evaluation<'_> {
     }
 
     fn describe_problem(&self, (event, field, problem): (EventIndex, Field, Problem)) -> String {
-        let (name, at) = (field.name, self.events.format_time(self.events.time(event)));
+        let name = field.name;
+        let at = self.events.format_time(self.events.time(event));
         let what = match problem {
             Problem::Missing => format!("has no field `{name}`"),
             Problem::NotNumeric => format!("has no decimal number in `{name}`"),
@@ -375,7 +378,8 @@ impl Evaluation<'_> {
     /// Returns the witness of a safety rule.
     fn conflict(&self) -> Option<Witness> {
         let (earlier, event) = self.state.violation?;
-        let (first, second) = (earlier.map(|earlier| self.describe(earlier)), self.describe(event));
+        let first = earlier.map(|earlier| self.describe(earlier));
+        let second = self.describe(event);
         let sentence = match (self.rule.kind, first) {
             (Kind::AtMostOnce, Some(first)) => {
                 format!("{first} and {second} both occurred; at most one is allowed")
@@ -401,8 +405,10 @@ impl Evaluation<'_> {
     fn unequal_totals(&self) -> Option<Witness> {
         let mut keys = self.state.keys.iter().zip(&self.state.numbers);
         let (key, [left, right]) = keys.find(|(_, [left, right])| left != right)?;
-        let (field, rule) = (self.rule.field?.name, self.rule);
-        let (first, second) = (rule.describe_group(0), rule.describe_group(1));
+        let field = self.rule.field?.name;
+        let rule = self.rule;
+        let first = rule.describe_group(0);
+        let second = rule.describe_group(1);
         let sentence = format!("{field} totals {left} in {first}, but {right} in {second}");
         Some(self.witness(&sentence, key.last))
     }
@@ -410,7 +416,8 @@ impl Evaluation<'_> {
     fn obligations(&self) -> Outcome {
         let deadlines = Deadlines::of(self.rule.kind, self.ending.at, self.ending.faults_end);
         let deadlines = deadlines.expect("only `LeadsTo` has obligations");
-        let (mut witness, mut open) = (None, 0);
+        let mut witness = None;
+        let mut open = 0;
         for obligation in &self.state.obligations {
             match deadlines.status(obligation, self.events) {
                 Status::Missed { .. } if witness.is_none() => {
@@ -459,8 +466,8 @@ impl Evaluation<'_> {
                 format!("was followed by {}, {delay} later", self.describe(response))
             }
             None => {
-                let (expected, end) =
-                    (self.rule.describe_group(1), events.format_time(self.ending.at));
+                let expected = self.rule.describe_group(1);
+                let end = events.format_time(self.ending.at);
                 format!("was not followed by {expected} before the run ended at {end}")
             }
         };

@@ -82,13 +82,15 @@ fn assert_agrees(
     let rules = Arc::new(parse_file(&format!("{{\"r\": {rule}}}")).unwrap());
     let mut monitor = Monitor::new(Arc::clone(&rules));
     let length_max = amount(5, 6);
-    let (mut stack, mut verdicts) = (vec![Vec::<Event>::new()], Vec::new());
+    let mut stack = vec![Vec::<Event>::new()];
+    let mut verdicts = Vec::new();
     while let Some(events) = stack.pop() {
         let now = events.last().map_or(0, |event| event.at);
         for &(name, key, delay, value) in alphabet.iter().filter(|_| events.len() < length_max) {
             stack.push([&events[..], &[Event { name, key, at: now + delay, value }]].concat());
         }
-        let (sequence, faults_end) = (Sequence(events), Some(Time::from_secs(FAULTS_END)));
+        let sequence = Sequence(events);
+        let faults_end = Some(Time::from_secs(FAULTS_END));
         let all: Vec<EventIndex> = (0..sequence.0.len() as u32).collect();
         monitor.clear();
         for &index in &all {
@@ -181,7 +183,8 @@ fn leads_to_agrees_with_its_definition() {
     for (response, options, deadline) in cases {
         let rule = format!(r#"LeadsTo(after: "a", any_of: "{response}", per: "key", {options})"#);
         assert_agrees(&rule, &alphabet(&["a", "b"], &[0, 1], &[0]), |events, end| {
-            let (mut is_violated, mut is_exercised) = (false, false);
+            let mut is_violated = false;
+            let mut is_exercised = false;
             for (i, trigger) in events.iter().enumerate().filter(|(_, it)| it.name == "a") {
                 let due = deadline(trigger.at, end);
                 let meets =
@@ -205,8 +208,8 @@ fn exclusive_agrees_with_its_definition() {
 
 #[test]
 fn never_and_sometimes_agree_with_their_definitions() {
-    let (event, alphabet) =
-        (r#"(name: "a", where: {"key": Is(1)})"#, alphabet(&["a", "b"], &[0], &[0]));
+    let event = r#"(name: "a", where: {"key": Is(1)})"#;
+    let alphabet = alphabet(&["a", "b"], &[0], &[0]);
     let occurs = |events: &[Event]| events.iter().any(|it| it.name == "a" && it.key == 1);
     assert_agrees(&format!("Never(event: {event})"), &alphabet, |it, _| {
         (occurs(it), has(it, &["a"]))
@@ -258,7 +261,8 @@ fn each_filter_selects_its_values() {
     ] {
         let text = format!(r#"{{"r": Never(event: (name: "a", where: {{"x": {filter}}}))}}"#);
         let rules = parse_file(&text).unwrap();
-        let (test, events) = (&rules.rules[0].selectors[0].filters[0], Sequence(Vec::new()));
+        let test = &rules.rules[0].selectors[0].filters[0];
+        let events = Sequence(Vec::new());
         let passing: Vec<i64> =
             (1..=3).filter(|it| test.accepts(&Value::Int(*it), &events, 0).unwrap()).collect();
         assert_eq!(passing, expected, "{filter}");

@@ -134,7 +134,8 @@ impl FixedPoint {
         }
         // The number of digits that remain before the rounding position.
         let mut left = whole.len() as i64 + i64::from(exponent) + i64::from(PLACES);
-        let (mut units, mut is_exact) = (0_i128, true);
+        let mut units = 0_i128;
+        let mut is_exact = true;
         for digit in whole.chars().chain(fraction.chars()) {
             let digit = digit.to_digit(10)?;
             units = match left {
@@ -160,9 +161,11 @@ impl FixedPoint {
 
 impl fmt::Display for FixedPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (units, one) = (self.0.unsigned_abs(), ONE.unsigned_abs());
+        let units = self.0.unsigned_abs();
+        let one = ONE.unsigned_abs();
         write!(f, "{}{}", if self.0 < 0 { "-" } else { "" }, units / one)?;
-        let (mut fraction, mut places) = ((units % one) as u64, PLACES as usize);
+        let mut fraction = (units % one) as u64;
+        let mut places = PLACES as usize;
         if fraction == 0 {
             return Ok(());
         }

@@ -178,7 +178,9 @@ fn own_delta(signal: &Signal, (saga, account, _): (u64, u32, i64)) -> Option<i12
 
 impl SagaIsolation {
     fn dirty_reads(&self) -> CheckResult {
-        let (mut reads, mut dirty, mut first) = (0, 0, None::<[Signal; 3]>);
+        let mut reads = 0;
+        let mut dirty = 0;
+        let mut first = None::<[Signal; 3]>;
         for moves in self.accounts.values() {
             // The index of each saga's first compensation.
             let mut compensations: Table<u64, usize> = Table::new();
@@ -225,7 +227,9 @@ impl SagaIsolation {
     }
 
     fn lost_updates(&self) -> CheckResult {
-        let (mut compensations, mut lost, mut first) = (0, 0, None::<[Signal; 3]>);
+        let mut compensations = 0;
+        let mut lost = 0;
+        let mut first = None::<[Signal; 3]>;
         for moves in self.accounts.values() {
             for (index, undo) in
                 moves.iter().enumerate().filter(|(_, one)| one.direction == Direction::Compensation)

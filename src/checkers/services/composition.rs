@@ -139,8 +139,8 @@ impl Checker for ApiCompositionChecker {
             let invoked = prefix
                 .iter()
                 .rfind(|one| matches!(one.what, SignalKind::Invoked(of, ..) if of == op));
-            let (invoked, states) =
-                (invoked.map_or(Time::ZERO, |invoked| invoked.at), table_states(prefix));
+            let invoked = invoked.map_or(Time::ZERO, |invoked| invoked.at);
+            let states = table_states(prefix);
             let matches_row = |rows: &Table<u32, i64>, one: &Displayed| {
                 rows.get(&one.row).is_none_or(|value| *value == one.value)
             };
@@ -231,7 +231,8 @@ fn table_states(signals: &[Signal]) -> Vec<(Table<u32, i64>, Time)> {
             |new: &Updated| !decoded.replayed || !updates.iter().any(|(_, old)| old == new);
         updates.extend(decoded.said.decode().filter(is_new).map(|update| (decoded.signal, update)));
     }
-    let (mut rows, mut states) = (Table::new(), Vec::new());
+    let mut rows = Table::new();
+    let mut states = Vec::new();
     rows.extend(updates.iter().rev().map(|(_, update)| (update.row, update.from)));
     for transaction in updates.chunk_by(|one, next| one.0.event == next.0.event) {
         states.push((rows.clone(), transaction[0].0.at));

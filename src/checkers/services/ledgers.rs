@@ -151,8 +151,8 @@ impl Checker for LedgerConsistencyChecker {
 }
 
 fn describe_transfer(op: OpId, [debits, credits]: [u64; 2]) -> String {
-    let (debits, credits) =
-        (pluralize(debits, "debit", "debits"), pluralize(credits, "credit", "credits"));
+    let debits = pluralize(debits, "debit", "debits");
+    let credits = pluralize(credits, "credit", "credits");
     format!("transfer {op} has {debits} and {credits}")
 }
 

@@ -106,7 +106,8 @@ impl Checker for DataLoss {
 
 impl DataLoss {
     fn unrestored_result(&self, loss: &Restore) -> CheckResult {
-        let (point, limit) = (loss.point(), self.0.limit);
+        let point = loss.point();
+        let limit = self.0.limit;
         let lost = pluralize(loss.lost, "transfer", "transfers");
         let note = round_times(format!(
             "{lost} lost; the recovery point is {point} before the disaster (RPO {limit}), and \

@@ -282,7 +282,8 @@ impl Recovery {
                 }
             }
         }
-        let (signal, values) = (*signal, Table::new());
+        let signal = *signal;
+        let values = Table::new();
         self.current =
             Some(RecoveredState { node, cause, last_lsn, signal, values, is_complete: true });
     }
@@ -307,7 +308,8 @@ impl Recovery {
         let SignalKind::Stated(node, Fact::Logged { lsn, key, value }) = signal.what else {
             return;
         };
-        let (name, length) = (self.catalog.node(node).to_owned(), self.log.length());
+        let name = self.catalog.node(node).to_owned();
+        let length = self.log.length();
         let at = signal.at;
         let message = match self.log.change(lsn) {
             Some(((old_key, old), _)) => format!(
@@ -359,7 +361,8 @@ impl Recovery {
         };
         if let Some(refused) = *self.refused.of(node) {
             let name = self.catalog.node(node).to_owned();
-            let (since, at) = (refused.at, signal.at);
+            let since = refused.at;
+            let at = signal.at;
             let message = format!(
                 "{name} refused to serve at {since}, but {action} at {at} without a restart"
             );
@@ -372,7 +375,8 @@ impl Recovery {
         let Some(current) = self.current.take() else { return };
         let catalog = Arc::clone(&self.catalog);
         let name = catalog.node(current.node);
-        let (last_lsn, at) = (current.last_lsn, current.signal.at);
+        let last_lsn = current.last_lsn;
+        let at = current.signal.at;
         if let Some((description, mut cited)) = state_mismatch(&self.log, &current) {
             let message = format!("{name} recovered up to LSN {last_lsn} at {at}; {description}");
             cited.push(current.signal);
@@ -410,7 +414,8 @@ impl Recovery {
         let Some(write) = self.log.write(id).copied() else { return };
         let Some((_, recovered)) = write.lost else { return };
         let SignalKind::Stated(node, Fact::Recovered(last_lsn)) = recovered.what else { return };
-        let (node, (key, value)) = (self.catalog.node(node), id);
+        let node = self.catalog.node(node);
+        let (key, value) = id;
         let observation = match property {
             READ => format!("a client read {value} from key {key} at {}", observed.at),
             _ => format!("the write of {value} to key {key} was acknowledged at {}", observed.at),

@@ -291,7 +291,8 @@ impl SoftDeletes {
 
     fn duplicate_values(&self) -> (Option<Witness>, u64) {
         let mut first: Table<(NodeId, i64), (u32, Signal)> = Table::new();
-        let (mut exercised, mut violation) = (0, None);
+        let mut exercised = 0;
+        let mut violation = None;
         for (node, key, stored) in self.rows.registers.live_registers() {
             let Some((value, signal)) = stored.first() else { continue };
             if self.rows.references.contains_key(&key) || !self.grace.is_due(signal.at) {
@@ -316,7 +317,8 @@ impl SoftDeletes {
     }
 
     fn partial_restores(&self) -> (Option<Witness>, u64) {
-        let (mut exercised, mut violation) = (0, None);
+        let mut exercised = 0;
+        let mut violation = None;
         for (node, key, stored) in self.rows.registers.live_registers() {
             let Some((_, live)) = stored.first().filter(|(_, stored)| self.grace.is_due(stored.at))
             else {
@@ -395,7 +397,8 @@ fn is_dangling(cited: &[IndexedSignal], signals: &[Signal]) -> Option<bool> {
 
 fn are_duplicates(cited: &[IndexedSignal], signals: &[Signal]) -> Option<bool> {
     let [one, other] = cited else { return None };
-    let (one, other) = (final_row(one, signals)?, final_row(other, signals)?);
+    let one = final_row(one, signals)?;
+    let other = final_row(other, signals)?;
     let refers = refers_to(signals, one.1).or(refers_to(signals, other.1)).is_some();
     Some(one.0 == other.0 && one.1 != other.1 && one.2 == other.2 && !refers)
 }

@@ -431,7 +431,8 @@ fn any_history(length: std::ops::Range<usize>) -> impl Strategy<Value = Vec<Sign
     prop::collection::vec((any_signal(), any::<u64>()), length).prop_map(|script| {
         let mut trace = Vec::new();
         let mut logs: [Vec<SignalKind>; 3] = Default::default();
-        let (mut invoked, mut ended) = (Vec::new(), Vec::new());
+        let mut invoked = Vec::new();
+        let mut ended = Vec::new();
         let mut commits = 0;
         for (at, (what, draw)) in (0..).map(|step| step * 100).zip(script) {
             match what {

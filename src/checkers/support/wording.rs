@@ -40,7 +40,8 @@ pub(crate) fn round_times(text: String) -> String {
     let Some(digits) = (DIGITS_MIN..=u64::MAX.ilog10()).find(|digits| !merges(*digits)) else {
         return text;
     };
-    let (mut rounded, mut copied) = (String::with_capacity(text.len()), 0);
+    let mut rounded = String::with_capacity(text.len());
+    let mut copied = 0;
     for (range, nanos) in find_times(&text) {
         let time = Duration::from_nanos(round_down(nanos, digits));
         _ = write!(rounded, "{}{time}", &text[copied..range.start]);

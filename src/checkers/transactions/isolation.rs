@@ -165,7 +165,8 @@ impl Checker for Isolation {
             }
             IsolationVerdict::Holds | IsolationVerdict::NotExercised => None,
             IsolationVerdict::Unknown(why) => {
-                let (verdict, note) = (Verdict::Unknown(why), String::new());
+                let verdict = Verdict::Unknown(why);
+                let note = String::new();
                 return vec![CheckResult { property: ISOLATION, verdict, exercised, note }];
             }
         };

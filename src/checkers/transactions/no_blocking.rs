@@ -101,7 +101,8 @@ impl Checker for NoBlocking {
                 pluralize(count, "yes vote", "yes votes")
             )),
         };
-        let (violation, overlapping_faults) = (stats.longest, stats.overlapping_faults);
+        let violation = stats.longest;
+        let overlapping_faults = stats.overlapping_faults;
         let violation = violation.filter(|(_, duration)| *duration > self.limit);
         let violation = violation.map(|(interval, duration)| self.witness(&interval, duration));
         vec![check_result(NO_BLOCKING, violation, overlapping_faults, note)]

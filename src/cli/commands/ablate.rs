@@ -214,7 +214,8 @@ fn load_protocol_scenarios(
     files: &[PathBuf],
     edits: &[Override],
 ) -> Result<(Vec<AblationScenario>, Vec<String>), Code> {
-    let (mut scenarios, mut skipped) = (Vec::new(), Vec::new());
+    let mut scenarios = Vec::new();
+    let mut skipped = Vec::new();
     for loaded in environment.load_all(files, &[])? {
         if loaded.plan.protocol != protocol || loaded.plan.expect != Expect::Holds {
             continue;
@@ -244,7 +245,8 @@ fn load_files(
 ) -> Result<Vec<AblationScenario>, Code> {
     let mut scenarios: Vec<AblationScenario> = Vec::new();
     for loaded in environment.load_all(files, edits)? {
-        let (path, plan) = (loaded.path.display().to_string(), loaded.plan);
+        let path = loaded.path.display().to_string();
+        let plan = loaded.plan;
         if plan.expect != Expect::Holds {
             let expected = plan.expect.describe();
             return Err(environment.usage_error(&format!(
@@ -298,7 +300,8 @@ fn run_cases(environment: &Environment<'_>, arguments: &Arguments, cases: &[Abla
         let mut ablated = run(arguments, case);
         if ablated.halt != WorkerStopReason::Done {
             ablated.rows.retain(|row| matches!(row.outcome, StepOutcome::Caught(_)));
-            let (known, all) = (ablated.rows.len(), case.steps.len());
+            let known = ablated.rows.len();
+            let all = case.steps.len();
             environment.eprint(&format!(
                 "interrupted: {known} of {all} went undetected so far; the others are undecided\n",
                 all = plural(all, "step")
@@ -361,11 +364,13 @@ fn table_header(
     case: &AblationCase,
     ablated: &AblationResult,
 ) -> AblationHeader {
-    let (catch, runs_max) = (|function: &mut dyn FnMut()| catch_panic(function), SHRINK_RUNS_MAX);
+    let catch = |function: &mut dyn FnMut()| catch_panic(function);
+    let runs_max = SHRINK_RUNS_MAX;
     let tools = ShrinkContext { registry: environment.registry, catch: &catch, runs_max };
     let shrink = |(step, row): (&usize, &crate::search::ablate::AblationRow)| {
         let StepOutcome::Caught(finds) = &row.outcome else { return None };
-        let (scenario, seed) = (&case.scenarios[finds.place], Seed(finds.seeds[0]));
+        let scenario = &case.scenarios[finds.place];
+        let seed = Seed(finds.seeds[0]);
         Some(match shrunk_size(tools, scenario, *step, seed) {
             Ok(size) => format_size(size),
             Err(why) => why,

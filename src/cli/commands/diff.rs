@@ -111,7 +111,8 @@ fn run_side(environment: &Environment<'_>, arguments: &RunArguments) -> Result<C
 }
 
 fn format_text(a: &ComparedRun, b: &ComparedRun, context: usize, which: RowFilter) -> String {
-    let (runs, labels) = ([&a.run, &b.run], ["A", "B"]);
+    let runs = [&a.run, &b.run];
+    let labels = ["A", "B"];
     let mut lines = String::new();
     for (head, side) in labels.iter().zip([a, b]) {
         let address = side.resolved.full_address(side.run.hash);

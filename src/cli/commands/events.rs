@@ -63,7 +63,9 @@ pub(crate) fn events(environment: &Environment<'_>, arguments: &Arguments) -> Co
     let [file] = loaded.as_slice() else {
         return environment.usage_error("`events` takes one scenario: name a file, not a folder");
     };
-    let (mut runner, seed, mut code) = (file.plan.runner(), Seed(arguments.seed), Code::AsExpected);
+    let mut runner = file.plan.runner();
+    let seed = Seed(arguments.seed);
+    let mut code = Code::AsExpected;
     let run = match catch_panic(|| runner.run_with_signals(seed)) {
         Ok(run) => run,
         Err(_) if is_interrupted() => return Code::Interrupted,

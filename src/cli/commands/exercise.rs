@@ -135,7 +135,8 @@ struct ExerciseContext<'a> {
 
 impl<'a> ExerciseContext<'a> {
     fn threads(&self) -> ThreadPool<'static> {
-        let (count, interrupted) = (thread_count(self.arguments.jobs), &INTERRUPTED);
+        let count = thread_count(self.arguments.jobs);
+        let interrupted = &INTERRUPTED;
         ThreadPool { count, deadline: None, jobs_min: 0, interrupted }
     }
 
@@ -340,7 +341,8 @@ impl<'a> ExerciseContext<'a> {
         exercise: &Exercise,
     ) -> Result<(Vec<PartReport>, Vec<String>), Code> {
         let threads = self.threads();
-        let (mut reports, mut texts) = (Vec::new(), Vec::new());
+        let mut reports = Vec::new();
+        let mut texts = Vec::new();
         for part in exercise.file.parts() {
             let text = workspace.read_file(exercise, part.file());
             let text = text.map_err(|error| self.environment.usage_error(&error))?;

@@ -39,7 +39,8 @@ pub(crate) fn explain(environment: &Environment<'_>, arguments: &Arguments) -> e
         environment.print(&format_topics(environment, arguments.all));
         return exit::Code::AsExpected;
     }
-    let (topic, registry) = (&*arguments.topic.join(" "), environment.registry);
+    let topic = &*arguments.topic.join(" ");
+    let registry = environment.registry;
     if book::is_address(topic) && !arguments.search {
         return match book::read(topic) {
             Ok(text) => {

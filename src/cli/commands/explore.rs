@@ -399,7 +399,8 @@ fn search_with_progress<T>(
 ) -> (T, Option<u64>) {
     let options = &arguments.options();
     let limit = arguments.max_memory.or_else(memory::default_limit);
-    let (mut memory_limit_hit, mut next_report_at) = (None, FIRST_PROGRESS_STATES);
+    let mut memory_limit_hit = None;
+    let mut next_report_at = FIRST_PROGRESS_STATES;
     let spinner = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
     let style = ProgressStyle::with_template("{spinner} {human_pos} states, {per_sec}, {msg}");
     spinner.set_style(style.expect("the template is valid"));

@@ -150,7 +150,8 @@ pub(crate) fn judge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
     let junit = arguments.junit.as_deref();
     // A search has no partial verdict, so an interrupt does not wait for it.
     let interrupted = || {
-        let ((done, code), all) = (show(), sources.len());
+        let (done, code) = show();
+        let all = sources.len();
         environment.eprint(&format!(
             "interrupted: checked {done} of {all}\n",
             all = plural(all, "history")

@@ -258,7 +258,8 @@ impl MatrixReporter<'_> {
             if let Some(row) = rows.iter_mut().find(|row| is_same_row(row)) {
                 row.cells.push(cell_at);
             } else {
-                let (kind, of) = (cell.row.kind.to_owned(), cell.row.of.clone());
+                let kind = cell.row.kind.to_owned();
+                let of = cell.row.of.clone();
                 rows.push(heat_map::HeatMapRow { kind, of, cells: vec![cell_at] });
             }
         }
@@ -291,9 +292,11 @@ impl MatrixReporter<'_> {
     }
 
     fn to_text(&self) -> String {
-        let (matrix, mut text) = (self.matrix, String::new());
+        let matrix = self.matrix;
+        let mut text = String::new();
         let (random, other) = matrix.left_out;
-        let (cells, events) = (matrix.cells.len(), matrix.columns.len());
+        let cells = matrix.cells.len();
+        let events = matrix.columns.len();
         _ = writeln!(
             text,
             "{}: every single fault at every event",

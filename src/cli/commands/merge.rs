@@ -90,7 +90,8 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
             (&sweep.head, &sweep.swept.tally),
             plan.as_ref(),
         );
-        let (is_verbose, is_only_scenario) = (arguments.verbose, merged.len() == 1);
+        let is_verbose = arguments.verbose;
+        let is_only_scenario = merged.len() == 1;
         let screen = Screen { plan: plan.as_ref(), is_verbose, is_only_scenario };
         screen.print(environment, (&sweep.head, &sweep.swept), &account, &mut objects);
         let sweep_code = verdict_code(&sweep.head, &sweep.swept);

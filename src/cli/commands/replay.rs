@@ -148,7 +148,8 @@ fn replay_to_panic(
 ) -> Code {
     let plan = &resolved.file.plan;
     let (failure, code) = blame(panic, &plan.protocol);
-    let (name, seed) = (&plan.name, resolved.seed);
+    let name = &plan.name;
+    let seed = resolved.seed;
     environment.eprint(&format!("error[SB0502]: {name}@{seed}: {failure}\n"));
     if code == Code::OurBug || run.events_before_panic().is_none() {
         return code;

@@ -63,7 +63,8 @@ pub(crate) fn report(environment: &Environment<'_>, arguments: &Arguments) -> Co
         }
         Err(panic) => {
             let (failure, code) = blame(&panic, &plan.protocol);
-            let (name, seed) = (&plan.name, resolved.seed);
+            let name = &plan.name;
+            let seed = resolved.seed;
             environment.eprint(&format!("error[SB0502]: {name}@{seed}: {failure}\n"));
             if code == Code::OurBug {
                 return code;

@@ -174,8 +174,10 @@ pub(crate) fn run(environment: &Environment<'_>, arguments: &Arguments) -> Code 
     let names = ScenarioIndex::scan();
     for (index, (file, resolved)) in loaded.iter().zip(&resolved).enumerate() {
         let seed = resolved.seed.or(arguments.seed).unwrap_or(Seed(1));
-        let (hash, first) = (resolved.hash.as_ref(), index == 0);
-        let (all, names) = (&all, &names);
+        let hash = resolved.hash.as_ref();
+        let first = index == 0;
+        let all = &all;
+        let names = &names;
         let scenario_runner = ScenarioRunner {
             environment,
             arguments,
@@ -193,7 +195,8 @@ pub(crate) fn run(environment: &Environment<'_>, arguments: &Arguments) -> Code 
         progress.inc(1);
         if is_interrupted() {
             code = combine_codes(code, Code::Interrupted);
-            let (done, all) = (index + 1, loaded.len());
+            let done = index + 1;
+            let all = loaded.len();
             if done < all {
                 environment.eprint(&format!(
                     "interrupted: ran {done} of {all}\n",
@@ -273,7 +276,8 @@ struct ScenarioRunner<'a> {
 
 impl ScenarioRunner<'_> {
     fn run(&self, results: &mut RunResults) -> Code {
-        let (plan, seed) = (&self.file.plan, self.seed);
+        let plan = &self.file.plan;
+        let seed = self.seed;
         let mut runner = plan.runner();
         let mut suite = RunSuiteBuilder::new(plan, &self.file.path.display().to_string(), seed);
         if let Err(difference) = self.environment.require_determinism(plan, seed) {
@@ -398,8 +402,11 @@ impl ScenarioRunner<'_> {
     }
 
     fn report_panic(&self, panic: &str, run: &Run, objects: &mut Vec<serde_json::Value>) -> Code {
-        let (plan, seed) = (&self.file.plan, self.seed);
-        let (name, protocol, again) = (&plan.name, &plan.protocol, self.reproduce());
+        let plan = &self.file.plan;
+        let seed = self.seed;
+        let name = &plan.name;
+        let protocol = &plan.protocol;
+        let again = self.reproduce();
         let handler =
             hints::last_handler(run).map_or_else(String::new, |handler| format!(" in {handler}"));
         let what = match is_checker_panic(panic) {
@@ -573,7 +580,8 @@ pub(crate) fn expectation(plan: &Plan, met: &ExpectationResult) -> ExpectationSu
 
 /// Describes how far an interrupted run got.
 pub(crate) fn interrupted_message(run: &Run) -> String {
-    let (events, at) = (run.counters.events, run.end.quiet_at.as_seconds_text(3));
+    let events = run.counters.events;
+    let at = run.end.quiet_at.as_seconds_text(3);
     let end = run.end.end.as_seconds_text(3);
     format!(
         "{}@{}: interrupted after {events}, at {at} of {end}",

@@ -248,7 +248,8 @@ fn format_result(
 /// Formats the lines that `--verbose` adds.
 fn format_details(selected: &SelectedFailure, shrunk: &ShrinkResult) -> String {
     let SelectedFailure { resolved, fingerprint, observed } = selected;
-    let (address, runs) = (resolved.full_address(observed.run.hash), plural(shrunk.runs, "run"));
+    let address = resolved.full_address(observed.run.hash);
+    let runs = plural(shrunk.runs, "run");
     let sizes = format_sizes(shrunk.before, shrunk.draft.size());
     format!(
         "from      {address}\n          {fingerprint}, kept through {runs}\nsize      {sizes}\n"

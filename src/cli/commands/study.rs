@@ -131,7 +131,8 @@ impl<'a> StudySession<'a> {
             None => report_errors(path, &text, wrong.mistakes),
             Some(text) => report_errors(scenario.as_ref().unwrap_or(path), &text, wrong.mistakes),
         })?;
-        let (first, seeds) = (arguments.start, arguments.n.unwrap_or(study.seeds));
+        let first = arguments.start;
+        let seeds = arguments.n.unwrap_or(study.seeds);
         if first.checked_add(seeds - 1).is_none() {
             let message = format!(
                 "{seeds} starting at {first} would exceed the largest seed, {}",
@@ -175,7 +176,8 @@ impl<'a> StudySession<'a> {
     /// Reports an interrupted study. The partial table goes to a separate file, so that the regular
     /// files always describe a complete study.
     fn report_interrupted(&self, table: &StudyResults<'_>, planned: usize) -> Code {
-        let (complete, out) = (table.cells.len(), self.out.display());
+        let complete = table.cells.len();
+        let out = self.out.display();
         if complete > 0 {
             self.print_table(table, planned);
             if let Err(error) = file_io::write(&self.out.join(INCOMPLETE), &table.csv()) {
@@ -193,7 +195,8 @@ impl<'a> StudySession<'a> {
     /// Returns the exit code: failure if a measurement disagrees with its predicted value,
     /// otherwise inconclusive if a metric had no samples.
     fn exit_code(&self, table: &StudyResults<'_>) -> Code {
-        let (mut code, all) = (Code::AsExpected, self.cells.len());
+        let mut code = Code::AsExpected;
+        let all = self.cells.len();
         for name in table.untried() {
             self.environment.eprint(&format!("{name}: no run produced a sample of this metric\n"));
             code = Code::Inconclusive;

@@ -294,7 +294,8 @@ impl SweepSession<'_> {
             if index > 0 && self.environment.format == Format::Human {
                 self.environment.print("\n");
             }
-            let (plan, is_verbose) = (Some(&case.file.plan), self.arguments.verbose);
+            let plan = Some(&case.file.plan);
+            let is_verbose = self.arguments.verbose;
             let screen = Screen { plan, is_verbose, is_only_scenario: cases.len() == 1 };
             screen.print(self.environment, (&case.head, &swept), &account, &mut objects);
             if case.head.slice == Slice::WHOLE {
@@ -371,7 +372,8 @@ impl SweepSession<'_> {
             self.environment.print(&header.write_followed_by(followed_by));
         }
         let mut progress = Progress::new(self.environment, head);
-        let (mut blocks, mut unknown) = (0, UnknownBlocks::default());
+        let mut blocks = 0;
+        let mut unknown = UnknownBlocks::default();
         let mut on_block = |block: u64, tally: &SweepStats| {
             blocks += 1;
             unknown.add(block, tally);

@@ -100,7 +100,8 @@ pub(crate) fn why(environment: &Environment<'_>, arguments: &Arguments) -> Code 
             sets: &arguments.failure.run.sets,
         },
     };
-    let (address, path) = (resolved.address(), resolved.file.path.display().to_string());
+    let address = resolved.address();
+    let path = resolved.file.path.display().to_string();
     let surface = Surface::Terminal { is_verbose: arguments.verbose };
     let report = Report { failing, address, path, explanation, commands, budget, surface };
     environment.print(&match environment.format {

@@ -241,7 +241,8 @@ impl Environment<'_> {
         {
             return Ok(());
         }
-        let (run, quoted) = (&arguments.run, shell_quote_path(&arguments.run));
+        let run = &arguments.run;
+        let quoted = shell_quote_path(&arguments.run);
         self.eprint(&format!(
             "error: {run} has changed: its trace hash is now {hash:032x} (epoch {ENGINE_EPOCH}); \
              `splitbrain replay {quoted}{}` shows where it diverges\n",

@@ -275,7 +275,8 @@ fn failure_outcome(
     let is_severe = matches!(verdict, SweepVerdict::OurBug(_) | SweepVerdict::Diverged(_))
         && fingerprint.is_finding();
     if let Some(known) = head.quarantined(fingerprint).filter(|_| !is_severe) {
-        let (until, reason) = (known.until, &known.reason);
+        let until = known.until;
+        let reason = &known.reason;
         return Some(CiOutcome::Skipped(format!(
             "in quarantine until {until}: {reason} ({seeds}, smallest {smallest}: {sentence})",
             seeds = plural(seeds, "seed")

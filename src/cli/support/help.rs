@@ -21,7 +21,8 @@ const WIDTH: usize = 100;
 
 /// Makes the help of `command`, which is invoked as `program`, list its subcommands by group.
 pub(super) fn group_commands(command: clap::Command, program: &str) -> clap::Command {
-    let (header, literal) = (command.get_styles().get_header(), command.get_styles().get_literal());
+    let header = command.get_styles().get_header();
+    let literal = command.get_styles().get_literal();
     let visible = command.get_subcommands().filter(|child| !child.is_hide_set());
     let names: Vec<&str> = visible.map(clap::Command::get_name).collect();
     let is_grouped = |name: &&str| GROUPS.iter().any(|(_, members)| members.contains(name));
@@ -34,7 +35,8 @@ pub(super) fn group_commands(command: clap::Command, program: &str) -> clap::Com
         _ = writeln!(template, "{header}{heading}:{header:#}");
         for child in members.iter().filter_map(|name| command.find_subcommand(name)) {
             let about = child.get_about().map(ToString::to_string).unwrap_or_default();
-            let (name, about) = (child.get_name(), paragraph_within(&about, &indentation, WIDTH));
+            let name = child.get_name();
+            let about = paragraph_within(&about, &indentation, WIDTH);
             _ = writeln!(template, "  {literal}{name:column$}{literal:#}  {}", about.trim_start());
         }
         template.push('\n');

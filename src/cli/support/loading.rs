@@ -361,7 +361,8 @@ impl Environment<'_> {
         if self.format == Format::Json && !diagnostics.is_empty() {
             self.print(&format!("{}\n", serde_json::Value::from(diagnostics)));
         }
-        let (path, written) = (PathBuf::from(&recorded.scenario), recorded.text.clone());
+        let path = PathBuf::from(&recorded.scenario);
+        let written = recorded.text.clone();
         loaded.map(|plan| LoadedScenario { path, plan, written })
     }
 

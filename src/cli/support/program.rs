@@ -100,7 +100,9 @@ struct CommandLine {
 impl CommandLine {
     /// Splits a command at white space, honouring the quotes and backslashes of a POSIX shell.
     fn parse(text: &str) -> Result<Self, String> {
-        let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+        let mut words = Vec::new();
+        let mut word = None::<String>;
+        let mut quote = None;
         let mut letters = text.chars().peekable();
         while let Some(letter) = letters.next() {
             match (quote, letter) {

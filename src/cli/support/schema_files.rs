@@ -25,7 +25,8 @@ fn project_of(folder: &Path) -> PathBuf {
 pub(crate) fn read(scenario: &Path, name: &str) -> Result<String, String> {
     let failed = |error| format!("failed to read `{name}`: {error}");
     let folder = scenario.with_file_name(".").canonicalize().map_err(failed)?;
-    let (path, project) = (folder.join(name).canonicalize().map_err(failed)?, project_of(&folder));
+    let path = folder.join(name).canonicalize().map_err(failed)?;
+    let project = project_of(&folder);
     if !path.starts_with(&project) {
         return Err(format!("`{name}` is outside the project\ncopy it into {}", project.display()));
     }

@@ -81,7 +81,8 @@ pub(crate) fn count_within<T: TryFrom<u64> + 'static>(
 ) -> impl Fn(&str) -> Result<T, String> + Clone + Send + Sync + 'static {
     move |text| {
         let number = parse_count(text)?;
-        let (min, max) = (bounds.start(), bounds.end());
+        let min = bounds.start();
+        let max = bounds.end();
         let parsed = T::try_from(number).ok().filter(|_| bounds.contains(&number));
         parsed.ok_or_else(|| format!("{number} is not between {min} and {max}"))
     }

@@ -68,7 +68,8 @@ fn is_target(argument: &Arg) -> bool {
 
 fn fix(command: &Command, previous: &str, word: &str) -> Option<String> {
     let option = |name: &str| command.get_arguments().find(|flag| flag.get_long() == Some(name));
-    let (quoted, extension) = (shell_quote(word), Path::new(word).extension());
+    let quoted = shell_quote(word);
+    let extension = Path::new(word).extension();
     if extension.is_some_and(|extension| extension == "ron") {
         return None;
     }

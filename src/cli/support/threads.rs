@@ -78,7 +78,8 @@ pub(crate) fn install_signal_handlers() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let exit_flags = DUPLICATE_WINDOWS.map(|(signal, window)| {
-            let (status, exits) = (i32::from(Code::Interrupted as u8), Arc::default());
+            let status = i32::from(Code::Interrupted as u8);
+            let exits = Arc::default();
             // If registration fails, a signal simply terminates the process.
             _ = flag::register_conditional_shutdown(signal, status, Arc::clone(&exits));
             _ = flag::register(signal, Arc::clone(&INTERRUPTED));
@@ -371,7 +372,8 @@ mod tests {
 
         // Other tests also intern texts, so the pool may stop sooner.
         let usual = TEXT_BYTES_MAX.replace(interned_bytes() + 10_000);
-        let ((reason, folded), error) = (run(100), text_limit_error());
+        let (reason, folded) = run(100);
+        let error = text_limit_error();
         TEXT_BYTES_MAX.set(usual);
         assert_eq!(reason, WorkerStopReason::Interrupted);
         assert!(folded < 20, "{folded} jobs ran");

@@ -80,7 +80,8 @@ impl Commands<'_> {
                     + &program_flags()
             }
             Self::Recording { run, sets } => {
-                let (run, both) = (shell_quote_path(run), flags("--set", sets));
+                let run = shell_quote_path(run);
+                let both = flags("--set", sets);
                 format!("splitbrain diff {run} {run}{both}{}", flags("--set-b", changed))
                     + &program_flags()
             }

@@ -11,8 +11,11 @@
 /// Returns the removed and added lines, without their common indentation. Each change has the
 /// number of its line in `old`.
 pub(super) fn diff(old: &str, new: &str) -> Vec<String> {
-    let (old, new): (Vec<&str>, Vec<&str>) = (old.lines().collect(), new.lines().collect());
-    let (mut rows, mut at_old, mut at_new) = (Vec::new(), 0, 0);
+    let old: Vec<&str> = old.lines().collect();
+    let new: Vec<&str> = new.lines().collect();
+    let mut rows = Vec::new();
+    let mut at_old = 0;
+    let mut at_new = 0;
     while at_old < old.len() || at_new < new.len() {
         let (removed, added) = nearest_match(&old[at_old..], &new[at_new..]);
         let removals = old[at_old..][..removed].iter().map(|line| ('-', *line));

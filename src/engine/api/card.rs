@@ -123,7 +123,9 @@ impl Card {
     /// Sets the gauge to the time until a [deadline](CardContext::deadline), with a bar that is full
     /// at `longest`.
     pub fn countdown(mut self, label: &str, deadline: Time, longest: Duration) -> Self {
-        let (label, value, max) = (sanitize(label), deadline.as_nanos(), longest.as_nanos());
+        let label = sanitize(label);
+        let value = deadline.as_nanos();
+        let max = longest.as_nanos();
         self.gauge = Some(Gauge { label, value, max, is_countdown: true, tone: Tone::Plain });
         self
     }
@@ -222,14 +224,16 @@ impl<'a, P: Protocol> CardContext<'a, P> {
 
     /// Returns when a timer expires in the simulator's global time, or `None` if it is not set.
     pub fn deadline(&self, timer: &P::Timer) -> Option<Time> {
-        let (core, timers) = (&self.world.core, &self.runtime().timers);
+        let core = &self.world.core;
+        let timers = &self.runtime().timers;
         let (_, slot) = timers[core.payloads.position(timer, timers)?];
         Some(slot.and_then(|slot| core.scheduler.due(slot)).unwrap_or(core.now()))
     }
 
     /// Returns the records of the node's log, oldest first, and whether each is durable.
     pub fn records(&self) -> impl Iterator<Item = (&'a P::Record, bool)> + use<'a, P> {
-        let (log, records) = (self.runtime().storage.log(), &self.world.core.payloads.records);
+        let log = self.runtime().storage.log();
+        let records = &self.world.core.payloads.records;
         log.entries().map(move |(lsn, entry)| (records.get(entry.record.0), lsn <= log.durable()))
     }
 

@@ -367,8 +367,8 @@ impl<'a, P: Protocol> Ctx<'a, P> {
 
     /// Cancels a timer immediately. Returns its digest if the lookup computed one.
     fn cancel_now(&mut self, timer: &P::Timer) -> Option<u64> {
-        let (timers, store) =
-            (&self.core.runtimes[usize::from(self.me.0)].timers, &self.core.payloads);
+        let timers = &self.core.runtimes[usize::from(self.me.0)].timers;
+        let store = &self.core.payloads;
         let content = timers.is_indexed().then(|| digest(timer).fold.short());
         let index = match content {
             Some(content) => timers.find_by(content, |slot| store.timers.get(slot.0) == timer),
@@ -494,7 +494,8 @@ impl<'a, P: Protocol> Ctx<'a, P> {
     /// Counts steps of work. Returns `false` if the run ends after this handler, which must return.
     #[inline]
     pub(crate) fn spend(&mut self, steps: u64) -> bool {
-        let (trace, work_max) = (self.core.observer.trace_mut(), RunLimit::current().work);
+        let trace = self.core.observer.trace_mut();
+        let work_max = RunLimit::current().work;
         trace.work += steps;
         let is_within = trace.work <= work_max;
         if !is_within {
@@ -532,7 +533,8 @@ impl<'a, P: Protocol> Ctx<'a, P> {
 
     /// Returns whether another node that is up has reported unfinished work in [`Tally::busy`].
     pub(crate) fn is_other_node_busy(&mut self) -> bool {
-        let (me, busy) = (self.me, self.core.observer.counters().tally.busy);
+        let me = self.me;
+        let busy = self.core.observer.counters().tally.busy;
         busy.iter().any(|node| node != me && !self.core.runtime(node).is_down())
     }
 
@@ -562,7 +564,8 @@ impl<'a, P: Protocol> Ctx<'a, P> {
     /// Samples a random timer delay, derived from `label` and `topic` (a correlation key). During
     /// model checking, returns the distribution's whole range.
     pub fn delay(&mut self, label: &str, topic: impl Into<Topic>, distribution: &Sampler) -> Delay {
-        let (min, max) = (distribution.min(), distribution.max());
+        let min = distribution.min();
+        let max = distribution.max();
         if self.core.capture.is_some() || min == max {
             return Delay::Between(min, max);
         }

@@ -21,7 +21,8 @@ impl<P: Protocol> Ctx<'_, P> {
     /// node has emitted facts under that key before: every new leader reports the committed entries
     /// of a replicated log, because it cannot know which its predecessor reported.
     pub(crate) fn emit_facts(&mut self, key: Option<u64>, describe: impl FnOnce(&mut Facts)) {
-        let (me, is_immediate) = (self.me(), self.begin_nonblocking_effect());
+        let me = self.me();
+        let is_immediate = self.begin_nonblocking_effect();
         let mut facts = self.core().observer.take_fact_buffer();
         describe(&mut facts);
         if is_immediate {
@@ -39,7 +40,8 @@ impl<P: Protocol> Ctx<'_, P> {
         if self.has_crashed_in_handler() {
             return;
         }
-        let (me, mut facts) = (self.me(), self.core().observer.take_fact_buffer());
+        let me = self.me();
+        let mut facts = self.core().observer.take_fact_buffer();
         describe(&mut facts);
         self.core().emit_facts(me, None, facts.as_slice());
         self.core().observer.return_fact_buffer(facts);

@@ -68,7 +68,8 @@ impl<P: Protocol> Ctx<'_, P> {
     /// Attaches printed text to an event of a recorded run. This is not an effect, so printing
     /// does not change a run.
     pub(crate) fn print(&mut self, event: EventId, text: &str) {
-        let (me, core) = (self.me(), self.core());
+        let me = self.me();
+        let core = self.core();
         if core.observer.is_recording() {
             let mut facts = core.observer.take_fact_buffer();
             facts.emit_event(PRINT_EVENT, &[("text", text.to_owned().into())]);
@@ -102,7 +103,8 @@ impl<P: Protocol> Ctx<'_, P> {
     /// Returns the incarnation of a node whose kernel would answer a TCP keepalive: it is up or
     /// paused, and no partition is in the way.
     pub(crate) fn probe(&mut self, node: NodeId) -> Option<u16> {
-        let (me, core) = (self.me(), self.core());
+        let me = self.me();
+        let core = self.core();
         if core.capture.is_some() {
             return Some(0);
         }

@@ -99,7 +99,8 @@ impl<P: Protocol> Ctx<'_, P> {
     #[track_caller]
     pub fn rng(&mut self, label: &str, topic: impl Into<Topic>) -> NodeRng {
         assert!(self.core().choose_branch(1).is_none(), "{RNG_NOT_EXPLORABLE}");
-        let (me, topic) = (self.me(), topic.into());
+        let me = self.me();
+        let topic = topic.into();
         let drawn = self.draw_choice(label, topic, ChoiceKind::Free, |random| random);
         let random = &mut self.core().random;
         let name = [random.name_hash(me), name_hash(label), topic.0, 1];
@@ -135,7 +136,8 @@ mod tests {
 
     #[test]
     fn bytes_are_the_u64_values_in_little_endian_order() {
-        let (mut rng, mut bytes) = (NodeRng::new(3), [0; 11]);
+        let mut rng = NodeRng::new(3);
+        let mut bytes = [0; 11];
         rng.clone().fill_bytes(&mut bytes);
         let words = [rng.next_u64().to_le_bytes(), rng.next_u64().to_le_bytes()].concat();
         assert_eq!(bytes, words[..11]);

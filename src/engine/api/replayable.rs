@@ -135,7 +135,8 @@ impl<T> Deref for Replayable<T> {
 /// Takes constant time. The first use of the clone replays the history.
 impl<T> Clone for Replayable<T> {
     fn clone(&self) -> Self {
-        let (create, latest) = (self.create.clone(), self.latest.clone());
+        let create = self.create.clone();
+        let latest = self.latest.clone();
         Self { value: OnceCell::new(), create, latest, ..*self }
     }
 }
@@ -199,7 +200,8 @@ mod tests {
         assert_eq!(key(&stack(&[1, 2])), key(&stack(&[1, 2])));
         assert_ne!(key(&stack(&[1, 2])), key(&stack(&[1, 3])));
         assert_ne!(key(&stack(&[1, 2])), key(&stack(&[2, 1])));
-        let (mut cleared, mut reversed) = (stack(&[1, 2]), stack(&[1, 2]));
+        let mut cleared = stack(&[1, 2]);
+        let mut reversed = stack(&[1, 2]);
         cleared.update((), |stack, ()| stack.0.clear());
         reversed.update((), |stack, ()| stack.0.reverse());
         assert_ne!(key(&cleared), key(&reversed));

@@ -234,7 +234,8 @@ impl Core {
 
     /// Returns whether a server is running and not partitioned from the client.
     fn is_reachable(&mut self, node: NodeId, client: ClientId) -> bool {
-        let (client, server) = (self.catalog.client_end(client), Endpoint::from(node));
+        let client = self.catalog.client_end(client);
+        let server = Endpoint::from(node);
         let is_partitioned = [(client, server), (server, client)]
             .iter()
             .any(|&(from, to)| self.network.partition_between(from, to).is_some());
@@ -242,7 +243,8 @@ impl Core {
     }
 
     fn resend_request(&mut self, op: OpId, to: NodeId) {
-        let (entry, now) = (*self.clients.entry(op), self.now());
+        let entry = *self.clients.entry(op);
+        let now = self.now();
         let retry = self.clients.retry_state(op).expect("only a pending operation is retried");
         retry.requests += 1;
         (retry.node, retry.sent_at) = (to, now);

@@ -107,7 +107,9 @@ pub(crate) const CALL_KIND: u32 = kind("Call");
 
 /// Computes a custom type's tag: the FNV-1a hash of its name, with the top bit set.
 pub const fn kind(name: &str) -> u32 {
-    let (bytes, mut hash, mut index) = (name.as_bytes(), 0x811C_9DC5_u32, 0);
+    let bytes = name.as_bytes();
+    let mut hash = 0x811C_9DC5_u32;
+    let mut index = 0;
     while index < bytes.len() {
         hash = (hash ^ bytes[index] as u32).wrapping_mul(0x0100_0193);
         index += 1;

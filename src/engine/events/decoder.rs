@@ -66,7 +66,8 @@ impl FactDecoder {
         }
         let mut numbers = self.latest.take().map_or_else(List::new, |latest| latest.said.numbers);
         numbers.clear();
-        let (role, said) = (ValueRole::from_key(key), CustomValue { kind, numbers });
+        let role = ValueRole::from_key(key);
+        let said = CustomValue { kind, numbers };
         self.latest = Some(DecodedValue { signal: *signal, node, role, replayed, said });
         self.missing = (key & 0xFFFF) as usize;
         if self.missing == 0 { self.latest.as_ref() } else { self.append(&[value], rest) }
@@ -141,7 +142,8 @@ mod tests {
         let by_part: Vec<_> = FactDecoder::all(&signals).map(|decoded| decoded.said).collect();
         assert_eq!(by_part, values);
 
-        let (mut decoder, mut whole) = (FactDecoder::default(), Vec::new());
+        let mut decoder = FactDecoder::default();
+        let mut whole = Vec::new();
         let mut remaining = signals.as_slice();
         while let Some((first, rest, others)) = split_first_value(remaining) {
             whole.extend(decoder.feed_parts(first, rest).map(|decoded| decoded.said.clone()));

@@ -107,7 +107,8 @@ impl FactKind {
     pub(crate) fn split(fact: Fact) -> Option<(Self, [i64; 5])> {
         macro_rules! numbers {
             ($kind:ident: $($number:expr),+) => {{
-                let (given, mut all) = ([$($number as i64),+], [0; 5]);
+                let given = [$($number as i64),+];
+                let mut all = [0; 5];
                 all[..given.len()].copy_from_slice(&given);
                 Some((Self::$kind, all))
             }};

@@ -189,7 +189,8 @@ impl Placement {
 
     /// Returns whether `node` must store the register.
     pub(crate) fn is_home(self, node: NodeId, key: u32) -> bool {
-        let (node, nodes) = (u32::from(node.0), u32::from(self.nodes));
+        let node = u32::from(node.0);
+        let nodes = u32::from(self.nodes);
         node < nodes && (node + nodes - key % nodes) % nodes < self.copies.into()
     }
 }

@@ -259,7 +259,8 @@ fn encode_field(
             let names: Vec<&str> = info.fields.iter().map(|(name, _)| *name).collect();
             let unknown = node.fields().iter().find(|field| !names.contains(&field.name(text)));
             if let Some(field) = unknown {
-                let (name, known) = (field.name(text), names.join("`, `"));
+                let name = field.name(text);
+                let known = names.join("`, `");
                 return Err((
                     field.value.clone(),
                     format!("{} has no field `{name}`, but `{known}`", info.name),

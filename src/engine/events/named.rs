@@ -139,7 +139,8 @@ impl Facts {
     /// Reports a named event to the checkers. Declare it in
     /// [`Protocol::declarations`](crate::engine::api::protocol::Protocol::declarations).
     pub fn emit_event(&mut self, name: &str, fields: &[(&str, EventValue)]) {
-        let (numbers, fields) = (&mut self.encode_buffer, &fields[..fields.len().min(FIELDS_MAX)]);
+        let numbers = &mut self.encode_buffer;
+        let fields = &fields[..fields.len().min(FIELDS_MAX)];
         Symbol::new(name).put(numbers);
         numbers.push(fields.len() as i64);
         fields.iter().for_each(|(name, value)| put_value(Symbol::new(name), value, numbers));
@@ -202,7 +203,8 @@ fn scalar(tag: u64, number: i64) -> Option<Scalar> {
 pub(crate) fn take_map(numbers: &mut NumberCursor<'_>) -> Option<Vec<(Symbol, EventValue)>> {
     let count = numbers.number()?;
     let field = |_| {
-        let (tagged, number) = (numbers.number()? as u64, numbers.number()?);
+        let tagged = numbers.number()? as u64;
+        let number = numbers.number()?;
         let value = match scalar(tagged & TAG_MASK, number) {
             Some(value) => value.into(),
             None => take_text(usize::try_from(number).ok()?, numbers)?.into(),
@@ -216,7 +218,8 @@ pub(crate) fn take_map(numbers: &mut NumberCursor<'_>) -> Option<Vec<(Symbol, Ev
 pub(crate) fn find_in_map(map: &[i64], name: Symbol) -> Option<EventValue> {
     let numbers = &mut NumberCursor(map);
     for _ in 0..numbers.number()? {
-        let (tagged, number) = (numbers.number()? as u64, numbers.number()?);
+        let tagged = numbers.number()? as u64;
+        let number = numbers.number()?;
         match (Symbol::from_bits(tagged) == name, scalar(tagged & TAG_MASK, number)) {
             (true, Some(value)) => return Some(value.into()),
             (true, None) => {
@@ -233,7 +236,8 @@ pub(crate) fn find_in_map(map: &[i64], name: Symbol) -> Option<EventValue> {
 pub(crate) fn skip_map<'n>(numbers: &mut NumberCursor<'n>) -> Option<&'n [i64]> {
     let start = numbers.0;
     for _ in 0..numbers.number()? {
-        let (tagged, number) = (numbers.number()? as u64, numbers.number()?);
+        let tagged = numbers.number()? as u64;
+        let number = numbers.number()?;
         if tagged & TAG_MASK == TEXT {
             numbers.0 = numbers.0.get((number as usize).div_ceil(8)..)?;
         }
@@ -243,7 +247,8 @@ pub(crate) fn skip_map<'n>(numbers: &mut NumberCursor<'n>) -> Option<&'n [i64]> 
 
 /// Decodes a field whose decimal, time or uuid is encoded as its spelling.
 fn take_field(numbers: &mut NumberCursor<'_>) -> Option<(Symbol, Scalar)> {
-    let (tagged, number) = (numbers.number()? as u64, numbers.number()?);
+    let tagged = numbers.number()? as u64;
+    let number = numbers.number()?;
     let value = match scalar(tagged & TAG_MASK, number) {
         Some(value) => value,
         None => Scalar::from_spelling(&take_text(usize::try_from(number).ok()?, numbers)?)?,

@@ -139,7 +139,8 @@ impl Core {
 
     /// Makes the random draw for a named parameter of the fault that is being injected.
     pub(crate) fn draw_param(&self, rule: u16, param: &str) -> u64 {
-        let (id_hash, injection_key) = (self.faults.id_hash(rule), self.faults.injection_key(rule));
+        let id_hash = self.faults.id_hash(rule);
+        let injection_key = self.faults.injection_key(rule);
         self.random.key(Purpose::Faults, [id_hash, name_hash(param), injection_key, 0]).word(0, 0)
     }
 
@@ -314,7 +315,8 @@ impl Core {
             }
             FaultAction::FailForce { node, down, keeps: surviving } => {
                 let node = self.draw_target(rule, node, actor);
-                let (down, surviving) = (self.draw_duration(rule, down), *surviving);
+                let down = self.draw_duration(rule, down);
+                let surviving = *surviving;
                 let injection_key = self.faults.injection_key(rule);
                 let failure = PendingSyncFailure { rule, injection_key, downtime: down, surviving };
                 self.storage(node).inject_sync_failure(failure);
@@ -458,7 +460,8 @@ impl Core {
         }
         self.discard_records(node);
         if self.observer.is_recording() {
-            let (rule, injection_key) = (crash.rule, crash.injection_key);
+            let rule = crash.rule;
+            let injection_key = crash.injection_key;
             self.observer.log_decision(RandomDecision::Kept {
                 rule,
                 strike: injection_key,
@@ -571,7 +574,9 @@ impl Core {
         if matches!(job, AsyncJob::Log(_)) {
             self.storage(node).fail_job(job, failed_sync);
         }
-        let (effects_left, at_end, handler) = (0, true, None);
+        let effects_left = 0;
+        let at_end = true;
+        let handler = None;
         self.crash(
             node,
             PendingCrash {

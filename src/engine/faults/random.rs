@@ -196,7 +196,8 @@ impl Core {
     /// Chooses the fault kinds that this seed enables (swarm testing), schedules the timed fault
     /// rules, and chooses a clock origin that leaves room for their clock jumps.
     pub(crate) fn schedule_rules(&mut self) {
-        let (setup, draws) = (Arc::clone(&self.setup), self.random.draws());
+        let setup = Arc::clone(&self.setup);
+        let draws = self.random.draws();
         let enables = |class| setup.swarm == Swarm::Off || swarm_enables(draws, class);
         self.faults.select_rules(&setup.rules, |rule| {
             !rule.when.is_random() || enables(rule.what.class())

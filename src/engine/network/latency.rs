@@ -129,7 +129,8 @@ impl LatencyState {
         } else {
             links.map(|l| LinkSamplers::of(l, cap)).collect()
         };
-        let (model, late) = (LatencyModel::Measured, Probability::NEVER);
+        let model = LatencyModel::Measured;
+        let late = Probability::NEVER;
         Self { model, cap, samplers, late_probability: late, stalls: Vec::new() }
     }
 

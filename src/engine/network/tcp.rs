@@ -90,7 +90,8 @@ impl Core {
     /// Records that the network keeps a message of a connection until this time.
     pub(crate) fn stall(&mut self, envelope: &Envelope, until: Time) {
         let Some(Segment { connection, is_request, .. }) = self.segment(envelope) else { return };
-        let (caller, since) = (if is_request { envelope.from } else { envelope.to }, self.now());
+        let caller = if is_request { envelope.from } else { envelope.to };
+        let since = self.now();
         let stall = self.network.stalls.entry((caller, connection));
         stall.or_insert(Stall { since, until }).until = until;
     }
@@ -121,7 +122,8 @@ impl Core {
         if !self.faults.may_trigger(TriggerEvent::Send, label) {
             return self.send_on_link(envelope, topic, &faults);
         }
-        let (event, peer) = (TriggerEvent::Send, Some(to));
+        let event = TriggerEvent::Send;
+        let peer = Some(to);
         let site = FaultTriggerPoint { event, label, node: from, peer, topic };
         if self.run_triggers(TriggerPhase::Before, site, &mut faults) == HandlerFlow::Crash {
             self.payloads.discard(Payload::Message(message));

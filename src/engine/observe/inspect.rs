@@ -116,7 +116,8 @@ impl<P: Protocol> World<P> {
     /// Samples a node's metrics without formatting anything.
     pub fn gauges(&self, node: NodeId) -> NodeGauges {
         let index = usize::from(node.0);
-        let (runtime, now) = (&self.core.runtimes[index], self.core.now());
+        let runtime = &self.core.runtimes[index];
+        let now = self.core.now();
         let ahead = runtime.clock.since_origin(now) - i128::from(now.as_nanos());
         let ahead = i64::try_from(ahead).unwrap_or(if ahead < 0 { i64::MIN } else { i64::MAX });
         let breakers = if runtime.is_down() { Vec::new() } else { self.states[index].breakers() };
@@ -160,7 +161,8 @@ impl Core {
         let mut count = 0;
         let mut count_event = |event: &Event| {
             if let Event::Deliver(envelope) = event {
-                let (of, from) = (usize::from(envelope.label), self.role(envelope.from));
+                let of = usize::from(envelope.label);
+                let from = self.role(envelope.from);
                 count += u64::from((of, usize::from(from)) == (label, role));
             }
         };
@@ -201,7 +203,9 @@ impl Core {
         let index = usize::from(node.0);
         let runtime = &self.runtimes[index];
         let state = if runtime.is_down() { Vec::new() } else { self.format_state(state) };
-        let (mut timers, mut behind_force, mut inbox) = (Vec::new(), Vec::new(), Vec::new());
+        let mut timers = Vec::new();
+        let mut behind_force = Vec::new();
+        let mut inbox = Vec::new();
         for (timer, slot) in runtime.timers.iter() {
             let due = match slot {
                 Some(slot) => self.scheduler.due(*slot),
@@ -219,7 +223,8 @@ impl Core {
             inbox.extend(self.describe_event(&queued.event));
         }
         sort_by_deadline(&mut timers);
-        let (conditions, log) = (status_flags(runtime.status), Vec::new());
+        let conditions = status_flags(runtime.status);
+        let log = Vec::new();
         NodeView { conditions, state, log, timers, behind_force, inbox }
     }
 
@@ -292,7 +297,8 @@ impl Core {
         for (arrives, sent, event) in self.scheduler.pending_by_time() {
             let (from, to, message) = match event {
                 Event::Deliver(envelope) => {
-                    let (from, to) = (envelope.from.into(), envelope.to.into());
+                    let from = envelope.from.into();
+                    let to = envelope.to.into();
                     (from, to, self.format_payload(Payload::Message(envelope.message)))
                 }
                 Event::Request { op, node } => {
@@ -326,7 +332,9 @@ fn debug_fields(text: &str) -> Vec<(String, String)> {
 
 /// Splits at the commas outside brackets and string literals.
 fn split_top_level(text: &str) -> Vec<&str> {
-    let (mut parts, mut from, mut depth) = (Vec::new(), 0, 0_u32);
+    let mut parts = Vec::new();
+    let mut from = 0;
+    let mut depth = 0_u32;
     let mut at = 0;
     while let Some(ch) = text[at..].chars().next() {
         match ch {

@@ -50,7 +50,8 @@ pub(crate) struct Observer {
 
 impl Observer {
     pub(crate) fn new(catalog: &Catalog) -> Self {
-        let (messages, records) = (catalog.messages.names().len(), catalog.records.names().len());
+        let messages = catalog.messages.names().len();
+        let records = catalog.records.names().len();
         Self {
             trace: Trace::default(),
             counters: Counters::new(catalog.roles.len(), messages, records, catalog.steps.len()),

@@ -98,7 +98,8 @@ impl Rewriter {
             return &text[length..];
         }
         let mut chars = text.chars();
-        let (char, rest) = (chars.next().unwrap_or_default(), chars.as_str());
+        let char = chars.next().unwrap_or_default();
+        let rest = chars.as_str();
         let bracket = self.open.last().map(|group| group.bracket);
         match char {
             NODE_MARK => {

@@ -248,8 +248,11 @@ impl Action {
         target: Option<NodeId>,
         fields: &Fields,
     ) -> Self {
-        let (fields, tables) = (fields.clone(), Vec::new());
-        let (reads, writes, starts) = (Vec::new(), Vec::new(), Vec::new());
+        let fields = fields.clone();
+        let tables = Vec::new();
+        let reads = Vec::new();
+        let writes = Vec::new();
+        let starts = Vec::new();
         Self {
             kind,
             text,

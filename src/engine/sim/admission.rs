@@ -44,7 +44,9 @@ impl Core {
         let Some(partition) = self.network.partition_between(endpoints.0, endpoints.1) else {
             return false;
         };
-        let (rule, until, mode) = (partition.rule, partition.until, partition.held);
+        let rule = partition.rule;
+        let until = partition.until;
+        let mode = partition.held;
         self.count_fault_effect(rule);
         match queued.event {
             ref event if mode == PartitionMode::Hold && until < Time::MAX => {
@@ -70,7 +72,9 @@ impl Core {
         if let Some(partition) =
             self.network.partition_between(envelope.from.into(), envelope.to.into())
         {
-            let (rule, until, mode) = (partition.rule, partition.until, partition.held);
+            let rule = partition.rule;
+            let until = partition.until;
+            let mode = partition.held;
             self.count_fault_effect(rule);
             if mode == PartitionMode::Hold && until < Time::MAX {
                 self.stall(&envelope, until);
@@ -196,7 +200,8 @@ impl Core {
         if !self.faults.may_trigger(site.event, site.label) {
             return Some(AfterTriggers(None));
         }
-        let (cause, disposition) = (self.cause, self.run_before_triggers(site));
+        let cause = self.cause;
+        let disposition = self.run_before_triggers(site);
         if disposition != EventDisposition::Run {
             self.drop_or_defer(disposition, site.node, QueuedEvent { cause, event });
             return None;
@@ -269,7 +274,8 @@ impl Core {
             return None;
         }
         let digest = self.payloads.digest(Payload::Timer(timer));
-        let (label, content) = (self.catalog.timers.index(&digest), digest.fold.short());
+        let label = self.catalog.timers.index(&digest);
+        let content = digest.fold.short();
         if self.faults.may_trigger(TriggerEvent::Timer, label) {
             return None;
         }
@@ -287,7 +293,8 @@ impl Core {
         node: NodeId,
         timer: TimerSlot,
     ) -> Option<(AfterTriggers, u64)> {
-        let (timers, payload) = (&self.runtimes[usize::from(node.0)].timers, Payload::Timer(timer));
+        let timers = &self.runtimes[usize::from(node.0)].timers;
+        let payload = Payload::Timer(timer);
         let equal = timers.find(timer, &self.payloads);
         let Some(due) = equal.filter(|&index| timers[index].1.is_none()) else {
             self.runtime(node).triggers_ran = false;
@@ -295,7 +302,8 @@ impl Core {
             return None; // Cancelled or reset while in the inbox.
         };
         let digest = self.payloads.digest(payload);
-        let (label, content) = (self.catalog.timers.index(&digest), digest.fold.short());
+        let label = self.catalog.timers.index(&digest);
+        let content = digest.fold.short();
         let site = FaultTriggerPoint {
             event: TriggerEvent::Timer,
             label,
@@ -321,7 +329,8 @@ impl Core {
         }
         let now = self.scheduler.now();
         let runtime = self.runtime(node);
-        let (is_restart, wiped) = (runtime.booted, runtime.last_crash_mode == CrashMode::Wipe);
+        let is_restart = runtime.booted;
+        let wiped = runtime.last_crash_mode == CrashMode::Wipe;
         (runtime.status, runtime.booted, runtime.booted_at) = (0, true, now);
         runtime.permanently_down = false;
         let description = || if wiped { "finds an empty disk".to_owned() } else { String::new() };

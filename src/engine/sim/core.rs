@@ -97,7 +97,8 @@ impl<P: Protocol> DerefMut for Core<PayloadStore<P>> {
 
 impl<P: Protocol> Core<PayloadStore<P>> {
     pub(crate) fn new(setup: Arc<RunSetup>, catalog: Arc<Catalog>, slots: SlotPolicy) -> Self {
-        let (nodes, clients) = (catalog.nodes.len(), setup.workload.clients());
+        let nodes = catalog.nodes.len();
+        let clients = setup.workload.clients();
         Self {
             scheduler: Scheduler::new(setup.ties),
             random: RandomSource::new(&catalog, clients),
@@ -374,7 +375,9 @@ impl Core {
         content: u64,
         text: String,
     ) {
-        let (at, cause, (who, peer)) = (self.now(), self.cause, endpoints);
+        let at = self.now();
+        let cause = self.cause;
+        let (who, peer) = endpoints;
         let trace = self.observer.trace_mut();
         let event = trace.latest();
         trace.record(

@@ -103,7 +103,8 @@ impl Core {
         let duration = self.draw_service_time(node, event)?;
         let runtime = self.runtime(node);
         runtime.handlers_started += 1;
-        let (handler_id, incarnation) = (runtime.handlers_started, runtime.incarnation);
+        let handler_id = runtime.handlers_started;
+        let incarnation = runtime.incarnation;
         runtime.running_handlers.push(handler_id);
         self.schedule_event(
             self.now() + duration,

@@ -586,7 +586,8 @@ impl Core {
     }
 
     pub(crate) fn read_clock(&mut self, node: NodeId) -> Time {
-        let (now, origin) = (self.now(), self.clock_origin);
+        let now = self.now();
+        let origin = self.clock_origin;
         let runtime = self.runtime(node);
         let reading = runtime.clock.read(now, origin);
         if let Some(rule) = runtime.clock.jumped_by.take() {

@@ -329,8 +329,8 @@ impl Catalog {
     fn of<P: Protocol>(config: &P::Config) -> Self {
         let labels =
             [Labels::of::<P::Message>(), Labels::of::<P::Record>(), Labels::of::<P::Timer>()];
-        let (declared, mut words) =
-            (P::declarations(config), custom_types(P::UNDERSTANDS, P::WORDS));
+        let declared = P::declarations(config);
+        let mut words = custom_types(P::UNDERSTANDS, P::WORDS);
         words.retain(|info| !declared.unused_types.contains(info));
         let catalog = Self::new(P::topology(config), labels, P::Step::ALL, declared);
         Self { requests: P::UNDERSTANDS, words, ..catalog }
@@ -488,7 +488,8 @@ fn custom_types(
         panic!("{name} is an operation of all protocols: call the word otherwise");
     }
     for pair in types.windows(2) {
-        let (one, other) = (pair[0].name, pair[1].name);
+        let one = pair[0].name;
+        let other = pair[1].name;
         assert!(pair[0].kind != pair[1].kind, "the words {one} and {other} collide: rename one");
     }
     types

@@ -118,8 +118,8 @@ mod tests {
 
     #[test]
     fn the_index_agrees_with_a_linear_scan() {
-        let (mut store, mut timers) =
-            (PayloadStore::<Services>::new(SlotPolicy::Retained), TimerSet::default());
+        let mut store = PayloadStore::<Services>::new(SlotPolicy::Retained);
+        let mut timers = TimerSet::default();
         let mut indexed = Vec::new();
         // Each round sets all 211 timers or cancels them, in another order.
         for number in (1..=4).flat_map(|round| (0..211).map(move |nth| nth * round * 31 % 211)) {

@@ -115,7 +115,8 @@ impl<P: Protocol> World<P> {
     /// Handles all events up to `until`. Can be called again to continue.
     pub fn run_until(&mut self, until: Time, sink: &mut dyn SignalSink) -> RunSummary {
         let end = self.core.setup.end;
-        let (mut instant, mut events_at_instant) = (self.core.now(), 0);
+        let mut instant = self.core.now();
+        let mut events_at_instant = 0;
         let is_recording_all = self.trace().is_recording_all();
         let limit = if is_recording_all { RECORDED_EVENTS_MAX } else { u64::MAX };
         let events_max = self.events_max.min(limit).min(RunLimit::current().events);
@@ -157,7 +158,8 @@ impl<P: Protocol> World<P> {
         if cfg!(debug_assertions) && until >= end {
             self.core.assert_invariants();
         }
-        let (quiet_at, progress_at) = (self.core.now(), self.core.observer.progress_at());
+        let quiet_at = self.core.now();
+        let progress_at = self.core.observer.progress_at();
         RunSummary { outcome, quiet_at, progress_at, end, healed: self.core.faults.is_healed() }
     }
 
@@ -325,7 +327,8 @@ impl<P: Protocol> World<P> {
     /// Handles the completion of a disk job. The disk keeps working during a pause, but deferred
     /// effects wait for the resume.
     pub(crate) fn complete_disk_job(&mut self, node: NodeId, job: AsyncJob) {
-        let (cause, now) = (self.core.cause, self.core.now());
+        let cause = self.core.cause;
+        let now = self.core.now();
         let runtime = self.core.runtime(node);
         if let Some((until, rule)) = runtime.storage.stalled_until(now) {
             let incarnation = runtime.incarnation;
@@ -413,7 +416,8 @@ impl<P: Protocol> World<P> {
     #[inline(always)]
     fn deliver(&mut self, envelope: Envelope) {
         let Envelope { from, to, label, digest, message, .. } = envelope;
-        let (endpoints, payload) = ((to.into(), from.into()), Payload::Message(message));
+        let endpoints = (to.into(), from.into());
+        let payload = Payload::Message(message);
         self.core.cause =
             self.core.trace_payload(TraceKind::Deliver, endpoints, label, digest, payload);
         let role = self.core.role(from);

@@ -340,7 +340,8 @@ impl Disk {
     pub(crate) fn write(&mut self, name: FileName, offset: u32, bytes: &[u8]) {
         let file = self.find(name).unwrap_or_else(|| self.create(name));
         let file = self.files.get_mut(&file).expect("a directory entry refers to an existing file");
-        let (start, end) = (offset as usize, offset as usize + bytes.len());
+        let start = offset as usize;
+        let end = offset as usize + bytes.len();
         let first = start.min(file.cached.len()) / SECTOR_BYTES;
         if file.cached.len() < end {
             file.cached.resize(end, 0);

@@ -199,7 +199,8 @@ impl Core {
     /// Performs a non-blocking file operation. A write that needs space on a full disk crashes the
     /// node; a protocol can check for space first.
     pub(crate) fn apply_file_effect(&mut self, node: NodeId, effect: FileEffect) -> HandlerFlow {
-        let (endpoint, content) = (node.into(), digest(&effect).fold.short());
+        let endpoint = node.into();
+        let content = digest(&effect).fold.short();
         self.trace_event(TraceKind::FileWrite, (endpoint, endpoint), u16::MAX, content, || {
             effect.to_string()
         });

@@ -65,7 +65,8 @@ pub(crate) struct LogCrashCounts {
 impl<R> Log<R> {
     pub(crate) fn new() -> Self {
         let none = Lsn(0);
-        let (entries, has_gap) = (Vec::new(), false);
+        let entries = Vec::new();
+        let has_gap = false;
         Self {
             entries,
             base: none,
@@ -215,7 +216,8 @@ impl<R> Log<R> {
     }
 
     pub(crate) fn assert_invariants(&self) {
-        let (base, end) = (self.base, self.end());
+        let base = self.base;
+        let end = self.end();
         assert!(
             [base, self.stable, self.durable, end].is_sorted(),
             "only written records are synced"

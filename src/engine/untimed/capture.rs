@@ -185,7 +185,8 @@ impl Core {
             Delay::Exactly(duration) => (duration, duration),
             Delay::Between(delay_min, delay_max) => (delay_min, delay_max),
         };
-        let (not_before, key) = (self.earliest_deadline(delay_min), self.timer_key(timer));
+        let not_before = self.earliest_deadline(delay_min);
+        let key = self.timer_key(timer);
         if let Some(timed) = self.timed_capture() {
             timed.deadlines.insert((node, key), not_before);
         }
@@ -260,7 +261,8 @@ impl Core {
         self.untimed_capture()?;
         let bits = (0..all.min(64)).map(|index| self.choose_branch(2).unwrap_or(0) << index);
         let sectors = bits.fold(0, |all, one| all | one);
-        let (sectors_all, names_all) = (all, names);
+        let sectors_all = all;
+        let names_all = names;
         let names = self.choose_branch(u64::from(names) + 1).unwrap_or(0) as u32;
         let files = SurvivingFiles { sectors, sectors_all, names, names_all };
         self.untimed_capture()?.surviving_files = Some(files);

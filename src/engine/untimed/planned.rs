@@ -63,7 +63,9 @@ pub fn first_operations(
             RequestTarget::Any => pick_server(&catalog.serving, draw.draw_u64("node")),
         };
         let op = workload.number(client, nth);
-        let (operation, invoked_at, invoked) = (request.operation, Time::ZERO, EventId(0));
+        let operation = request.operation;
+        let invoked_at = Time::ZERO;
+        let invoked = EventId(0);
         let entry = HistoryEntry { op, client, node, operation, invoked_at, invoked, ending: None };
         planned.push(PlannedOperation { entry, waits_for });
         for (client, delay) in workload.follow_ups(&draw) {
@@ -88,7 +90,8 @@ pub fn custom_requests(
     seed: Seed,
     planned: &[PlannedOperation],
 ) -> Vec<(OpId, CustomValue)> {
-    let (draws, workload) = (Draws::new(seed), &setup.workload);
+    let draws = Draws::new(seed);
+    let workload = &setup.workload;
     let decode = |PlannedOperation { entry, .. }: &PlannedOperation| {
         let short = CustomValue::from_operation(entry.operation)?;
         let nth = (0..u64::MAX).find(|&nth| workload.number(entry.client, nth) == entry.op)?;

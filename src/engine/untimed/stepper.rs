@@ -134,7 +134,8 @@ impl NodeStepper {
         }
         let local = state.summary.local.iter();
         let local = local.map(|message| self.envelopes[message.0 as usize]).collect();
-        let (jobs, active) = (state.jobs.clone(), state.timers.clone());
+        let jobs = state.jobs.clone();
+        let active = state.timers.clone();
         let earliest = TimeBound::from(self.time_bound);
         *self.untimed_capture() = UntimedCapture {
             local,
@@ -193,8 +194,8 @@ impl NodeStepper {
         crash_point: HandlerCrashPoint,
         script: Vec<(u64, u64)>,
     ) -> HandlerRun {
-        let (slot_counts, interned) =
-            (self.world.core().payloads.slot_counts(), self.interned_count());
+        let slot_counts = self.world.core().payloads.slot_counts();
+        let interned = self.interned_count();
         self.load(at, crash_point, script);
         self.apply_input(at, input);
         let node = self.states[at.0 as usize].summary.node;
@@ -208,7 +209,8 @@ impl NodeStepper {
             self.world.core().observer.signals().iter().map(|signal| signal.what).collect();
         let branches = self.untimed_capture().script.iter().map(|&(chosen, _)| chosen).collect();
         let counts = &self.world.core().observer.counters().nodes;
-        let (kept, lost) = (counts.records_kept as u32, counts.records_lost as u32);
+        let kept = counts.records_kept as u32;
+        let lost = counts.records_lost as u32;
         let files = self.untimed_capture().surviving_files.take();
         let readings = std::mem::take(&mut self.untimed_capture().clock_branches);
         let TimeBound { at: earliest, was_used } = self.untimed_capture().time_bound;
@@ -265,8 +267,8 @@ impl NodeStepper {
         let down = runtime.is_down();
         let untimed = self.untimed_capture();
         let local = std::mem::take(&mut untimed.local);
-        let (jobs, active) =
-            (std::mem::take(&mut untimed.jobs), std::mem::take(&mut untimed.timers));
+        let jobs = std::mem::take(&mut untimed.jobs);
+        let active = std::mem::take(&mut untimed.timers);
         let (local, jobs, active) =
             if down { (Vec::new(), VecDeque::new(), Vec::new()) } else { (local, jobs, active) };
         // Local messages are part of the node's state, not of the network.
@@ -276,7 +278,8 @@ impl NodeStepper {
         let keys = local.iter().map(|message| self.messages[message.0 as usize].key);
         let local_key = keys.fold(0, u128::wrapping_add);
         let runtime = &self.world.core().runtimes[usize::from(node.0)];
-        let (core, state) = (self.world.core(), self.world.state_key(node));
+        let core = self.world.core();
+        let state = self.world.state_key(node);
         let timers = timers_key(core, &active, self.options.timers);
         let key = StateKeyInputs { node, state, core, jobs: &jobs, timers, local: local_key }.key();
         if let Some(&known) = self.state_ids.get(&key) {
@@ -301,7 +304,8 @@ impl NodeStepper {
         self.state_bytes += size_of::<(StateEntry, NodeRuntime)>()
             + 2 * self.world.save(node)
             + records * RECORD_BYTES;
-        let (uninterrupted, interrupted) = (Table::new(), Table::new());
+        let uninterrupted = Table::new();
+        let interrupted = Table::new();
         self.states.push(StateEntry {
             summary,
             runtime,
@@ -334,7 +338,8 @@ impl NodeStepper {
             return known;
         }
         let id = MessageId(self.messages.len() as u32);
-        let (from, to) = (envelope.from, envelope.to);
+        let from = envelope.from;
+        let to = envelope.to;
         let text = self.world.core().format_payload(Payload::Message(envelope.message));
         self.messages.push(MessageInfo { from, to, key, text });
         self.envelopes.push(envelope);
@@ -446,8 +451,12 @@ fn without_time(setup: &RunSetup) -> Arc<RunSetup> {
 
 /// Creates a crash that happens after `effects_left` effects, if the handler has more.
 fn pending_crash(effects_left: u32) -> PendingCrash {
-    let (rule, at_end, surviving, injection_key, handler, down) =
-        (0, false, SurvivingData::default(), 0, None, None);
+    let rule = 0;
+    let at_end = false;
+    let surviving = SurvivingData::default();
+    let injection_key = 0;
+    let handler = None;
+    let down = None;
     PendingCrash {
         rule,
         effects_left,

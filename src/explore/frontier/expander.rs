@@ -162,7 +162,9 @@ impl<'p> Expander<'p> {
         let [state, scratch, ..] = &mut path[edges.len() - 1..] else {
             unreachable!("a path ends with a scratch state")
         };
-        let (own_key, mut generated, mut is_terminal) = (model.key(state), 0, true);
+        let own_key = model.key(state);
+        let mut generated = 0;
+        let mut is_terminal = true;
         model.successors_in(state, scratch, |ordinal, next| {
             let key = model.key(next);
             is_terminal &= key == own_key;

@@ -97,7 +97,8 @@ fn released_texts(text: &str) -> impl Iterator<Item = String> {
 
 /// Removes each line comment and the white space before it.
 fn without_comments(text: &str) -> String {
-    let (mut code, mut is_in_string) = (String::new(), false);
+    let mut code = String::new();
+    let mut is_in_string = false;
     let mut letters = text.chars().peekable();
     while let Some(letter) = letters.next() {
         if !is_in_string && letter == '/' && letters.peek() == Some(&'/') {

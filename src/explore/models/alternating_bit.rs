@@ -102,7 +102,8 @@ impl AlternatingBit {
         if state.messages != Queue::EMPTY {
             let first = state.messages.at(0);
             let messages = state.messages.without(0);
-            let (receiver_bit, received) = (first >> 1, first & 1);
+            let receiver_bit = first >> 1;
+            let received = first & 1;
             found(ordinal(2, 0), &State { messages, receiver_bit, received, ..state });
         }
         if state.acknowledgements.len() < self.queue_max {
@@ -136,7 +137,9 @@ impl Model for AlternatingBit {
 
     fn initial(&self, found: &mut impl FnMut(&State)) {
         for choice in 0..8 {
-            let (bit, sent, received) = (choice >> 2, choice >> 1 & 1, choice & 1);
+            let bit = choice >> 2;
+            let sent = choice >> 1 & 1;
+            let received = choice & 1;
             found(&State {
                 messages: Queue::EMPTY,
                 acknowledgements: Queue::EMPTY,
@@ -180,7 +183,8 @@ impl Model for AlternatingBit {
     }
 
     fn describe(&self, _: &State, ordinal: Ordinal) -> String {
-        let (label, detail) = (KINDS[self.kind(ordinal)], ordinal.0 & 0xFF);
+        let label = KINDS[self.kind(ordinal)];
+        let detail = ordinal.0 & 0xFF;
         match self.kind(ordinal) {
             0 => format!("{label}: {}", ["a", "b"][detail as usize]),
             5 | 6 => format!("{label}: number {} in the queue", detail + 1),

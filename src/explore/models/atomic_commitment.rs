@@ -201,7 +201,8 @@ impl AtomicCommitment {
             Broadcast::Reliable => self.forward(state, i, i),
             Broadcast::Simple | Broadcast::LateForward => self.get(state, DECISION, i),
         };
-        let (received, sent) = (self.forward(state, j, i), self.forward(state, i, j));
+        let received = self.forward(state, j, i);
+        let sent = self.forward(state, i, j);
         match kind {
             10 if received != NONE => self.receive_decision(state, i, received),
             11 if known != NONE && sent == NONE => Some(self.set_forward(state, i, j, known)),
@@ -349,7 +350,9 @@ impl Model for AtomicCommitment {
     }
 
     fn describe(&self, _: &u128, ordinal: Ordinal) -> String {
-        let (kind, i, j) = (ordinal.0 >> 8, ordinal.0 >> 4 & 15, ordinal.0 & 15);
+        let kind = ordinal.0 >> 8;
+        let i = ordinal.0 >> 4 & 15;
+        let j = ordinal.0 & 15;
         let label = KINDS[kind as usize];
         match kind {
             0..COORDINATOR_ONLY_KINDS => String::from(label),

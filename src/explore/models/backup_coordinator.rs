@@ -87,7 +87,8 @@ impl BackupCoordinator {
     fn guards(self, state: u128) -> Guards {
         let any = |value| (0..self.managers).any(|rm| rm_state(state, rm) == value);
         let prepared = (0..self.managers).all(|rm| rm_state(state, rm) == PREPARED);
-        let (committed, any_failed) = (any(COMMITTED), any(FAILED));
+        let committed = any(COMMITTED);
+        let any_failed = any(FAILED);
         Guards {
             may_commit: prepared || committed,
             may_abort: (any(ABORTED) || any_failed) && !committed,
@@ -132,7 +133,8 @@ impl BackupCoordinator {
     }
 
     fn rm_step(state: u128, kind: u32, rm: u32, guards: Guards) -> Option<u128> {
-        let (own, decision) = (rm_state(state, rm), DECISION.get(state));
+        let own = rm_state(state, rm);
+        let decision = DECISION.get(state);
         if RM_DONE.row(rm, STRIDE).get(state) == 1 {
             return None;
         }

@@ -177,8 +177,10 @@ impl ModelEntry {
         progress: &mut ProgressCallback<'_>,
     ) -> Result<ExploreResult, ModelParamsError> {
         let size = params.size.unwrap_or(self.size.usual);
-        let (model, unit) = (self.name, self.size.of);
-        let (&min, &max) = (self.size.range.start(), self.size.range.end());
+        let model = self.name;
+        let unit = self.size.of;
+        let &min = self.size.range.start();
+        let &max = self.size.range.end();
         if !self.size.range.contains(&size) {
             return Err(ModelParamsError::Size {
                 model,

@@ -72,7 +72,8 @@ mod tests {
         fn setting_a_field_leaves_other_fields_unchanged(
             state: u128, at in 0..110_u32, width in 1..16_u32, value: u32,
         ) {
-            let (field, value) = (BitField::new(at, width), value & ((1 << width) - 1));
+            let field = BitField::new(at, width);
+            let value = value & ((1 << width) - 1);
             let changed = field.set(state, value);
             prop_assert_eq!(field.get(changed), value);
             prop_assert_eq!(field.set(changed, field.get(state)), state);

@@ -226,7 +226,9 @@ impl Model for PaxosCommit {
     }
 
     fn describe(&self, _: &u128, ordinal: Ordinal) -> String {
-        let (kind, rm, detail) = (ordinal.0 >> 8, ordinal.0 >> 4 & 15, ordinal.0 & 15);
+        let kind = ordinal.0 >> 8;
+        let rm = ordinal.0 >> 4 & 15;
+        let detail = ordinal.0 & 15;
         let label = KINDS[kind as usize];
         match kind {
             0 | 1 => String::from(label),

@@ -38,8 +38,10 @@ impl SimpleAllocator {
     }
 
     fn step(state: u128, kind: u32, client: u32, set: u32, held: u32) -> Option<u128> {
-        let (wants, holds) = (WANTS.row(client, STRIDE), HOLDS.row(client, STRIDE));
-        let (wanted, own) = (wants.get(state), holds.get(state));
+        let wants = WANTS.row(client, STRIDE);
+        let holds = HOLDS.row(client, STRIDE);
+        let wanted = wants.get(state);
+        let own = holds.get(state);
         match kind {
             0 if wanted == 0 && own == 0 => Some(wants.set(state, set)),
             1 if set & !(wanted & !held) == 0 => {
@@ -94,7 +96,8 @@ impl Model for SimpleAllocator {
     }
 
     fn describe(&self, _: &u128, ordinal: Ordinal) -> String {
-        let (client, set) = (ordinal.0 >> 8 & 0xFF, ordinal.0 & 0xFF);
+        let client = ordinal.0 >> 8 & 0xFF;
+        let set = ordinal.0 & 0xFF;
         let names: Vec<String> =
             (0..RESOURCES).filter(|r| set >> r & 1 == 1).map(|r| format!("r{}", r + 1)).collect();
         let label = KINDS[self.kind(ordinal)];

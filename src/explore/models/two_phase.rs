@@ -33,7 +33,8 @@ pub(super) const NODES_MAX: u32 = 10;
 const STRIDE: u32 = 6;
 /// A mask with the lowest bit of every resource manager's bit group.
 const COLUMN: u64 = {
-    let (mut column, mut rm) = (0, 0);
+    let mut column = 0;
+    let mut rm = 0;
     while rm < NODES_MAX {
         column |= 1 << (rm * STRIDE);
         rm += 1;
@@ -211,7 +212,8 @@ impl Model for TwoPhase {
 
     #[inline]
     fn violated(&self, &state: &u64) -> Option<Violation> {
-        let (decided, low) = (state >> 1 & self.column(), state & self.column());
+        let decided = state >> 1 & self.column();
+        let low = state & self.column();
         let both = Self::first_rm(decided & low).zip(Self::first_rm(decided & !low));
         both.map(|(committed, aborted)| disagreement(AGREEMENT, committed, aborted))
     }
@@ -235,7 +237,8 @@ impl Model for TwoPhase {
     }
 
     fn describe(&self, _: &u64, ordinal: Ordinal) -> String {
-        let (kind, rm) = (self.kind(ordinal), (ordinal.0 & 0xFF) / STRIDE + 1);
+        let kind = self.kind(ordinal);
+        let rm = (ordinal.0 & 0xFF) / STRIDE + 1;
         if kind < TM_ONLY_KINDS {
             return String::from(KINDS[kind]);
         }

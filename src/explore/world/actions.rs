@@ -128,7 +128,9 @@ impl WorldModel {
             NodeInput::Boot => PathEvent::Boot(node),
             NodeInput::Deliver(message) | NodeInput::Local(message) => {
                 let message = cache.untimed.message(message);
-                let (from, to, text) = (message.from, message.to, message.text.clone());
+                let from = message.from;
+                let to = message.to;
+                let text = message.text.clone();
                 PathEvent::Deliver { from, to, text }
             }
             NodeInput::Request(op) => PathEvent::Request(op),

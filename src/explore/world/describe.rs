@@ -24,7 +24,8 @@ impl WorldModel {
         let text = |message| {
             let cache = self.cache.borrow();
             let message = cache.untimed.message(message);
-            let (from, to) = (self.catalog.node(message.from), self.catalog.node(message.to));
+            let from = self.catalog.node(message.from);
+            let to = self.catalog.node(message.to);
             format!("{} from {from} to {to}", message.text)
         };
         match step {
@@ -90,7 +91,8 @@ impl WorldModel {
             }
         }
         if outcome.kept + outcome.lost > 0 {
-            let (surviving, all) = (outcome.kept, outcome.kept + outcome.lost);
+            let surviving = outcome.kept;
+            let all = outcome.kept + outcome.lost;
             _ = write!(
                 description,
                 " ({surviving} of {all} kept)",

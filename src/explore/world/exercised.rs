@@ -44,8 +44,10 @@ impl WorldModel {
     /// Returns this model's coverage, including coverage imported from other models.
     pub(crate) fn exploration_coverage(&self) -> ExplorationCoverage {
         let cache = self.cache.borrow();
-        let (coverage, exercised) = (cache.untimed.coverage(), cache.monitors.exercised());
-        let (coverage, exercised) = (coverage.clone(), exercised.clone());
+        let coverage = cache.untimed.coverage();
+        let exercised = cache.monitors.exercised();
+        let coverage = coverage.clone();
+        let exercised = exercised.clone();
         let mut total = ExplorationCoverage { coverage, exercised, error: cache.error };
         total.merge(cache.imported_coverage.clone());
         total

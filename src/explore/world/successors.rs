@@ -127,7 +127,8 @@ impl<'a> SuccessorGenerator<'a> {
         }
         let cache = &self.model.cache;
         let situation = || Ref::map(cache.borrow(), |cache| cache.untimed.situation(at));
-        let (timers, local) = (situation().timers.len(), situation().local.len());
+        let timers = situation().timers.len();
+        let local = situation().local.len();
         let mut latest = None;
         for index in 0..local {
             let message = situation().local[index];
@@ -269,7 +270,8 @@ impl<'a> SuccessorGenerator<'a> {
 
     /// Delivers each in-flight response of an operation, in key order.
     fn response_steps(&mut self, index: usize, op: OpId) {
-        let (cache, mut rest) = (&self.model.cache, self.state.operations[index]);
+        let cache = &self.model.cache;
+        let mut rest = self.state.operations[index];
         let key = |number: &u8| cache.borrow().responses[usize::from(*number)].1;
         while let Some(number) = rest.responses_in_flight().min_by_key(key) {
             rest.responses &= !(1 << number);

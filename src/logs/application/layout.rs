@@ -104,7 +104,8 @@ impl Layout {
             }
             names
         };
-        let (times, names) = (candidates("time", TIME_FIELDS), candidates("name", NAME_FIELDS));
+        let times = candidates("time", TIME_FIELDS);
+        let names = candidates("name", NAME_FIELDS);
         let mut slots = vec![candidates("node", NODE_FIELDS)];
         slots.extend(END_FIELDS.map(|field| vec![field.to_owned()]));
         let mut kept = vec![vec![(node, NODE_SLOT)]; events];

@@ -60,7 +60,8 @@ impl TimeField {
 
     /// Returns whether the field changes, and nine times out of ten in the same direction.
     fn is_sorted(&self) -> bool {
-        let (forward, backward) = (self.forward_steps, self.backward_steps);
+        let forward = self.forward_steps;
+        let backward = self.backward_steps;
         self.changes() && 9 * forward.min(backward) <= forward.max(backward)
     }
 }
@@ -186,7 +187,8 @@ impl Survey {
 
     /// Returns whether `other` may be the time of the lines instead of `best`.
     pub(crate) fn is_rival(&self, best: usize, other: usize) -> bool {
-        let (best, other) = (&self.times[best], &self.times[other]);
+        let best = &self.times[best];
+        let other = &self.times[other];
         !is_reserved(&best.spelling)
             && other.lines >= best.lines
             && (other.changes() || !best.changes())

@@ -235,7 +235,8 @@ impl EventLog {
         if self.events.iter().all(|event| event.data_lengths[2] == 0) {
             return;
         }
-        let (mut repeating, mut functions) = (Vec::new(), BTreeSet::new());
+        let mut repeating = Vec::new();
+        let mut functions = BTreeSet::new();
         for &(invoked, ended) in &self.calls {
             let Some(ended) = ended else { continue };
             let [invoke, end] = [invoked, ended].map(|it| self.view(&self.events[it as usize]));
@@ -273,7 +274,8 @@ impl EventLog {
         }
         for &(position, open) in unpaired {
             let event = self.events[position as usize];
-            let (line, name) = (event.line as usize, self.processes.name(event.process));
+            let line = event.line as usize;
+            let name = self.processes.name(event.process);
             if first_damaged[event.process as usize] < line {
                 continue;
             }

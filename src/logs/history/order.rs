@@ -182,7 +182,8 @@ fn sort_by_time(events: &mut [StoredEvent]) {
 
 /// Warns if the index puts a completion before an invocation that has an earlier time.
 fn warn_of_contradiction(log: &mut EventLog, skew: Duration) {
-    let (mut latest_end, mut worst) = (Time::ZERO, (skew, None));
+    let mut latest_end = Time::ZERO;
+    let mut worst = (skew, None);
     for event in &log.events {
         let gap = latest_end.saturating_since(event.position.at);
         if event.kind != EventKind::Invoke {
@@ -201,7 +202,9 @@ fn warn_of_contradiction(log: &mut EventLog, skew: Duration) {
 }
 
 fn number_instants(events: &mut [StoredEvent], has_ties: bool) {
-    let (mut instant, mut previous, mut latest) = (0, None, Time::ZERO);
+    let mut instant = 0;
+    let mut previous = None;
+    let mut latest = Time::ZERO;
     for event in events {
         let at = event.position.at;
         instant += u32::from(!has_ties || previous != Some(at));
@@ -230,7 +233,8 @@ pub(super) fn explain_unpaired(log: &EventLog) -> Option<LineError> {
     let mut by_line: Vec<(usize, &StoredEvent)> = log.events.iter().enumerate().collect();
     order_by_number(&mut by_line, |(_, event)| event.line);
     // For each process, the position of its last event and whether that is an invocation.
-    let (mut last, mut backward) = (vec![(0, false); log.processes.len()], None);
+    let mut last = vec![(0, false); log.processes.len()];
+    let mut backward = None;
     for (position, event) in by_line {
         let is_invocation = event.kind == EventKind::Invoke;
         let (before, is_open) =
@@ -238,7 +242,8 @@ pub(super) fn explain_unpaired(log: &EventLog) -> Option<LineError> {
         (is_open != is_invocation).then_some(())?;
         backward = backward.or((position < before).then_some(event));
     }
-    let (event, order) = (backward?, log.order.name());
+    let event = backward?;
+    let order = log.order.name();
     let advice = match log.files.len() {
         1 => "add --order line if the lines are in the true order",
         _ => "add --files per-client if each file has its own processes",
@@ -251,7 +256,8 @@ pub(super) fn explain_unpaired(log: &EventLog) -> Option<LineError> {
 impl EventLog {
     /// Returns the times of the first and the last event.
     pub(crate) fn period(&self) -> Option<RangeInclusive<Time>> {
-        let (first, last) = (self.events.first()?, self.events.last()?);
+        let first = self.events.first()?;
+        let last = self.events.last()?;
         (self.timing == Timing::Times).then_some(first.position.at..=last.position.at)
     }
 
@@ -266,7 +272,8 @@ impl EventLog {
 
     /// Returns the lowest and the highest index, if the index orders the events.
     pub(crate) fn indices(&self) -> Option<RangeInclusive<u64>> {
-        let (first, last) = (self.events.first()?, self.events.last()?);
+        let first = self.events.first()?;
+        let last = self.events.last()?;
         (self.order == Order::Index).then_some(first.position.event..=last.position.event)
     }
 

@@ -62,7 +62,8 @@ impl Event<'_> {
         invoke: &Event<'_>,
         is_conditional: bool,
     ) -> Result<(), String> {
-        let (function, result) = (invoke.function, self.result);
+        let function = invoke.function;
+        let result = self.result;
         if result.is_null()
             || result == invoke.value
             || result.text == "true"

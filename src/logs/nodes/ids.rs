@@ -121,7 +121,8 @@ impl IdInterner {
 
     /// Replaces the interned ids in a message with their original text.
     pub(crate) fn restore_ids(&self, message: &str) -> String {
-        let (mut restored, mut rest) = (String::new(), message);
+        let mut restored = String::new();
+        let mut rest = message;
         while let Some(start) = rest.find(|letter: char| letter.is_ascii_digit()) {
             let (before, number) = rest.split_at(start);
             let end = number.find(|letter: char| !letter.is_ascii_digit());

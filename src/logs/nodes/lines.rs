@@ -93,7 +93,8 @@ impl<'t> Content<'t> {
         } else if let Some(fact) = get("replays")? {
             Self::Replays(fact)
         } else if let Some(request) = get("asks")? {
-            let (client, operation) = (or_null("client")?, or_null("operation")?);
+            let client = or_null("client")?;
+            let operation = or_null("operation")?;
             Self::Asks { client, operation, server: get("server")?, request }
         } else if let Some(outcome) = get("hears")? {
             Self::Hears { operation: or_null("operation")?, outcome }
@@ -155,7 +156,8 @@ impl<'t> Header<'t> {
             let text = |item: &RawValue<'_>| item.as_text().map(str::to_owned);
             Ok::<Option<Vec<_>>, String>(items.and_then(|items| items.iter().map(text).collect()))
         };
-        let (nodes, checks) = (texts("nodes")?, texts("checks")?);
+        let nodes = texts("nodes")?;
+        let checks = texts("checks")?;
         if nodes.is_none() && checks.is_none() {
             return Ok(None);
         }

@@ -86,7 +86,8 @@ fn scan_text_line<'t>(
     record: &mut Record<'t>,
     visit: &mut Visitor<'_>,
 ) -> ControlFlow<()> {
-    let (rest, line) = (parser.rest(), parser.line);
+    let rest = parser.rest();
+    let line = parser.line;
     let text = &rest[..rest.find('\n').unwrap_or(rest.len())];
     parser.offset += text.len();
     if ["//", "/*", "#"].iter().any(|mark| text.starts_with(mark)) {

@@ -121,7 +121,8 @@ impl<'o, const N: usize> FieldMap<'o, N> {
     pub(crate) fn new(roles: [Role; N], options: &'o ReadOptions) -> Self {
         let chosen =
             (0..N).filter_map(|role| Some((role, options.field(roles[role].name)?, false)));
-        let (names, known) = (TextInterner::default(), Vec::new());
+        let names = TextInterner::default();
+        let known = Vec::new();
         let mut map = Self {
             roles,
             chosen: chosen.collect(),
@@ -141,7 +142,8 @@ impl<'o, const N: usize> FieldMap<'o, N> {
     where
         'o: 'r,
     {
-        let (mut fields, mut ids) = ([None::<Field<'r>>; N], [0; N]);
+        let mut fields = [None::<Field<'r>>; N];
+        let mut ids = [0; N];
         (self.has_unknown, self.is_null) = (false, [false; N]);
         self.repeats.clear();
         for (name, value) in &record.fields {
@@ -242,7 +244,8 @@ impl<'o, const N: usize> FieldMap<'o, N> {
     pub(crate) fn missing(&self) -> Option<String> {
         let (role, path, _) = self.chosen.iter().find(|(_, path, is)| !is && !path.is_empty())?;
         let names = (1..self.known.len() as u32).take(20).map(|id| self.names.text(id));
-        let (role, names) = (self.roles[*role].name, names.collect::<Vec<_>>().join(", "));
+        let role = self.roles[*role].name;
+        let names = names.collect::<Vec<_>>().join(", ");
         Some(format!("--field {role}={path}: no record has `{path}`; the fields are {names}"))
     }
 }

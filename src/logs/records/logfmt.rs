@@ -22,7 +22,8 @@ impl Record<'_> {
 }
 
 pub(super) fn parse(text: &str, line: usize) -> Option<Record<'_>> {
-    let (mut record, mut pairs) = (Record { line, ..Record::default() }, 0);
+    let mut record = Record { line, ..Record::default() };
+    let mut pairs = 0;
     let mut rest = text.trim();
     while !rest.is_empty() {
         let (key, after) = split_key(rest)?;

@@ -32,7 +32,8 @@ pub(super) fn batch<'t>(record: &Record<'t>) -> Option<Raw<'t>> {
 pub(super) fn records(resources: Raw<'_>) -> Result<Vec<(&str, Fields<'_>)>, String> {
     let mut records = Vec::new();
     for resource in resources.items()? {
-        let (resource, mut inherited) = (resource.members()?, Vec::new());
+        let resource = resource.members()?;
+        let mut inherited = Vec::new();
         if let Some((name, _)) =
             resource.iter().find(|(name, _)| name.ends_with("ogs") && name != "scopeLogs")
         {
@@ -63,7 +64,8 @@ fn list<'t>(fields: &Fields<'t>, name: &str) -> Result<Vec<Raw<'t>>, String> {
 }
 
 fn flatten<'t>(record: &Fields<'t>) -> Result<Fields<'t>, String> {
-    let (mut flat, mut own) = (Record::default(), Vec::new());
+    let mut flat = Record::default();
+    let mut own = Vec::new();
     add_pairs(&mut flat.fields, "", &list(record, "attributes")?, DEPTH_MAX)?;
     if let Some(body) = get(record, "body") {
         add_value(&mut own, "body".into(), "", body, DEPTH_MAX)?;

@@ -103,7 +103,8 @@ impl<'t> Raw<'t> {
 
     /// Returns the items of an array. Any other value has none.
     pub(super) fn items(self) -> Result<Vec<Self>, String> {
-        let (mut parser, mut items) = (ValueParser::new(self.text, self.syntax), Vec::new());
+        let mut parser = ValueParser::new(self.text, self.syntax);
+        let mut items = Vec::new();
         let Some(end) = parser.enter_list() else { return Ok(items) };
         while !parser.eat(end) {
             items.push(parser.raw()?);
@@ -117,7 +118,8 @@ impl<'t> Raw<'t> {
         if rest.is_empty() {
             return Some(self);
         }
-        let (rest, mut found) = (rest.strip_prefix('.').filter(|_| self.is_object())?, None);
+        let rest = rest.strip_prefix('.').filter(|_| self.is_object())?;
+        let mut found = None;
         let search = |name: Cow<'t, str>, value: Self| found = found.or(value.at_path(&name, rest));
         ValueParser::new(self.text, self.syntax).raw_fields(search).ok()?;
         found
@@ -130,7 +132,8 @@ impl<'t> Raw<'t> {
         path: &mut String,
         visit: &mut impl FnMut(&str, Self),
     ) -> Result<(), String> {
-        let (outer, mut result) = (path.len(), Ok(()));
+        let outer = path.len();
+        let mut result = Ok(());
         if self.is_object() {
             path.extend([name, "."]);
             ValueParser::new(self.text, self.syntax).raw_fields(|name, value| {
@@ -195,7 +198,8 @@ impl<'t> ValueParser<'t> {
     #[inline]
     pub(crate) fn raw(&mut self) -> Result<Raw<'t>, String> {
         let next = self.peek();
-        let (start, rest) = (self.offset, &self.text.as_bytes()[self.offset..]);
+        let start = self.offset;
+        let rest = &self.text.as_bytes()[self.offset..];
         let length = match next {
             Some(b'"') => string_length(rest),
             Some(b'[' | b'{') => brackets_length(rest),
@@ -232,7 +236,9 @@ pub(super) fn string_length(bytes: &[u8]) -> Option<usize> {
 
 /// The bytes at which [`brackets_length`] must stop.
 static IS_STRUCTURAL: [bool; 256] = {
-    let (mut table, bytes, mut index) = ([false; 256], b"\"[]{}();\\\n", 0);
+    let mut table = [false; 256];
+    let bytes = b"\"[]{}();\\\n";
+    let mut index = 0;
     while index < bytes.len() {
         table[bytes[index] as usize] = true;
         index += 1;
@@ -244,7 +250,8 @@ static IS_STRUCTURAL: [bool; 256] = {
 /// EDN lists, comments or characters.
 fn brackets_length(bytes: &[u8]) -> Option<usize> {
     // One bit per open bracket, set for a brace, below a leading 1.
-    let (mut open, mut at) = (1_u64, 0);
+    let mut open = 1_u64;
+    let mut at = 0;
     loop {
         while at < bytes.len() && !IS_STRUCTURAL[usize::from(bytes[at])] {
             at += 1;

@@ -76,7 +76,8 @@ pub(super) fn scan(text: &str, header: Header, visit: &mut Visitor<'_>) -> Contr
     }
     let text = &text[header.offset..];
     let mut reader = reader(text, header.delimiter);
-    let (mut names, mut row) = (StringRecord::new(), StringRecord::new());
+    let mut names = StringRecord::new();
+    let mut row = StringRecord::new();
     // A flexible reader of UTF-8 in memory has no errors.
     _ = reader.read_record(&mut names);
     names.trim();

@@ -141,7 +141,9 @@ impl TimeParser {
         else {
             return None;
         };
-        let (mut rest, mut second, mut nanos) = (rest, 0, 0);
+        let mut rest = rest;
+        let mut second = 0;
+        let mut nanos = 0;
         if let [b':', tens, ones, after @ ..] = rest {
             (second, rest) = (number(&[*tens, *ones])?, after);
         }
@@ -151,7 +153,8 @@ impl TimeParser {
             (nanos, rest) =
                 (number(&after[..places])? * 10_i64.pow(9 - places as u32), &after[length..]);
         }
-        let (hour, minute) = (number(&text[11..13])?, number(&text[14..16])?);
+        let hour = number(&text[11..13])?;
+        let minute = number(&text[14..16])?;
         (hour < 24 && minute < 60 && second <= 60).then_some(())?;
         let offset = if rest.is_empty() { 0 } else { zone_offset(rest.trim_ascii_start())? };
         let midnight =

@@ -216,7 +216,9 @@ impl<'t> ValueParser<'t> {
     #[inline]
     pub(crate) fn small_integer(&mut self) -> Option<i64> {
         self.peek()?.is_ascii_digit().then_some(())?;
-        let (bytes, mut at, mut number) = (self.text.as_bytes(), self.offset, 0);
+        let bytes = self.text.as_bytes();
+        let mut at = self.offset;
+        let mut number = 0;
         loop {
             match bytes.get(at) {
                 Some(digit @ b'0'..=b'9') if at - self.offset < 18 => {
@@ -316,7 +318,8 @@ impl<'t> ValueParser<'t> {
     #[inline(always)]
     pub(crate) fn plain_string(&mut self) -> Option<&'t str> {
         (self.peek()? == b'"').then_some(())?;
-        let (bytes, from) = (self.text.as_bytes(), self.offset + 1);
+        let bytes = self.text.as_bytes();
+        let from = self.offset + 1;
         let mut at = from;
         while at < bytes.len() {
             match bytes[at] {
@@ -334,7 +337,8 @@ impl<'t> ValueParser<'t> {
     fn quoted(&mut self) -> Result<Cow<'t, str>, String> {
         let from = self.offset + 1;
         let bytes = self.text.as_bytes();
-        let (mut at, mut is_plain) = (from, true);
+        let mut at = from;
+        let mut is_plain = true;
         loop {
             match bytes.get(at) {
                 None => return Err("a quoted string is not closed".to_owned()),

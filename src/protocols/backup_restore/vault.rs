@@ -233,7 +233,8 @@ impl Vault {
     pub(super) fn new(config: &Config) -> Self {
         let services = usize::from(config.services);
         let empty = Backup { lengths: List::filled(0, services), ..Backup::default() };
-        let (archives, disks) = (List::filled(List::new(), services), List::filled(0, services));
+        let archives = List::filled(List::new(), services);
+        let disks = List::filled(0, services);
         Self { archives, disks, backups: List::from([empty]), ..Self::default() }
     }
 

@@ -63,7 +63,8 @@ impl Replica {
     /// Applies a batch as one record, so that readers never see a partial event.
     fn on_batch(&mut self, batch: Batch<Event>, ctx: &mut Ctx<'_>) {
         let partition = batch.asked.partition;
-        let (mut last_position, mut newer) = (None, Vec::new());
+        let mut last_position = None;
+        let mut newer = Vec::new();
         for Delivery { at, event, .. } in self.consumer.fresh(batch, None, ctx) {
             let schema = match (event.schema, ctx.config().reader) {
                 (schema, SchemaHandling::KnowsBoth) => schema,

@@ -199,7 +199,8 @@ impl Source {
 impl Source {
     /// Responds with the end of the log and the current schema.
     pub(super) fn on_locate(&self, ctx: &mut Ctx<'_>) {
-        let (position, schema) = (self.database.version(), self.schema());
+        let position = self.database.version();
+        let schema = self.schema();
         ctx.send(CONNECTOR, Message::Located { position, schema });
     }
 

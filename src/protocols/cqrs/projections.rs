@@ -92,7 +92,8 @@ impl ViewKind {
 
     /// Projects an event to `(row, increment)` pairs.
     pub(super) fn deltas(self, stored: &StoredEvent<TimedEvent>) -> List<(u32, i64)> {
-        let (account, event) = (stored.stream, &stored.event.event);
+        let account = stored.stream;
+        let event = &stored.event.event;
         match (self, event.kind) {
             (Self::KeyValue, _) => List::from([(account, event.change_in_cents())]),
             (Self::Document, _) => List::from([
@@ -115,7 +116,8 @@ impl ViewKind {
         latest_day: u64,
         ctx: &mut Ctx<'_>,
     ) -> List<RowDelta> {
-        let (mut deltas, mut begins) = (self.deltas(stored), true);
+        let mut deltas = self.deltas(stored);
+        let mut begins = true;
         match self {
             // An absent row was evicted, so a later event must not recreate it.
             Self::KeyValue if stored.version > 1 => begins = !ctx.step(Step::LoadEvicted),

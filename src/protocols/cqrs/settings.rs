@@ -150,8 +150,8 @@ impl Config {
 
     pub(super) fn unused_settings(&self) -> Vec<UnusedSetting> {
         let has_no_node = |kind| !self.remote_views().contains(&kind);
-        let (is_colocated, no_view_nodes) =
-            (self.remote_views().is_empty(), "no view has a node of its own");
+        let is_colocated = self.remote_views().is_empty();
+        let no_view_nodes = "no view has a node of its own";
         let uses_cached_results = !has_no_node(ViewKind::KeyValue)
             && self.reads == ReadConsistency::Token
             && self.update != Update::OnDemand;

@@ -63,9 +63,11 @@ impl Cqrs {
         let parsed = Command::from_request(op, operation, ctx);
         let events = parsed.and_then(|(account, command)| self.decide(account, &command));
         let Some(events) = events else { return ctx.reply(op, Answer::NotDone) };
-        let (after, at) = (self.log.last(), ctx.asked_at(op));
+        let after = self.log.last();
+        let at = ctx.asked_at(op);
         let stored = (command_id..).zip(events).map(|(command, (stream, event))| {
-            let (position, version) = (self.log.begin(), self.log.version(stream) + 1);
+            let position = self.log.begin();
+            let version = self.log.version(stream) + 1;
             StoredEvent { position, stream, version, command, event: TimedEvent { at, event } }
         });
         let events: List<_> = stored.collect();
@@ -102,7 +104,8 @@ impl Cqrs {
 impl Cqrs {
     /// Serves a read from a local view or the write model, or forwards it to a remote view.
     pub(super) fn read(&self, op: OpId, row: u32, ctx: &mut Ctx<'_>) {
-        let (views, nth) = (ctx.config().views.len(), op.0 as usize);
+        let views = ctx.config().views.len();
+        let nth = op.0 as usize;
         if ctx.config().place == ViewPlacement::Apart && views > 0 {
             let view = NodeId((1 + nth % views) as u16);
             return ctx.send(view, Message::Asked(op, Operation::Read { key: row }));

@@ -209,8 +209,10 @@ impl Cqrs {
         if edition == Generation::Read {
             self.project(events, ctx);
         } else if let Some(last) = events.last() {
-            let (upto, changes) = (last.position, self.row_changes(&events, ctx));
-            let (aside, commands) = (List::new(), List::new());
+            let upto = last.position;
+            let changes = self.row_changes(&events, ctx);
+            let aside = List::new();
+            let commands = List::new();
             let projected = ProjectedBatch { edition, upto, changes, aside, commands };
             self.apply(ctx.write(Record::Projected(projected)));
         }
@@ -303,8 +305,8 @@ impl Cqrs {
 
     /// Switches reads to the rebuilt rows once they have caught up with the live ones.
     fn switch_if_caught_up(&mut self, ctx: &mut Ctx<'_>) {
-        let (live, rebuilt) =
-            (self.view.rows.position, self.view.generation_mut(Generation::Built).position);
+        let live = self.view.rows.position;
+        let rebuilt = self.view.generation_mut(Generation::Built).position;
         if live <= rebuilt || !ctx.step(Step::SwitchWhenComplete) {
             self.apply(ctx.write(Record::Switched(live.max(rebuilt))));
             self.make_visible(ctx);
@@ -315,7 +317,8 @@ impl Cqrs {
 /// A view's handlers for queries.
 impl Cqrs {
     pub(super) fn on_query(&mut self, op: OpId, row: u32, ctx: &mut Ctx<'_>) {
-        let (config, token) = (ctx.config(), ctx.session_token(op));
+        let config = ctx.config();
+        let token = ctx.session_token(op);
         let waits_for = match (config.update, config.reads) {
             (Update::OnDemand, _) => WaitCondition::LogEnd,
             (_, ReadConsistency::Delay(delay)) => {

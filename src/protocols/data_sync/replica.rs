@@ -122,7 +122,8 @@ impl Replica {
 
     pub(super) fn on_batch(&mut self, batch: Batch<Event>, ctx: &mut Ctx<'_>) {
         let partition = batch.asked.partition;
-        let (mut position, mut changes) = (None, List::new());
+        let mut position = None;
+        let mut changes = List::new();
         for Delivery { at, event, .. } in self.consumer.fresh(batch, None, ctx) {
             if event.schema <= self.readable_schema {
                 changes.push(event.change);

@@ -175,7 +175,8 @@ impl EventSourcing {
         if !matches!(request.last_sent, Some(Message::Load(..) | Message::LoadAsOf(..))) {
             return; // A late duplicate: the command has already been validated.
         }
-        let (account, kind) = (request.account, request.kind.clone());
+        let account = request.account;
+        let kind = request.kind.clone();
         let state = replay(loaded, ctx);
         self.set_snapshot_base(account, loaded.snapshot.as_ref(), ctx);
         match kind {
@@ -211,7 +212,8 @@ impl EventSourcing {
         if append.expected == version {
             return; // The response to an earlier attempt.
         }
-        let (append, account) = (append.clone(), request.account);
+        let append = append.clone();
+        let account = request.account;
         self.cached.remove(&account);
         if ctx.step(Step::JudgeAgain) {
             self.load(command, ctx);

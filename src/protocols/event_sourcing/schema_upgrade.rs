@@ -100,7 +100,8 @@ impl EventSourcing {
     /// Returns a stream's events with versions in `(after, upto]`, using converted copies where
     /// they exist.
     pub(super) fn events(&self, stream: u32, after: u64, upto: u64) -> List<Event> {
-        let (after, copied) = (after as usize, self.converted.for_stream(stream));
+        let after = after as usize;
+        let copied = self.converted.for_stream(stream);
         let covered = self.converted.replaced_count.get(&stream).copied().unwrap_or(0);
         let logged = self.log.stream_from(stream, covered + after.saturating_sub(copied.len()));
         let events = copied.iter().skip(after).chain(logged.map(|stored| &stored.event));

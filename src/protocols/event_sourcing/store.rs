@@ -107,7 +107,8 @@ impl EventSourcing {
     fn batch(&self, first: &StoredEvent<Event>, further: Vec<Event>) -> List<StoredEvent<Event>> {
         let last_position = self.log.reserved().max(first.position);
         let further = further.into_iter().zip(1..).map(|(event, nth)| {
-            let (version, command) = (first.version + nth, line_item_id(first.command, nth));
+            let version = first.version + nth;
+            let command = line_item_id(first.command, nth);
             StoredEvent {
                 position: last_position + nth,
                 stream: first.stream,
@@ -157,7 +158,8 @@ impl EventSourcing {
     }
 
     pub(super) fn on_follow(&self, from: NodeId, after: u64, ctx: &mut Ctx<'_>) {
-        let (settled, last) = (self.log.settled(), self.log.last());
+        let settled = self.log.settled();
+        let last = self.log.last();
         let upto = if settled < last && ctx.step(Step::WaitForOpen) { settled } else { last };
         let events = self.log.after(after).take_while(|stored| stored.position <= upto);
         let events: List<_> = events.take(EVENTS_MAX).cloned().collect();

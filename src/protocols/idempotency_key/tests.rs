@@ -93,7 +93,8 @@ fn server_response_depends_on_key_lookup() {
         visible(bench.message("server1", "database", found(amount, outcome, reservation)))
     };
     let charged = Some(Outcome::Charged(3));
-    let (fresh, lapsed) = (LeaseStatus::Fresh, LeaseStatus::Lapsed);
+    let fresh = LeaseStatus::Fresh;
+    let lapsed = LeaseStatus::Lapsed;
     assert_eq!(respond(10, charged, fresh), [reply_effect(Reply::Ended(Outcome::Charged(3)))]);
     assert_eq!(respond(11, charged, fresh), [reply_effect(Reply::AnotherBody)]);
     assert_eq!(respond(11, None, lapsed), [reply_effect(Reply::AnotherBody)]);

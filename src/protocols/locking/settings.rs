@@ -83,7 +83,8 @@ crate::settings! {
 
 impl Default for Config {
     fn default() -> Self {
-        let (base, cap) = (Duration::from_millis(5), Duration::from_millis(200));
+        let base = Duration::from_millis(5);
+        let cap = Duration::from_millis(200);
         Self {
             workers: 2,
             scheme: Scheme::Optimistic,

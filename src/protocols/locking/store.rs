@@ -77,7 +77,8 @@ impl Locking {
     }
 
     pub(super) fn on_commit(&mut self, from: NodeId, transaction: Transaction, ctx: &mut Ctx<'_>) {
-        let (op, attempt_id) = (transaction.op, transaction.number);
+        let op = transaction.op;
+        let attempt_id = transaction.number;
         if self.committed.contains_key(&op) {
             return ctx.send(from, Message::Committed(op));
         }
@@ -101,7 +102,8 @@ impl Locking {
             let mut rows = transaction.saw.iter().filter(|(key, _)| is_written(*key) == written);
             rows.any(|(key, by)| self.row(*key, ctx.config()).by != *by)
         };
-        let (writes, reads) = (has_changed(true), has_changed(false));
+        let writes = has_changed(true);
+        let reads = has_changed(false);
         !(writes && ctx.step(Step::ValidateWrites) || reads && ctx.step(Step::ValidateReads))
     }
 }

@@ -58,7 +58,8 @@ impl Migration {
     /// Sends the request to the next store, or replies to the client if none is left.
     fn advance_request(&mut self, op: OpId, ctx: &mut Ctx<'_>) {
         let Some(request) = self.in_flight.get(&op) else { return };
-        let (key, approach) = (request.key, ctx.config().approach);
+        let key = request.key;
+        let approach = ctx.config().approach;
         let remaining = self.remaining_stores(request, approach);
         let Some(row) = request.row else {
             return ctx.send(remaining[0], Message::Read(op, key));

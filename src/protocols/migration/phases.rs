@@ -88,7 +88,8 @@ pub(super) struct StoreRouting {
 
 impl MigrationStage {
     pub(super) fn first(tables: u16) -> Self {
-        let (phase, heading) = (Phase::OldOnly, Direction::Forth);
+        let phase = Phase::OldOnly;
+        let heading = Direction::Forth;
         Self { number: 0, table: 0, tables, phase, heading, has_turned: false }
     }
 

@@ -183,7 +183,8 @@ impl Row {
 
     /// Returns the row's visible contents: the multiset union of all carts, or the counter's value.
     pub fn items(&self) -> List<i64> {
-        let (mut items, mut sum) = (List::new(), None);
+        let mut items = List::new();
+        let mut sum = None;
         for version in &self.versions {
             match &version.written {
                 VersionValue::Items(more) => items = union_by_maximum(&items, more),
@@ -255,7 +256,8 @@ impl Row {
 
 /// Returns the multiset union of two sorted lists: each item with the higher of its two counts.
 fn union_by_maximum(one: &[i64], other: &[i64]) -> List<i64> {
-    let (mut all, mut rest) = (List::new(), other);
+    let mut all = List::new();
+    let mut rest = other;
     for item in one {
         let before = rest.partition_point(|theirs| theirs < item);
         all.extend_from_slice(&rest[..before]);
@@ -282,7 +284,8 @@ mod tests {
 
     /// Runs `steps` on three masters and returns every intermediate row.
     fn intermediate_rows(steps: &[Step], rule: MergeRule) -> List<Row> {
-        let (mut rows, mut all) = (vec![Row::default(); 3], List::from([Row::default()]));
+        let mut rows = vec![Row::default(); 3];
+        let mut all = List::from([Row::default()]);
         for (nth, &(master, time, action)) in steps.iter().enumerate() {
             let at = master as usize;
             if action < 3 {
@@ -312,14 +315,16 @@ mod tests {
         fn request_applied_at_several_masters_counts_once(
             steps in prop::collection::vec((0..3_usize, 0..3_usize, 1..6_u32), 1..30),
         ) {
-            let (mut rows, mut applied) = (vec![Row::default(); 3], Set::new());
+            let mut rows = vec![Row::default(); 3];
+            let mut applied = Set::new();
             for (at, other, request) in steps {
                 let row = &mut rows[at];
                 if other != at {
                     let other = rows[other].clone();
                     rows[at].merge(&other, MergeRule::Beside);
                 } else if !row.has_done(OpId(request)) {
-                    let (me, added) = (at as u32, i64::from(request));
+                    let me = at as u32;
+                    let added = i64::from(request);
                     let counted = VersionValue::Count(row.count_of(me).0 + added, 0);
                     let before = row.tags(|version| version.tag.writer == me);
                     let author = (me, HybridTimestamp::default());

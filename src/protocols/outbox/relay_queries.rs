@@ -127,7 +127,9 @@ impl Service {
         ctx: &mut Ctx<'_>,
     ) -> Option<u64> {
         // A relay that lost its cursor restarts from 0. Deleted rows must not look like gaps.
-        let (now, mut next, mut first_gap) = (ctx.now(), after.max(self.pruned_through) + 1, None);
+        let now = ctx.now();
+        let mut next = after.max(self.pruned_through) + 1;
+        let mut first_gap = None;
         self.gaps.retain(|id, _| *id > after);
         for &(id, ..) in rows {
             for missing in next..id {

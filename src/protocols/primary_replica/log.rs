@@ -310,7 +310,8 @@ mod tests {
 
     #[test]
     fn suffix_makes_logs_equal_and_reports_reverted_values() {
-        let (mut old, new) = (log(&[(1, 5), (2, 2)]), log(&[(1, 5), (3, 3)]));
+        let mut old = log(&[(1, 5), (2, 2)]);
+        let new = log(&[(1, 5), (3, 3)]);
         let suffix = new.suffix_for(&old.summary(), usize::MAX);
         assert_eq!((suffix.made_for, suffix.after), (LogPosition(Term(2), Lsn(7)), Lsn(5)));
         assert_eq!(old.reverted_values(suffix.after), [(0, 104), (1, 105)]);
@@ -321,7 +322,8 @@ mod tests {
 
     #[test]
     fn log_position_uses_last_term_reached() {
-        let (mut behind, new) = (log(&[(1, 1)]), log(&[(1, 5), (3, 3)]));
+        let mut behind = log(&[(1, 1)]);
+        let new = log(&[(1, 5), (3, 3)]);
         behind.replace_suffix(new.suffix_for(&behind.summary(), 2));
         assert_eq!(behind.position(behind.last()), LogPosition(Term(1), Lsn(3)));
         assert!(behind.position(behind.last()) < log(&[(1, 4)]).position(Lsn(4)));

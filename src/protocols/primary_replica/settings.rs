@@ -195,8 +195,8 @@ mod tests {
         for replicas in 2..=7 {
             for replication in [Replication::SemiSynchronous, Replication::Synchronous] {
                 let config = Config { replicas, replication, ..Config::default() };
-                let (write_quorum, election_quorum) =
-                    (1 + config.replica_acks_min(), 1 + config.fence_acks_min());
+                let write_quorum = 1 + config.replica_acks_min();
+                let election_quorum = 1 + config.fence_acks_min();
                 assert_eq!(write_quorum + election_quorum, usize::from(replicas) + 1, "{config:?}");
             }
         }

@@ -34,7 +34,8 @@ pub(super) fn perform(
     let manifest = &ctx.config().bound().manifest;
     match name {
         "send" => {
-            let (to, topic) = (node(ctx, effect)?, effect.optional::<u64>("topic")?.unwrap_or(0));
+            let to = node(ctx, effect)?;
+            let topic = effect.optional::<u64>("topic")?.unwrap_or(0);
             ctx.send(to, payload(effect, "message type", &manifest.messages, topic)?);
         }
         "reply" => {
@@ -46,7 +47,8 @@ pub(super) fn perform(
             ctx.reply(op, Answer::NotDone);
         }
         "redirect" => {
-            let (op, to) = (operation(ctx, effect)?, node(ctx, effect)?);
+            let op = operation(ctx, effect)?;
+            let to = node(ctx, effect)?;
             ctx.redirect(op, to);
         }
         // The program applies its own records.

@@ -71,7 +71,8 @@ impl Settings {
     }
 
     pub(super) fn validate(&self) -> Vec<BadSetting> {
-        let (mut errors, roles) = (self.refused(), self.roles());
+        let mut errors = self.refused();
+        let roles = self.roles();
         let mut refuse = |field, reason| errors.push(BadSetting { field, reason });
         if self.roles.is_some() {
             let total: usize = roles.iter().map(|(_, count)| usize::from(*count)).sum();

@@ -15,7 +15,9 @@ use crate::{
 
 pub(super) fn of(node: &Quorum, context: &CardContext<'_, Quorum>) -> Card {
     let config = context.config();
-    let (r, w, order) = (config.r(), config.w(), config.order());
+    let r = config.r();
+    let w = config.w();
+    let order = config.order();
     let mut card = Card::new();
     if context.me().0 >= config.replicas() || config.coordinators == 0 {
         card = card.badge(format!("N={} R={r} W={w}", config.n), Tone::Plain);

@@ -87,7 +87,8 @@ impl Quorum {
             return;
         }
         self.purge_tombstones(ctx);
-        let (me, replicas) = (ctx.me().0, ctx.config().replicas());
+        let me = ctx.me().0;
+        let replicas = ctx.config().replicas();
         let others = u64::from(replicas - 1).min(16);
         if others > 0 {
             let ring_offset = 1 + ctx.choose("peer", Topic::NONE, others) as u16;

@@ -191,7 +191,8 @@ mod tests {
 
     #[test]
     fn higher_tag_wins_in_any_merge_order() {
-        let (old, new) = (blind(5, 9, 50), blind(7, 1, 70));
+        let old = blind(5, 9, 50);
+        let new = blind(7, 1, 70);
         assert_eq!(merged(&[&old, &new], SiblingPolicy::Dropped), new);
         assert_eq!(merged(&[&new, &old], SiblingPolicy::Dropped), new);
         assert_eq!(Versions::default().value(), 0);
@@ -212,7 +213,8 @@ mod tests {
     /// One server, three puts: k1 writes a, k2 writes b without having read, k1 writes c over a.
     #[test]
     fn three_puts_through_one_server_leave_two_siblings() {
-        let (a, b) = (blind(1, 1, 1), blind(2, 1, 2));
+        let a = blind(1, 1, 1);
+        let b = blind(2, 1, 2);
         let c = write(3, 1, 3, a.seen());
         assert_eq!(values(&merged(&[&a, &b, &c], SiblingPolicy::Kept)), [2, 3]);
     }

@@ -13,7 +13,8 @@ use crate::{
 };
 
 pub(super) fn of(server: &Raft, context: &CardContext<'_, Raft>) -> Card {
-    let (term, voters) = (server.current_term, server.log.voters());
+    let term = server.current_term;
+    let voters = server.log.voters();
     let (role, tone) = match server.role {
         Role::Follower => ("follower", Tone::Plain),
         Role::PreCandidate { .. } => ("pre-candidate", Tone::Warning),

@@ -36,7 +36,8 @@ pub(in crate::protocols) struct RequestVoteReply {
 /// Candidates.
 impl Raft {
     pub(super) fn reset_election_timer(ctx: &mut Ctx<'_>) {
-        let (min, jitter) = (ctx.config().election_timeout, ctx.config().election_jitter);
+        let min = ctx.config().election_timeout;
+        let jitter = ctx.config().election_jitter;
         ctx.set_timer(Delay::Between(min, min + jitter), Timer::Election);
     }
 
@@ -112,7 +113,8 @@ impl Raft {
     }
 
     fn become_leader(&mut self, ctx: &mut Ctx<'_>) {
-        let (config, last) = (ctx.config(), self.log.last());
+        let config = ctx.config();
+        let last = self.log.last();
         emit(
             &Elected { term: self.current_term, last_index: last.index, last_term: last.term },
             ctx,

@@ -159,7 +159,8 @@ mod tests {
 
     #[test]
     fn a_configuration_takes_effect_when_appended_and_is_undone_by_truncation() {
-        let (three, four) = (node_set(&[0, 1, 2]), node_set(&[0, 1, 2, 3]));
+        let three = node_set(&[0, 1, 2]);
+        let four = node_set(&[0, 1, 2, 3]);
         let mut log = Log::new(three);
         log.replace_from(1, [entry(1, Command::NoOp), entry(1, Command::Configure(four))].into());
         assert_eq!((log.voters(), log.voters_at(1)), (four, three));

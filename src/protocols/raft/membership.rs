@@ -69,7 +69,8 @@ impl Raft {
 
     /// Returns the node that the operator wants to add or remove next.
     fn next_change(&self, ctx: &mut Ctx<'_>) -> Option<NodeId> {
-        let (config, voters) = (ctx.config(), self.log.voters());
+        let config = ctx.config();
+        let voters = self.log.voters();
         match config.membership {
             Membership::Fixed => None,
             Membership::Replace { .. } => {

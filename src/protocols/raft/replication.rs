@@ -173,7 +173,8 @@ impl Raft {
     /// Commits the entries that a majority stores, and serves the reads that waited for a reply.
     fn advance_commit_index(&mut self, ctx: &mut Ctx<'_>) {
         let Role::Leader(leader) = &self.role else { return };
-        let (voters, last_index) = (self.log.voters(), self.log.last().index);
+        let voters = self.log.voters();
+        let last_index = self.log.last().index;
         let replicated = leader.quorum_value(voters, last_index, |follower| follower.match_index);
         // A later leader can still overwrite an earlier term's entry on a majority (Figure 8).
         let is_own_term = self.log.term_at(replicated) == Some(self.current_term);
@@ -233,8 +234,10 @@ impl Raft {
 
     /// Rules 2 to 5 of the receiver in Figure 2.
     fn append_entries(&mut self, request: &AppendEntries, ctx: &mut Ctx<'_>) -> AppendResult {
-        let (mut prev_log, mut entries) = (request.prev_log, &request.entries[..]);
-        let (compacted, last_index) = (self.log.last_included().index, self.log.last().index);
+        let mut prev_log = request.prev_log;
+        let mut entries = &request.entries[..];
+        let compacted = self.log.last_included().index;
+        let last_index = self.log.last().index;
         match self.log.term_at(prev_log.index) {
             Some(term) if term == prev_log.term => {}
             Some(term) => {
@@ -275,7 +278,8 @@ impl Raft {
     /// Replaces the entries after `prev_log`.
     fn persist_entries(&mut self, prev_log: EntryId, entries: &[Entry], ctx: &mut Ctx<'_>) {
         // The events precede the write, so that every entry that survives a crash has one.
-        let (first_index, mut prev_term) = (prev_log.index + 1, prev_log.term);
+        let first_index = prev_log.index + 1;
+        let mut prev_term = prev_log.term;
         for (index, &Entry { term, command }) in (first_index..).zip(entries) {
             emit(&EntryAppended { index, term, prev_term, command: command.id() }, ctx);
             prev_term = term;

@@ -129,7 +129,8 @@ impl Config {
     pub(super) fn validate(&self) -> Vec<BadSetting> {
         let mut errors = self.refused();
         let mut reject = |field, reason: String| errors.push(BadSetting { field, reason });
-        let (nodes, timeout) = (self.nodes, self.election_timeout);
+        let nodes = self.nodes;
+        let timeout = self.election_timeout;
         if self.heartbeat_interval >= timeout {
             let reason = format!("it must be shorter than the `election_timeout` of {timeout}");
             reject("heartbeat_interval", reason);
@@ -167,7 +168,8 @@ mod tests {
 
     #[test]
     fn contradictory_settings_are_rejected() {
-        let (millis, default) = (Duration::from_millis, Config::default);
+        let millis = Duration::from_millis;
+        let default = Config::default;
         let membership = Membership::Replace { from_first: 3, to_last: 4, interval: millis(10) };
         let table = [
             (Config { heartbeat_interval: millis(150), ..default() }, "heartbeat_interval"),

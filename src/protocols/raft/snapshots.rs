@@ -90,7 +90,8 @@ impl Raft {
     }
 
     fn persist_snapshot(&mut self, snapshot: Snapshot, entries: List<Entry>, ctx: &mut Ctx<'_>) {
-        let (term, voted_for) = (self.current_term, self.voted_for);
+        let term = self.current_term;
+        let voted_for = self.voted_for;
         self.apply(ctx.checkpoint(Record::Snapshot { term, voted_for, snapshot, entries }));
     }
 

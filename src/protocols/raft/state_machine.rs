@@ -96,7 +96,8 @@ mod tests {
 
     #[test]
     fn a_session_accepts_reordered_commands_and_rejects_those_it_has_forgotten() {
-        let (mut machine, write) = (StateMachine::default(), Operation::Write { key: 0, value: 1 });
+        let mut machine = StateMachine::default();
+        let write = Operation::Write { key: 0, value: 1 };
         machine.execute(CLIENT, OpId(2), write);
         assert!(machine.has_seen(CLIENT, OpId(2)) && !machine.has_seen(ClientId(1), OpId(2)));
         assert!(!machine.has_seen(CLIENT, OpId(1)));

@@ -28,7 +28,8 @@ pub(super) fn of(node: &RetryStorm, context: &Context<'_>) -> Card {
 }
 
 fn proxy_card(proxy: &Proxy) -> Card {
-    let (open, retried) = (proxy.caller.open(), proxy.caller.retried());
+    let open = proxy.caller.open();
+    let retried = proxy.caller.retried();
     let mut card = Card::new();
     for (_, circuit) in proxy.caller.circuits() {
         card = match circuit {
@@ -45,9 +46,11 @@ fn proxy_card(proxy: &Proxy) -> Card {
 }
 
 fn server_card(server: &Server, context: &Context<'_>) -> Card {
-    let (now, pending) = (context.wall_clock(), server.pending_count());
+    let now = context.wall_clock();
+    let pending = server.pending_count();
     let mut operations: Table<OpId, ()> = Table::new();
-    let (mut expired, mut cells) = (0, Vec::new());
+    let mut expired = 0;
+    let mut cells = Vec::new();
     for request in server.pending() {
         operations.insert(request.op, ());
         let is_expired = request.until <= now;

@@ -21,7 +21,8 @@ pub(super) fn of(node: &SagaChoreography, config: &Config) -> Card {
 }
 
 fn service_card(service: &Service) -> Card {
-    let (mut steps, mut outcomes) = (Vec::new(), Vec::new());
+    let mut steps = Vec::new();
+    let mut outcomes = Vec::new();
     for (number, saga) in service.sagas.iter() {
         let cell = |(text, tone): (&str, Tone)| {
             CardCell::new(text).caption(format!("saga {number}")).tone(tone)

@@ -28,7 +28,8 @@ fn deliver(bench: &mut Bench<SagaChoreography>, node: &str, events: &[StepEvent]
         let group = Config::group(NodeId(bench_step(bench, node)));
         let assigned = ToBroker::Assigned { group, partitions: vec![partition] };
         bench.message(node, "broker", Message::Broker(assigned));
-        let (start, event) = (Offset(0), Event { saga: 7, order: ORDER, what: *step_event });
+        let start = Offset(0);
+        let event = Event { saga: 7, order: ORDER, what: *step_event };
         let batch = Batch {
             group,
             asked: Position { partition, offset: start },
@@ -81,7 +82,8 @@ fn position_effect_and_event_are_one_record_forced_before_publishing() {
         summarize(&deliver(&mut bench(), "payment", &[StepEvent::Did(ROOT)]));
     let step_effect = txn.deed.expect("the step has an effect");
     assert_eq!((step_effect.fate, txn.at.is_some()), (StepOutcome::Done, true));
-    let (from, to) = (AccountKind::Credit.account_id(3), AccountKind::Earned.account_id(3));
+    let from = AccountKind::Credit.account_id(3);
+    let to = AccountKind::Earned.account_id(3);
     assert_eq!(step_effect.moved, Some(Transfer { from, to, amount: 5 }));
     assert_eq!(
         (txn.publishes, published),

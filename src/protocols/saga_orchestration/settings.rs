@@ -460,7 +460,9 @@ impl PlanFlattener<'_> {
             self.errors.push(format!("`steps` may contain at most {STEPS_MAX} steps"));
             return 0;
         }
-        let (name, service, kind) = (name.clone(), *service, *kind);
+        let name = name.clone();
+        let service = *service;
+        let kind = *kind;
         let action = action.unwrap_or(service.default_action());
         let call = call.clone().unwrap_or_else(|| self.config.call.clone());
         self.plan.steps.push(PlannedStep { name, service, action, predecessors, kind, call });

@@ -83,7 +83,8 @@ impl Database {
 /// The database's execution of statements as transactions.
 impl Database {
     fn run(&mut self, reply_to: ReturnAddress, statement: Statement, ctx: &mut Ctx<'_>) -> Reply {
-        let (config, op) = (ctx.config(), data::operation_of(reply_to.id));
+        let config = ctx.config();
+        let op = data::operation_of(reply_to.id);
         let value = |field, item| self.rows.get(Row(field, item), config).1;
         let set = |field, item, to| {
             let version = self.events[field as usize].len() as u32 + 1;
@@ -125,7 +126,8 @@ impl Database {
     }
 
     fn commit(&mut self, op: OpId, record: Record, ctx: &mut Ctx<'_>) {
-        let (config, was_pending) = (ctx.config(), self.pending.contains_key(&op));
+        let config = ctx.config();
+        let was_pending = self.pending.contains_key(&op);
         self.apply(ctx.force(Step::ForceTransaction, record));
         if self.pending.contains_key(&op) {
             ctx.set_timer(config.ownership.resume, Timer::Resume(op));

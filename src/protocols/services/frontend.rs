@@ -67,7 +67,8 @@ struct PendingPage {
 /// A frontend's handlers for client requests and its RPCs to services.
 impl Frontend {
     pub(super) fn on_request(&mut self, op: OpId, operation: Operation, ctx: &mut Ctx<'_>) {
-        let (config, payload) = (ctx.config(), CustomValue::from_operation(operation));
+        let config = ctx.config();
+        let payload = CustomValue::from_operation(operation);
         let order = |item, quantity| Order { op, item, quantity, condition: StockCheck::IfEnough };
         let (field, statement) = match operation {
             Operation::Read { key } | Operation::Write { key, .. } | Operation::Own { key, .. }
@@ -194,10 +195,12 @@ impl Frontend {
     ) {
         let config = ctx.config();
         let (items, fields) = config.page_layout(ctx.me());
-        let (items, fields) = (items.min(config.items - first), requested_fields.unwrap_or(fields));
+        let items = items.min(config.items - first);
+        let fields = requested_fields.unwrap_or(fields);
         let query = PageQuery { client: ctx.asked_by(op), first, items, fields };
         let required = requested_fields.is_none().then_some(Row(Field::Price, first));
-        let (values, versions) = (PageValues::default(), (None, 0));
+        let values = PageValues::default();
+        let versions = (None, 0);
         let mut page = PendingPage {
             op,
             query,
@@ -233,7 +236,8 @@ impl Frontend {
     /// Requests the web page's missing rows. Once no RPC is pending, either rereads all rows to
     /// check for a consistent snapshot or finishes the page.
     fn fetch(&mut self, serial: u32, page: &mut PendingPage, ctx: &mut Ctx<'_>) {
-        let (config, query) = (ctx.config(), page.query);
+        let config = ctx.config();
+        let query = page.query;
         for row in query.rows() {
             let count = match config.composition.fetch {
                 _ if query.slot(row) < page.next_slot || page.values[query.slot(row)].is_some() => {
@@ -302,7 +306,8 @@ impl PendingPage {
     /// Sends the page to the client. `cached` is the time to live of the client's cache, if the
     /// page comes from there.
     fn send(&self, missing: u32, cached: Option<Duration>, ctx: &mut Ctx<'_>) {
-        let (config, value) = (ctx.config(), |row| self.values[self.query.slot(row)]);
+        let config = ctx.config();
+        let value = |row| self.values[self.query.slot(row)];
         let answer = match self.required.map(value) {
             Some(None) => return ctx.reply(self.op, Answer::NotDone),
             Some(Some(price)) => Answer::Value(price),

@@ -69,7 +69,8 @@ impl Replica {
     }
 
     pub(super) fn refresh(&self, field: Field, ctx: &mut Ctx<'_>) {
-        let (config, owner) = (ctx.config(), ctx.config().service(field));
+        let config = ctx.config();
+        let owner = ctx.config().service(field);
         match config.source(field) {
             Source::Served | Source::Cached(_) => {}
             Source::Copied(interval) => {
@@ -95,8 +96,8 @@ impl Replica {
             }
             Call::Response { answer: Reply::Rows(batch), .. } => {
                 for (row, to) in batch.rows() {
-                    let ((stored, from), version) =
-                        (self.rows.get(row, ctx.config()), batch.version);
+                    let (stored, from) = self.rows.get(row, ctx.config());
+                    let version = batch.version;
                     if stored < version {
                         self.apply(ctx.write(Record::Copied(Change { row, version, from, to })));
                     }
@@ -117,8 +118,8 @@ impl Replica {
     pub(super) fn apply(&mut self, record: Logged<Record>) {
         let Record::Copied(change) = record.into_inner() else { return };
         self.rows.update(change);
-        let (field, contiguous_version) =
-            (change.row.0, &mut self.contiguous_version[change.row.0 as usize]);
+        let field = change.row.0;
+        let contiguous_version = &mut self.contiguous_version[change.row.0 as usize];
         self.out_of_order.insert((field, change.version));
         while self.out_of_order.remove(&(field, *contiguous_version + 1)) {
             *contiguous_version += 1;

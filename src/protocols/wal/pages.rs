@@ -227,7 +227,8 @@ mod tests {
     fn every_flipped_bit_of_a_page_or_checkpoint_is_detected() {
         let page = Page { lsn: Lsn(7), flushed_lsn: Lsn(7), values: [5].into() };
         let checkpoint = Checkpoint { redo_lsn: Lsn(6), pages: [(4, Lsn(7)), (9, Lsn(2))].into() };
-        let (page, encoded) = (page.encode(4), checkpoint.encode());
+        let page = page.encode(4);
+        let encoded = checkpoint.encode();
         assert_eq!(Checkpoint::decode(&encoded), Ok(checkpoint));
         for bit in 0..page.len() * 8 {
             let mut page = page.clone();

@@ -112,7 +112,9 @@ impl Wal {
         log: &RecoveredLog,
         checkpoint: &Checkpoint,
     ) -> Result<(), RecoveryError> {
-        let (base, last, redo) = (log.base, log.last, checkpoint.redo_lsn);
+        let base = log.base;
+        let last = log.last;
+        let redo = checkpoint.redo_lsn;
         if base > redo {
             let reason = format!("the log starts after {base}, but redo must start after {redo}");
             return Err(RecoveryError { lsn: redo.next(), reason });

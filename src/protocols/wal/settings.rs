@@ -178,8 +178,8 @@ impl Config {
 
     /// Returns the settings that have no effect given the other values.
     pub(super) fn ineffective_settings(&self) -> Vec<UnusedSetting> {
-        let (no_pages, has_no_standby) =
-            (self.checkpoint == Interval::Never, self.standby == Standby::Absent);
+        let no_pages = self.checkpoint == Interval::Never;
+        let has_no_standby = self.standby == Standby::Absent;
         UnusedSetting::among(&[
             (no_pages, "page_pause", "no page is written with `checkpoint: Never`"),
             (has_no_standby, "ship_interval", "no log is shipped with `standby: Absent`"),

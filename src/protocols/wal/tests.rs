@@ -59,7 +59,8 @@ fn forced(last_lsn: u32) -> Message {
 /// Returns a configuration with a standby that takes over after 90 ms without contact, and a 50 ms
 /// lease.
 fn standby(standby: Standby) -> Config {
-    let (silence, lease) = (Duration::from_millis(90), Duration::from_millis(50));
+    let silence = Duration::from_millis(90);
+    let lease = Duration::from_millis(50);
     Config { standby, takeover: FailoverMode::After { silence, lease }, ..Config::default() }
 }
 

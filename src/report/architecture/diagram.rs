@@ -50,7 +50,8 @@ pub(super) fn draw(
     spans: &RunSpans,
     waterfall: Option<&Waterfall>,
 ) -> String {
-    let (layout, hits) = (Layout::of(architecture), hits(run, spans));
+    let layout = Layout::of(architecture);
+    let hits = hits(run, spans);
     let links: Vec<String> =
         architecture.links.iter().map(|it| describe(architecture, it)).collect();
     let mut svg = SvgWriter::open(layout.size, "architecture", "Architecture", &links.join("; "));

@@ -51,7 +51,8 @@ impl Layout {
             architecture.components.iter().map(|it| column(it.kind)).collect();
         let rows = rows(architecture, &columns);
         let has_arcs = architecture.links.iter().any(|link| columns[link.from] == columns[link.to]);
-        let (mut lefts, mut x) = ([0.0; COLUMNS], MARGIN.x);
+        let mut lefts = [0.0; COLUMNS];
+        let mut x = MARGIN.x;
         for column in (0..COLUMNS).filter(|column| columns.contains(column)) {
             x += if column == SERVICES && has_arcs { ARC_ROOM } else { 0.0 };
             lefts[column] = x;
@@ -65,13 +66,15 @@ impl Layout {
 
     /// Returns the points of a link. Its last segment is horizontal.
     pub(super) fn route(&self, link: &Link) -> Vec<Point> {
-        let (from, to) = (self.corners[link.from], self.corners[link.to]);
+        let from = self.corners[link.from];
+        let to = self.corners[link.to];
         let middle = BOX.y / 2.0;
         // Links that leave a box to the left share a vertical track, which its neighbours do not use.
-        let (exit, track) =
-            (point(from.x, from.y + middle + 12.0), |count| (link.from % count) as f64);
+        let exit = point(from.x, from.y + middle + 12.0);
+        let track = |count| (link.from % count) as f64;
         if (from.x - to.x).abs() < 1.0 {
-            let (x, y) = (from.x - 16.0 - 8.0 * track(10), to.y + middle);
+            let x = from.x - 16.0 - 8.0 * track(10);
+            let y = to.y + middle;
             return vec![exit, point(x, exit.y), point(x, y), point(to.x, y)];
         }
         if link.kind == LinkKind::Webhook {
@@ -83,12 +86,14 @@ impl Layout {
         }
         if to.x < from.x {
             // A subscription returns to its service above that service's row.
-            let (x, y) = (from.x - 12.0 - 7.0 * track(5), to.y - GAP.y / 2.0 + 1.0);
+            let x = from.x - 12.0 - 7.0 * track(5);
+            let y = to.y - GAP.y / 2.0 + 1.0;
             let end = point(to.x + BOX.x, to.y + 9.0);
             let turn = point(end.x + 16.0, y);
             return vec![exit, point(x, exit.y), point(x, y), turn, point(turn.x, end.y), end];
         }
-        let (start, end) = (point(from.x + BOX.x, from.y + middle), point(to.x, to.y + middle));
+        let start = point(from.x + BOX.x, from.y + middle);
+        let end = point(to.x, to.y + middle);
         let is_between = |corner: &Point| from.x < corner.x && corner.x < to.x;
         if self.corners.iter().any(is_between) {
             return through_lane(start, end, from.y + BOX.y + GAP.y / 2.0 - 6.0);
@@ -151,7 +156,8 @@ fn through_lane(start: Point, end: Point, y: f64) -> Vec<Point> {
 fn curve(start: Point, end: Point, start_offset: f64, end_offset: f64) -> Vec<Point> {
     let at = |index: u32| {
         let t = f64::from(index) / f64::from(CURVE_SEGMENTS);
-        let (early, late) = (3.0 * (1.0 - t) * (1.0 - t) * t, 3.0 * (1.0 - t) * t * t);
+        let early = 3.0 * (1.0 - t) * (1.0 - t) * t;
+        let late = 3.0 * (1.0 - t) * t * t;
         let progress = late + t * t * t;
         let x = start.x + (end.x - start.x) * progress + early * start_offset + late * end_offset;
         point(x, start.y + (end.y - start.y) * progress)

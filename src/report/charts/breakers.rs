@@ -144,7 +144,8 @@ fn to_csv(run: &Run, histories: &[BreakerHistory]) -> String {
                 CircuitState::HalfOpen => "half_open",
                 CircuitState::Open => "open",
             };
-            let (since, until) = (since.as_nanos(), until.as_nanos());
+            let since = since.as_nanos();
+            let until = until.as_nanos();
             _ = writeln!(csv, "{caller},{callee},{state},{since},{until}");
         }
     }

@@ -93,7 +93,8 @@ pub(super) struct Caption {
 impl Caption {
     /// Lists the violations and faults of a run.
     pub(super) fn of(run: &Run, faults: &[Fault]) -> Self {
-        let (mut caption, violations) = (Self::default(), violations(run));
+        let mut caption = Self::default();
+        let violations = violations(run);
         caption.add_violations(&violations);
         caption.add_faults(faults, violations.first().and_then(Violation::at));
         caption

@@ -39,7 +39,8 @@ pub(super) fn clocks(run: &Run, probes: &GaugeSeries) -> Option<Chart> {
         *lines[worst].iter().max_by_key(|now| (now.1.unsigned_abs(), Reverse(now.0)))?;
     let side = if offset < 0 { "behind" } else { "ahead of" };
     let span = format_duration(Duration::from_nanos(offset.unsigned_abs()));
-    let (node, at) = (&run.catalog.nodes[worst], at.as_seconds_text(2));
+    let node = &run.catalog.nodes[worst];
+    let at = at.as_seconds_text(2);
     let exact = lines.iter().filter(|line| max_offset(line) == 0).count();
     let others = match exact {
         0 => String::new(),
@@ -96,7 +97,8 @@ mod tests {
 
     #[test]
     fn identical_clocks_share_a_curve_and_exact_clocks_have_no_chart() {
-        let (run, at) = (TestScenario::idle().run(1), Time::from_millis);
+        let run = TestScenario::idle().run(1);
+        let at = Time::from_millis;
         let right = vec![(at(0), 0), (at(900), 0)];
         let mut probes = GaugeSeries { clocks: vec![right; 4], ..GaugeSeries::default() };
         assert_eq!(clocks(&run, &probes), None);

@@ -107,7 +107,8 @@ impl Deadlock {
 
     fn draw(&self, picture: &mut Picture) {
         let radius = (15.0 * self.members.len() as f64).max(66.0);
-        let (top, size) = (picture.y, 2.0 * (radius + NODE_RADIUS + MARGIN));
+        let top = picture.y;
+        let size = 2.0 * (radius + NODE_RADIUS + MARGIN);
         let is_wide = picture.form == Width::Wide;
         let left = if is_wide { size + 3.0 * MARGIN } else { MARGIN };
         picture.y += if is_wide { 0.0 } else { size };
@@ -132,11 +133,13 @@ impl Deadlock {
         let at = |angle: f64, radius: f64| {
             point(centre.x + radius * libm::cos(angle), centre.y + radius * libm::sin(angle))
         };
-        let (sector, gap) = (TAU / self.members.len() as f64, (NODE_RADIUS + 4.0) / radius);
+        let sector = TAU / self.members.len() as f64;
+        let gap = (NODE_RADIUS + 4.0) / radius;
         svg.text("tinted middle strong red", point(centre.x, centre.y + 4.0), "deadlock");
         for (nth, (waiter, colour)) in self.members.iter().enumerate() {
             let angle = PI + sector * nth as f64;
-            let (from, tip) = (angle + gap, angle + sector - gap);
+            let from = angle + gap;
+            let tip = angle + sector - gap;
             let to = tip - 10.0 / radius;
             let along =
                 |nth: u8| at(from + (to - from) * f64::from(nth) / f64::from(SEGMENTS), radius);
@@ -167,10 +170,12 @@ fn unbroken_cycle(run: &Run, steps: &[Step]) -> Option<(Vec<Waiter>, bool)> {
             }
             _ => None,
         })?;
-    let (formatter, mut waiters) = (OperationFormatter::of(run), Vec::new());
+    let formatter = OperationFormatter::of(run);
+    let mut waiters = Vec::new();
     let name = |wait: &LockWait| TxnId::from(wait.op).to_string();
     for (nth, wait) in cycle.iter().enumerate() {
-        let (entry, next) = (request(wait.op)?, name(&cycle[(nth + 1) % cycle.len()]));
+        let entry = request(wait.op)?;
+        let next = name(&cycle[(nth + 1) % cycle.len()]);
         let badge = Badge::select(steps, &|step| step.operation == Some(wait.op)).first().copied();
         let action = format!("{} requested {}", entry.client, formatter.format_request(entry));
         let reason = if wait.is_held { "holds" } else { "requested earlier" };

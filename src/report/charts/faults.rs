@@ -72,7 +72,8 @@ pub(super) fn of(run: &Run, spans: &RunSpans) -> Vec<Fault> {
 
 /// Returns a node's name, with its role if the name is a single letter: `coordinator c`.
 fn node_name(run: &Run, node: NodeId) -> String {
-    let (catalog, name) = (&run.catalog, run.catalog.node(node));
+    let catalog = &run.catalog;
+    let name = run.catalog.node(node);
     match catalog.role_of.get(usize::from(node.0)) {
         Some(role) if name.len() == 1 => format!("{} {name}", catalog.roles[usize::from(*role)]),
         _ => name.to_owned(),
@@ -141,6 +142,7 @@ fn message(run: &Run, entry: &TraceEntry) -> String {
     let is_between_nodes = usize::from(entry.who.0.max(entry.peer.0)) < catalog.nodes.len();
     let name = catalog.messages.names().get(usize::from(entry.label)).filter(|_| is_between_nodes);
     let name = name.map_or_else(String::new, |name| format!("{name} "));
-    let (from, to) = (catalog.endpoint(entry.who), catalog.endpoint(entry.peer));
+    let from = catalog.endpoint(entry.who);
+    let to = catalog.endpoint(entry.peer);
     format!("{name}message ({from} -> {to})")
 }

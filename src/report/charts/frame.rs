@@ -167,7 +167,8 @@ pub(super) fn range(min: f64, max: f64) -> Range<f64> {
     let finite = |value: f64| {
         if value.is_finite() { value.clamp(-MAGNITUDE_MAX, MAGNITUDE_MAX) } else { 0.0 }
     };
-    let (min, max) = (finite(min), finite(max));
+    let min = finite(min);
+    let max = finite(max);
     if min + 1e-9 < max { min..max } else { min..min + 1.0 }
 }
 
@@ -211,7 +212,8 @@ impl Scale {
     /// Chooses a scale for non-negative values.
     pub(super) fn of(values: impl Iterator<Item = f64>) -> Self {
         const LOG_SCALE_RATIO: f64 = 30.0;
-        let (mut min, mut max) = (f64::MAX, LOG_VALUE_MIN);
+        let mut min = f64::MAX;
+        let mut max = LOG_VALUE_MIN;
         for value in values {
             (min, max) = (min.min(value.max(LOG_VALUE_MIN)), max.max(value));
         }
@@ -279,7 +281,9 @@ pub(super) fn draw_axes(
 pub(super) fn draw_fault_bands(chart: &mut PlotArea<'_, '_>, run: &Run, spans: &RunSpans) {
     /// More lines than this would hide the data.
     const INSTANTS_MAX: usize = 12;
-    let (end, y_range, area) = (time_range(run).end, chart.y_range(), chart.plotting_area());
+    let end = time_range(run).end;
+    let y_range = chart.y_range();
+    let area = chart.plotting_area();
     let mut faults = faults::of(run, spans);
     if faults.iter().filter(|fault| fault.until.is_none()).count() > INSTANTS_MAX {
         faults.retain(|fault| fault.until.is_some());

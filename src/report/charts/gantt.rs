@@ -84,12 +84,14 @@ fn bars(spans: &RunSpans) -> Vec<TransactionBar> {
     let mut bars: Table<(TxnId, NodeId), TransactionBar> = Table::new();
     let bar = |node, txn| TransactionBar { node, txn, doubt: None, lock: None };
     for doubt in &spans.in_doubt {
-        let (node, txn) = (doubt.subject.node, doubt.subject.txn);
+        let node = doubt.subject.node;
+        let txn = doubt.subject.txn;
         let bar = bars.or_insert_with((txn, node), || bar(node, txn));
         bar.doubt = Some(covering_interval(bar.doubt, doubt));
     }
     for lock in &spans.locks {
-        let (node, txn) = (lock.subject.node, lock.subject.txn);
+        let node = lock.subject.node;
+        let txn = lock.subject.txn;
         let bar = bars.or_insert_with((txn, node), || bar(node, txn));
         bar.lock = Some(covering_interval(bar.lock, lock));
     }
@@ -126,8 +128,10 @@ fn chart_title(run: &Run, spans: &RunSpans) -> String {
     let end = simulated_until(run);
     let longest = spans.in_doubt.iter().max_by_key(|doubt| doubt.length(end));
     let Some(longest) = longest else { return "No participant was in doubt (n = 0)".to_owned() };
-    let (node, txn) = (sanitize(run.catalog.node(longest.subject.node)), longest.subject.txn);
-    let (length, total) = (format_duration(longest.length(end)), spans.in_doubt.len());
+    let node = sanitize(run.catalog.node(longest.subject.node));
+    let txn = longest.subject.txn;
+    let length = format_duration(longest.length(end));
+    let total = spans.in_doubt.len();
     let total = plural(total as u64, "yes vote");
     format!("Longest in doubt: {node} about {txn} for {length} (n = {total})")
 }
@@ -241,7 +245,8 @@ fn to_csv(run: &Run, spans: &RunSpans) -> String {
     let mut add = |node, txn: TxnId, kind, key: String, (since, until): (Time, Option<Time>)| {
         let length = until.unwrap_or(end).saturating_since(since).as_nanos();
         let until = until.map_or_else(String::new, |until| until.as_nanos().to_string());
-        let (node, since) = (cell(run.catalog.node(node)), since.as_nanos());
+        let node = cell(run.catalog.node(node));
+        let since = since.as_nanos();
         _ = writeln!(csv, "{node},{txn},{kind},{key},{since},{until},{length}");
     };
     for doubt in &spans.in_doubt {

@@ -46,10 +46,13 @@ pub(super) fn render(map: &HeatMap) -> String {
     let names = |name: fn(&HeatMapRow) -> &String| -> Vec<String> {
         map.rows.iter().map(|row| labels::shorten(name(row), FONT_SIZE, NAME_WIDTH_MAX)).collect()
     };
-    let (kinds, targets) = (names(|row| &row.kind), names(|row| &row.of));
+    let kinds = names(|row| &row.kind);
+    let targets = names(|row| &row.of);
     let second = 28 + labels::block_width(&kinds, FONT_SIZE) as i32;
     let left = second + 14 + labels::block_width(&targets, FONT_SIZE) as i32;
-    let (title, description, legend) = (&map.title, &map.description, &legend.collect::<Vec<_>>());
+    let title = &map.title;
+    let description = &map.description;
+    let legend = &legend.collect::<Vec<_>>();
     ChartFrame { title, description, legend, height: height as u32 }.draw(|root| {
         let draw_name = |name: &str, at: (i32, i32)| {
             root.draw(&Text::new(name, at, label_style(TEXT))).expect(frame::INFALLIBLE);
@@ -88,8 +91,8 @@ const fn fill(outcome: CellOutcome) -> (RGBColor, f64) {
 }
 
 fn draw_square(root: &frame::Canvas<'_>, x: i32, y: i32, side: i32, outcome: CellOutcome) {
-    let (corners, (colour, opacity)) =
-        ([(x, y), (x + side - 1, y + ROW_HEIGHT - 2)], fill(outcome));
+    let corners = [(x, y), (x + side - 1, y + ROW_HEIGHT - 2)];
+    let (colour, opacity) = fill(outcome);
     root.draw(&Rectangle::new(corners, colour.mix(opacity).filled())).expect(frame::INFALLIBLE);
     if outcome >= CellOutcome::Allowed {
         draw_letter(root, outcome.letter(), (x, y + 2), side, WHITE);

@@ -51,8 +51,8 @@ pub(super) fn lag(run: &Run) -> Option<Chart> {
         }
         None => String::new(),
     };
-    let (max_changes, longest) =
-        (plural(peak(replica), "change"), format_duration(replica.max_age(end)));
+    let max_changes = plural(peak(replica), "change");
+    let longest = format_duration(replica.max_age(end));
     let node = run.catalog.node(*node);
     let title =
         format!("{node} was up to {max_changes} and {longest} behind{promotion} (n = {total})");
@@ -72,7 +72,8 @@ pub(super) fn lag(run: &Run) -> Option<Chart> {
 }
 
 fn draw(run: &Run, title: &str, description: &str, replicas: &Table<NodeId, ReplicaLag>) -> String {
-    let (mut changes, mut ages) = (Vec::new(), Vec::new());
+    let mut changes = Vec::new();
+    let mut ages = Vec::new();
     for (nth, (node, replica)) in replicas.iter().enumerate() {
         let (colour, width) = curve_style(nth);
         let name = match replica.promoted_at {
@@ -95,7 +96,8 @@ fn draw(run: &Run, title: &str, description: &str, replicas: &Table<NodeId, Repl
 }
 
 fn replica_lags(run: &Run) -> Table<NodeId, ReplicaLag> {
-    let (mut logs, mut replicas) = (LogTracker::default(), Table::<NodeId, ReplicaLag>::new());
+    let mut logs = LogTracker::default();
+    let mut replicas = Table::<NodeId, ReplicaLag>::new();
     for signal in &run.signals {
         if let SignalKind::Stated(node, Fact::Recovered(_)) = signal.what
             && let Some(replica) = replicas.get_mut(&node)

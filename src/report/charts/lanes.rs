@@ -175,7 +175,8 @@ fn draw_plot(picture: &mut Picture, scene: &Scene, axis: &Axis, plot: &Plot) {
     picture.y += 4.0;
     shade_faults(picture, scene, axis, None, PLOT_HEIGHT);
     if let Some((at, _)) = scene.marker {
-        let (x, top) = (axis.x(at), picture.y);
+        let x = axis.x(at);
+        let top = picture.y;
         picture.svg.line(MARKER, point(x, top), point(x, top + PLOT_HEIGHT));
     }
 
@@ -184,7 +185,8 @@ fn draw_plot(picture: &mut Picture, scene: &Scene, axis: &Axis, plot: &Plot) {
     let max = values().reduce(f64::max).filter(|max| *max != 0.0).unwrap_or(1.0);
     let min = values().fold(max - 1.0, f64::min);
     let step = round_step(((max - min) / 4.0).max(1.0));
-    let (lowest, highest) = ((min / step).floor(), (max / step).ceil());
+    let lowest = (min / step).floor();
+    let highest = (max / step).ceil();
     let bottom = picture.y + PLOT_HEIGHT - 10.0;
     let y =
         |value: f64| bottom - (value / step - lowest) / (highest - lowest) * (PLOT_HEIGHT - 18.0);

@@ -62,7 +62,8 @@ pub(super) fn locks(run: &Run) -> Option<Chart> {
     let keys = locks_by_key(run, &locks);
     let longest = locks.iter().max_by_key(|lock| lock.length(simulated_until(run)))?;
     let KeyLock { txn, node, key } = longest.subject;
-    let (total, span) = (locks.len(), format_duration(longest.length(simulated_until(run))));
+    let total = locks.len();
+    let span = format_duration(longest.length(simulated_until(run)));
     let conflicts: usize = keys.values().map(|history| history.conflicts.len()).sum();
     let conflicts = match conflicts {
         0 => "no lock conflicts".to_owned(),
@@ -94,7 +95,8 @@ pub(super) fn locks(run: &Run) -> Option<Chart> {
 }
 
 fn locks_by_key(run: &Run, locks: &[TimeSpan<KeyLock>]) -> LocksByKey {
-    let (mut keys, end) = (LocksByKey::new(), simulated_until(run));
+    let mut keys = LocksByKey::new();
+    let end = simulated_until(run);
     for TimeSpan { subject: of, since, until } in locks {
         let history = keys.entry_or_default((of.node, of.key));
         history.spans.push((of.txn, *since, until.unwrap_or(end)));
@@ -146,9 +148,11 @@ fn row(run: &Run, (node, key): (NodeId, u32), history: &LockHistory) -> Strip {
     let width = super::frame::axis_end(run).as_nanos().div_ceil(WINDOWS).max(1);
     let mut windows: Table<u64, u64> = Table::new();
     for (_, since, until) in &history.spans {
-        let (since, until) = (since.as_nanos(), until.as_nanos());
+        let since = since.as_nanos();
+        let until = until.as_nanos();
         for window in since / width..=until / width {
-            let (from, to) = (window * width, (window + 1) * width);
+            let from = window * width;
+            let to = (window + 1) * width;
             *windows.entry_or_default(window) += until.min(to) - since.max(from);
         }
     }
@@ -172,7 +176,8 @@ fn to_csv(run: &Run, keys: &LocksByKey) -> String {
     for ((node, key), history) in keys {
         let node = cell(run.catalog.node(*node));
         for (txn, since, until) in &history.spans {
-            let (since, until) = (since.as_nanos(), until.as_nanos());
+            let since = since.as_nanos();
+            let until = until.as_nanos();
             _ = writeln!(csv, "{node},{key},held,{txn},{since},{until}");
         }
         for (at, txn) in &history.conflicts {
@@ -191,7 +196,8 @@ mod tests {
         let run = TestScenario::coordinator_crash().run(42);
         let end = super::super::frame::axis_end(&run).as_nanos();
         let width = end.div_ceil(WINDOWS);
-        let (txn, at) = (TxnId(1), Time::from_nanos);
+        let txn = TxnId(1);
+        let at = Time::from_nanos;
         // From the middle of the second window to the end of the third.
         let spans = vec![(txn, at(width * 3 / 2), at(width * 3 - 1))];
         let row = row(&run, (NodeId(1), 7), &LockHistory { spans, conflicts: Vec::new() });

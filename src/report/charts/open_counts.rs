@@ -43,7 +43,8 @@ pub(super) fn sagas(run: &Run) -> Option<Chart> {
     let svg = time_series::draw(run, &title, description, &[panel]);
     let mut csv = "saga,began_ns,undoing_ns,ended_ns,ended\n".to_owned();
     for (id, saga) in &sagas {
-        let (compensating, ended) = (nanos_cell(saga.undoing), nanos_cell(end(saga)));
+        let compensating = nanos_cell(saga.undoing);
+        let ended = nanos_cell(end(saga));
         let how = saga.ended.map_or(String::new(), |(_, end)| format!("{end:?}"));
         _ = writeln!(csv, "{id},{},{compensating},{ended},{how}", saga.began.as_nanos());
     }
@@ -54,8 +55,8 @@ fn saga_title(sagas: &Table<u64, SagaTimeline>, max_open: u64) -> String {
     let count_of = |outcome: Option<SagaOutcome>| {
         sagas.values().filter(|saga| saga.ended.map(|(_, end)| end) == outcome).count()
     };
-    let (done, compensated) =
-        (count_of(Some(SagaOutcome::Done)), count_of(Some(SagaOutcome::Compensated)));
+    let done = count_of(Some(SagaOutcome::Done));
+    let compensated = count_of(Some(SagaOutcome::Compensated));
     let mut title = format!("Sagas: {done} done, {compensated} undone");
     for (count, label) in [
         (count_of(Some(SagaOutcome::Partial)), "partly compensated"),
@@ -72,7 +73,9 @@ fn saga_title(sagas: &Table<u64, SagaTimeline>, max_open: u64) -> String {
 
 /// Charts unsynced and unreplicated changes, or returns `None` if nothing was logged.
 pub(super) fn at_risk(run: &Run) -> Option<Chart> {
-    let (mut logs, mut logged, mut has_replica) = (LogTracker::default(), 0_u64, false);
+    let mut logs = LogTracker::default();
+    let mut logged = 0_u64;
+    let mut has_replica = false;
     let mut points: Vec<(Time, [u64; 2])> = Vec::new();
     for signal in &run.signals {
         logged += u64::from(matches!(signal.what, SignalKind::Stated(_, Fact::Logged { .. })));
@@ -92,7 +95,8 @@ pub(super) fn at_risk(run: &Run) -> Option<Chart> {
     let series = |column: usize| -> Vec<(Time, u64)> {
         points.iter().map(|(at, both)| (*at, both[column])).collect()
     };
-    let (risk, behind) = (series(0), series(1));
+    let risk = series(0);
+    let behind = series(1);
     let replica_note = if has_replica {
         format!(", a copy is up to {} behind", peak(&behind))
     } else {

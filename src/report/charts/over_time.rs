@@ -93,7 +93,8 @@ fn longest_outage_title(run: &Run) -> String {
     let longest = instants.windows(2).max_by_key(|pair| pair[1].saturating_since(pair[0]));
     let (from, to) = longest.map_or((first, last), |pair| (pair[0], pair[1]));
     let span = format_duration(to.saturating_since(from));
-    let (from, ok) = (from.as_seconds_text(1), successes.len());
+    let from = from.as_seconds_text(1);
+    let ok = successes.len();
     format!(
         "{ok} of {total} operations ok; longest gap between successes: {span} from {from} on (n = {total})"
     )
@@ -103,7 +104,8 @@ fn longest_outage_title(run: &Run) -> String {
 pub(super) fn divergence(run: &Run) -> Option<Chart> {
     let mut stored: Table<u32, Table<NodeId, Set<i64>>> = Table::new();
     let mut points: Vec<(Time, u64)> = Vec::new();
-    let (mut differing, mut ever_stored): (Set<u32>, Set<u32>) = (Set::new(), Set::new());
+    let mut differing: Set<u32> = Set::new();
+    let mut ever_stored: Set<u32> = Set::new();
     for signal in &run.signals {
         let (SignalKind::Stated(node, fact) | SignalKind::Replayed(node, fact)) = signal.what
         else {
@@ -140,7 +142,8 @@ pub(super) fn divergence(run: &Run) -> Option<Chart> {
         return None;
     }
     let peak = points.iter().map(|point| point.1).max()?;
-    let (total, last) = (ever_stored.len(), points.last().map_or(0, |point| point.1));
+    let total = ever_stored.len();
+    let last = points.last().map_or(0, |point| point.1);
     let since = points.iter().rev().take_while(|point| point.1 == 0).last();
     let settled = match since {
         Some((at, _)) => format!("none from {} on", at.as_seconds_text(2)),
@@ -149,7 +152,8 @@ pub(super) fn divergence(run: &Run) -> Option<Chart> {
     let title = format!("Keys on which replicas disagree: at most {peak}, {settled} (n = {total})");
     let levels = points.iter().map(|(at, count)| (seconds(*at), *count as f64));
     let path = step_path(levels, seconds(run.end.quiet_at));
-    let (name, fill) = ("divergent keys".to_owned(), Fill::Area);
+    let name = "divergent keys".to_owned();
+    let fill = Fill::Area;
     let curves = vec![Curve { name, colour: PRIMARY, width: 2, path, fill }];
     let description = "The number of keys whose replicas store different values.";
     let panel = Panel { unit: "keys", tick_labels: TickLabels::Integers, curves };

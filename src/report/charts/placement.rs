@@ -29,7 +29,8 @@ pub(super) fn add(picture: &mut Picture, chart: &str, rows: Range<f64>) -> Strin
     let body = chart.split_once('>').and_then(|(_, body)| body.rsplit_once("</svg>"));
     let mut parts = body.expect("plotters writes one root element").0.split("<text");
     let mut shapes = parts.next().unwrap_or_default().to_owned();
-    let (mut texts, mut space) = (SvgWriter::fragment(), Space::between(0.0, picture.width));
+    let mut texts = SvgWriter::fragment();
+    let mut space = Space::between(0.0, picture.width);
     for part in parts {
         let (element, rest) = part.split_once("</text>\n").expect("plotters closes every text");
         shapes += rest;

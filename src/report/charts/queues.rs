@@ -177,7 +177,8 @@ fn oldest_arrivals(items: &[(u64, QueueWait)]) -> Vec<(Time, Option<Time>)> {
         changes.extend(until.map(|until| (until, true, (since, index))));
     }
     changes.order();
-    let (mut open, mut oldest) = (Set::new(), Vec::new());
+    let mut open = Set::new();
+    let mut oldest = Vec::new();
     for (at, is_removal, item) in changes {
         if is_removal {
             open.remove(&item);
@@ -204,7 +205,8 @@ pub(super) fn inboxes(run: &Run, probes: &GaugeSeries) -> Option<Chart> {
         .collect();
     let deepest = |samples: &[(Time, u64)]| peak(samples);
     let (node, samples) = lines.iter().max_by_key(|(_, samples)| deepest(samples))?;
-    let (total, peak_depth) = (run.catalog.nodes.len(), deepest(samples));
+    let total = run.catalog.nodes.len();
+    let peak_depth = deepest(samples);
     let title = format!(
         "{node}: up to {} waited at once, {} in total with a non-empty inbox (n = {total})",
         plural(peak_depth, "event"),

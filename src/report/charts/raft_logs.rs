@@ -67,7 +67,8 @@ impl<'a> Logs<'a> {
 }
 
 pub(super) fn raft_logs(run: &Run) -> Option<Chart> {
-    let (logs, spans) = (Logs::of(run)?, RunSpans::of(run));
+    let logs = Logs::of(run)?;
+    let spans = RunSpans::of(run);
     let mut scene = logs.leaders();
     for TimeSpan { subject, since, until } in &spans.down {
         let bar =
@@ -91,7 +92,8 @@ pub(super) fn raft_logs(run: &Run) -> Option<Chart> {
     scene.include(Time::ZERO);
     scene.include(axis_end(run));
     scene.crop();
-    let (title, mut picture) = (title(&logs.replay), Picture::new(Width::Wide));
+    let title = title(&logs.replay);
+    let mut picture = Picture::new(Width::Wide);
     picture.heading(&title);
     logs.draw_table(&mut picture, &[]);
     lanes::draw(&mut picture, &scene, 0.0);
@@ -119,12 +121,14 @@ fn to_csv(run: &Run, replay: &Replay<'_>) -> String {
             .to_owned();
     for TimeSpan { subject: (node, term), since, until } in &replay.leaders {
         let until = until.map_or_else(String::new, |until| until.as_nanos().to_string());
-        let (node, since) = (cell(run.catalog.node(*node)), since.as_nanos());
+        let node = cell(run.catalog.node(*node));
+        let since = since.as_nanos();
         _ = writeln!(csv, "leader,{node},{term},{since},{until},,,,,");
     }
     for (letter, moment) in ('a'..).zip(&replay.moments) {
         for (node, state) in replay.nodes.iter().zip(&moment.states) {
-            let (node, at) = (cell(run.catalog.node(*node)), moment.at.as_nanos());
+            let node = cell(run.catalog.node(*node));
+            let at = moment.at.as_nanos();
             let role = match state.leader_term {
                 Some(_) => "leader",
                 None if state.is_down => "down",

@@ -199,7 +199,8 @@ impl Scene {
         };
         let found = self.lanes.iter().position(|lane| is_same(lane) && has_room(lane));
         let index = found.unwrap_or_else(|| {
-            let (name, busy_until) = (name.to_owned(), Time::ZERO);
+            let name = name.to_owned();
+            let busy_until = Time::ZERO;
             let node = node.map(str::to_owned);
             self.lanes.push(Lane { group, name, node, items: Vec::new(), busy_until });
             self.lanes.len() - 1
@@ -258,7 +259,8 @@ impl Scene {
         let length = end.saturating_since(start);
         // The last state needs room for its bar.
         let right = if self.plots.is_empty() && !self.is_linear { length / 6 } else { length / 30 };
-        let (start, end) = (start.saturating_sub(length / 30), end + right);
+        let start = start.saturating_sub(length / 30);
+        let end = end + right;
         self.window = Some((start, end));
         self.lead_in = self.lead_in.filter(|first| *first < start);
         for lane in &mut self.lanes {
@@ -271,7 +273,8 @@ impl Scene {
         self.lanes.retain(|lane| !lane.items.is_empty());
         self.lanes
             .order_by_key(|it| (it.group, (it.group != Group::Flows).then(|| it.name.clone())));
-        let (all, mut uncited) = (self.lanes.len(), 0);
+        let all = self.lanes.len();
+        let mut uncited = 0;
         self.lanes.retain(|lane| {
             let is_cited = lane.items.iter().any(|item| !item.badges.is_empty());
             uncited += usize::from(!is_cited);
@@ -307,16 +310,19 @@ impl Scene {
         for lane in &self.lanes {
             for item in &lane.items {
                 let until = Some(item.until.unwrap_or(item.since)).filter(|it| *it < Time::MAX);
-                let (lane, since, until) =
-                    (cell(&lane.name), item.since.as_nanos(), nanos_cell(until));
+                let lane = cell(&lane.name);
+                let since = item.since.as_nanos();
+                let until = nanos_cell(until);
                 let numbers = item.badges.iter().map(|badge| badge.number.to_string());
-                let (label, citations) = (cell(&item.label), numbers.collect::<Vec<_>>().join(" "));
+                let label = cell(&item.label);
+                let citations = numbers.collect::<Vec<_>>().join(" ");
                 _ = writeln!(csv, "{lane},{since},{until},{label},{citations}");
             }
         }
         for series in self.plots.iter().flat_map(|plot| &plot.series) {
             for (at, value) in series.within(self.window()) {
-                let (name, at) = (cell(&series.name), at.as_nanos());
+                let name = cell(&series.name);
+                let at = at.as_nanos();
                 _ = writeln!(csv, "{name},{at},{at},{value},");
             }
         }

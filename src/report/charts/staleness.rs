@@ -73,7 +73,8 @@ fn draw(run: &Run, title: &str, reads: &[ReadSample<'_>], worst: u64) -> String 
     let frame = ChartFrame { title, description, legend: &LEGEND, height: 320 };
     frame.draw_run(run, |root| {
         let scale = Scale::of(std::iter::once(worst.max(1) as f64));
-        let (times, versions) = (frame::time_range(run), frame::range(-0.3, scale.range.end));
+        let times = frame::time_range(run);
+        let versions = frame::range(-0.3, scale.range.end);
         let mut chart = frame::plot_area(root, frame::HEADER_HEIGHT, 64, times, versions);
         frame::draw_fault_bands(&mut chart, run, &RunSpans::of(run));
         let integer_label = |value: &f64| {
@@ -107,7 +108,8 @@ fn draw(run: &Run, title: &str, reads: &[ReadSample<'_>], worst: u64) -> String 
 fn to_csv(run: &Run, reads: &[ReadSample<'_>]) -> String {
     let mut csv = "op,node,key,value,asked_ns,versions_behind\n".to_owned();
     for ReadSample { entry, key, value, missed } in reads {
-        let (node, invoked) = (cell(run.catalog.node(entry.node)), entry.invoked_at.as_nanos());
+        let node = cell(run.catalog.node(entry.node));
+        let invoked = entry.invoked_at.as_nanos();
         let value = value.map_or_else(String::new, |value| value.to_string());
         _ = writeln!(csv, "{},{node},{key},{value},{invoked},{missed}", entry.op);
     }

@@ -87,10 +87,12 @@ fn draw_row_name(root: &Canvas<'_>, chart: &frame::PlotArea<'_, '_>, name: &str,
 impl Strip {
     fn draw(&self, chart: &frame::PlotArea<'_, '_>, middle: f64) {
         let area = chart.plotting_area();
-        let (horizontal, end) = (area.get_pixel_range().0, chart.x_range().end);
+        let horizontal = area.get_pixel_range().0;
+        let end = chart.x_range().end;
         let pixel = end / f64::from((horizontal.end - horizontal.start).max(1));
         for StateBar { span, height, colour, opacity } in &self.bars {
-            let (since, until) = (span.0.min(end), span.1.min(end).max(span.0 + pixel));
+            let since = span.0.min(end);
+            let until = span.1.min(end).max(span.0 + pixel);
             let corners = [(since, middle - height / 2.0), (until, middle + height / 2.0)];
             let bar = Rectangle::new(corners, colour.mix(*opacity).filled());
             area.draw(&bar).expect(frame::INFALLIBLE);

@@ -27,7 +27,9 @@ pub(super) fn syncs(run: &Run) -> Option<Chart> {
     let width = end.div_ceil(WINDOWS).max(1);
     let windows = count_per_window(run, width, end.div_ceil(width) as usize);
     let sum = |column: usize| windows.iter().map(|window| window[column]).sum::<u64>();
-    let (requested_total, done, failed) = (sum(0), sum(1), sum(2));
+    let requested_total = sum(0);
+    let done = sum(1);
+    let failed = sum(2);
     if requested_total == 0 {
         return None;
     }

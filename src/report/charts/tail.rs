@@ -95,13 +95,14 @@ fn draw(title: &str, latencies: &[Duration], total: usize) -> String {
         let mut mesh = chart.configure_mesh();
         mesh.disable_mesh().x_desc("latency (ms)").y_desc("without a response (%)");
         mesh.axis_style(MUTED).label_style(frame::label_style(TEXT));
-        let (x_label, y_axis) =
-            (|value: &f64| scale.label(*value), |position: &f64| percent(*position));
+        let x_label = |value: &f64| scale.label(*value);
+        let y_axis = |position: &f64| percent(*position);
         mesh.x_label_formatter(&x_label).y_label_formatter(&y_axis);
         mesh.draw().expect(frame::INFALLIBLE);
         let mut path = vec![(scale.range.start, 0.0)];
         for (nth, span) in latencies.iter().enumerate() {
-            let (x, remaining) = (scale.position(milliseconds(span)), total - nth - 1);
+            let x = scale.position(milliseconds(span));
+            let remaining = total - nth - 1;
             let before = path.last().map_or(0.0, |point| point.1);
             path.push((x, before));
             path.push((x, if remaining == 0 { floor } else { log_fraction(remaining) }));

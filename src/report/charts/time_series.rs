@@ -146,7 +146,8 @@ pub(super) fn age_path(oldest: &[(Time, Option<Time>)], end: Time) -> Vec<(f64, 
         let waited = since.map_or(0, |since| at.saturating_since(since).as_nanos());
         (seconds(at), waited as f64 / 1e6)
     };
-    let (mut path, mut before) = (vec![(0.0, 0.0)], None);
+    let mut path = vec![(0.0, 0.0)];
+    let mut before = None;
     for &(at, since) in oldest {
         path.push(age(at, before));
         path.push(age(at, since));

@@ -35,7 +35,8 @@ use std::fmt::Write as _;
 pub(super) fn latency_cdf(run: &Run) -> Option<Chart> {
     let mut spans: Vec<_> = run.history.iter().filter_map(success_latency).collect();
     spans.order();
-    let (samples, all) = (spans.len(), run.history.len());
+    let samples = spans.len();
+    let all = run.history.len();
     let max = *spans.last()?;
     let quantile =
         |percent: usize| format_duration(spans[(samples * percent).div_ceil(100).max(1) - 1]);
@@ -57,7 +58,8 @@ pub(super) fn latency_cdf(run: &Run) -> Option<Chart> {
 
 /// Charts the CDF of time in doubt, or returns `None` if no node was in doubt.
 pub(super) fn in_doubt_cdf(run: &Run) -> Option<Chart> {
-    let (doubts, end) = (RunSpans::of(run).in_doubt, simulated_until(run));
+    let doubts = RunSpans::of(run).in_doubt;
+    let end = simulated_until(run);
     let mut all: Vec<(Duration, bool)> =
         doubts.iter().map(|doubt| (doubt.length(end), doubt.until.is_some())).collect();
     all.order();
@@ -96,8 +98,8 @@ fn draw_cdf(frame: &ChartFrame<'_>, spans: &[Duration], samples: usize, axes: [&
         let mut mesh = chart.configure_mesh();
         mesh.disable_mesh().x_desc(axes[0]).y_desc(axes[1]);
         mesh.axis_style(MUTED).label_style(frame::label_style(TEXT));
-        let (x_label, y_label) =
-            (|value: &f64| scale.label(*value), |value: &f64| frame::format_number(*value));
+        let x_label = |value: &f64| scale.label(*value);
+        let y_label = |value: &f64| frame::format_number(*value);
         mesh.x_label_formatter(&x_label).y_label_formatter(&y_label);
         mesh.draw().expect(frame::INFALLIBLE);
         let mut path = vec![(scale.range.start, 0.0)];
@@ -146,7 +148,8 @@ pub(super) fn messages(run: &Run) -> Option<Chart> {
         lost: 0,
         colour: ACCENT,
     }));
-    let (forced, syncs) = (records[0].1, run.counters.disk.syncs);
+    let forced = records[0].1;
+    let syncs = run.counters.disk.syncs;
     let per_operation = if ok == 0 {
         String::new()
     } else {
@@ -197,7 +200,8 @@ fn lost(counts: &MessageCounts) -> u64 {
 
 /// Returns the number of forced and unforced writes, and of file syncs if there are any.
 fn write_counts(run: &Run) -> Vec<(&'static str, u64)> {
-    let (mut forced, mut unforced) = (0, 0);
+    let mut forced = 0;
+    let mut unforced = 0;
     for role in 0..run.catalog.roles.len() {
         for label in 0..run.catalog.records.names().len() {
             let counts = run.counters.records_of(role, label);

@@ -100,7 +100,8 @@ pub(in crate::report) fn story_figure(
 
 /// Numbers the item that shows a step, or adds one.
 fn add_step(scene: &mut Scene, run: &Run, faults: &[Fault], step: &Step, number: usize) {
-    let (node, badge) = (step.node.map(|node| run.catalog.node(node)), Badge::of(number, step));
+    let node = step.node.map(|node| run.catalog.node(node));
+    let badge = Badge::of(number, step);
     let (group, lane, mut item) = match step.kind {
         StepKind::Fault => (Group::Faults, "faults", fault_of(step, faults, run)),
         StepKind::Missing => {
@@ -168,7 +169,8 @@ pub(super) fn violation(run: &Run, plan: &Plan, story: Option<&Story>) -> Option
 
     let title = format!("{} violated: {}", violation.property, scene.topic);
     let heading = if run.title.is_empty() { &title } else { &run.title };
-    let (mut picture, mut caption) = (Picture::new(Width::Wide), Caption::default());
+    let mut picture = Picture::new(Width::Wide);
+    let mut caption = Caption::default();
     picture.heading(heading);
     picture.paragraph(&violation.statement(), Colour::Red);
     lanes::draw(&mut picture, &scene, f64::MAX);
@@ -206,7 +208,8 @@ fn add_citations(scene: &mut Scene, run: &Run, violation: Violation<'_>) {
 
 fn numbered_citations(violation: Violation<'_>) -> impl Iterator<Item = (Badge, &Citation)> {
     (1..).zip(&violation.witness.citations).take(CITATIONS_MAX).map(|(number, citation)| {
-        let (at, event) = (citation.at, Some(citation.event));
+        let at = citation.at;
+        let event = Some(citation.event);
         (Badge { number, at, event, kind: StepKind::Evidence }, citation)
     })
 }
@@ -235,7 +238,8 @@ fn list_citations(picture: &mut Picture, run: &Run, violation: Violation<'_>) {
 fn add_faults(scene: &mut Scene, run: &Run, faults: &[Fault], violated_at: Time) {
     let (start, end) = scene.window();
     let length = end.saturating_since(start);
-    let (earliest, latest) = (start.saturating_sub(length), end + length / 4);
+    let earliest = start.saturating_sub(length);
+    let latest = end + length / 4;
     let is_near = |it: &&Fault| it.since <= latest && earliest <= it.until.unwrap_or(it.since);
     let mut near: Vec<&Fault> = faults.iter().filter(is_near).collect();
     near.order_by_key(|it| {

@@ -116,7 +116,8 @@ impl XyPlot {
         let ticks: Vec<(f64, Vec<String>)> = ticks.into_iter().map(wrap).collect();
         let lines = ticks.iter().map(|(_, lines)| lines.len()).max().unwrap_or(1);
         let label_top = BOTTOM as i32 + 12 + LINE_HEIGHT * lines as i32;
-        let (title, description) = (&self.title, &self.description);
+        let title = &self.title;
+        let description = &self.description;
         let frame = ChartFrame {
             title,
             description,
@@ -153,7 +154,8 @@ impl XyPlot {
     }
 
     fn caption(&self) -> Caption {
-        let (mut caption, omitted) = (Caption::default(), self.count_omitted());
+        let mut caption = Caption::default();
+        let omitted = self.count_omitted();
         self.notes.iter().for_each(|note| caption.add(note, Colour::Grey));
         if 0 < omitted {
             let note = format!("{omitted} points at zero have no place on a logarithmic axis");
@@ -233,14 +235,16 @@ impl<'c> Projection<'c> {
             draw_text(root, &label, (left - 7, y), anchored(HPos::Right, VPos::Center));
         }
         let middle = left.midpoint(right);
-        let (x, y) = (sanitize(&plot.x.label), sanitize(&plot.y.label));
+        let x = sanitize(&plot.x.label);
+        let y = sanitize(&plot.y.label);
         draw_text(root, &x, (middle, label_top), anchored(HPos::Center, VPos::Top));
         let rotated = anchored(HPos::Center, VPos::Top).transform(FontTransform::Rotate270);
         draw_text(root, &y, (6, i32::midpoint(top, bottom)), rotated);
     }
 
     fn draw_series(&self, root: &Canvas<'_>, line: &Series, nth: usize) {
-        let (plot, colour) = (self.plot, SERIES[nth % SERIES.len()]);
+        let plot = self.plot;
+        let colour = SERIES[nth % SERIES.len()];
         let offset = self.series_offset(nth);
         let to_pixels = |point| {
             let (x, y) = self.to_pixels(point);
@@ -316,7 +320,8 @@ impl XyPlot {
 /// Returns the range of an axis, in axis units.
 fn axis_range(axis: &Axis, values: Vec<f64>) -> (f64, f64) {
     let scaled = || values.iter().map(|value| axis.to_axis_units(*value));
-    let (min, max) = (scaled().fold(f64::MAX, f64::min), scaled().fold(f64::MIN, f64::max));
+    let min = scaled().fold(f64::MAX, f64::min);
+    let max = scaled().fold(f64::MIN, f64::max);
     let range = match &axis.steps {
         PlotScale::Names(names) => frame::range(-0.5, names.len() as f64 - 0.5),
         PlotScale::Factors => frame::range(min - 0.08, max + 0.08),
@@ -334,7 +339,8 @@ fn ticks(axis: &Axis, (min, max): (f64, f64)) -> Vec<(f64, String)> {
         }
         PlotScale::Equal => {
             let step = round_step((max - min) / 7.0);
-            let (first, last) = (libm::ceil(min / step) as i64, libm::floor(max / step) as i64);
+            let first = libm::ceil(min / step) as i64;
+            let last = libm::floor(max / step) as i64;
             let all = (first..=last).map(|nth| nth as f64 * step);
             all.map(|value| (value, frame::format_number(value))).collect()
         }
@@ -399,7 +405,8 @@ mod tests {
         let marks: Vec<DataPoint> = values.iter().enumerate().map(mark).collect();
         let formula = marks.iter().map(|mark| (mark.x, mark.y)).collect();
         let lines = vec![Series { name: "<b>".to_owned(), marks, formula }];
-        let (title, description) = ("It grows".to_owned(), "A line.".to_owned());
+        let title = "It grows".to_owned();
+        let description = "A line.".to_owned();
         XyPlot { title, description, notes: vec!["n = 3".into()], x: axis(x), y: axis(y), lines }
     }
 

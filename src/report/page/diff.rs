@@ -35,14 +35,16 @@ pub(super) fn diff<'a>(old: &str, new: &'a str) -> Vec<Hunk<'a>> {
         if gap.old.is_empty() && gap.new.is_empty() {
             return;
         }
-        let (keep, drop) = (utf16_len(&old[done..gap.old.start]), utf16_len(&old[gap.old.clone()]));
+        let keep = utf16_len(&old[done..gap.old.start]);
+        let drop = utf16_len(&old[gap.old.clone()]);
         hunks.push(Hunk { keep, drop, insert: &new[gap.new.clone()] });
         done = gap.old.end;
     };
     let changed = RangePair { old: 0..old.len(), new: 0..new.len() }.trimmed(old, new);
     let mut from = (changed.old.start, changed.new.start);
     for (one, other) in anchors(&old[changed.old.clone()], &new[changed.new.clone()]) {
-        let (one, other) = (shifted(one, changed.old.start), shifted(other, changed.new.start));
+        let one = shifted(one, changed.old.start);
+        let other = shifted(other, changed.new.start);
         add(&RangePair { old: from.0..one.start, new: from.1..other.start });
         from = (one.end, other.end);
     }
@@ -59,13 +61,15 @@ struct RangePair {
 impl RangePair {
     /// Removes the common prefix and suffix.
     fn trimmed(&self, old: &str, new: &str) -> Self {
-        let (one, other) = (&old[self.old.clone()], &new[self.new.clone()]);
+        let one = &old[self.old.clone()];
+        let other = &new[self.new.clone()];
         let is_equal = |(one, other): &(u8, u8)| one == other;
         let mut prefix = one.bytes().zip(other.bytes()).take_while(is_equal).count();
         while !one.is_char_boundary(prefix) {
             prefix -= 1;
         }
-        let (one, other) = (&one[prefix..], &other[prefix..]);
+        let one = &one[prefix..];
+        let other = &other[prefix..];
         let mut suffix = one.bytes().rev().zip(other.bytes().rev()).take_while(is_equal).count();
         while !one.is_char_boundary(one.len() - suffix) {
             suffix -= 1;
@@ -120,7 +124,8 @@ fn tokenize(text: &str) -> Vec<Range<usize>> {
 /// Returns a longest subsequence of `pairs` whose second ranges are increasing.
 fn longest_increasing(pairs: &[(Range<usize>, Range<usize>)]) -> Vec<(Range<usize>, Range<usize>)> {
     // `ends[k]` is the smallest tail of a subsequence of length k + 1; `before` holds predecessors.
-    let (mut ends, mut before): (Vec<usize>, Vec<Option<usize>>) = (Vec::new(), Vec::new());
+    let mut ends: Vec<usize> = Vec::new();
+    let mut before: Vec<Option<usize>> = Vec::new();
     for (index, (_, other)) in pairs.iter().enumerate() {
         let length = ends.partition_point(|end| pairs[*end].1.start < other.start);
         before.push(length.checked_sub(1).map(|last| ends[last]));
@@ -144,7 +149,8 @@ mod tests {
     /// Applies hunks in the same way as the viewer.
     fn apply_hunks(old: &str, hunks: &[Hunk<'_>]) -> String {
         let units: Vec<u16> = old.encode_utf16().collect();
-        let (mut at, mut new) = (0, Vec::new());
+        let mut at = 0;
+        let mut new = Vec::new();
         for hunk in hunks {
             new.extend_from_slice(&units[at..at + hunk.keep as usize]);
             new.extend(hunk.insert.encode_utf16());
@@ -166,7 +172,8 @@ mod tests {
             old in proptest::collection::vec(0_u16..300, 0..60),
             new in proptest::collection::vec(0_u16..300, 0..60),
         ) {
-            let (old, new) = (format!("{old:?}"), format!("{new:?}"));
+            let old = format!("{old:?}");
+            let new = format!("{new:?}");
             prop_assert_eq!(apply_hunks(&old, &diff(&old, &new)), new);
         }
     }

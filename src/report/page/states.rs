@@ -79,7 +79,9 @@ impl StateHistory {
         let first = window.start as u32;
         let last = run.entries[window].last().map_or(0, |entry| entry.event.0);
         let stride = (last - first) / SAMPLES;
-        let (mut before, mut bytes, mut formatted_bytes) = (0, 0, 0);
+        let mut before = 0;
+        let mut bytes = 0;
+        let mut formatted_bytes = 0;
         loop {
             let latest = world.trace().latest().0;
             let is_every_step = formatted_bytes <= EVERY_STEP_BYTES_MAX && bytes <= BYTES_MAX / 2;

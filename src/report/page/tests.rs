@@ -29,7 +29,8 @@ fn the_detail_window_contains_the_violation() {
 #[test]
 fn events_round_trip_through_their_columns() {
     for run in [TestScenario::busy().run(7), run_with_unsafe_strings()] {
-        let (formatter, mut strings) = (EventFormatter::of(&run), StringInterner::default());
+        let formatter = EventFormatter::of(&run);
+        let mut strings = StringInterner::default();
         let events = EventColumns::of(&run, &formatter, 0..run.entries.len(), &mut strings);
         let value = serde_json::to_value(&events).expect("the value serializes to JSON");
         let strings = strings.into_strings();

@@ -28,7 +28,8 @@ pub(super) fn draw_messages(
     let Notes { run, formatter, .. } = *notes;
     for (&index, &row) in &layout.entries {
         let Some(send) = send_of(run, index) else { continue };
-        let (sent, arrival) = (&run.entries[send], &run.entries[index]);
+        let sent = &run.entries[send];
+        let arrival = &run.entries[index];
         let is_lost = matches!(arrival.kind, TraceKind::Lose(_));
         let receiver = if is_lost { arrival.peer } else { arrival.who };
         let (Some(from), Some(to), Some(above)) =
@@ -74,7 +75,8 @@ pub(in crate::report) fn message_name(label: &str) -> &str {
 
 /// Returns the point at `distance` from `start` towards `end`.
 fn toward(start: Point, end: Point, distance: f64) -> Point {
-    let (x, y) = (end.x - start.x, end.y - start.y);
+    let x = end.x - start.x;
+    let y = end.y - start.y;
     let length = (x * x + y * y).sqrt().max(1.0);
     point(start.x + x / length * distance, start.y + y / length * distance)
 }
@@ -92,7 +94,8 @@ fn draw_shaft(svg: &mut SvgWriter, start: Point, end: Point, is_duplicate: bool)
 
 fn draw_head(svg: &mut SvgWriter, start: Point, end: Point) {
     let back = toward(end, start, 8.0);
-    let (x, y) = ((end.x - back.x) * 0.42, (end.y - back.y) * 0.42);
+    let x = (end.x - back.x) * 0.42;
+    let y = (end.y - back.y) * 0.42;
     svg.path(
         "head",
         &[end, point(back.x - y, back.y + x), point(back.x + y, back.y - x)],
@@ -112,7 +115,8 @@ fn place_label(text: &str, start: Point, end: Point, labels: &mut LabelLayer) {
         return; // It would cover the shapes at both ends.
     }
     _ = [0.5, 0.62, 0.38, 0.74, 0.26, 0.84, 0.16].into_iter().any(|along| {
-        let (x, y) = (start.x + (end.x - start.x) * along, start.y + (end.y - start.y) * along);
+        let x = start.x + (end.x - start.x) * along;
+        let y = start.y + (end.y - start.y) * along;
         labels.place("label", centred(point(x, y - 2.0), text), text)
     });
 }

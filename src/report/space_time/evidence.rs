@@ -133,7 +133,8 @@ pub(super) fn find(
 
 /// Returns the subject's first change on each node after `start`, and its first message on each link.
 fn trail(notes: &Notes<'_>, start: usize, is_about: impl Fn(usize) -> Option<bool>) -> Vec<usize> {
-    let (entries, mut seen) = (&notes.run.entries, Set::new());
+    let entries = &notes.run.entries;
+    let mut seen = Set::new();
     let is_client = |entry: &TraceEntry| notes.formatter.is_client(entry.peer);
     let is_step = |index: &usize| {
         let entry = &entries[*index];
@@ -180,7 +181,8 @@ fn other_replies(notes: &Notes<'_>, index: usize) -> Vec<usize> {
         let is_message = entry.kind == TraceKind::Deliver && !notes.formatter.is_client(entry.peer);
         Some((entry.who, entry.label, *notes.topics.get(&entry.cause).filter(|_| is_message)?))
     };
-    let (own, mut senders) = (key(index), Set::new());
+    let own = key(index);
+    let mut senders = Set::new();
     senders.insert(entries[index].peer);
     let earlier = (index.saturating_sub(QUORUM_SEARCH_MAX)..index).rev();
     earlier

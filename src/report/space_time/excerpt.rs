@@ -55,7 +55,8 @@ pub(in crate::report) fn violation_excerpt(run: &Run) -> Vec<EventId> {
 
 /// Returns the trace indices of the events to draw, in order.
 pub(super) fn select(notes: &Notes<'_>, options: SpaceTimeOptions) -> Vec<usize> {
-    let (graph, story) = (CauseGraph::of(notes.run), Story::of(notes, options.focus));
+    let graph = CauseGraph::of(notes.run);
+    let story = Story::of(notes, options.focus);
     let share = if notes.violation.is_some() { VIOLATION_SHARE } else { 1.0 };
     let fill = |faults: &[usize]| {
         let room = options.rows_max as f64 * ROW_HEIGHT * share;
@@ -104,8 +105,11 @@ impl<'a> Excerpt<'a> {
         story: &'a Story<'a>,
         room: f64,
     ) -> Self {
-        let (selected, columns, payloads) = (Set::new(), Set::new(), Set::new());
-        let (entries, similar) = (&notes.run.entries[..], Table::new());
+        let selected = Set::new();
+        let columns = Set::new();
+        let payloads = Set::new();
+        let entries = &notes.run.entries[..];
+        let similar = Table::new();
         Self { notes, graph, entries, story, selected, columns, payloads, similar, room }
     }
 
@@ -179,7 +183,8 @@ impl<'a> Excerpt<'a> {
         let is_kept =
             |index: &usize| is_global(entries[*index].kind) || lanes.contains(&entries[*index].who);
         let mut kept = self.selected.iter().copied().filter(is_kept);
-        let (first, last) = (kept.next().unwrap_or(0), kept.next_back().unwrap_or(0));
+        let first = kept.next().unwrap_or(0);
+        let last = kept.next_back().unwrap_or(0);
         let is_unmarked = |fault: &&Range<usize>| {
             let entry = &entries[fault.start];
             matches!(entry.kind, TraceKind::Crash | TraceKind::Pause)
@@ -200,7 +205,8 @@ impl<'a> Excerpt<'a> {
         if !self.selected.insert(index) {
             return;
         }
-        let (run, entry) = (self.notes.run, &self.entries[index]);
+        let run = self.notes.run;
+        let entry = &self.entries[index];
         if !is_global(entry.kind) {
             self.columns.extend([entry.who, entry.peer]);
         }

@@ -81,8 +81,10 @@ const NAME_CHARS_MAX: usize = 24;
 impl<'a> Layout<'a> {
     /// Lays out the events with the given trace indices, which are in order.
     pub(super) fn of(notes: &Notes<'a>, selected: Vec<usize>) -> Self {
-        let (mut rows, mut entries) = (Vec::<Row<'a>>::new(), Table::new());
-        let (mut payloads, mut endpoints) = (Set::new(), Set::new());
+        let mut rows = Vec::<Row<'a>>::new();
+        let mut entries = Table::new();
+        let mut payloads = Set::new();
+        let mut endpoints = Set::new();
         for index in selected {
             let entry = &notes.run.entries[index];
             let lines = notes.lines(entry, &mut payloads);
@@ -167,7 +169,8 @@ fn assign_y(
     let longest = intervals.first().map_or(0, |it| it.1.as_nanos());
     intervals.retain(|it| longest / GAP_RATIO_MAX <= it.1.as_nanos() || GAP_EVENTS_MIN <= it.2);
     intervals.truncate(GAPS_MAX);
-    let (mut gaps, mut y) = (Vec::new(), NAME_HEIGHT + 20.0);
+    let mut gaps = Vec::new();
+    let mut y = NAME_HEIGHT + 20.0;
     for (index, row) in rows.iter_mut().enumerate() {
         if let Some(&(_, span, omitted)) = intervals.iter().find(|it| it.0 == index) {
             gaps.push(Gap { y: y + 4.0, span, omitted });
@@ -182,7 +185,8 @@ fn assign_y(
     // A passing run has no event to end on, so its excerpt would look like the whole run.
     let last = entries.iter().next_back().filter(|_| notes.violation.is_none());
     if let Some([shown, rest @ .., end]) = last.map(|(index, _)| &notes.run.entries[*index..]) {
-        let (span, omitted) = (end.at.saturating_since(shown.at), rest.len() as u32 + 1);
+        let span = end.at.saturating_since(shown.at);
+        let omitted = rest.len() as u32 + 1;
         gaps.push(Gap { y: y + 4.0, span, omitted });
         y += GAP_HEIGHT;
     }

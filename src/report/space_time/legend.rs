@@ -38,7 +38,9 @@ impl Legend {
     pub(super) fn of(layout: &Layout<'_>, has_doubt: bool) -> Self {
         let kinds = || layout.rows.iter().map(|row| row.entry.kind);
         let shows = |wanted: &[TraceKind]| kinds().any(|kind| wanted.contains(&kind));
-        let (mut items, mut x, mut y) = (Vec::new(), MARGIN, layout.bottom + 42.0);
+        let mut items = Vec::new();
+        let mut x = MARGIN;
+        let mut y = layout.bottom + 42.0;
         for (kinds, name) in SHAPES.into_iter().filter(|(kinds, _)| shows(kinds)) {
             let width = 34.0 + name.len() as f64 * CHAR_WIDTH;
             if layout.width < x + width {

@@ -34,7 +34,8 @@ pub(super) fn draw(
 ) {
     draw_partitions(svg, layout, spans);
     for column in &layout.columns {
-        let (mut status, mut above) = (LifelineStatus::Running, layout.top);
+        let mut status = LifelineStatus::Running;
+        let mut above = layout.top;
         let lifeline = spans.lifeline(NodeId(column.endpoint.0));
         let changes = lifeline.changes().iter();
         let changes = changes.map(|&(at, next)| (layout.y_at(at, column.endpoint), next));
@@ -85,7 +86,8 @@ fn draw_segment(
         LifelineStatus::Paused => ("paused", Some("paused")),
         LifelineStatus::Downtime => ("down", Some("down")),
         LifelineStatus::InDoubt => {
-            let (corner, size) = (point(x - 5.0, above), point(10.0, below - above));
+            let corner = point(x - 5.0, above);
+            let size = point(10.0, below - above);
             svg.rect("doubt", corner, size, 2.0);
             svg.hatched(corner, size);
             return Some("in doubt");
@@ -97,7 +99,8 @@ fn draw_segment(
 
 /// Draws the displayed operations as bars on their clients' lifelines.
 fn draw_operations(svg: &mut SvgWriter, notes: &Notes<'_>, layout: &Layout<'_>) {
-    let (run, formatter) = (notes.run, OperationFormatter::of(notes.run));
+    let run = notes.run;
+    let formatter = OperationFormatter::of(notes.run);
     for entry in &run.history {
         let endpoint = run.catalog.client_end(entry.client);
         let above = index_of(run, entry.invoked).and_then(|index| layout.y(index));

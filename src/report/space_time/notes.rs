@@ -61,7 +61,9 @@ impl<'a> Notes<'a> {
             Verdict::Violated(witness) => Some((result.property, witness)),
             _ => None,
         });
-        let (mut topics, mut struck, mut rule) = (Table::new(), Table::new(), None);
+        let mut topics = Table::new();
+        let mut struck = Table::new();
+        let mut rule = None;
         for decision in &run.decisions {
             match decision {
                 RandomDecision::Strike(fault) if fault.place == InjectionPoint::Message => {
@@ -166,7 +168,9 @@ impl<'a> Notes<'a> {
     /// Returns an event's lines. `seen` collects the payloads that were already shown in full.
     pub(super) fn lines(&self, row: &TraceEntry, seen: &mut Set<String>) -> Vec<Line> {
         let citations = self.citations().iter().zip(&self.cited_rows).zip(1..);
-        let (mut lines, mut said, mut entry) = (Vec::new(), String::new(), row);
+        let mut lines = Vec::new();
+        let mut said = String::new();
+        let mut entry = row;
         for ((cited, _), number) in citations.filter(|((_, on), _): &(_, u32)| **on == row.event) {
             let node = cited.node.map(|node| self.formatter.name(node.into()) + " ");
             let text = format!("[{number}] {}{}", node.unwrap_or_default(), sanitize(&cited.says));

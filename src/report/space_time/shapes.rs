@@ -43,7 +43,8 @@ pub(super) fn draw_shape(svg: &mut SvgWriter, kind: TraceKind, at: Point) {
         TraceKind::Durable | TraceKind::Synced => square(svg, "solid", at, 4.0),
         TraceKind::Write | TraceKind::FileWrite => square(svg, "shape", at, 5.5),
         TraceKind::Crash => {
-            let (left, right) = (at.x - 7.0, at.x + 7.0);
+            let left = at.x - 7.0;
+            let right = at.x + 7.0;
             svg.line("crash", point(left, at.y - 7.0), point(right, at.y + 7.0));
             svg.line("crash", point(left, at.y + 7.0), point(right, at.y - 7.0));
         }

@@ -212,7 +212,8 @@ fn faults(notes: &Notes<'_>) -> Vec<Range<usize>> {
     let run = notes.run;
     let is_election =
         |event: &NamedEvent| run.catalog.event_kind(event.name).1 == EventKind::Elected;
-    let (mut faults, mut open) = (Vec::<Range<usize>>::new(), Vec::<usize>::new());
+    let mut faults = Vec::<Range<usize>>::new();
+    let mut open = Vec::<usize>::new();
     for (index, entry) in run.entries.iter().enumerate() {
         open.retain(|&fault| {
             let start = &run.entries[faults[fault].start];

@@ -64,7 +64,8 @@ fn a_gap_counts_the_events_between_its_rows() {
             .rposition(|it| it.kind == kind)
             .expect("the run has an entry of this kind")
     };
-    let (crash, restart) = (of_kind(TraceKind::Crash), of_kind(TraceKind::Boot));
+    let crash = of_kind(TraceKind::Crash);
+    let restart = of_kind(TraceKind::Boot);
     let layout = Layout::of(&Notes::of(&run, &formatter), (0..=crash).chain([restart]).collect());
     let gap = layout.gaps.last().expect("the downtime is folded");
     assert_eq!((gap.span.as_nanos(), gap.omitted as usize), (5_000_000_000, restart - crash - 1));

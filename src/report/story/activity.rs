@@ -67,7 +67,9 @@ impl Event {
     pub(super) fn of(run: &Run, value: &DecodedValue) -> Option<Self> {
         let NamedEvent { name, fields } = NamedEvent::decode(&value.said)?;
         let (owner, kind) = run.catalog.event_kind(name);
-        let (at, id, node) = (value.signal.at, value.signal.event, value.node);
+        let at = value.signal.at;
+        let id = value.signal.event;
+        let node = value.node;
         Some(Self { at, id, node, name, owner, kind, fields, version: None })
     }
 
@@ -234,7 +236,8 @@ impl<'a> Activity<'a> {
 
     /// Returns the start of a pause that began while an action was open.
     pub(super) fn pause_within(&self, place: Place) -> Option<Time> {
-        let (node, performed) = (self.executions[place.0].node, self.action(place));
+        let node = self.executions[place.0].node;
+        let performed = self.action(place);
         let pauses = self.spans.paused.iter().filter(|pause| pause.subject == node);
         pauses
             .map(|pause| pause.since)

@@ -108,7 +108,8 @@ impl Activity<'_> {
         suffix: &str,
     ) -> Option<Step> {
         let &(note, is_delayed) = self.deliveries.fetched.get(&delivery)?;
-        let (node, job) = (self.run.catalog.node(note.node), execution.handler());
+        let node = self.run.catalog.node(note.node);
+        let job = execution.handler();
         let is_first =
             self.deliveries.fetched.range(*of_job(delivery).start()..delivery).next().is_none();
         let kind = if is_delayed { "the delayed job" } else { "the job" };
@@ -176,7 +177,8 @@ fn add_hold(
     subject: &mut Subject,
 ) {
     let Some(hold) = activity.hold_step(index) else { return };
-    let (execution, start) = (&activity.executions[index], activity.start_step(index));
+    let execution = &activity.executions[index];
+    let start = activity.start_step(index);
     let running = execution.start.at..=activity.end_of(execution);
     let requeue = activity.deliveries.requeued.get(&delivery);
     let is_interrupted = requeue.is_some_and(|(note, _)| running.contains(&note.at));
@@ -218,7 +220,8 @@ fn add_requeue(
         let Some(replaced) = activity.event_step(event) else { continue };
         subject.candidates.retain(|candidate| !candidate.tells(&replaced));
     }
-    let (queue, job) = (activity.run.catalog.node(note.node), execution.handler());
+    let queue = activity.run.catalog.node(note.node);
+    let job = execution.handler();
     let text = with_key(&format!("{}, so {queue} requeued {job}", describe(cause)), execution);
     subject.candidates.push(step(note, execution, &text).at_distance(distance));
 }

@@ -192,8 +192,8 @@ impl Execution<'_> {
 /// Returns the executions of a run, in the order of their start.
 pub(super) fn of(run: &Run) -> Vec<Execution<'_>> {
     let mut executions: Vec<Execution<'_>> = Vec::new();
-    let (mut tasks, code) =
-        (BTreeMap::new(), &run.catalog.blueprint().expect("the run is of a system").code);
+    let mut tasks = BTreeMap::new();
+    let code = &run.catalog.blueprint().expect("the run is of a system").code;
     // The execution and the action of each call. The statements of a session share a call.
     let mut calls = BTreeMap::<_, (usize, usize)>::new();
     for note in &run.counters.work {
@@ -318,7 +318,11 @@ fn advance<'a>(execution: &mut Execution<'a>, note: &'a WorkNote, code: &actions
             if let Some(last) = execution.reached.last_mut().filter(is_written) {
                 last.performed.get_or_insert(execution.actions.len());
             }
-            let (start, retries, blocked, answer, returned) = (note, Vec::new(), None, None, None);
+            let start = note;
+            let retries = Vec::new();
+            let blocked = None;
+            let answer = None;
+            let returned = None;
             execution.actions.push(Performed {
                 action,
                 start,

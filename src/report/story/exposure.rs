@@ -36,7 +36,8 @@ pub(super) fn add(
     (cited, awaited, missing): (&[&Citation], &[OpId], &[Candidate]),
     subject: &mut Subject,
 ) {
-    let (activity, run) = (slicer.activity, slicer.activity.run);
+    let activity = slicer.activity;
+    let run = slicer.activity.run;
     for (item, (distance, _)) in &slice.items {
         let known = subject.exposures.len();
         match *item {
@@ -55,7 +56,8 @@ pub(super) fn add(
         .race
         .filter(|(place, version)| activity.events[*version].at < activity.served_at(*place))
     {
-        let (event, read) = (&activity.events[version], activity.action(place));
+        let event = &activity.events[version];
+        let read = activity.action(place);
         if !read.is_write() {
             subject.expose(run, role_of(run, event.node), event.at, read.start.at);
         }
@@ -89,8 +91,10 @@ impl Subject {
 }
 
 fn add_execution(activity: &Activity<'_>, index: usize, horizon: Time, subject: &mut Subject) {
-    let (run, execution) = (activity.run, &activity.executions[index]);
-    let (node, start) = (execution.node, execution.start.at);
+    let run = activity.run;
+    let execution = &activity.executions[index];
+    let node = execution.node;
+    let start = execution.start.at;
     let to = activity.end_of(execution).min(horizon);
     subject.exposures.push(Exposure { includes_links: false, ..Exposure::new(node, start, to) });
     let has_path = matches!(execution.input, Input::Event | Input::Job | Input::Webhook);
@@ -121,9 +125,11 @@ fn add_execution(activity: &Activity<'_>, index: usize, horizon: Time, subject: 
 }
 
 fn add_attempts(activity: &Activity<'_>, place: Place, subject: &mut Subject) {
-    let (execution, performed) = (&activity.executions[place.0], activity.action(place));
+    let execution = &activity.executions[place.0];
+    let performed = activity.action(place);
     let Some(target) = performed.action.target else { return };
-    let (from, to) = (performed.start.at, performed.end().min(activity.end_of(execution)));
+    let from = performed.start.at;
+    let to = performed.end().min(activity.end_of(execution));
     // A refusal or a wait for a lock is an answer, which no fault of the target explains.
     if performed.retries.is_empty()
         && (to.saturating_since(from) < LONG || performed.blocked.is_some())
@@ -137,7 +143,8 @@ fn add_attempts(activity: &Activity<'_>, place: Place, subject: &mut Subject) {
 
 /// Exposes the way of each message of an action that arrived late or never.
 fn add_messages(activity: &Activity<'_>, place: Place, subject: &mut Subject) {
-    let (run, sent) = (activity.run, activity.action(place));
+    let run = activity.run;
+    let sent = activity.action(place);
     let handlers = run.catalog.blueprint().into_iter().flat_map(|system| &system.code.handlers);
     for handler in handlers.filter(|handler| sent.action.starts.contains(&handler.name)) {
         let receivers = activity.receivers(place).map(|index| &activity.executions[index]);
@@ -217,7 +224,8 @@ fn add_lost_commits(
 }
 
 fn add_component_events(slicer: &Slicer<'_>, subject: &mut Subject) {
-    let (activity, run) = (slicer.activity, slicer.activity.run);
+    let activity = slicer.activity;
+    let run = slicer.activity.run;
     let exposures: Vec<Exposure> =
         subject.exposures.iter().filter(|exposure| exposure.includes_links).copied().collect();
     for event in activity.events.iter().filter(|event| event.at <= slicer.horizon) {

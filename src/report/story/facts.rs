@@ -92,7 +92,8 @@ fn cited<'r>(
     property: &str,
     witness: &Witness,
 ) -> (Subject, Vec<About>, Vec<&'r HistoryEntry>) {
-    let (mut subject, mut topics) = (Subject::default(), Vec::new());
+    let mut subject = Subject::default();
+    let mut topics = Vec::new();
     let mut calls: Vec<&HistoryEntry> = Vec::new();
     let signals = |citation: &Citation| -> Vec<&Signal> {
         run.signals.iter().filter(|signal| signal.event == citation.event).collect()
@@ -234,7 +235,8 @@ pub(super) fn call_step(run: &Run, call: &HistoryEntry) -> Step {
     let outcome = call.ending.map_or("got no response".to_owned(), |(at, outcome)| {
         format!("{} at {}", formatter.format_outcome(call, outcome), at.as_seconds_text(3))
     });
-    let (client, request) = (call.client, formatter.format_request(call));
+    let client = call.client;
+    let request = formatter.format_request(call);
     let text = format!("{client} asked {} to {request} → {outcome}", run.catalog.node(server));
     Step {
         until: call.ending.map(|(at, _)| at),
@@ -273,7 +275,8 @@ fn related<'a>(run: &'a Run, topics: &[About], until: Time) -> Vec<Group<'a>> {
                 group.until = signal.at;
             }
             None => {
-                let (nodes, until) = (vec![node], signal.at);
+                let nodes = vec![node];
+                let until = signal.at;
                 groups.push(Group { signal, text, nodes, until, is_repeated });
             }
         }
@@ -376,7 +379,8 @@ fn overtaking_events(run: &Run, topics: &[About]) -> Vec<Candidate> {
     let is_skipped = all().all(|(_, (_, event))| event != own);
     let step =
         all().find(|(_, (_, event))| is_skipped && own < *event).map(|(signal, (node, _))| {
-            let (name, text) = (run.catalog.node(node), describe_signal(&run.catalog, signal));
+            let name = run.catalog.node(node);
+            let text = describe_signal(&run.catalog, signal);
             let text = format!("{name} {text}, but not event {own}");
             Step {
                 event: Some(signal.event),
@@ -391,7 +395,8 @@ pub(super) fn remarks(
     run: &Run,
     is_wanted: &dyn Fn(Time, NodeId, Option<Scalar>) -> bool,
 ) -> Vec<Candidate> {
-    let (mut told, mut steps) = (Set::new(), Vec::new());
+    let mut told = Set::new();
+    let mut steps = Vec::new();
     for note in run.counters.work.iter().rev() {
         let Work::Remark { text, key } = &note.work else { continue };
         let remark = (note.node, text);

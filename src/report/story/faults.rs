@@ -87,7 +87,8 @@ pub(super) fn candidates(run: &Run, subject: &Subject, wanted: Faults<'_>) -> Ve
     near.order_by_key(|(_, fault)| {
         (fault.distance, fault.step.at.as_nanos().abs_diff(window.1.as_nanos()))
     });
-    let (mut messages, mut others) = (Set::new(), Set::new());
+    let mut messages = Set::new();
+    let mut others = Set::new();
     near.retain(|(class, it)| {
         let (told, room) = match class {
             Class::Message => (&mut messages, MESSAGES_MAX),
@@ -104,7 +105,8 @@ fn distance(
     (first, last): (Time, Time),
     fault: &Fault,
 ) -> Option<u32> {
-    let (since, until) = (fault.step.at, fault.step.until.unwrap_or(Time::MAX));
+    let since = fault.step.at;
+    let until = fault.step.until.unwrap_or(Time::MAX);
     let role = |node: NodeId| run.catalog.role_of[usize::from(node.0)];
     let is_unanswered = |&(caller, callee, from, to): &(NodeId, NodeId, Time, Time)| {
         fault.nodes.contains(&caller)
@@ -157,7 +159,8 @@ pub(super) fn during(run: &Run, nodes: &[NodeId], (first, last): (Time, Time)) -
 }
 
 fn all(run: &Run) -> Vec<Fault> {
-    let (spans, formatter) = (RunSpans::of(run), EventFormatter::of(run));
+    let spans = RunSpans::of(run);
+    let formatter = EventFormatter::of(run);
     let mut faults = Vec::new();
     for down in &spans.down {
         faults.push(lasting(Class::Crash, vec![down.subject.node], down, &crash_text(run, down)));
@@ -269,7 +272,8 @@ fn message_text(
 
 fn crash_text(run: &Run, down: &TimeSpan<Downtime>) -> String {
     let Downtime { node, next_step, ref forcing, ref data_loss, is_planned, .. } = down.subject;
-    let (node, is_system) = (run.catalog.node(node), run.catalog.is_system());
+    let node = run.catalog.node(node);
+    let is_system = run.catalog.is_system();
     // A system's story names the interrupted action in a step of its own.
     let moment = match next_step.filter(|step| !is_system && !run.catalog.is_omitted(*step)) {
         Some(step) => format!(" just before step {}", run.catalog.step(step)),
@@ -350,7 +354,8 @@ fn partition(
 ) -> Fault {
     let begun = &blocked[blocked.partition_point(|entry| entry.at < span.since)..];
     let own = begun.iter().take_while(|entry| span.until.is_none_or(|until| entry.at <= until));
-    let (mut senders, mut receivers) = (Set::new(), Set::new());
+    let mut senders = Set::new();
+    let mut receivers = Set::new();
     let mut neighbours = Table::<Endpoint, Set<Endpoint>>::new();
     let is_down = |entry: &&TraceEntry| {
         let mut crashes = spans.down.iter().filter(|it| it.subject.node.0 == entry.peer.0);
@@ -372,12 +377,13 @@ fn partition(
             sides(run, span.since).unwrap_or_else(|| format!("(`{}`) lasted", span.subject.rule))
         }
         Some(_) if senders.iter().all(|sender| !receivers.contains(sender)) => {
-            let (from, to) =
-                (names(&|it| senders.contains(it)), names(&|it| receivers.contains(it)));
+            let from = names(&|it| senders.contains(it));
+            let to = names(&|it| receivers.contains(it));
             format!("blocked messages from {from} to {to}")
         }
         Some((_, far)) => {
-            let (near, far) = (names(&|it| !far.contains(it)), names(&|it| far.contains(it)));
+            let near = names(&|it| !far.contains(it));
+            let far = names(&|it| far.contains(it));
             format!("separated {near} from {far}")
         }
     };
@@ -412,7 +418,8 @@ fn sides(run: &Run, at: Time) -> Option<String> {
         let names: Vec<String> = members.map(|(name, _)| name.clone()).collect();
         (!names.is_empty()).then(|| and_list(&names))
     };
-    let (near, far) = (side(|group| group == 0)?, side(|group| 0 < group && group < u8::MAX)?);
+    let near = side(|group| group == 0)?;
+    let far = side(|group| 0 < group && group < u8::MAX)?;
     Some(format!("separated {near} from {far}"))
 }
 
@@ -441,7 +448,8 @@ fn summarize(run: &Run, faults: Vec<Fault>) -> Vec<Step> {
             Class::Message => plural(group.len() as u64, "message fault"),
         };
         let times = || group.iter().map(|fault| fault.step.at);
-        let (first, last) = (times().min().unwrap_or(Time::ZERO), times().max());
+        let first = times().min().unwrap_or(Time::ZERO);
+        let last = times().max();
         let place = if names.is_empty() { "the network".to_owned() } else { and_list(&names) };
         let end = last.unwrap_or(first).as_seconds_text(3);
         let text = format!("{kind} hit {place}, the last at {end}");

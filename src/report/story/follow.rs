@@ -63,11 +63,13 @@ fn of_events(run: &Run, key: &Key) -> Vec<Candidate> {
 }
 
 fn of_system(run: &Run, key: &Key) -> Vec<Candidate> {
-    let (activity, name) = (Activity::of(run), Symbol::new(&key.name));
+    let activity = Activity::of(run);
+    let name = Symbol::new(&key.name);
     let matches = |fields: &Fields| fields.get(name).map(|value| value.to_string() == key.value);
     let has_key = |event: &&Event| event.get(name).is_some_and(|it| it.to_string() == key.value);
     let mut requests = Vec::new();
-    let (mut candidates, mut unanswered) = (Vec::new(), Vec::new());
+    let mut candidates = Vec::new();
+    let mut unanswered = Vec::new();
     for (index, execution) in activity.executions.iter().enumerate() {
         if execution.all_fields().any(|fields| matches(fields) == Some(true)) {
             let is_wanted =

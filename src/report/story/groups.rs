@@ -66,7 +66,8 @@ pub(super) fn add_sizes(
 
 /// Describes the rows that have the common values of the `cited` ones after the commit of `last`.
 fn describe(slicer: &Slicer<'_>, last: usize, cited: &[usize]) -> Option<String> {
-    let (activity, version) = (slicer.activity, slicer.activity.version(last));
+    let activity = slicer.activity;
+    let version = slicer.activity.version(last);
     let value = |row: usize, name: Symbol| value_of(&activity.version(row).after, name);
     let has = |row: usize, field: &Field| value(row, field.0) == Some(&field.1);
     let named = version.after.iter().filter(|field| slicer.names.contains(&field.0));

@@ -38,7 +38,8 @@ pub(super) fn inputs(
     target: Target,
     names: &[Symbol],
 ) -> Vec<Place> {
-    let (execution, code) = (&activity.executions[index], code_of(activity));
+    let execution = &activity.executions[index];
+    let code = code_of(activity);
     let position = execution.reached.iter().rposition(|reached| {
         match (target, &code.actions[reached.action].kind) {
             (Target::Action(action), _) => reached.performed == Some(action),
@@ -85,7 +86,8 @@ fn passed_fields(
     target: Target,
     names: &[Symbol],
 ) -> Vec<Symbol> {
-    let (execution, code) = (&activity.executions[index], code_of(activity));
+    let execution = &activity.executions[index];
+    let code = code_of(activity);
     let Target::Action(action) = target else { return names.to_vec() };
     let action = execution.actions[action].action;
     let writes_sql = action.kind == work::ActionEffect::Write;
@@ -113,7 +115,8 @@ fn written_inputs(
     (position, target): (usize, Target),
     mut needed: Vec<Symbol>,
 ) -> Vec<usize> {
-    let (own, mut found) = (&execution.reached[position], Vec::new());
+    let own = &execution.reached[position];
+    let mut found = Vec::new();
     let mut enclosing: Vec<usize> = code.ancestors(own.action).collect();
     // The end of a handler comes after its last action, unless that is the exit.
     let is_later =
@@ -124,10 +127,8 @@ fn written_inputs(
         needed.extend(fields_read(code, own.action));
     }
     for reached in execution.reached[..position + usize::from(is_later)].iter().rev() {
-        let (action, performed) = (
-            &code.actions[reached.action],
-            reached.performed.map(|index| &execution.actions[index]),
-        );
+        let action = &code.actions[reached.action];
+        let performed = reached.performed.map(|index| &execution.actions[index]);
         let sets = |field: &Symbol| match performed {
             _ if action.statement.is_some() => {
                 action.fields_written.contains(field) || field.as_str() == "rows"

@@ -24,7 +24,8 @@ impl Key {
     pub(crate) fn explain_absence(&self, run: &Run) -> String {
         const LISTED_MAX: usize = 8;
         let events = events_of(run);
-        let (mut names, mut values) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut values = Vec::new();
         for (name, value) in events.indices().flat_map(|event| events.fields(event)) {
             let (list, item) = match name == self.name {
                 true => (&mut values, value.to_string()),

@@ -30,10 +30,13 @@ impl Slicer<'_> {
         later: &[usize],
         until: Time,
     ) -> Option<usize> {
-        let (activity, rows) = (self.activity, self.activity.action(place).rows());
-        let (mut own, mut found) = (Vec::new(), Vec::new());
+        let activity = self.activity;
+        let rows = self.activity.action(place).rows();
+        let mut own = Vec::new();
+        let mut found = Vec::new();
         for &index in later.iter().take(NEIGHBOURS_MAX) {
-            let (version, writer) = (activity.version(index), activity.writer(index));
+            let version = activity.version(index);
+            let writer = activity.writer(index);
             if writer.is_some_and(|writer| writer.0 == place.0) {
                 // What follows the execution's own write of an item is ordered after it.
                 own.extend((writer != Some(place)).then_some(version));
@@ -70,11 +73,13 @@ impl Slicer<'_> {
     /// Returns whether a later version was committed before a read had its effect, was being written
     /// during the read, or belongs to the same request. One that the reader has caused is not.
     fn is_concurrent(&self, place: Place, version: usize, until: Time) -> bool {
-        let (activity, event) = (self.activity, &self.activity.events[version]);
+        let activity = self.activity;
+        let event = &self.activity.events[version];
         let Some(writer) = activity.writer(version) else { return event.at <= until };
         let mut senders =
             std::iter::successors(Some(writer), |(execution, _)| activity.sender(*execution));
-        let (write, request) = (activity.action(writer), activity.executions[place.0].request());
+        let write = activity.action(writer);
+        let request = activity.executions[place.0].request();
         let was_open = write.blocked.is_none() && write.end() <= activity.action(place).end();
         (event.at <= until || was_open || request.is_some() && event.request() == request)
             && senders.all(|(execution, _)| execution != place.0)
@@ -82,8 +87,8 @@ impl Slicer<'_> {
 
     /// Returns the version that a write replaced without reading it, if a later request wrote that.
     pub(super) fn replaced(&self, place: Place) -> Option<usize> {
-        let (activity, commit) =
-            (self.activity, self.activity.action(self.activity.commit_of(place)));
+        let activity = self.activity;
+        let commit = self.activity.action(self.activity.commit_of(place));
         let origin = |index: usize| {
             let request = activity.executions[index].request();
             activity.executions[request.map_or(index, |_| activity.of_request(request)[0])].start.at
@@ -140,7 +145,8 @@ impl Slicer<'_> {
 
     /// Returns the read of the same item that fed the write of a version.
     pub(super) fn rival_read(&self, version: usize) -> Option<Place> {
-        let (activity, (index, write)) = (self.activity, self.activity.writer(version)?);
+        let activity = self.activity;
+        let (index, write) = self.activity.writer(version)?;
         inputs(activity, index, Target::Action(write), self.names).into_iter().find(|place| {
             let read = activity.action(*place);
             !read.is_write() && read.reads().iter().any(|own| activity.version(version).is_in(own))

@@ -78,7 +78,8 @@ pub(super) struct Slicer<'a> {
 impl Slicer<'_> {
     /// `written` has the versions whose readers may explain a missing effect.
     pub(super) fn slice(&self, mut roots: Vec<Edge>, written: &[usize]) -> Slice {
-        let (found, activity) = (self.walk(&roots, u32::MAX), self.activity);
+        let found = self.walk(&roots, u32::MAX);
+        let activity = self.activity;
         // The writes through which the witness depends on an item, the nearest first.
         let dependents = |item: Item| {
             let path = std::iter::successors(Some(item), |item| found.items[item].1);
@@ -88,7 +89,8 @@ impl Slicer<'_> {
             })
         };
         let is_near = |item: &Item| found.items[item].0 <= DISTANCE_MAX;
-        let (mut race, mut cause) = (found.race, Vec::new());
+        let mut race = found.race;
+        let mut cause = Vec::new();
         match (race, found.disturbance) {
             (Some((place, version)), _) => {
                 let row = activity.version(version);
@@ -136,7 +138,8 @@ impl Slicer<'_> {
         queue.extend(
             roots.iter().enumerate().map(|(order, root)| ((root.length, order), (*root, None))),
         );
-        let (mut slice, mut order) = (Slice::default(), roots.len());
+        let mut slice = Slice::default();
+        let mut order = roots.len();
         while let Some(((distance, _), (edge, parent))) = queue.pop_first() {
             if let (true, Some(Item::Action(place)), Item::Event(version)) =
                 (edge.is_race, parent, edge.to)
@@ -186,7 +189,8 @@ impl Slicer<'_> {
 
     /// Returns the dependency of a version on its write.
     pub(super) fn writer_edge(&self, version: usize, length: u32) -> Option<Edge> {
-        let (place, event) = (self.activity.writer(version)?, &self.activity.events[version]);
+        let place = self.activity.writer(version)?;
+        let event = &self.activity.events[version];
         // An effect outside the database is usually recorded there afterwards.
         let end = self.activity.end_of(&self.activity.executions[place.0]);
         Some(Edge::new(
@@ -204,7 +208,8 @@ impl Slicer<'_> {
     }
 
     fn start_edges(&self, index: usize, until: Time) -> Vec<Edge> {
-        let (activity, execution) = (self.activity, &self.activity.executions[index]);
+        let activity = self.activity;
+        let execution = &self.activity.executions[index];
         let mut edges: Vec<Edge> = self
             .troubles(index)
             .into_iter()
@@ -248,7 +253,8 @@ impl Slicer<'_> {
 
     /// Returns what went wrong in an execution, and at a greater distance its long computations.
     pub(super) fn troubles(&self, index: usize) -> Vec<(Item, u32)> {
-        let (activity, execution) = (self.activity, &self.activity.executions[index]);
+        let activity = self.activity;
+        let execution = &self.activity.executions[index];
         let mut found = Vec::new();
         for place in
             activity.places(index).filter(|place| activity.action(*place).start.at <= self.horizon)
@@ -301,7 +307,8 @@ impl Slicer<'_> {
 
     /// Returns the step that took the lock for which an action waited long or in vain.
     fn lock_holder(&self, place: Place) -> Option<Item> {
-        let (activity, waiting) = (self.activity, self.activity.action(place));
+        let activity = self.activity;
+        let waiting = self.activity.action(place);
         let (note, holder) =
             waiting.blocked.filter(|_| activity.waited_long(place) || waiting.has_failed())?;
         // A deadlock is with the last of several holders.
@@ -316,9 +323,10 @@ impl Slicer<'_> {
     }
 
     fn action_edges(&self, place: Place, until: Time) -> Vec<Edge> {
-        let (activity, execution) = (self.activity, &self.activity.executions[place.0]);
-        let (performed, edge) =
-            (activity.action(place), |item, length| Edge::new(item, length, until));
+        let activity = self.activity;
+        let execution = &self.activity.executions[place.0];
+        let performed = activity.action(place);
+        let edge = |item, length| Edge::new(item, length, until);
         if performed.action.kind == ActionEffect::Compute {
             return Vec::new();
         }

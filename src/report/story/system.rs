@@ -56,8 +56,9 @@ impl Anchor {
 }
 
 pub(super) fn subject(run: &Run, property: &str, witness: &Witness) -> Subject {
-    let (activity, finding, is_rule) =
-        (Activity::of(run), run.finding(property), property.starts_with("rules."));
+    let activity = Activity::of(run);
+    let finding = run.finding(property);
+    let is_rule = property.starts_with("rules.");
     let cited = followed_citations(run, witness);
     let anchors: Vec<Anchor> = cited.iter().filter_map(|cited| anchor(&activity, cited)).collect();
     // `EndToEnd` cites a commit, which only a later fault loses.
@@ -160,12 +161,12 @@ fn roots(slicer: &Slicer<'_>, Anchor { event, index }: &Anchor) -> Vec<Edge> {
     });
     let mut edges = Vec::new();
     for index in running {
-        let (execution, end) =
-            (&activity.executions[index], activity.end_of(&activity.executions[index]));
+        let execution = &activity.executions[index];
+        let end = activity.end_of(&activity.executions[index]);
         let is_own = execution.node == event.node && execution.name.as_str() == event.owner;
         let is_cause = |place: &(usize, usize)| {
-            let (write, commit) =
-                (activity.action(*place), activity.action(activity.commit_of(*place)));
+            let write = activity.action(*place);
+            let commit = activity.action(activity.commit_of(*place));
             write.action.target.is_some_and(|target| {
                 role_of(activity.run, target) == role_of(activity.run, event.node)
             }) && write.action.kind != ActionEffect::Commit
@@ -214,7 +215,8 @@ fn roots(slicer: &Slicer<'_>, Anchor { event, index }: &Anchor) -> Vec<Edge> {
 
 /// Returns the versions of a cited row that last changed a column that the rule reads.
 fn deciding_versions(slicer: &Slicer<'_>, cited: usize) -> Vec<usize> {
-    let (activity, version) = (slicer.activity, slicer.activity.version(cited));
+    let activity = slicer.activity;
+    let version = slicer.activity.version(cited);
     let shape =
         activity.run.catalog.blueprint().and_then(|system| system.table_shape(version.store));
     let mut open = shape.map(|shape| shape.columns).unwrap_or_default();
@@ -275,7 +277,8 @@ fn add_steps(slicer: &Slicer<'_>, slice: &Slice, anchors: &[Anchor], subject: &m
     let cited_write =
         |place| slicer.cited.iter().find(|version| activity.writer(**version) == Some(place));
     for (&item, &(distance, _)) in &slice.items {
-        let (is_plain, is_cause) = (!slicer.has_gone_wrong(item), slice.cause.contains(&item));
+        let is_plain = !slicer.has_gone_wrong(item);
+        let is_cause = slice.cause.contains(&item);
         let (execution, steps, is_implied) = match item {
             Item::Start(index) => {
                 let has_message = !matches!(
@@ -332,7 +335,8 @@ fn add_steps(slicer: &Slicer<'_>, slice: &Slice, anchors: &[Anchor], subject: &m
 }
 
 fn evidence(slicer: &Slicer<'_>, citation: &Citation) -> Option<Candidate> {
-    let (activity, run) = (slicer.activity, slicer.activity.run);
+    let activity = slicer.activity;
+    let run = slicer.activity.run;
     if let Some(call) = cited_call(run, citation) {
         return Some(call_step(run, call).at_distance(CITED));
     }
@@ -341,7 +345,8 @@ fn evidence(slicer: &Slicer<'_>, citation: &Citation) -> Option<Candidate> {
         // A view's final contents are in the violation.
         return (!is_view(run, citation.node)).then(|| step.at_distance(CITED));
     };
-    let (name, handler) = (event.name, event.owner);
+    let name = event.name;
+    let handler = event.owner;
     let predicate = match (activity.predicate(&event), event.kind) {
         _ if index.is_none() => format!("{} {name}", fact_verb(activity, &event)),
         (Some(predicate), _) => predicate,
@@ -421,7 +426,8 @@ pub(super) fn fact_event(value: &DecodedValue) -> Option<Event> {
         .or_else(|| said.decode().map(|saga: SagaBegan| (saga.name, saga.fields)))
         .or_else(|| said.decode().map(|effect: Exposed| (effect.name, effect.fields)))?;
     let fields = fields.iter().map(|(name, value)| (name, value.into())).collect();
-    let (owner, kind) = ("", EventKind::Other);
+    let owner = "";
+    let kind = EventKind::Other;
     Some(Event {
         at: value.signal.at,
         id: value.signal.event,

@@ -147,7 +147,8 @@ pub(super) fn add_busy_workers(activity: &Activity<'_>, anchor: &Event, subject:
         };
         if let Some(open) = execution.actions.iter().find(is_open) {
             *waiting.entry_or_default((execution.name, &open.action.text)) += 1;
-            let (from, to) = (open.start.at, anchor.at);
+            let from = open.start.at;
+            let to = anchor.at;
             let exposure = |node| Exposure::new(node, from, to);
             subject.exposures.extend(open.action.target.map(exposure));
         }

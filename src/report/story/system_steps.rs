@@ -49,7 +49,8 @@ impl Event {
             shown.retain(is_short);
         }
         let is_key = |name: &Symbol| update.is_some_and(|version| version.key.contains(name));
-        let (first, last) = (shown.first().map(|field| field.0), shown.last().map(|field| field.0));
+        let first = shown.first().map(|field| field.0);
+        let last = shown.last().map(|field| field.0);
         let is_wanted =
             |(name, _): &&Field| named.contains(name) || is_key(name) || Some(*name) == first;
         let mut room = match update {
@@ -87,7 +88,8 @@ impl Event {
 impl Activity<'_> {
     /// Names an execution: `bank1 (deposit #11)`, with the number of its client request.
     pub(super) fn actor(&self, execution: &Execution<'_>) -> String {
-        let (node, handler) = (self.run.catalog.node(execution.node), execution.handler());
+        let node = self.run.catalog.node(execution.node);
+        let handler = execution.handler();
         match (execution.request(), execution.fields.get("tick".into())) {
             (Some(request), _) => format!("{node} ({handler} #{})", request.0),
             (None, Some(tick)) => format!("{node} ({handler}, tick {tick})"),
@@ -158,7 +160,8 @@ impl Activity<'_> {
 
     /// Describes the next message that an execution would have sent, outside any branch not yet taken.
     fn unsent(&self, execution: &Execution<'_>) -> Option<String> {
-        let (code, last) = (&self.run.catalog.blueprint()?.code, execution.reached.last()?);
+        let code = &self.run.catalog.blueprint()?.code;
+        let last = execution.reached.last()?;
         let position = code.actions[last.action].span.start + usize::from(last.performed.is_some());
         let is_certain = |action: usize| {
             code.enclosing(action).all(|list| {
@@ -184,8 +187,10 @@ impl Activity<'_> {
 
     /// Returns the retries of an action, its wait for a lock, and its result.
     pub(super) fn action_steps(&self, place: Place) -> Vec<Step> {
-        let (execution, performed) = (&self.executions[place.0], self.action(place));
-        let (action, mut steps) = (performed.action, Vec::new());
+        let execution = &self.executions[place.0];
+        let performed = self.action(place);
+        let action = performed.action;
+        let mut steps = Vec::new();
         let lasting = |note: &WorkNote, text: &dyn Fn(String) -> String| {
             let time = self.time_since(note.at, place);
             Step {
@@ -282,7 +287,8 @@ impl Activity<'_> {
 
     /// Returns the moment at which an action got a lease that another execution had not released.
     fn expiry_step(&self, place: Place) -> Option<Step> {
-        let (grant, lease) = (self.action(place), self.action(place).action.target?);
+        let grant = self.action(place);
+        let lease = self.action(place).action.target?;
         let is_granted =
             kind_of(self.run, lease) == Some(ComponentKind::Lease) && !grant.has_failed();
         let selection = grant.action.reads.first().filter(|_| is_granted)?;
@@ -295,8 +301,8 @@ impl Activity<'_> {
         let (holder, (note, _)) = (&self.executions[previous.0], grant.answer?);
         (!self.action(previous).action.reads.is_empty() && note.at < self.end_of(holder)).then(
             || {
-                let (holder, successor) =
-                    (self.actor(holder), self.actor(&self.executions[place.0]));
+                let holder = self.actor(holder);
+                let successor = self.actor(&self.executions[place.0]);
                 let text = format!("the lease of {holder} had expired, and {successor} got it");
                 Step {
                     event: Some(note.event),

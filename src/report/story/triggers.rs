@@ -36,7 +36,9 @@ fn causes(run: &Run, event: EventId) -> Vec<&TraceEntry> {
 
 /// Returns the repeated arrivals of a request or a message that led to the proposed steps.
 pub(super) fn repetitions(run: &Run, proposed: &[Candidate]) -> Vec<Candidate> {
-    let (formatter, mut told, mut steps) = (EventFormatter::of(run), Set::new(), Vec::new());
+    let formatter = EventFormatter::of(run);
+    let mut told = Set::new();
+    let mut steps = Vec::new();
     for Candidate { step, distance, .. } in proposed.iter().filter(|it| it.step.operation.is_none())
     {
         let causes = step.event.map(|event| causes(run, event)).unwrap_or_default();
@@ -47,7 +49,8 @@ pub(super) fn repetitions(run: &Run, proposed: &[Candidate]) -> Vec<Candidate> {
         if formatter.is_client(copy.who) || !told.insert(copy.event) {
             continue;
         }
-        let (receiver, sender) = (formatter.name(copy.who), formatter.name(copy.peer));
+        let receiver = formatter.name(copy.who);
+        let sender = formatter.name(copy.peer);
         let content = match formatter.is_client(copy.peer) {
             true => "the request".to_owned(),
             false => clip(&copy.text, TEXT_MAX),
@@ -77,7 +80,8 @@ pub(super) fn add_trigger(run: &Run, cited: EventId, subject: &mut Subject) {
         .filter(|pair| (pair[0].kind, pair[1].kind) == (TraceKind::Deliver, TraceKind::Send));
     let delay = |pair: &&[&TraceEntry]| pair[0].at.saturating_since(pair[1].at);
     if let Some(&[arrival, send]) = hops.max_by_key(delay).filter(|pair| LONG <= delay(pair)) {
-        let (message, at) = (clip(&arrival.text, TEXT_MAX), send.at.as_seconds_text(3));
+        let message = clip(&arrival.text, TEXT_MAX);
+        let at = send.at.as_seconds_text(3);
         add(
             arrival,
             format!(
@@ -90,7 +94,8 @@ pub(super) fn add_trigger(run: &Run, cited: EventId, subject: &mut Subject) {
     }
     let Some(timer) = causes.last().filter(|entry| entry.kind == TraceKind::Timer) else { return };
     let Some(send) = causes.iter().rfind(|entry| entry.kind == TraceKind::Send) else { return };
-    let (timer_text, message) = (clip(&timer.text, TEXT_MAX), clip(&send.text, TEXT_MAX));
+    let timer_text = clip(&timer.text, TEXT_MAX);
+    let message = clip(&send.text, TEXT_MAX);
     add(
         timer,
         format!(
@@ -110,7 +115,8 @@ pub(super) fn of_change(run: &Run, fact: Fact, at: Time) -> Vec<Candidate> {
     let (Fact::Holds { key, .. } | Fact::Lacks { key } | Fact::Commits { key, .. }) = fact else {
         return Vec::new();
     };
-    let (mut remarks, mut polls) = (Vec::new(), Vec::new());
+    let mut remarks = Vec::new();
+    let mut polls = Vec::new();
     for note in &run.counters.work {
         match &note.work {
             Work::Remark { text, key: own } if *own == Some(Scalar::Int(key.into())) => {

@@ -134,7 +134,8 @@ impl Version {
 
 /// Returns the named events of a run with their versions, and the events that wrote each store.
 pub(super) fn events(activity: &Activity<'_>) -> (Vec<Event>, Table<Symbol, Vec<usize>>) {
-    let (mut events, mut shapes) = (Vec::<Event>::new(), Table::<Symbol, TableShape>::new());
+    let mut events = Vec::<Event>::new();
+    let mut shapes = Table::<Symbol, TableShape>::new();
     let system = activity.run.catalog.blueprint().expect("the run is of a system");
     for value in &activity.values {
         if let Some(event) = Event::of(activity.run, value) {
@@ -163,7 +164,8 @@ pub(super) fn events(activity: &Activity<'_>) -> (Vec<Event>, Table<Symbol, Vec<
                 Some(Version { commit: Some(commit), ..Version::new(table, item, row) });
         }
     }
-    let (mut stores, mut latest) = (Table::<Symbol, Vec<usize>>::new(), BTreeMap::new());
+    let mut stores = Table::<Symbol, Vec<usize>>::new();
+    let mut latest = BTreeMap::new();
     for index in 0..events.len() {
         let Some(mut version) = events[index].version.take() else { continue };
         version.previous =
@@ -255,7 +257,8 @@ impl Activity<'_> {
     fn find_writer(&self, index: usize) -> Option<Place> {
         let event = &self.events[index];
         let rank = |place: &Place| {
-            let (write, commit) = (self.action(*place), self.action(self.commit_of(*place)));
+            let write = self.action(*place);
+            let commit = self.action(self.commit_of(*place));
             let is_open = (commit.start.at..=commit.end()).contains(&event.at);
             // A call that has timed out can still take effect.
             let is_possible = match (commit.position, &self.version(index).commit) {
@@ -298,7 +301,8 @@ impl Activity<'_> {
             .copied()
             .filter(affects)
             .collect();
-        let (read, served_at) = (self.action(place), self.served_at(place));
+        let read = self.action(place);
+        let served_at = self.served_at(place);
         let latest = seen.partition_point(|index| self.events[*index].at <= served_at);
         // A statement that has waited for a lock runs at the time of its holder's commit.
         let by_time = match read.blocked {

@@ -105,8 +105,13 @@ struct Row {
 impl Row {
     fn new(run: &Run, kind: RowKind, node: Option<NodeId>, text: String, mark: Mark) -> Self {
         let place = node.map_or("", |node| run.catalog.node(node)).to_owned();
-        let (marks, told, cited_as, badges) = (vec![mark], Vec::new(), Vec::new(), Vec::new());
-        let (target, topic, is_failure) = (None, None, false);
+        let marks = vec![mark];
+        let told = Vec::new();
+        let cited_as = Vec::new();
+        let badges = Vec::new();
+        let target = None;
+        let topic = None;
+        let is_failure = false;
         Self { kind, node, target, place, topic, text, is_failure, marks, told, cited_as, badges }
     }
 
@@ -197,7 +202,8 @@ impl Waterfall {
         run.catalog.architecture()?;
         let activity = Activity::of(run);
         let group = |owner| Group { owner: Some(owner), rows: rows::of(&activity, owner) };
-        let (mut first, mut last) = (Group::default(), Group::default());
+        let mut first = Group::default();
+        let mut last = Group::default();
         let mut groups: Vec<Group> = Vec::new();
         if story.is_none() {
             groups.extend(rows::slowest(&activity).map(group));
@@ -234,7 +240,8 @@ impl Waterfall {
             let is_optional = row.badges.is_empty() && row.kind != RowKind::Client;
             is_optional.then_some((since <= end, steps, row.is_failure, row.kind, Reverse(since)))
         };
-        let (count, mut optional) = (self.rows().count(), Vec::new());
+        let count = self.rows().count();
+        let mut optional = Vec::new();
         for group in &self.groups {
             let steps = steps(group);
             optional.extend(group.rows.iter().filter_map(|row| importance(row, steps)));
@@ -242,7 +249,8 @@ impl Waterfall {
         optional.order();
         optional.truncate(count.saturating_sub(ROWS_MAX));
         for group in &mut self.groups {
-            let (steps, threshold) = (steps(group), optional.last());
+            let steps = steps(group);
+            let threshold = optional.last();
             group.rows.retain(|row| importance(row, steps).is_none_or(|it| Some(&it) > threshold));
         }
         self.groups.retain(|group| !group.rows.is_empty());
@@ -292,13 +300,15 @@ impl Waterfall {
                 _ => String::new(),
             };
             for row in &group.rows {
-                let (place, name) = (cell(&row.place), cell(&row.text));
+                let place = cell(&row.place);
+                let name = cell(&row.text);
                 let steps: Vec<String> =
                     row.badges.iter().map(|it| it.number.to_string()).collect();
                 for mark in &row.marks {
                     let until = Some(mark.until.unwrap_or(mark.since)).filter(|it| *it < Time::MAX);
                     let until = until.map_or_else(String::new, |it| it.as_nanos().to_string());
-                    let (since, steps) = (mark.since.as_nanos(), steps.join(" "));
+                    let since = mark.since.as_nanos();
+                    let steps = steps.join(" ");
                     _ = writeln!(csv, "{request},{place},{name},{since},{until},{steps}");
                 }
             }

@@ -48,7 +48,8 @@ pub(super) fn after_loading(registry: &Registry, plan: &mut Plan) {
 }
 
 fn late_deadline(plan: &Plan, check: &ConfiguredCheck) -> Option<LateDeadline> {
-    let (text, setup) = (&plan.text, &plan.setup);
+    let text = &plan.text;
+    let setup = &plan.setup;
     let length = setup.end.saturating_since(Time::ZERO);
     let clients_end = Some(setup.until).filter(|until| *until < setup.end);
     let settling = setup.end.saturating_since(setup.heal_at.or(clients_end).unwrap_or(Time::ZERO));
@@ -58,8 +59,8 @@ fn late_deadline(plan: &Plan, check: &ConfiguredCheck) -> Option<LateDeadline> {
     settings.into_iter().find_map(|(name, available, strict)| {
         let node = check.node.field(text, name)?;
         let written: Duration = decode_parsed(text, node, node.span).ok()?;
-        let (before, after) =
-            (&text[check.span().start..node.span.start], &text[node.span.end..check.span().end]);
+        let before = &text[check.span().start..node.span.start];
+        let after = &text[node.span.end..check.span().end];
         (available < written).then(|| LateDeadline {
             strict_text: format!("{before}\"{strict}\"{after}"),
             reason: format!(

@@ -106,7 +106,8 @@ fn no_effect(id: &str, span: Span) -> Diagnostic {
 }
 
 fn no_request(plan: &Plan, id: &str, at: Option<Time>, since: Time, span: Span) -> Diagnostic {
-    let (until, patience) = (plan.setup.until, plan.setup.patience);
+    let until = plan.setup.until;
+    let patience = plan.setup.patience;
     let problem = match at {
         Some(at) if since <= at => "no request follows",
         _ => "requests stop after",

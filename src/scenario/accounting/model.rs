@@ -123,17 +123,16 @@ fn has_faults(simulation: &dyn Simulation) -> bool {
 }
 
 pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
-    let (plan, tally) = (run.plan, &run.simulation.counters().tally);
+    let plan = run.plan;
+    let tally = &run.simulation.counters().tally;
     let Some(system) = plan.catalog.blueprint() else { return };
     if !claims_a_pass(plan) || results.iter().any(is_violated) {
         return;
     }
     let found = match late_restores(plan, system).next() {
         Some(restore) => {
-            let (line, help) = (
-                position(&plan.text, restore.span.start).0,
-                or_intended(RESTORE_FIX, restore.name.as_str()),
-            );
+            let line = position(&plan.text, restore.span.start).0;
+            let help = or_intended(RESTORE_FIX, restore.name.as_str());
             Some((
                 FindingKind::Defect,
                 format!("line {line}: {}; {help}", describe_restore(restore)),

@@ -55,7 +55,8 @@ const RAISE_UNTIL: &str = "raise or remove their `until`, or remove their count"
 pub(super) fn after_loading(plan: &mut Plan, root: &SyntaxNode) {
     let setup = Arc::clone(&plan.setup);
     let span = |index, field| span_of(&plan.text, root, index, field);
-    let (mut unsent, mut warnings) = (Vec::new(), Vec::new());
+    let mut unsent = Vec::new();
+    let mut warnings = Vec::new();
     let last = setup.until.min(setup.end);
     let listed = setup.workload.listed();
     let sent = listed.partition_point(|(at, _)| Time::ZERO + *at < last);
@@ -65,7 +66,8 @@ pub(super) fn after_loading(plan: &mut Plan, root: &SyntaxNode) {
         unsent.push((span(sent, "at"), message));
     }
     for (index, stream) in paced_streams(&setup) {
-        let (from, until) = (Time::ZERO + stream.from, stream.until.map(|it| Time::ZERO + it));
+        let from = Time::ZERO + stream.from;
+        let until = stream.until.map(|it| Time::ZERO + it);
         if last <= from && until != Some(from) {
             let message = format!("the workload ends at {last}, before clients start at {from}");
             unsent.push((span(index, "from"), message));
@@ -265,7 +267,9 @@ fn doubt_silence(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
 
 /// Withdraws the pass of each property that is violated if all clients reach their counts.
 fn complete_counts(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
-    let (mut factor, mut ignoring_until, mut help) = (None, Vec::new(), LENGTHEN);
+    let mut factor = None;
+    let mut ignoring_until = Vec::new();
+    let mut help = LENGTHEN;
     for stream in run.streams {
         let Some((sent, all)) = cut_by_end(run.plan, stream, run.history, run.stopped) else {
             continue;

@@ -34,7 +34,8 @@ pub(super) fn prepare(
     settings: &ChaosSettings,
     measured: &Measurement,
 ) -> Aim {
-    let (catalog, profile) = (&plan.catalog, &measured.profile);
+    let catalog = &plan.catalog;
+    let profile = &measured.profile;
     let mut hints = catalog.fault_hints().cloned().unwrap_or_else(|| inferred_hints(plan));
     if setup.manners.is_active() {
         let nodes = hints.handlers.union(catalog.serving.iter().copied().collect());

@@ -15,7 +15,8 @@ const AFTER_FAULTS: [&str; 3] = [", after_faults: ", "true", ""];
 
 /// Returns each `LeadsTo` rule that has a deadline, in the order of the text, with that deadline.
 fn rules<'n>(text: &str, root: &'n SyntaxNode) -> Vec<(&'n SyntaxNode, Duration)> {
-    let (mut rules, mut rest) = (Vec::new(), Vec::from_iter(root.field(text, "checks")));
+    let mut rules = Vec::new();
+    let mut rest = Vec::from_iter(root.field(text, "checks"));
     while let Some(node) = rest.pop() {
         let within = node.field(text, "within").filter(|_| node.name(text) == Some("LeadsTo"));
         match within.and_then(|it| decode_parsed::<Option<Duration>>(text, it, it.span).ok()?) {
@@ -33,7 +34,8 @@ pub(super) fn longest(text: &str, root: &SyntaxNode) -> Duration {
 
 /// Adds `after_faults` to each rule with a deadline that lacks it. Returns `None` if there is none.
 pub(super) fn counted_after_faults(edited: &EditedText, root: &SyntaxNode) -> Option<EditedText> {
-    let (text, mut result) = (&edited.text, None);
+    let text = &edited.text;
+    let mut result = None;
     for (rule, _) in rules(text, root).into_iter().rev() {
         if let (None, Some(within)) = (rule.field(text, "after_faults"), rule.field(text, "within"))
         {

@@ -47,7 +47,8 @@ pub(super) fn measure(plan: &Plan, setup: &RunSetup, settings: &ChaosSettings) -
     let last_request = simulation.history().last().map_or(Time::ZERO, |entry| entry.invoked_at);
     let busy_until = progress_at.unwrap_or(until).max(last_request).as_nanos();
     let busy_until = Time::from_nanos(busy_until.max(1).next_power_of_two()).min(until);
-    let (counters, catalog) = (simulation.counters(), &plan.catalog);
+    let counters = simulation.counters();
+    let catalog = &plan.catalog;
     let longest = settings.outage_max.unwrap_or(until.saturating_since(Time::ZERO) / 2);
     let longest = longest.max(Duration::from_nanos(1));
     let latency = setup.link.latency.sample(u64::MAX / 2).max(Duration::from_micros(1));
@@ -69,7 +70,8 @@ pub(super) fn measure(plan: &Plan, setup: &RunSetup, settings: &ChaosSettings) -
         nodes: catalog.nodes.len() as u16,
         triggers,
     };
-    let (messages, history) = (rounded(counters.messages_sent()), simulation.history().to_vec());
+    let messages = rounded(counters.messages_sent());
+    let history = simulation.history().to_vec();
     Measurement { profile, messages, counters: counters.clone(), history }
 }
 

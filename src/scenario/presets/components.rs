@@ -158,7 +158,8 @@ fn differences() -> impl Iterator<Item = &'static Difference> {
 pub(crate) fn omissions(plan: &Plan, reached: &Situations) -> Vec<Omission> {
     let scenario: &str = &plan.text;
     if let Some(preset) = super::of(scenario) {
-        let (product, text) = (preset.system, preset.left_out);
+        let product = preset.system;
+        let text = preset.left_out;
         return vec![Omission { product, components: Vec::new(), text, line: None, near: true }];
     }
     let Ok(tree) = SyntaxTree::parse(scenario) else { return Vec::new() };

@@ -112,7 +112,8 @@ pub fn verdict(header: &AblationHeader, result: &AblationResult) -> AblationVerd
         failures.extend(match outcome {
             StepOutcome::Missed { seeds, .. } => {
                 let bound = percent(upper_bound(*seeds));
-                let (name, guards) = (step.name, step.guards);
+                let name = step.name;
+                let guards = step.guards;
                 Some(format!(
                     "omitting {name} went undetected: {seeds} did not violate {guards} (95 % upper \
                      bound on the failure rate: {bound})",
@@ -363,8 +364,8 @@ pub fn render_markdown(header: &AblationHeader, result: &AblationResult) -> Stri
             "| `{step}` | `{property}` | {rate} | {interval} | {seeds_to_failure} | {others} |"
         );
     }
-    let (sources, control) =
-        (describe_inputs(header, result, "`"), describe_control(header, result));
+    let sources = describe_inputs(header, result, "`");
+    let control = describe_control(header, result);
     _ = writeln!(text, "\n{sources}; {control}.");
     text
 }

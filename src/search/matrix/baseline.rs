@@ -190,7 +190,8 @@ fn constant_median(distribution: &Sampler) -> Sampler {
 /// Formats the service times in scenario syntax.
 fn format_service(plan: &Plan) -> Option<String> {
     let line = |service: &ServiceModel| {
-        let (node, time) = (plan.catalog.node(service.node), service.time.min());
+        let node = plan.catalog.node(service.node);
+        let time = service.time.min();
         let queue_max = service.queue_max;
         format!("(nodes: Nodes([\"{node}\"]), time: Fixed(\"{time}\"), queue_max: {queue_max})")
     };

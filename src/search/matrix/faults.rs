@@ -139,7 +139,8 @@ impl<'a> FaultGenerator<'a> {
             TrafficKind::Request => REQUEST.to_owned(),
             TrafficKind::Reply => REPLY.to_owned(),
         };
-        let (from, to) = (self.endpoint_name(from), self.endpoint_name(to));
+        let from = self.endpoint_name(from);
+        let to = self.endpoint_name(to);
         let id = format!("{}.{label}.{from}.{to}.t{}{}", dashed(kind), topic.0, nth_suffix(nth));
         let line =
             MessageLine { from: from.clone(), to, label, topic: topic.0, nth, fate: delivery };
@@ -219,7 +220,9 @@ impl<'a> FaultGenerator<'a> {
             RestartMode::Never => DurationSpec::Between(LONG_DOWNTIME, LONG_DOWNTIME),
         };
         let crash_point = CrashPoint::Boundary;
-        let (keeps, sectors, names) = (Some(keeps), None, None);
+        let keeps = Some(keeps);
+        let sectors = None;
+        let names = None;
         FaultSpec::Crash {
             node,
             down,
@@ -310,17 +313,20 @@ impl<'a> FaultGenerator<'a> {
         let group = |nodes: &[NodeId]| {
             Group::Nodes(nodes.iter().map(|&node| self.node_name(node)).collect())
         };
-        let (side, others) = (group(side), group(&others));
+        let side = group(side);
+        let others = group(&others);
         let side_name = join_names(&side);
-        let (r#for, held) =
-            (DurationSpec::Between(self.durations.late, self.durations.late), PartitionMode::Drop);
+        let r#for = DurationSpec::Between(self.durations.late, self.durations.late);
+        let held = PartitionMode::Drop;
         let r#do = match direction {
             Direction::Both => FaultSpec::Cut { groups: vec![side, others], r#for, held },
             Direction::Out => FaultSpec::CutOneWay { from: side, to: others, r#for, held },
             Direction::In => FaultSpec::CutOneWay { from: others, to: side, r#for, held },
         };
         let id = format!("{kind}.{side_name}.{}", event_id(event));
-        let (node, peer, topic) = (None, None, None);
+        let node = None;
+        let peer = None;
+        let topic = None;
         let when = TriggerSpec::After { event: event.clone(), nth: 1, node, peer, topic };
         let fault = Fault { id: kind.to_owned(), when, r#do };
         let row = Row { kind, of: side_name };
@@ -366,7 +372,8 @@ impl Trigger {
     fn id(&self) -> String {
         let part = |part: &Option<String>| part.as_ref().map_or(String::new(), |p| format!(".{p}"));
         let topic = self.topic.map_or_else(String::new, |topic| format!(".t{topic}"));
-        let (node, peer) = (part(&self.node), part(&self.peer));
+        let node = part(&self.node);
+        let peer = part(&self.peer);
         format!("{}{peer}{node}{topic}{}", event_id(&self.event), nth_suffix(self.nth))
     }
 }

@@ -62,9 +62,12 @@ impl<'a> Bounds<'a> {
         let fixed = |latency: &Sampler| format!("latency: Fixed(\"{}\")", freeze::typical(latency));
         let mut links = Vec::new();
         for ((from, to), link) in &setup.links {
-            let (from, to) = (catalog.endpoint(*from), catalog.endpoint(*to));
+            let from = catalog.endpoint(*from);
+            let to = catalog.endpoint(*to);
             if exists(&from) && exists(&to) {
-                let (from, to, latency) = (line(&from), line(&to), fixed(&link.latency));
+                let from = line(&from);
+                let to = line(&to);
+                let latency = fixed(&link.latency);
                 let distance = link.distance;
                 links
                     .push(format!("(from: {from}, to: {to}, {latency}, distance: \"{distance}\")"));

@@ -24,7 +24,9 @@ impl Shrinker<'_> {
     /// Returns the best scenario without the requests at some positions and their follow-up calls,
     /// which the workload cannot produce alone.
     pub(super) fn without_operations(&self, is_selected: impl Fn(usize) -> bool) -> Draft {
-        let (mut draft, mut removed, mut index) = (self.best.clone(), BTreeSet::new(), 0);
+        let mut draft = self.best.clone();
+        let mut removed = BTreeSet::new();
+        let mut index = 0;
         draft.operations.retain(|request| {
             let followed = request.op.and_then(|op| self.followed.get(&op));
             let is_removed = is_selected(index) || followed.is_some_and(|op| removed.contains(op));

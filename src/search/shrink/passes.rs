@@ -127,7 +127,8 @@ impl Shrinker<'_> {
                 continue;
             }
             let lost = self.messages_lost_to_partitions();
-            let (with_partition, cause) = (self.best.clone(), self.cause);
+            let with_partition = self.best.clone();
+            let cause = self.cause;
             let replaced = self.try_change(|draft| {
                 draft.faults.remove(index);
                 for line in lost {

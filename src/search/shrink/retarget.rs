@@ -69,9 +69,11 @@ impl Shrinker<'_> {
             unscripted
         };
         self.runs += 2;
-        let (before, after) = (self.record(&self.best).run, self.try_record(&unscripted));
+        let before = self.record(&self.best).run;
+        let after = self.try_record(&unscripted);
         let Some(after) = after else { return };
-        let (before, after) = (sent_messages(&before), sent_messages(&after.run));
+        let before = sent_messages(&before);
+        let after = sent_messages(&after.run);
         for line in &mut candidate.script.messages {
             let Some(original) = before.iter().find(|message| is_same_message(&message.line, line))
             else {
@@ -97,7 +99,8 @@ impl Shrinker<'_> {
         let ScriptText { forces, syncs, timers, .. } = &mut unscripted.script;
         [forces, syncs, timers].into_iter().for_each(Vec::clear);
         self.runs += 2;
-        let (before, after) = (self.started_delays(&self.best), self.started_delays(&unscripted));
+        let before = self.started_delays(&self.best);
+        let after = self.started_delays(&unscripted);
         for (section, line) in delay_lines(&mut candidate.script) {
             let is_like = |delay: &&StartedDelay| delay.is_like(section, line);
             let Some(original) = before.iter().filter(is_like).find(|one| one.line.nth == line.nth)
@@ -122,7 +125,8 @@ impl Shrinker<'_> {
         // After a panic, the delays up to it are still useful.
         _ = (self.context.catch)(&mut || {
             simulation.reset(SEED, Recording::Full);
-            let (mut entries, mut decisions) = (0, 0);
+            let mut entries = 0;
+            let mut decisions = 0;
             for _ in 0..self.events_max.unwrap_or(u64::MAX) {
                 if !simulation.step() {
                     break;
@@ -131,7 +135,8 @@ impl Shrinker<'_> {
                 for decision in &simulation.decisions()[decisions..] {
                     if let (RandomDecision::Span(key, takes), Some(event)) = (decision, event) {
                         let (section, line) = freeze::span_line(&plan.catalog, *key, *takes);
-                        let (at, event_text) = (event.at, event.text.clone());
+                        let at = event.at;
+                        let event_text = event.text.clone();
                         delays.push(StartedDelay { section, line, at, event_text });
                     }
                 }

@@ -84,8 +84,8 @@ impl Shrinker<'_> {
     pub(super) fn move_operations(&mut self) {
         let count = self.best.operations.len();
         for index in 0..if count <= OPERATIONS_FEW { count } else { 1 } {
-            let (at, last_at) =
-                (self.best.operations[index].at, self.best.operations[count - 1].at);
+            let at = self.best.operations[index].at;
+            let last_at = self.best.operations[count - 1].at;
             // No request is moved beyond the original's last one.
             let latest = at + (self.request_times[self.request_times.len() - 1] - last_at);
             let is_allowed = |moved| moved <= latest;
@@ -139,7 +139,8 @@ impl Shrinker<'_> {
         if current <= minimum || try_value(minimum) {
             return;
         }
-        let (mut low, mut high) = (minimum, current);
+        let mut low = minimum;
+        let mut high = current;
         for _ in 0..BISECTION_STEPS_MAX {
             let middle = low + Duration::from_nanos((high - low).as_nanos() / 2);
             if middle == low || freeze::round_up(middle) >= freeze::round_up(high) {
@@ -188,6 +189,7 @@ fn with_fixed_time(service: &str, index: usize) -> Option<String> {
     let time = tree.root.items().get(index)?.field(service, "time")?;
     let distribution: Distribution = decode_parsed(service, time, time.span).ok()?;
     let fixed = Distribution::Fixed(freeze::typical(&distribution.compile().ok()?));
-    let (before, after) = (&service[..time.span.start], &service[time.span.end..]);
+    let before = &service[..time.span.start];
+    let after = &service[time.span.end..];
     Some(format!("{before}{}{after}", line(&fixed)))
 }

@@ -22,8 +22,8 @@ impl SummaryWriter<'_> {
         let width = handlers.iter().map(|handler| handler.subject.name.chars().count()).max();
         for (nth, handler) in handlers.iter().enumerate() {
             let name = format!("{:1$}  ", handler.subject.name, width.unwrap_or(0));
-            let (label, outcomes) =
-                (if nth == 0 { "handlers" } else { "" }, handler.describe(outcomes_max));
+            let label = if nth == 0 { "handlers" } else { "" };
+            let outcomes = handler.describe(outcomes_max);
             self.line(label, &format!("{name}{outcomes}"));
         }
         if handlers.len() < model.handlers.len() {

@@ -83,13 +83,15 @@ impl Candidates {
             ("clients", format!("{:?}", scenario.clients), Some(Clients::form())),
             ("patience", format!("{:?}", scenario.patience), None),
         ];
-        let (mut derived, mut timers) = (Vec::new(), Vec::new());
+        let mut derived = Vec::new();
+        let mut timers = Vec::new();
         for (path, debug, schema) in roots {
             let printed = Defaults::printed(&debug);
             let Ok(tree) = SyntaxTree::parse(&printed) else { continue };
             let text = &scenario_syntax(&printed, &tree.root, schema);
             let Ok(tree) = SyntaxTree::parse(text) else { continue };
-            let (changes, timers) = (&mut derived, &mut timers);
+            let changes = &mut derived;
+            let timers = &mut timers;
             let mut walk = Walk { failing, relevance, written: &written, text, changes, timers };
             let root = SettingNode { path: path.to_owned(), node: &tree.root, parent: None };
             walk.visit(&root, schema);
@@ -211,7 +213,8 @@ struct Walk<'a> {
 
 impl Walk<'_> {
     fn visit(&mut self, place: &SettingNode<'_>, schema: Option<Schema>) {
-        let (text, node) = (self.text, place.node);
+        let text = self.text;
+        let node = place.node;
         let is_content = place.is_in_map() && schema.is_some_and(is_content);
         if is_content || !self.relevance.includes_setting(&place.path) {
             return;

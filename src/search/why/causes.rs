@@ -127,7 +127,9 @@ pub(super) fn unneeded_rules(
     experimenter: &mut Experimenter<'_>,
     causes: &[Experiment],
 ) -> Vec<usize> {
-    let (failing, mut sets, mut rules) = (experimenter.failing, Vec::new(), Vec::new());
+    let failing = experimenter.failing;
+    let mut sets = Vec::new();
+    let mut rules = Vec::new();
     let is_same = |it: &Experiment| it.outcome == CounterfactualOutcome::StillViolated;
     // Removing the last rule first keeps the indexes of the others valid.
     for rule in (0..failing.captured.run.rules.len()).rev() {
@@ -204,7 +206,8 @@ fn fault_duration(fault: &Fault, path: &str, run_for: Duration) -> Option<Refine
 /// Returns experiments that each disable one background condition of the network or the clocks,
 /// such as random message loss.
 fn noise_removals(failing: &FailingRun<'_>, scenario: &Scenario) -> Vec<Removal> {
-    let (network, setup) = (&scenario.network, &failing.plan.setup);
+    let network = &scenario.network;
+    let setup = &failing.plan.setup;
     let client_loss = network.client.as_ref().map_or(Probability::NEVER, |client| client.loss);
     let probabilities = [
         ("message loss", "network.loss", network.loss),
@@ -245,13 +248,15 @@ fn override_removals(Scenario { network, .. }: &Scenario) -> Vec<Removal> {
         let path = format!("network.links[{index}]");
         let scope = format!("from {} to {}", link.from, link.to);
         if link.loss.is_some_and(|loss| loss != Probability::NEVER) {
-            let (what, path) = (format!("message loss {scope}"), format!("{path}.loss"));
+            let what = format!("message loss {scope}");
+            let path = format!("{path}.loss");
             removals.push(removal(&what, &path, "0%", Some(Refinement::Irregular)));
         }
         removals.extend(link.latency.as_ref().and_then(|one| without_jitter(&scope, &path, one)));
     }
     for (index, label) in network.labels.iter().enumerate() {
-        let (scope, path) = (format!("of {}", label.label), format!("network.labels[{index}]"));
+        let scope = format!("of {}", label.label);
+        let path = format!("network.labels[{index}]");
         removals.extend(without_jitter(&scope, &path, &label.latency));
     }
     removals
@@ -287,7 +292,8 @@ fn usual_latency(failing: &FailingRun<'_>) -> Duration {
 /// Returns changes that each deliver one message normally, likeliest cause first: the slowest
 /// messages, or the lost or duplicated ones sent last before the violation.
 fn message_changes(failing: &FailingRun<'_>, detail: &Refinement) -> Vec<Change> {
-    let (run, usual) = (&failing.captured.run, usual_latency(failing));
+    let run = &failing.captured.run;
+    let usual = usual_latency(failing);
     let result = run.judgements.iter().find(|one| one.property == failing.target.property);
     let last_cited = result.and_then(|result| match &result.verdict {
         Verdict::Violated(witness) => witness.citations.iter().map(|cited| cited.event).max(),
@@ -339,7 +345,8 @@ fn threshold(
         let experiment = experimenter.try_all(vec![change]).pop()?;
         Some((experimenter.helps(&experiment), experiment))
     };
-    let (mut low, mut high) = (DURATION_MIN.as_nanos(), current.as_nanos());
+    let mut low = DURATION_MIN.as_nanos();
+    let mut high = current.as_nanos();
     if high <= low {
         return None;
     }

@@ -172,7 +172,8 @@ impl Confirmer {
         if confirmation.status == FixStatus::Fixes && self.fixes.is_empty() {
             experimenter.allow_percent(FIRST_FIX_SHARE);
         }
-        let (changed, mut remarks) = ((&candidate.change, &plan), Vec::new());
+        let changed = (&candidate.change, &plan);
+        let mut remarks = Vec::new();
         if confirmation.status <= FixStatus::Unconfirmed && experimenter.failing.is_system() {
             match self.compare_behaviour(experimenter, changed) {
                 Ok(found) => remarks = found,
@@ -283,7 +284,8 @@ fn sweep_changed(
     if cost_max == 0 {
         return None;
     }
-    let (mut totals, mut objection) = (Totals::default(), None);
+    let mut totals = Totals::default();
+    let mut objection = None;
     let events_max = event_limit(baseline.events_max);
     let is_complete =
         experimenter.sweep(plan, 1..=baseline.seeds, events_max, &mut |seed, seen| {
@@ -315,7 +317,8 @@ fn object_in_other_seed(
     } else {
         return None;
     };
-    let (evidence, exposes_other) = (observed.evidence(seed, &[]), status == FixStatus::Rejected);
+    let evidence = observed.evidence(seed, &[]);
+    let exposes_other = status == FixStatus::Rejected;
     Some(FixValidation { exposes_other, ..FixValidation::new(status, reason, evidence) })
 }
 

@@ -326,7 +326,8 @@ impl<'a> Experimenter<'a> {
     /// Runs the failing seed with each change. Changes that are invalid for the scenario, or that
     /// reach the event limit, are omitted.
     pub(super) fn try_all(&mut self, changes: Vec<Change>) -> Vec<Experiment> {
-        let (failing, events_max) = (self.failing, event_limit(self.original.events));
+        let failing = self.failing;
+        let events_max = event_limit(self.original.events);
         let make_worker = || -> JobFn<'_, Vec<Observation>> {
             Box::new(|job| {
                 Vec::from_iter(failing.observe_change(&changes[job as usize].sets, events_max))
@@ -408,7 +409,9 @@ impl<'a> Experimenter<'a> {
         events_max: u64,
         visit: &mut dyn FnMut(Seed, Observation) -> ControlFlow<()>,
     ) -> bool {
-        let (failing, first, last) = (self.failing, *seeds.start(), *seeds.end());
+        let failing = self.failing;
+        let first = *seeds.start();
+        let last = *seeds.end();
         let seeds_of = move |job: u64| {
             (first + job * SEEDS_PER_JOB..=last).take(SEEDS_PER_JOB as usize).map(Seed)
         };
@@ -425,7 +428,8 @@ impl<'a> Experimenter<'a> {
                 seeds_of(job).map_while(observe).collect()
             })
         };
-        let (workers, jobs) = (self.workers, (last + 1 - first).div_ceil(SEEDS_PER_JOB));
+        let workers = self.workers;
+        let jobs = (last + 1 - first).div_ceil(SEEDS_PER_JOB);
         let stop_reason = workers.run(jobs, &make_worker, &mut |job, observed| {
             seeds_of(job).zip(observed).try_for_each(|(seed, observation)| {
                 self.charge(&observation);

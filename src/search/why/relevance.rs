@@ -69,7 +69,8 @@ impl Relevance {
         }
         let components = distances(&system.architecture, &names);
         let has_sessions = system.tables.iter().any(|database| database.schema.is_some());
-        let (unused, handlers) = (unused_settings(system), involved.handlers.clone());
+        let unused = unused_settings(system);
+        let handlers = involved.handlers.clone();
         Self { is_system: true, components, unused, handlers, has_sessions }
     }
 
@@ -144,7 +145,8 @@ fn role_of(failing: &FailingRun<'_>, node: NodeId) -> String {
 
 /// Returns the roles that a fault names.
 fn fault_roles(failing: &FailingRun<'_>, fault: &Fault) -> Vec<String> {
-    let (mut nodes, mut roles) = (Vec::from_iter(fault.target_name()), Vec::new());
+    let mut nodes = Vec::from_iter(fault.target_name());
+    let mut roles = Vec::new();
     let mut action = fault.r#do.clone();
     let parts = action.parts();
     if let Some(TargetNode::AnyOf(role)) = parts.target {

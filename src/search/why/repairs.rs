@@ -106,7 +106,8 @@ pub(super) struct SplitAccess {
 
 pub(super) fn split_accesses(failing: &FailingRun<'_>) -> Vec<SplitAccess> {
     let Some(system) = failing.plan.catalog.blueprint() else { return Vec::new() };
-    let (code, text) = (&system.code, &failing.plan.text);
+    let code = &system.code;
+    let text = &failing.plan.text;
     let actions = code.handlers.iter().flat_map(|handler| actions_of(handler, code, text));
     let accesses = actions.filter_map(|write| {
         let table = *write.writes.first()?;
@@ -294,13 +295,11 @@ fn retried_transaction(action: Action<'_>) -> Option<Change> {
 }
 
 fn limited_retries(action: Action<'_>) -> Option<Change> {
-    let (handler, limits) = (
-        action.handler(),
-        [
-            ("budget", "Limited(per_hundred_calls: 10, reserve: 3)"),
-            ("breaker", "On(failures: 3, window: \"1s\", open_for: \"1s\", probes: 1)"),
-        ],
-    );
+    let handler = action.handler();
+    let limits = [
+        ("budget", "Limited(per_hundred_calls: 10, reserve: 3)"),
+        ("breaker", "On(failures: 3, window: \"1s\", open_for: \"1s\", probes: 1)"),
+    ];
     let sets = limits
         .map(|(name, value)| (format!("{}.calls.{name}", service_path(handler)), value.to_owned()));
     let description = format!("a retry budget and a circuit breaker in {}", handler.service);

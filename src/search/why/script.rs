@@ -261,7 +261,8 @@ impl CounterfactualRunner<'_> {
         if minimum >= current || fails_with(minimum)? {
             return None;
         }
-        let (mut holds, mut fails) = (minimum, current);
+        let mut holds = minimum;
+        let mut fails = current;
         for _ in 0..BISECTION_STEPS_MAX {
             let middle = holds + Duration::from_nanos((fails - holds).as_nanos() / 2);
             let middle = Duration::from_nanos(middle.as_nanos() / 10_000 * 10_000);

@@ -80,8 +80,10 @@ struct Variator<'a> {
 
 impl Variator<'_> {
     fn variation(&self) -> Variation {
-        let (mut sets, mut varied) = (Vec::new(), Vec::new());
-        let (mut growth, mut is_moved) = (0, false);
+        let mut sets = Vec::new();
+        let mut varied = Vec::new();
+        let mut growth = 0;
+        let mut is_moved = false;
         for (index, fault) in self.scenario.faults.iter().enumerate() {
             let mut new = fault.clone();
             self.retime(&mut new);

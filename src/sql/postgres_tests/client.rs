@@ -149,7 +149,8 @@ fn field(body: &[u8], code: u8) -> String {
 /// Parses the column names from a `RowDescription` message.
 fn column_names(body: &[u8]) -> Vec<String> {
     const BYTES_AFTER_NAME: usize = 19;
-    let (mut names, mut rest) = (Vec::new(), &body[2..]);
+    let mut names = Vec::new();
+    let mut rest = &body[2..];
     while let Some(end) = rest.iter().position(|byte| *byte == 0) {
         names.push(text(&rest[..end]));
         rest = &rest[end + BYTES_AFTER_NAME..];
@@ -159,7 +160,8 @@ fn column_names(body: &[u8]) -> Vec<String> {
 
 /// Parses the column values from a `DataRow` message.
 fn values(body: &[u8]) -> Vec<String> {
-    let (mut values, mut rest) = (Vec::new(), &body[2..]);
+    let mut values = Vec::new();
+    let mut rest = &body[2..];
     while let Some((length, tail)) = rest.split_first_chunk() {
         let length = usize::try_from(i32::from_be_bytes(*length)).ok();
         values.push(length.map_or("NULL".into(), |length| text(&tail[..length])));

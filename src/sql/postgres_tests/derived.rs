@@ -17,7 +17,8 @@ impl Generator<'_> {
         if table.primary_key.len() != 1 {
             return self.update(table, depth);
         }
-        let (name, scope) = (table.name, &[("w", table)]);
+        let name = table.name;
+        let scope = &[("w", table)];
         let source =
             format!("SELECT id FROM {name} w{}{}", self.filter(scope, depth), self.order_by(scope));
         let (test, limit) = *self.random.pick(&[("=", 1), ("IN", 1), ("IN", 2)]);
@@ -30,7 +31,8 @@ impl Generator<'_> {
     }
 
     pub(super) fn derived_select(&self, table: &Table, depth: usize) -> Step {
-        let (scope, name) = (&[("", table)], table.name);
+        let scope = &[("", table)];
+        let name = table.name;
         let inner = match self.random.below(3) {
             0 => self.union(table, depth).sql,
             1 => format!(
@@ -52,9 +54,11 @@ impl Generator<'_> {
         if table.primary_key.len() != 1 {
             return self.update(table, depth);
         }
-        let (name, scope) = (table.name, &[("w", table)]);
+        let name = table.name;
+        let scope = &[("w", table)];
         let lock = if self.random.one_in(2) { self.lock_clause() } else { String::new() };
-        let (filter, order) = (self.filter(scope, depth), self.order_by(scope));
+        let filter = self.filter(scope, depth);
+        let order = self.order_by(scope);
         let query = format!("SELECT id, n FROM {name} w{filter}{order} LIMIT 1{lock}");
         let (with, source) = match self.random.below(3) {
             0 => (String::new(), format!("({query}) j")),
@@ -78,8 +82,8 @@ impl Generator<'_> {
     pub(super) fn union(&self, table: &Table, depth: usize) -> Step {
         let side = |table: &Table| {
             let scope = &[("", table)];
-            let (number, text) =
-                (self.expression(scope, Type::Int, depth), self.operand(scope, Type::Text, 0));
+            let number = self.expression(scope, Type::Int, depth);
+            let text = self.operand(scope, Type::Text, 0);
             format!(
                 "SELECT {number} AS c, {text} AS e FROM {}{}",
                 table.name,

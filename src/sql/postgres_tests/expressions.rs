@@ -151,7 +151,8 @@ impl Generator<'_> {
 
     /// Generates a SQL expression that raises an error for some rows, such as a division by zero.
     pub(super) fn fallible(&self, scope: &Scope) -> String {
-        let (number, text) = (self.column(scope, Type::Int), self.column(scope, Type::Text));
+        let number = self.column(scope, Type::Int);
+        let text = self.column(scope, Type::Text);
         match self.random.below(8) {
             0 => format!("10 / ({number} - 2)"),
             1 => format!("10 % ({number} - 1)"),
@@ -166,7 +167,8 @@ impl Generator<'_> {
 
     /// Generates a random SQL predicate over the tables in `scope`.
     pub(super) fn condition(&self, scope: &Scope, depth: usize) -> String {
-        let (random, kind) = (self.random, self.any_type());
+        let random = self.random;
+        let kind = self.any_type();
         let inner = depth.saturating_sub(1);
         let left = || self.expression(scope, kind, inner);
         let right = || self.operand(scope, kind, inner);
@@ -189,7 +191,8 @@ impl Generator<'_> {
             16 => {
                 let (inner, source) = self.subquery_source(scope);
                 let kind = *random.pick(&[Type::Int, Type::Int, Type::Text]);
-                let (left, right) = (self.column(scope, kind), self.column(&[inner], kind));
+                let left = self.column(scope, kind);
+                let right = self.column(&[inner], kind);
                 format!("{left} {not}IN (SELECT {right} {source})")
             }
             _ => format!("{} {} {}", left(), random.choose(COMPARISONS), right()),
@@ -198,7 +201,8 @@ impl Generator<'_> {
 
     /// Generates one of the less common predicates, such as a comparison with `now()`.
     fn rare_condition(&self, scope: &Scope) -> String {
-        let (random, of) = (self.random, |kind| self.column(scope, kind));
+        let random = self.random;
+        let of = |kind| self.column(scope, kind);
         let comparison = random.choose(COMPARISONS);
         let generated = scope.iter().find(|(_, table)| table.has_generated_columns);
         match (random.below(7), generated) {
@@ -222,7 +226,8 @@ impl Generator<'_> {
             .iter()
             .map(|&(name, table)| (if name.is_empty() { table.name } else { name }, table));
         let outer: Vec<_> = outer.collect();
-        let (left, right) = (self.column(&[inner], Type::Int), self.column(&outer, Type::Int));
+        let left = self.column(&[inner], Type::Int);
+        let right = self.column(&outer, Type::Int);
         let condition = match self.random.below(4) {
             0 => self.condition(&[inner], 0),
             1 => self.condition(&[&outer[..], &[inner]].concat(), 0),

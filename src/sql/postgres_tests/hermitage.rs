@@ -182,11 +182,14 @@ pub(super) fn parse(
     [definitions, seed_rows]: [&str; 2],
     script: &str,
 ) -> (Schedule, Vec<String>) {
-    let (mut steps, mut lines, mut is_open) = (Vec::new(), Vec::new(), [false; SESSIONS]);
+    let mut steps = Vec::new();
+    let mut lines = Vec::new();
+    let mut is_open = [false; SESSIONS];
     for line in script.trim().lines() {
         let (session, rest) = line.trim().split_once(' ').unwrap();
         let (sql, expected) = rest.split_once(" => ").unwrap_or((rest, ""));
-        let (session, ends) = (session.parse::<usize>().unwrap(), !sql.contains(' '));
+        let session = session.parse::<usize>().unwrap();
+        let ends = !sql.contains(' ');
         let begins = (!std::mem::replace(&mut is_open[session], !ends)).then_some(level);
         steps.push(Step { session, begins, sql: sql.into(), ..Step::default() });
         lines.push(match expected {
@@ -197,6 +200,7 @@ pub(super) fn parse(
     let names =
         definitions.split("CREATE TABLE ").skip(1).filter_map(|rest| rest.split(' ').next());
     let tables = names.map(String::from).collect();
-    let (definitions, seed_rows) = (definitions.into(), seed_rows.into());
+    let definitions = definitions.into();
+    let seed_rows = seed_rows.into();
     (Schedule { level, tables, definitions, seed_rows, steps }, lines)
 }

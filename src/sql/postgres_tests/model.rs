@@ -324,7 +324,8 @@ fn fields(step: &Step) -> Fields {
 /// last `fixed` of them are not reordered.
 fn search(engine: &Engine, left: &[&History], fixed: usize, number: CommitNumber) -> bool {
     let tries = |index: usize| {
-        let (mut engine, mut rest) = (engine.clone(), left.to_vec());
+        let mut engine = engine.clone();
+        let mut rest = left.to_vec();
         let txn = engine.begin(Isolation::Serializable);
         let repeats = |(call, answer): &(Rc<Call>, String)| {
             let statement = call.statement.as_ref().expect("a history has only statements");

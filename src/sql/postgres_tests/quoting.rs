@@ -13,7 +13,8 @@ const RENAMED: [(&str, &str); 3] = [("k", "select"), ("s", "Order"), ("b", "Line
 /// `id` and `n` are quoted whenever `quotes_plain` returns true.
 fn quoted(sql: &str, quotes_plain: &dyn Fn() -> bool) -> String {
     let is_in_word = |letter: char| letter.is_alphanumeric() || letter == '_';
-    let (mut text, mut is_in_literal) = (String::new(), false);
+    let mut text = String::new();
+    let mut is_in_literal = false;
     for piece in sql.split_inclusive(|letter| !is_in_word(letter)) {
         let word = piece.trim_end_matches(|letter| !is_in_word(letter));
         let name = match RENAMED.iter().find(|(old, _)| *old == word) {

@@ -42,7 +42,8 @@ impl Generator<'_> {
     /// Generates a random statement on the tables that are linked by foreign keys.
     pub(super) fn referencing_statement(&self) -> Step {
         let random = self.random;
-        let (table, id) = (random.choose("a|a|a|b|b|c"), random.choose("1|1|1|2|2|3|4"));
+        let table = random.choose("a|a|a|b|b|c");
+        let id = random.choose("1|1|1|2|2|3|4");
         let value = || self.bind(random.choose("1|1|2|2|3|3|4|NULL"));
         let new_id = || self.bind(random.choose("1|2|3|4|4|5"));
         let subquery = random.choose(
@@ -61,7 +62,8 @@ impl Generator<'_> {
                 let conflict = random.choose(
                     "||| ON CONFLICT DO NOTHING| ON CONFLICT (id) DO UPDATE SET k = excluded.k",
                 );
-                let (table, id) = (random.choose("a|b|b|b|c"), new_id());
+                let table = random.choose("a|b|b|b|c");
+                let id = new_id();
                 plain(format!(
                     "INSERT INTO {table} VALUES ({id}, {}, {}){conflict}",
                     value(),

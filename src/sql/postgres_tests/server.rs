@@ -180,7 +180,8 @@ impl Database for Server {
 fn bound(step: &Step) -> (String, Vec<(u32, Option<String>)>) {
     const BOOL: u32 = 16;
     const INT4: u32 = 23;
-    let (mut sql, mut parameters) = (step.sql.replace(":p", "$p"), Vec::new());
+    let mut sql = step.sql.replace(":p", "$p");
+    let mut parameters = Vec::new();
     for (index, literal) in step.parameters.iter().enumerate().rev() {
         let name = format!("$p{index}");
         if sql.contains(&name) {

@@ -139,14 +139,16 @@ impl Generator<'_> {
                 self.group_key(scope)
             )),
             3 => {
-                let (key, direction) = (self.group_key(scope), self.direction());
+                let key = self.group_key(scope);
+                let direction = self.direction();
                 ordered(format!(
                     "SELECT DISTINCT {key} AS c {source} ORDER BY c{direction}{}",
                     self.limit()
                 ))
             }
             4..8 => {
-                let (outputs, order) = (self.outputs(scope, depth), self.order_by(scope));
+                let outputs = self.outputs(scope, depth);
+                let order = self.order_by(scope);
                 ordered(format!("SELECT {outputs} {source}{order}{}", self.limit()))
             }
             _ => plain(format!("SELECT {} {source}", self.outputs(scope, depth))),
@@ -159,10 +161,12 @@ impl Generator<'_> {
         table: &'a Table,
         may_be_outer: bool,
     ) -> (Vec<(&'a str, &'a Table)>, String) {
-        let (mut scope, mut source) = (vec![("x", table)], format!("FROM {} x", table.name));
+        let mut scope = vec![("x", table)];
+        let mut source = format!("FROM {} x", table.name);
         for alias in ["y", "z"].into_iter().take(1 + usize::from(self.random.one_in(5))) {
             let other = (alias, self.random.pick(self.tables));
-            let (left, right) = (self.column(&scope, Type::Int), self.column(&[other], Type::Int));
+            let left = self.column(&scope, Type::Int);
+            let right = self.column(&[other], Type::Int);
             scope.push(other);
             let on = match self.random.below(5) {
                 0 => self.condition(&scope, 0),
@@ -272,8 +276,8 @@ impl Generator<'_> {
         plain(match self.random.below(5) {
             0 => format!("SELECT {}", self.fallible(&[])),
             1 => {
-                let (end, step) =
-                    (self.bind(Type::Int.literal(self.random)), self.random.choose("|, 2|, -1"));
+                let end = self.bind(Type::Int.literal(self.random));
+                let step = self.random.choose("|, 2|, -1");
                 format!("SELECT i, i * i FROM generate_series(1, {end}{step}) AS i")
             }
             _ => format!(
@@ -291,7 +295,8 @@ impl Generator<'_> {
 
     fn locking_select(&self, table: &Table, depth: usize) -> Step {
         let scope = &[("", table)];
-        let (filter, lock) = (self.filter(scope, depth), self.lock_clause());
+        let filter = self.filter(scope, depth);
+        let lock = self.lock_clause();
         let select = format!("SELECT {} FROM {}{filter}", self.outputs(scope, depth), table.name);
         match table.primary_key.is_empty() || self.random.one_in(2) {
             true => Step { scan: Some(scan(table, &filter, false)), ..plain(select + &lock) },
@@ -319,7 +324,8 @@ impl Generator<'_> {
                 0 => "DEFAULT".into(),
                 1 if name == "s" => format!("({} * 400)::text", self.column(scope, Type::Int)),
                 1..12 if kind == Type::Int => {
-                    let (old, sign) = (qualified(scope[0].0, name), self.random.choose("+|+|-"));
+                    let old = qualified(scope[0].0, name);
+                    let sign = self.random.choose("+|+|-");
                     format!("{old} {sign} {}", self.bind(self.random.choose("1|1|2|3")))
                 }
                 12 if kind == Type::Int => self.expression(scope, Type::Numeric, depth),
@@ -338,8 +344,8 @@ impl Generator<'_> {
 
     pub(super) fn update(&self, table: &Table, depth: usize) -> Step {
         let scope = &[("", table)];
-        let ((set, changes_keys), filter) =
-            (self.assignments(table, scope, depth), self.filter(scope, depth));
+        let (set, changes_keys) = self.assignments(table, scope, depth);
+        let filter = self.filter(scope, depth);
         let sql =
             format!("UPDATE {} SET {set}{filter}{}", table.name, self.returning(table, depth));
         Step { scan: Some(scan(table, &filter, changes_keys)), ..plain(sql) }
@@ -375,8 +381,8 @@ impl Generator<'_> {
                     "id" | "k" => format!("r.{name} + {}", random.below(5)),
                     _ => self.expression(scope, kind, depth) + " AS v",
                 };
-                let (outputs, filter) =
-                    (list(columns.iter().map(output)), self.filter(scope, depth));
+                let outputs = list(columns.iter().map(output));
+                let filter = self.filter(scope, depth);
                 format!(
                     "SELECT {outputs} FROM {} r{filter}{}",
                     scope[0].1.name,
@@ -397,7 +403,8 @@ impl Generator<'_> {
             }
         };
         let names = list(columns.iter().map(|column| column.0.into()));
-        let (conflict, returning) = (self.on_conflict(table, depth), self.returning(table, depth));
+        let conflict = self.on_conflict(table, depth);
+        let returning = self.returning(table, depth);
         plain(format!("INSERT INTO {} ({names}) {source}{conflict}{returning}", table.name))
     }
 

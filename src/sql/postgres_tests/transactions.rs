@@ -82,7 +82,8 @@ impl Generator<'_> {
         if random.one_in(if self.is_contended { 8 } else { 3 }) {
             return vec![statement()];
         }
-        let (mut steps, mut begins) = (Vec::new(), level);
+        let mut steps = Vec::new();
+        let mut begins = level;
         if random.one_in(10) {
             steps.push(plain(format!("SET TRANSACTION ISOLATION LEVEL {}", level_name(level))));
             begins = *random.pick(&LEVELS);

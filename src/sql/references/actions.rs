@@ -98,7 +98,8 @@ impl Store {
     ) -> Result<(), Interrupt> {
         use ReferentialAction::{NoAction, Restrict};
         let plans = &schema.reference_plans[*key];
-        let (key, name) = (&schema.foreign_keys()[*key], schema.tables()[change.table].name);
+        let key = &schema.foreign_keys()[*key];
+        let name = schema.tables()[change.table].name;
         let Some(action) = *action else {
             let newest = self.chain(Target::Row(change.table, change.id)).last();
             let newest = newest.and_then(|version| version.row.as_ref());
@@ -171,14 +172,16 @@ impl Store {
         count: &dyn Fn(&mut Run<'_>) -> Result<u64, Interrupt>,
     ) -> Result<u64, Interrupt> {
         let txn = self.txn_mut(id);
-        let (now, work) = (txn.now.clone().unwrap_or(Value::Null), txn.checks_mut().work);
+        let now = txn.now.clone().unwrap_or(Value::Null);
+        let work = txn.checks_mut().work;
         let entropy = u64::from(id.0) << 32 | work;
         let context =
             Context { tables: schema.tables(), txn: id, parameters, entropy, ..Context::new(now) };
         let plan = Plan { last_slot: SLOT, ..Plan::default() };
         let mut run = Run::new(&plan, context, self);
         (run.work, run.chooser) = (work, reborrow(chooser));
-        let (count, work) = (count(&mut run)?, run.work);
+        let count = count(&mut run)?;
+        let work = run.work;
         self.txn_mut(id).checks_mut().work = work;
         Ok(count)
     }

@@ -58,7 +58,9 @@ impl Resolver<'_, '_> {
             self.last_source(value, sources).is_none() && !value.is_volatile(&self.plan.selects)
         };
         let column = |value: &Expr| value.column_of(source.slot);
-        let (mut columns, mut values, mut list) = (Vec::new(), Vec::new(), None);
+        let mut columns = Vec::new();
+        let mut values = Vec::new();
+        let mut list = None;
         for condition in source.left_join.as_ref().unwrap_or(&source.filters) {
             let Expr::Call(function, operands) = condition else { continue };
             let first = operands.first().and_then(column);

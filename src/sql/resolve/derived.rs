@@ -113,9 +113,11 @@ impl Resolver<'_, '_> {
     ) -> Resolved<Option<Write>> {
         let Some(with) = &query.with else { return Ok(None) };
         self.refuse_any(&[(with.recursive, "RECURSIVE")])?;
-        let (first, mut write) = (self.named.len(), None);
+        let first = self.named.len();
+        let mut write = None;
         for ast::Cte { alias, query, from, .. } in &with.cte_tables {
-            let (name, range) = (folded(&alias.name), range_of(alias.name.span));
+            let name = folded(&alias.name);
+            let range = range_of(alias.name.span);
             self.refuse_any(&[(from.is_some(), "FROM after a query of WITH")])?;
             self.count_source(range.clone())?;
             if self.named[first..].iter().any(|(known, _)| *known == name) {
@@ -204,10 +206,12 @@ impl Resolver<'_, '_> {
             self.call_arguments(&call, &name.value, &range_of(name.span))?;
         self.refuse_any(&[(is_distinct, "DISTINCT outside an aggregate")])?;
         let (arguments, kind) = self.series(&call.name, arguments)?;
-        let (name, slot) = (self.new_label(&name)?, self.new_slot());
+        let name = self.new_label(&name)?;
+        let slot = self.new_slot();
         let columns = vec![(Symbol::new(&name), kind)];
         self.scope().bindings.push(Binding { name, slot, columns, ..Binding::default() });
-        let (origin, access) = (Origin::Series(arguments), Access::Scan);
+        let origin = Origin::Series(arguments);
+        let access = Access::Scan;
         select.sources.push(Source { slot, origin, access, left_join: None, filters: Vec::new() });
         Ok(Some(body))
     }
@@ -224,7 +228,8 @@ impl Resolver<'_, '_> {
         }
         alias.map_or(Ok(()), |alias| derived.rename(alias))?;
         let Derived { select, columns, locks } = derived;
-        let (name, slot) = (self.new_label(label)?, self.new_slot());
+        let name = self.new_label(label)?;
+        let slot = self.new_slot();
         self.takes_locks |= locks != Locks::None;
         let binding =
             Binding { name, slot, columns, is_derived: true, locks, ..Binding::default() };
@@ -268,9 +273,10 @@ impl Resolver<'_, '_> {
         let is_plain = matches!(quantifier, All | Distinct | SetQuantifier::None);
         self.refuse_any(&[(!is_plain, "UNION BY NAME")])?;
         self.count_source(self.start.clone())?;
-        let (first_slot, took_locks) =
-            (self.plan.last_slot + 1, std::mem::take(&mut self.takes_locks));
-        let (left, right) = (self.body(sides[0], None)?, self.body(sides[1], None)?);
+        let first_slot = self.plan.last_slot + 1;
+        let took_locks = std::mem::take(&mut self.takes_locks);
+        let left = self.body(sides[0], None)?;
+        let right = self.body(sides[1], None)?;
         let is_locking = self.takes_locks || query.is_some_and(|query| !query.locks.is_empty());
         self.refuse_any(&[(is_locking, "UNION with a lock")])?;
         self.takes_locks = took_locks;
@@ -278,7 +284,9 @@ impl Resolver<'_, '_> {
             let message = "the queries of this UNION differ in their number of columns";
             return Err(right.1[0].typed.problem(message, "select the same columns in both"));
         }
-        let (slot, is_distinct, mut outputs) = (self.new_slot(), quantifier != All, Vec::new());
+        let slot = self.new_slot();
+        let is_distinct = quantifier != All;
+        let mut outputs = Vec::new();
         for (column, (a, b)) in left.1.into_iter().zip(right.1).enumerate() {
             let range = a.typed.range.clone();
             let (values, kind) = unify_results(vec![a.typed, b.typed])?;

@@ -344,7 +344,8 @@ impl Resolver<'_, '_> {
     }
 
     fn binary(&mut self, tree: &Tree, operator: &BinaryOperator, right: &Tree) -> Resolved<Typed> {
-        let (left, right) = (self.expression(tree)?, self.expression(right)?);
+        let left = self.expression(tree)?;
+        let right = self.expression(right)?;
         let (order, flag) = match operator {
             BinaryOperator::Plus => return self.arithmetic(left, Operator::Add, right),
             BinaryOperator::Minus => return self.arithmetic(left, Operator::Subtract, right),
@@ -386,9 +387,12 @@ impl Resolver<'_, '_> {
             _ if own == Type::Unknown || other.is_number() && !self.is_dynamic() => other,
             _ => Type::Dynamic,
         };
-        let (a, b) = (left.kind, right.kind);
-        let (left, right) = (left.coerced(partner(a, b))?, right.coerced(partner(b, a))?);
-        let (a, b) = (left.kind, right.kind);
+        let a = left.kind;
+        let b = right.kind;
+        let left = left.coerced(partner(a, b))?;
+        let right = right.coerced(partner(b, a))?;
+        let a = left.kind;
+        let b = right.kind;
         let is_operand =
             |kind: Type| kind <= Type::Numeric || operator.result(kind, kind).is_some();
         let is_time = |kind: Type| matches!(kind, Type::Timestamp | Type::Interval);

@@ -25,7 +25,8 @@ const FUNCTIONS: &str = "the functions are count, sum, min, max, coalesce, nulli
 impl Resolver<'_, '_> {
     pub(super) fn function(&mut self, call: &ast::Function) -> Resolved<Typed> {
         let name = self.simple_name(&call.name)?;
-        let (range, name) = (range_of(name.span), folded(name));
+        let range = range_of(name.span);
+        let name = folded(name);
         let (arguments, is_distinct) = self.call_arguments(call, &name, &range)?;
         let fold = match name.as_str() {
             "count" => Fold::Count,

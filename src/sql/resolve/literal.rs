@@ -99,7 +99,8 @@ fn is_interval(text: &str) -> bool {
         spaced.push(c);
     }
     // `rest` is the text without its calendar units.
-    let (mut units, mut rest) = (Vec::new(), String::new());
+    let mut units = Vec::new();
+    let mut rest = String::new();
     let mut words = spaced.split_whitespace().peekable();
     while let Some(word) = words.next() {
         let next = words.peek().copied().unwrap_or("");
@@ -178,7 +179,8 @@ fn is_time(text: &str) -> bool {
         }
         _ => text.replace(',', " "),
     };
-    let (mut fields, mut clock): (Vec<&str>, _) = (Vec::new(), String::new());
+    let mut fields: Vec<&str> = Vec::new();
+    let mut clock = String::new();
     for word in text.split_whitespace().filter(|word| !is_qualifier(word)) {
         let is_compact = !fields.is_empty() && word.get(..6).is_some_and(is_digits);
         if is_compact {

@@ -83,7 +83,8 @@ impl Resolver<'_, '_> {
     ) -> Resolved<(usize, Vec<Output>)> {
         let start = std::mem::replace(&mut self.start, range_of(body.select_token.0.span));
         self.refuse_select_clauses(body)?;
-        let (first_slot, mut select) = (self.plan.last_slot + 1, Select::default());
+        let first_slot = self.plan.last_slot + 1;
+        let mut select = Select::default();
         self.scopes.push(Scope::default());
         let mut conditions = Vec::new();
         select.sources = self.sources(&body.from, &mut conditions)?;
@@ -314,7 +315,8 @@ impl Resolver<'_, '_> {
         };
         let mut keys = Vec::new();
         for tree in trees {
-            let (key, mut places) = (self.key(tree, outputs, false)?, Vec::new());
+            let key = self.key(tree, outputs, false)?;
+            let mut places = Vec::new();
             key.value.places(&self.plan.selects, &mut places);
             if places.iter().any(|place| place.0 == slot) {
                 return Err(key.problem("an aggregate is not allowed in GROUP BY", "remove it"));

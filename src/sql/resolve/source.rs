@@ -67,7 +67,8 @@ impl Resolver<'_, '_> {
 
     /// Counts a source, and returns its name in the query.
     pub(super) fn new_label(&mut self, label: &ast::Ident) -> Resolved<String> {
-        let (range, label) = (range_of(label.span), folded(label));
+        let range = range_of(label.span);
+        let label = folded(label);
         if self.scope().bindings.iter().any(|binding| binding.name == label) {
             let message = format!("`{label}` names two tables of this query");
             return Err(Problem::new(range, message, "give each its own alias"));
@@ -89,7 +90,8 @@ impl Resolver<'_, '_> {
         if let Some((_, derived)) = named.filter(|_| parts.len() == 1 && arguments.is_none()) {
             return self.bind_derived(derived.clone(), label, alias);
         }
-        let (range, label) = (range_of(label.span), self.new_label(label)?);
+        let range = range_of(label.span);
+        let label = self.new_label(label)?;
         let column = match alias.map_or(&[][..], |alias| &alias.columns) {
             [] => label.clone(),
             [only] if arguments.is_some() && only.data_type.is_none() => folded(&only.name),

@@ -43,8 +43,8 @@ impl<'a> Resolver<'a, '_> {
             None => NewRows::Values(vec![Vec::new()]),
         };
         let alias = insert.table_alias.as_ref().map(|alias| folded(&alias.alias));
-        let (label, slot) =
-            (alias.unwrap_or(folded(self.qualified_name(name)?.1)), self.new_slot());
+        let label = alias.unwrap_or(folded(self.qualified_name(name)?.1));
+        let slot = self.new_slot();
         // An upsert may name a key that is not modelled, so the obstacles come first.
         let mut change = Change::Insert(rows, None);
         self.check_obstacles(table, &change)?;
@@ -160,7 +160,8 @@ impl<'a> Resolver<'a, '_> {
     }
 
     fn assignments(&mut self, table: &Table, list: &[ast::Assignment]) -> Resolved<Assignments> {
-        let (mut taken, mut assignments) = (Vec::new(), Vec::new());
+        let mut taken = Vec::new();
+        let mut assignments = Vec::new();
         for ast::Assignment { target, value } in list {
             let ast::AssignmentTarget::ColumnName(name) = target else {
                 return Err(self.refuse("SET with a list of columns", "set each column by itself"));

@@ -97,9 +97,11 @@ impl Link {
 impl<'a> IncrementalQuery<'a> {
     /// Starts with empty inputs. Returns `None` if a commit can affect rows that it does not join.
     pub(crate) fn new(query: &'a Query) -> Option<Self> {
-        let (plan, outermost) = (&query.plan, query.select?);
+        let plan = &query.plan;
+        let outermost = query.select?;
         let all: Vec<&Source> = plan.selects.iter().flat_map(|select| &select.sources).collect();
-        let (mut sources, mut scans) = (Vec::new(), vec![None; plan.last_slot + 1]);
+        let mut sources = Vec::new();
+        let mut scans = vec![None; plan.last_slot + 1];
         for (index, select) in plan.selects.iter().enumerate() {
             let is_outermost = index == outermost;
             let varies = |value: &Expr| value.reads_clock() || value.is_volatile(&plan.selects);
@@ -121,7 +123,9 @@ impl<'a> IncrementalQuery<'a> {
                 sources.push(InputSource { source, input, is_outermost, link });
             }
         }
-        let (select, ids, rows) = (&plan.selects[outermost], BTreeMap::new(), Vec::new());
+        let select = &plan.selects[outermost];
+        let ids = BTreeMap::new();
+        let rows = Vec::new();
         Some(Self { query, select, sources, scans, ids, rows, groups: None, work: 0 })
     }
 
@@ -232,7 +236,8 @@ impl<'a> IncrementalQuery<'a> {
         step: impl FnOnce(&mut Run<'_>, &[Option<Row>], &mut Groups) -> Step<()>,
     ) {
         let Some(groups) = &mut self.groups else { return };
-        let (plan, mut store): (&Plan, _) = (&self.query.plan, Store::default());
+        let plan: &Plan = &self.query.plan;
+        let mut store = Store::default();
         let work_max = Query::work_max(self.rows.len());
         let mut run = Run::new(plan, Context { work_max, ..Context::new(Value::Null) }, &mut store);
         run.scans = take(&mut self.scans);

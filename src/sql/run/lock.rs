@@ -23,7 +23,8 @@ impl Run<'_> {
     /// Locks the rows in the slots and replaces them by their newest versions. Returns whether they
     /// still meet the conditions; the locks are kept either way.
     pub(super) fn lock_rows(&mut self, select: &Select, how: Locking) -> Step<bool> {
-        let (txn, mut before) = (self.context.txn, None);
+        let txn = self.context.txn;
+        let mut before = None;
         let is_locked =
             |source: &&Source| select.locked_slot.is_none_or(|slot| slot == source.slot);
         for source in select.sources.iter().filter(is_locked) {
@@ -31,7 +32,8 @@ impl Run<'_> {
             else {
                 continue;
             };
-            let (id, target) = (bound.id, Target::Row(table, bound.id));
+            let id = bound.id;
+            let target = Target::Row(table, bound.id);
             if self.store.chain(target).last().is_some_and(|v| self.store.is_current(txn, v)) {
                 return Ok(false);
             }

@@ -130,7 +130,8 @@ impl<'a> Run<'a> {
         }
         let mut range: Option<KeyRange> = None;
         for (own, bound, is_low) in bounds {
-            let (lookups, mut places) = (&self.context.tables[table].lookups, Vec::new());
+            let lookups = &self.context.tables[table].lookups;
+            let mut places = Vec::new();
             bound.places(&self.plan.selects, &mut places);
             let is_fixed = places.is_empty() && !bound.is_volatile(&self.plan.selects);
             let is_indexed = |column: &usize| lookups.iter().any(|lookup| lookup[0] == *column);

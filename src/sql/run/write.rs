@@ -60,7 +60,8 @@ impl<'a> Run<'a> {
             })?,
             Change::Delete(select) => self.each_row(select, Need::Sequence, &mut |run, _| {
                 let Bound { row, id, .. } = run.target_row(write);
-                let (table, before) = (write.table, Some(row.clone()));
+                let table = write.table;
+                let before = Some(row.clone());
                 run.store_change(RowChange { table, id, before, after: None })?;
                 report(run, Some(row))
             })?,
@@ -79,7 +80,8 @@ impl<'a> Run<'a> {
     /// PostgreSQL converts constants and parameters when it plans a statement. One that does not fit
     /// its column therefore fails before any wait or sequence value, even if no row is written.
     fn check_constants(&mut self, write: &Write) -> Step<()> {
-        let (plan, columns) = (self.plan, &self.context.tables[write.table].columns);
+        let plan = self.plan;
+        let columns = &self.context.tables[write.table].columns;
         let mut check = |column: usize, value: &Expr| -> Step<()> {
             if value.is_constant() {
                 columns[column].declared.assign(self.evaluate(value)?)?;
@@ -178,7 +180,8 @@ impl<'a> Run<'a> {
         assignments: &Assignments,
         on_conflict: Option<&OnConflict>,
     ) -> Step<Option<Row>> {
-        let (txn, table) = (self.context.txn, write.table);
+        let txn = self.context.txn;
+        let table = write.table;
         // A change of the awaited row is a conflict, even if the row no longer has the key.
         if let Some(target) = self.store.txn_mut(txn).awaited.take()
             && self.store.txn(txn).isolation != Isolation::ReadCommitted
@@ -272,7 +275,8 @@ impl<'a> Run<'a> {
     }
 
     fn store_change(&mut self, change: RowChange) -> Step<()> {
-        let (txn, table) = (self.context.txn, &self.context.tables[change.table]);
+        let txn = self.context.txn;
+        let table = &self.context.tables[change.table];
         // A write that fails has also been given its xid.
         self.store.xid(txn);
         self.store.check_write(txn, Target::Row(change.table, change.id))?;

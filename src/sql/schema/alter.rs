@@ -48,10 +48,12 @@ impl Reader {
 
 impl Editor<'_> {
     fn alter(&mut self, mut cursor: Cursor<'_>) -> Resolved<()> {
-        let (range, has_rows) = (cursor.range(), self.reader.filled.contains(&self.index));
+        let range = cursor.range();
+        let has_rows = self.reader.filled.contains(&self.index);
         // Seed rows are inserted last, so they would get a default that is set after them.
         let before_rows = || {
-            let (what, help) = ("this change after the table's rows", "move it before them");
+            let what = "this change after the table's rows";
+            let help = "move it before them";
             if has_rows { Err(Problem::unsupported(range.clone(), what, help)) } else { Ok(()) }
         };
         if cursor.eat("ADD COLUMN|ADD") {

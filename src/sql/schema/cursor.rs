@@ -105,7 +105,9 @@ impl<'t> Cursor<'t> {
 
     /// Takes the tokens before the first of these phrases that is outside brackets and `CASE`.
     pub(super) fn until(&mut self, phrases: &str) -> Self {
-        let (mut ahead, mut depth, mut cases) = (*self, 0_usize, 0_usize);
+        let mut ahead = *self;
+        let mut depth = 0_usize;
+        let mut cases = 0_usize;
         while !ahead.rest.is_empty() && (depth > 0 || !ahead.starts_with(phrases)) {
             // A scenario may use CASE and END as the names of columns.
             let next = &ahead.rest[0];
@@ -179,14 +181,16 @@ impl<'t> Cursor<'t> {
 
     /// Takes a name in a text, such as `'public.t_id_seq'::regclass`, and returns its path.
     pub(super) fn quoted_path(&mut self) -> Resolved<String> {
-        let (problem, text) = (self.expected("a name"), self.text()?);
+        let problem = self.expected("a name");
+        let text = self.text()?;
         self.eat(":: regclass");
         let path = Tokens::unchecked(text, text.len()).and_then(|name| Cursor::new(&name).path());
         Ok(path.map_err(|_| problem)?.0)
     }
 
     pub(super) fn integer(&mut self) -> Resolved<i64> {
-        let (problem, sign) = (self.expected("an integer"), if self.eat("-") { "-" } else { "" });
+        let problem = self.expected("an integer");
+        let sign = if self.eat("-") { "-" } else { "" };
         let digits = self.take(1).rest.first().map(|digits| format!("{sign}{}", digits.token));
         digits.and_then(|digits| digits.parse().ok()).ok_or(problem)
     }
@@ -195,7 +199,8 @@ impl<'t> Cursor<'t> {
     pub(super) fn expression(mut self) -> Tokens {
         let mut tokens = Vec::new();
         while let Some(first) = self.rest.first() {
-            let (mut ahead, is_negated) = (self, self.starts_with("<>"));
+            let mut ahead = self;
+            let is_negated = self.starts_with("<>");
             let Some(list) = ahead.eat("= ANY|<> ALL").then(|| ahead.array()).flatten() else {
                 tokens.extend_from_slice(self.take(1).rest);
                 continue;

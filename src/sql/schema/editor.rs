@@ -63,7 +63,8 @@ impl Editor<'_> {
             return Err(Problem::unsupported(cursor.range(), "CREATE TABLE … LIKE", help));
         }
         let ident = cursor.name()?;
-        let (name, range) = (Symbol::new(&folded(&ident)), range_of(ident.span));
+        let name = Symbol::new(&folded(&ident));
+        let range = range_of(ident.span);
         self.reader.warnings.extend(reserved_name(&ident));
         if self.table.column_names.contains(&name) {
             let message = format!("the column `{name}` is defined twice");
@@ -129,7 +130,9 @@ impl Editor<'_> {
     /// Takes what follows a column's type.
     pub(super) fn add_options(&mut self, index: usize, mut cursor: Cursor<'_>) -> Resolved<()> {
         let is_serial = self.table.columns[index].default != Expr::Constant(Value::Null);
-        let (mut has_default, mut is_required, mut is_nullable) = (is_serial, is_serial, false);
+        let mut has_default = is_serial;
+        let mut is_required = is_serial;
+        let mut is_nullable = false;
         while !cursor.rest.is_empty() {
             let start = cursor;
             let name = cursor.constraint_name()?;
@@ -171,8 +174,9 @@ impl Editor<'_> {
     }
 
     pub(super) fn set_default(&mut self, index: usize, tokens: Cursor<'_>) -> Resolved<()> {
-        let (declared, mut call, mut literal) =
-            (self.table.columns[index].declared, tokens, tokens);
+        let declared = self.table.columns[index].declared;
+        let mut call = tokens;
+        let mut literal = tokens;
         let default = if call.eat("nextval (")
             && let (range, Ok(path)) = (call.range(), call.quoted_path())
             && call.eat(")")
@@ -210,7 +214,8 @@ impl Editor<'_> {
 
     /// Takes what follows `GENERATED`.
     pub(super) fn generate(&mut self, index: usize, cursor: &mut Cursor<'_>) -> Resolved<()> {
-        let (is_always, range) = (cursor.starts_with("ALWAYS"), cursor.range());
+        let is_always = cursor.starts_with("ALWAYS");
+        let range = cursor.range();
         cursor.expect("ALWAYS AS|BY DEFAULT AS")?;
         if cursor.eat("IDENTITY") {
             if !self.table.columns[index].declared.base().is_integer() {
@@ -258,14 +263,17 @@ impl Editor<'_> {
             let nulls_are_equal = cursor.starts_with("NULLS NOT");
             cursor.eat("NULLS NOT DISTINCT|NULLS DISTINCT");
             let columns = if inline.is_some() { cursor.take(0) } else { cursor.group()? };
-            let (is_plain, suffix) = (attributes(cursor)?, if is_primary { "pkey" } else { "key" });
-            let (predicate, is_unique) = (None, true);
+            let is_plain = attributes(cursor)?;
+            let suffix = if is_primary { "pkey" } else { "key" };
+            let predicate = None;
+            let is_unique = true;
             let key =
                 Key { name, suffix, columns, predicate, is_unique, nulls_are_equal, is_plain };
             self.add_key(key, inline)
         } else if cursor.eat("CHECK") {
             let name = self.table.constraint_name(name.as_ref(), inline.as_slice(), "check");
-            let (tokens, is_valid) = (cursor.group()?, attributes(cursor)?);
+            let tokens = cursor.group()?;
+            let is_valid = attributes(cursor)?;
             let what = format!("the constraint `{name}`");
             match self.resolve(tokens, None)? {
                 _ if !is_valid => self.remember_constraint(&what, &[]),
@@ -306,8 +314,8 @@ impl Editor<'_> {
             return Err(cursor.expected("an expression"));
         }
         let value = cursor.expression().checked().and_then(|tokens| {
-            let (tree, mut resolver) =
-                (tokens.expression()?, self.reader.resolver(&tokens, cursor.range()));
+            let tree = tokens.expression()?;
+            let mut resolver = self.reader.resolver(&tokens, cursor.range());
             resolver.schema_part = Some(if target.is_some() { "DEFAULT" } else { "CHECK" });
             let value = if let Some(target) = target {
                 resolver.expression(&tree)?.assigned_to(target)?
@@ -342,7 +350,8 @@ impl Editor<'_> {
             let (path, name) = cursor.path()?;
             if self.reader.objects.kinds(&path).is_empty() {
                 if cursor.starts_with("(") {
-                    let (what, help) = (format!("the function `{path}`"), "check its name");
+                    let what = format!("the function `{path}`");
+                    let help = "check its name";
                     return Err(Problem::unsupported(range_of(name.span), &what, help));
                 }
                 self.table.column(&name)?;

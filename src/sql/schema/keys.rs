@@ -32,7 +32,8 @@ pub(super) struct Key<'t> {
 impl Editor<'_> {
     /// Returns the columns that a key depends on, and whether it only lists them.
     fn key_columns(&self, key: &Key<'_>) -> Resolved<(Vec<usize>, bool)> {
-        let (mut columns, mut is_plain) = (Vec::new(), true);
+        let mut columns = Vec::new();
+        let mut is_plain = true;
         for item in key.columns.items() {
             let mut rest = item;
             let name = rest.name();
@@ -83,7 +84,8 @@ impl Editor<'_> {
         match lookup {
             _ if !key.is_unique => {}
             Some(lookup) => {
-                let (predicate, nulls_are_equal) = (predicate.flatten(), key.nulls_are_equal);
+                let predicate = predicate.flatten();
+                let nulls_are_equal = key.nulls_are_equal;
                 let is_constraint = key.suffix != "idx";
                 let index = UniqueIndex { name, lookup, predicate, nulls_are_equal, is_constraint };
                 // CREATE TABLE builds the primary key first, so that is checked first.

@@ -125,7 +125,8 @@ impl Table {
             {
                 continue;
             }
-            let (what, columns) = (format!("{what} of `{}`", self.path), columns.to_vec());
+            let what = format!("{what} of `{}`", self.path);
+            let columns = columns.to_vec();
             self.obstacles.push(Obstacle { what, affected, columns, is_constraint });
         }
     }

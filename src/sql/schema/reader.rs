@@ -110,7 +110,8 @@ impl Reader {
     }
 
     pub(super) fn read_script(&mut self, text: &str) {
-        let (mut script, mut end) = (Script::new(text), 0);
+        let mut script = Script::new(text);
+        let mut end = 0;
         for statement in script.by_ref() {
             let comments = &text[end..statement.range.start];
             if let Some((_, rest)) = comments.rsplit_once("-- PostgreSQL database dump") {
@@ -173,7 +174,8 @@ impl Reader {
 
     fn read(&mut self, mut statement: Tokens) {
         for removed in 0.. {
-            let (reference_count, warning_count) = (self.references.len(), self.warnings.len());
+            let reference_count = self.references.len();
+            let warning_count = self.warnings.len();
             let pasted = statement.pasted();
             let Err(problem) = self.add(&statement) else {
                 return self.warnings.extend(pasted);

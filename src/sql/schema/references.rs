@@ -111,7 +111,8 @@ impl Editor<'_> {
             key.parent_columns = table.columns_of(listed)?;
         }
         key.parent = parent.unwrap_or_default();
-        let (mut is_enforced, mut skips_old_rows) = (true, false);
+        let mut is_enforced = true;
+        let mut skips_old_rows = false;
         loop {
             if cursor.eat("MATCH FULL") {
                 key.match_full = true;

@@ -49,7 +49,9 @@ impl Reader {
         mut path: String,
         mut options: Cursor<'_>,
     ) -> Resolved<Option<usize>> {
-        let (mut first, mut start, mut is_plain) = (1, None, true);
+        let mut first = 1;
+        let mut start = None;
+        let mut is_plain = true;
         while !options.rest.is_empty() {
             if options.eat("START WITH|START") {
                 start = Some(options.integer()?);
@@ -100,9 +102,11 @@ impl Reader {
     /// Takes the arguments of `setval`.
     pub(super) fn set_value(&mut self, mut cursor: Cursor<'_>) -> Resolved<()> {
         let mut arguments = cursor.group()?;
-        let (range, path) = (arguments.range(), arguments.quoted_path()?);
+        let range = arguments.range();
+        let path = arguments.quoted_path()?;
         arguments.expect(",")?;
-        let (value, is_used) = (arguments.integer()?, !arguments.eat(", false"));
+        let value = arguments.integer()?;
+        let is_used = !arguments.eat(", false");
         arguments.eat(", true");
         arguments.end().and(cursor.end())?;
         let Some(sequence) = self.sequence(&path, range.clone())? else { return Ok(()) };
@@ -159,7 +163,8 @@ impl Reader {
         let Command::Write(write) = resolver.command(&tree)?.0 else {
             unreachable!("an INSERT writes");
         };
-        let (mut warnings, plan) = (resolver.take_deviations().warnings, resolver.plan);
+        let mut warnings = resolver.take_deviations().warnings;
+        let plan = resolver.plan;
         self.warnings.append(&mut warnings);
         match &write.change {
             Change::Insert(NewRows::Values(rows), _) if self.is_dump => {
@@ -192,7 +197,8 @@ impl Reader {
             let help = "separate the values by tabs, as pg_dump does";
             return Err(Problem::unsupported(cursor.range(), "COPY with options", help));
         }
-        let (mut all, mut offset) = (Vec::new(), rows.start);
+        let mut all = Vec::new();
+        let mut offset = rows.start;
         for line in text[rows].split_inclusive('\n') {
             let written = line.trim_end_matches(['\n', '\r']);
             let range = offset..offset + written.len();
@@ -232,7 +238,8 @@ fn field_value(field: &str, kind: Type, row: &Range<usize>) -> Resolved<Value> {
 
 /// Decodes a field of `COPY`. `pg_dump` writes no numeric escapes.
 fn unescaped(field: &str) -> Option<String> {
-    let (mut text, mut letters) = (String::new(), field.chars());
+    let mut text = String::new();
+    let mut letters = field.chars();
     while let Some(letter) = letters.next() {
         text.push(match (letter == '\\').then(|| letters.next()).flatten() {
             None => letter,

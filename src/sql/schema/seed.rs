@@ -29,20 +29,25 @@ impl Schema {
         salt: u64,
     ) -> Resolved<Vec<Problem>> {
         let txn = self.seed.begin(Isolation::ReadCommitted);
-        let (mut own_work, mut dump_work, mut own_row_count) = (0, 0, 0);
-        let (mut restarts, mut warnings) = (restarts.iter().peekable(), Vec::new());
+        let mut own_work = 0;
+        let mut dump_work = 0;
+        let mut own_row_count = 0;
+        let mut restarts = restarts.iter().peekable();
+        let mut warnings = Vec::new();
         for (index, Insert { plan, write, start, is_dumped }) in inserts.into_iter().enumerate() {
             while let Some(restart) = restarts.next_if(|next| next.insert_count == index) {
                 self.seed.sequences[restart.sequence] = restart.last;
             }
-            let (table, last_id) = (write.table, self.seed.sequences[ROW_IDS]);
+            let table = write.table;
+            let last_id = self.seed.sequences[ROW_IDS];
             if self.tables[table].is_abandoned {
                 continue;
             }
             self.seed.begin_statement(txn);
             let (work, work_max) =
                 if is_dumped { (&mut dump_work, DUMP_WORK_MAX) } else { (&mut own_work, WORK_MAX) };
-            let (tables, entropy) = (&self.tables[..], salt ^ start.start as u64);
+            let tables = &self.tables[..];
+            let entropy = salt ^ start.start as u64;
             let context =
                 Context { tables, txn, entropy, work_max, ..Context::new(Value::run_time(0)) };
             let mut run = Run::new(&plan, context, &mut self.seed);

@@ -56,7 +56,8 @@ impl Reader {
         } else if cursor.eat("ALTER SEQUENCE") && cursor.path().is_ok() && cursor.eat("OWNED BY") {
             self.skip(cursor)?;
         } else if self.is_dump && start.starts_with("ALTER DATABASE|ALTER ROLE") {
-            let (message, help) = ("this setting is skipped", "`--postgres` applies it");
+            let message = "this setting is skipped";
+            let help = "`--postgres` applies it";
             self.warnings.push(Problem::new(start.range(), message, help));
         } else if start.starts_with("DROP") {
             // `pg_dump --clean` drops objects before it creates any.
@@ -109,7 +110,8 @@ impl Reader {
         } else if cursor.eat("INDEX|UNIQUE INDEX") {
             self.create_index(cursor, start.starts_with("UNIQUE"))?;
         } else if cursor.eat("SEQUENCE|UNLOGGED SEQUENCE") {
-            let (may_exist, path) = (cursor.eat("IF NOT EXISTS"), cursor.path()?.0);
+            let may_exist = cursor.eat("IF NOT EXISTS");
+            let path = cursor.path()?.0;
             if !may_exist || self.objects.kinds(&path).is_empty() {
                 self.create_sequence(path, cursor)?;
             }
@@ -165,7 +167,8 @@ impl Reader {
     }
 
     fn create_table(&mut self, mut cursor: Cursor<'_>, is_unlogged: bool) -> Resolved<()> {
-        let (may_exist, start) = (cursor.eat("IF NOT EXISTS"), cursor.range());
+        let may_exist = cursor.eat("IF NOT EXISTS");
+        let start = cursor.range();
         let (path, name) = cursor.path()?;
         let range = range_of(name.span);
         if self.objects.table(&path).is_some() {
@@ -194,7 +197,8 @@ impl Reader {
         let elements = cursor.group()?.items();
         storage_options(&mut cursor)?;
         cursor.end()?;
-        let (name, index) = (Symbol::new(&folded(&name)), self.tables.len());
+        let name = Symbol::new(&folded(&name));
+        let index = self.tables.len();
         let mut table = Table { path, is_dumped: self.is_dump, ..Table::new(name, range) };
         if is_unlogged {
             table.remember("the option UNLOGGED", &[Use::Any], &[], true);
@@ -270,7 +274,8 @@ impl Reader {
         let predicate = cursor.eat("WHERE").then(|| cursor.take(usize::MAX));
         cursor.end()?;
         self.edit(index, &mut |editor| {
-            let (name, suffix) = (name.clone(), "idx");
+            let name = name.clone();
+            let suffix = "idx";
             let key =
                 Key { name, suffix, columns, predicate, is_unique, nulls_are_equal, is_plain };
             editor.add_key(key, None)
@@ -280,7 +285,8 @@ impl Reader {
     fn create_type(&mut self, mut cursor: Cursor<'_>) -> Resolved<()> {
         let path = cursor.path()?.0;
         let kind = if cursor.eat("AS ENUM") {
-            let (list, mut words) = (cursor.group()?, path.clone());
+            let list = cursor.group()?;
+            let mut words = path.clone();
             for mut label in list.items().into_iter().filter(|_| !list.rest.is_empty()) {
                 words.extend(["\0", label.text()?]);
                 label.end()?;

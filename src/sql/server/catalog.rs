@@ -119,7 +119,8 @@ impl TemplateBuilder {
             ..problem
         };
         let whole = |failure| moved(problem_of(failure, 0..0));
-        let (text, id) = (&text[part.clone()], self.proxy.open(part.start as u64).map_err(whole)?);
+        let text = &text[part.clone()];
+        let id = self.proxy.open(part.start as u64).map_err(whole)?;
         let mut script = Script::new(text);
         let mut warnings = Vec::new();
         for statement in script.by_ref() {
@@ -144,8 +145,9 @@ impl TemplateBuilder {
         statement: &ScriptStatement<'_>,
         warnings: &mut Vec<Problem>,
     ) -> Result<(), Problem> {
-        let (sql, start, first) =
-            (&text[statement.range.clone()], statement.range.start, statement.lexemes[0].range());
+        let sql = &text[statement.range.clone()];
+        let start = statement.range.start;
+        let first = statement.lexemes[0].range();
         let renamed = statement
             .owner_of_setting("DATABASE")
             .map(|name| (name.start - start..name.end - start, DATABASE.to_owned()));
@@ -182,9 +184,11 @@ impl TemplateBuilder {
     pub(crate) fn finish(self) -> Result<Loaded, Failure> {
         let Self { server, mut proxy, warnings } = self;
         proxy.close_all()?;
-        let (mut names, mut tables) = (Names::default(), Vec::new());
-        let (mut types, mut seed_rows, mut seed_ids) =
-            (Vec::new(), Vec::new(), BTreeMap::<_, Vec<u64>>::new());
+        let mut names = Names::default();
+        let mut tables = Vec::new();
+        let mut types = Vec::new();
+        let mut seed_rows = Vec::new();
+        let mut seed_ids = BTreeMap::<_, Vec<u64>>::new();
         let mut row_count = 0;
         for (index, found) in read_tables(&mut proxy)?.into_iter().enumerate() {
             let mut rows = Vec::new();
@@ -213,7 +217,8 @@ impl TemplateBuilder {
         for [name, source] in rows(&mut proxy, &sql)? {
             *names.definitions.entry(name).or_default() += &format!("{source}\n;");
         }
-        let (template, descriptions) = (proxy.into_database().seal()?, Descriptions::default());
+        let template = proxy.into_database().seal()?;
+        let descriptions = Descriptions::default();
         let remote =
             ServerSchema { server, template, names, types, seed_rows, seed_ids, descriptions };
         Ok((Arc::new(Schema::on_server(tables, remote)), warnings))
@@ -232,8 +237,8 @@ pub(super) fn rejection(answer: &Answer, sql: &str, rewritten: &Rewritten) -> Op
     let lexeme = Lexer::new(sql)
         .find(|lexeme| offset < lexeme.range().end)
         .or_else(|| Lexer::new(sql).last());
-    let (code, message) =
-        (error.field(b'C').unwrap_or_default(), error.field(b'M').unwrap_or_default());
+    let code = error.field(b'C').unwrap_or_default();
+    let message = error.field(b'M').unwrap_or_default();
     let help = match error.field(b'H').or_else(|| error.field(b'D')).or_else(|| error.field(b'W')) {
         _ if code == "42501" => {
             "remove it; a scenario's SQL owns its database, but is no superuser".to_owned()
@@ -315,7 +320,8 @@ fn watch(
     table: &FoundTable,
     rows_max: usize,
 ) -> Result<Vec<Row>, Failure> {
-    let (name, only) = (&table.sql, if table.is_partitioned { "" } else { "ONLY" });
+    let name = &table.sql;
+    let only = if table.is_partitioned { "" } else { "ONLY" };
     let sql = format!(
         r#"CREATE TRIGGER "!splitbrain" AFTER INSERT OR UPDATE OR DELETE ON {name}
             FOR EACH ROW EXECUTE FUNCTION splitbrain.report_row({index});

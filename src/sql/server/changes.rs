@@ -55,7 +55,8 @@ impl RowIds {
         let changed_earlier =
             earlier.filter_map(|report| report[0].as_deref()?.parse().ok()).collect();
         let mut pending: Vec<RowChange> = reports.iter().filter_map(decode).collect();
-        let (mut changes, mut is_stuck) = (Vec::new(), false);
+        let mut changes = Vec::new();
+        let mut is_stuck = false;
         // A user's trigger can change a row again before the row's first change is reported.
         while !pending.is_empty() {
             let count = changes.len();

@@ -59,8 +59,9 @@ impl Answer {
     /// format has only its count.
     pub(crate) fn outcome(&self, rows_max: usize) -> Result<Outcome, Error> {
         self.error().map_or(Ok(()), Err)?;
-        let (mut outcome, mut columns, mut rows) =
-            (Outcome::default(), Vec::new(), Vec::<Row>::new());
+        let mut outcome = Outcome::default();
+        let mut columns = Vec::new();
+        let mut rows = Vec::<Row>::new();
         for message in &self.messages {
             match message.kind {
                 response::ROW_DESCRIPTION => columns = message.columns(),
@@ -75,8 +76,8 @@ impl Answer {
                     let tag = message.reader().text();
                     let count = tag.rsplit(' ').next().and_then(|count| count.parse().ok());
                     let names = columns.drain(..).map(|column| Symbol::new(&column.name)).collect();
-                    let (count, rows) =
-                        (count.unwrap_or(rows.len() as u64), std::mem::take(&mut rows));
+                    let count = count.unwrap_or(rows.len() as u64);
+                    let rows = std::mem::take(&mut rows);
                     outcome = Outcome { rows, count, columns: Some(names), ..Outcome::default() };
                 }
                 _ => {}
@@ -251,7 +252,8 @@ impl Connection {
     /// Takes a message of the server. Returns whether the server needs a `Sync`: it sends an error
     /// before it frees its locks, and only its next `ReadyForQuery` shows that it has.
     pub(super) fn receive(&mut self, mut message: Message) -> bool {
-        let (kind, mut needs_sync) = (message.kind, false);
+        let kind = message.kind;
+        let mut needs_sync = false;
         let pending =
             *self.expected.front().expect("a response is read only for a pending request");
         match kind {

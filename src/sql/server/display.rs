@@ -68,7 +68,8 @@ impl ClientRequest {
 
     /// Returns the tables that it may use, and whether it may write one.
     pub(crate) fn tables(&self, schema: &Schema) -> (Vec<Symbol>, bool) {
-        let (mut tables, mut is_write) = (Vec::new(), false);
+        let mut tables = Vec::new();
+        let mut is_write = false;
         for (sql, _) in &self.statements {
             let Some(usage) = schema.server().map(|server| server.names.usage(sql)) else {
                 continue;
@@ -104,7 +105,8 @@ pub(crate) struct RequestReader {
 
 impl RequestReader {
     pub(crate) fn read(&mut self, bytes: &[u8]) -> ClientRequest {
-        let (unread, mut statements) = ([&self.unread[..], bytes].concat(), Vec::new());
+        let unread = [&self.unread[..], bytes].concat();
+        let mut statements = Vec::new();
         let mut rest = &unread[..];
         while !self.has_started
             && let Some(frame) = take_frame(&mut rest)
@@ -117,7 +119,8 @@ impl RequestReader {
             match message.kind {
                 request::QUERY => statements.push((reader.text(), Vec::new())),
                 request::PARSE => {
-                    let (name, sql) = (reader.terminated().to_vec(), reader.text());
+                    let name = reader.terminated().to_vec();
+                    let sql = reader.text();
                     let types = (0..reader.short()).map(|_| reader.int().cast_unsigned()).collect();
                     self.prepared.insert(name, (sql, types));
                 }
@@ -177,7 +180,8 @@ fn shortened(sql: &str, values: &[String]) -> String {
         || lexemes.windows(2).filter(|pair| pair[1].is(".") && pair[0].kind == Kind::QuotedName);
     let is_one_table = qualifiers()
         .all(|pair| Some(pair[0].text) == qualifiers().next().map(|first| first[0].text));
-    let (mut line, mut end) = (String::new(), usize::MAX);
+    let mut line = String::new();
+    let mut end = usize::MAX;
     let omitted = long_list(&lexemes).unwrap_or_default();
     for (index, lexeme) in lexemes.iter().enumerate() {
         let is_spaced = std::mem::replace(&mut end, lexeme.range().end) < lexeme.start;
@@ -214,7 +218,8 @@ fn long_list(lexemes: &[Lexeme<'_>]) -> Option<Range<usize>> {
         first if first.is("UPDATE") => lexemes.iter().position(|lexeme| lexeme.is("SET"))? + 1,
         _ => return None,
     };
-    let (mut depth, mut items) = (0_usize, 1);
+    let mut depth = 0_usize;
+    let mut items = 1;
     let length = lexemes[start..].iter().position(|lexeme| {
         depth = (depth + usize::from(lexeme.is("("))).saturating_sub(lexeme.is(")").into());
         items += usize::from(depth == 0 && lexeme.is(","));

@@ -95,7 +95,8 @@ impl Proxy {
             };
         self.exchange(backend, &[Message::query(&format!("SELECT setseed(0.{entropy})"))])?;
         self.connections_opened += 1;
-        let (id, mut shown) = (ConnectionId(self.connections_opened), greeting.clone());
+        let id = ConnectionId(self.connections_opened);
+        let mut shown = greeting.clone();
         for key in shown.iter_mut().filter(|message| message.kind == response::BACKEND_KEY) {
             *key = Message::new(response::BACKEND_KEY).int(id.0.cast_signed()).int(0);
         }
@@ -149,7 +150,8 @@ impl Proxy {
     ) -> Result<Option<Answer>, Failure> {
         assert!(!self.is_waiting(id), "a waiting connection sends nothing");
         let connection = self.connection(id);
-        let (bytes, backend) = (connection.submit(messages, now), connection.backend);
+        let bytes = connection.submit(messages, now);
+        let backend = connection.backend;
         self.database.send(backend, &bytes);
         self.resume(id)
     }
@@ -160,8 +162,8 @@ impl Proxy {
         let is_answered =
             self.run(id).map_err(|failure| failure.during(self.connections[&id].statement()))?;
         let connection = self.connection(id);
-        let (has_ended_writes, opponent) =
-            (std::mem::take(&mut connection.has_ended_writes), connection.deadlocked_with.take());
+        let has_ended_writes = std::mem::take(&mut connection.has_ended_writes);
+        let opponent = connection.deadlocked_with.take();
         self.may_have_changes |= has_ended_writes;
         if !is_answered || opponent.is_some() {
             let blockers = opponent.and_then(|backend| self.id_of(backend)).into_iter().collect();
@@ -290,7 +292,8 @@ impl Proxy {
         let ends = messages
             .iter()
             .filter(|message| matches!(message.kind, request::QUERY | request::SYNC));
-        let (mut ends, mut answer) = (ends.count(), Answer::default());
+        let mut ends = ends.count();
+        let mut answer = Answer::default();
         self.database.send(backend, &wire::encode(messages));
         while ends > 0 {
             // Only the control connection can wait, and its `lock_timeout` ends that.

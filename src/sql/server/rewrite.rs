@@ -55,11 +55,15 @@ impl Rewritten {
 
     fn scan(&mut self, text: &str, base: usize, depth: usize) {
         let lexemes: Vec<Lexeme<'_>> = Lexer::new(text).collect();
-        let (mut is_update, mut is_routine, mut verb) = (false, false, "");
+        let mut is_update = false;
+        let mut is_routine = false;
+        let mut verb = "";
         for (index, lexeme) in lexemes.iter().enumerate() {
-            let (before, after) = (&lexemes[..index], &lexemes[index + 1..]);
+            let before = &lexemes[..index];
+            let after = &lexemes[index + 1..];
             let follows = |words: &[&str]| before.last().is_some_and(|last| last.is_any(words));
-            let (start, end) = (base + lexeme.start, base + lexeme.range().end);
+            let start = base + lexeme.start;
+            let end = base + lexeme.range().end;
             if lexeme.is_any(&["EXECUTE", "RAISE", ";"]) {
                 verb = lexeme.text;
             }

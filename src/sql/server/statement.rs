@@ -123,9 +123,12 @@ impl<'a> Draft<'a> {
     fn new(text: &'a str) -> Result<Self, Problem> {
         let lexemes: Vec<Lexeme<'a>> = Lexer::new(text).collect();
         check_command(&lexemes)?;
-        let (mut parameters, mut edits) = (Vec::<(Symbol, Range<usize>)>::new(), Vec::new());
-        let (mut pieces, mut piece, mut end, mut brackets) =
-            (Vec::new(), String::new(), lexemes[0].start, 0_usize);
+        let mut parameters = Vec::<(Symbol, Range<usize>)>::new();
+        let mut edits = Vec::new();
+        let mut pieces = Vec::new();
+        let mut piece = String::new();
+        let mut end = lexemes[0].start;
+        let mut brackets = 0_usize;
         for (index, lexeme) in lexemes.iter().enumerate() {
             if lexeme.start < end {
                 continue;

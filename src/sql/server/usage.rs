@@ -43,12 +43,14 @@ impl Names {
             !first.is_some_and(|first| first.is_any(&["SELECT", "WITH", "VALUES", "TABLE"]));
         let mut usage = Usage { has_effects, ..Usage::default() };
         // Each text has the way in which it is written to, if it is a view.
-        let (mut texts, mut seen) = (vec![(text, None)], BTreeSet::new());
+        let mut texts = vec![(text, None)];
+        let mut seen = BTreeSet::new();
         while let Some((text, view_verb)) = texts.pop() {
             let lexemes: Vec<Lexeme<'_>> = Lexer::new(text).collect();
             for (index, lexeme) in lexemes.iter().enumerate() {
                 let Some(name) = lexeme.name() else { continue };
-                let (before, next) = (&lexemes[..index], lexemes.get(index + 1));
+                let before = &lexemes[..index];
+                let next = lexemes.get(index + 1);
                 let verb = verb_before(before).or(view_verb);
                 for &table in self.tables.get(&name).into_iter().flatten() {
                     usage.add(table, verb);
@@ -76,7 +78,8 @@ impl Names {
     /// Returns the columns that a plain statement on one table equates with an integer.
     /// Other values can be spelled in several ways.
     pub(super) fn equalities(&self, text: &str) -> Fields {
-        let (lexemes, mut fixed) = (Lexer::new(text).collect::<Vec<_>>(), Fields::default());
+        let lexemes = Lexer::new(text).collect::<Vec<_>>();
+        let mut fixed = Fields::default();
         let count = |words: &[&str]| lexemes.iter().filter(|lexeme| lexeme.is_any(words)).count();
         let names: BTreeSet<String> = lexemes.iter().filter_map(Lexeme::name).collect();
         let is_plain = count(&["WHERE"]) == 1

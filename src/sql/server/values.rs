@@ -64,7 +64,8 @@ pub(super) fn decode_record(text: &str, types: &[u32]) -> Row {
     let mut letters =
         text.get(1..text.len().saturating_sub(1)).unwrap_or_default().chars().peekable();
     let value = |oid: &u32| {
-        let (mut field, mut is_quoted) = (None::<String>, false);
+        let mut field = None::<String>;
+        let mut is_quoted = false;
         while let Some(letter) = letters.next().filter(|letter| is_quoted || *letter != ',') {
             let field = field.get_or_insert_default();
             match letter {

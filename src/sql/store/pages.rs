@@ -97,7 +97,8 @@ impl Store {
         if range.contains(row) {
             return true;
         }
-        let (rows, value) = (&self.tables[range.table], &row[range.column]);
+        let rows = &self.tables[range.table];
+        let value = &row[range.column];
         let (low, high) =
             if is_below(value, &range.low) { (value, &range.low) } else { (&range.high, value) };
         let is_between = |other: &&Row| {

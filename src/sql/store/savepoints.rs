@@ -52,7 +52,9 @@ impl Store {
     ) -> Result<(), Error> {
         let txn = self.txn_mut(id);
         if verb == SavepointVerb::Define {
-            let (changes, keys, locks) = (txn.changes.len(), txn.keys.len(), txn.locks.len());
+            let changes = txn.changes.len();
+            let keys = txn.keys.len();
+            let locks = txn.locks.len();
             let deferred = txn.deferred.lengths();
             txn.savepoints.push((name, Savepoint { xid: None, changes, keys, locks, deferred }));
             return Ok(());

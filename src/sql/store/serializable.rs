@@ -81,9 +81,13 @@ impl Store {
         table: usize,
         probe: Probe<'_>,
     ) -> Result<Vec<(u64, Row, CommitNumber)>, Error> {
-        let (view, is_tracked, rows) =
-            (self.view(id), self.is_serializable(id), &self.tables[table]);
-        let (mut found, mut marks, mut missed, mut is_touched) = (vec![], vec![], vec![], false);
+        let view = self.view(id);
+        let is_tracked = self.is_serializable(id);
+        let rows = &self.tables[table];
+        let mut found = vec![];
+        let mut marks = vec![];
+        let mut missed = vec![];
+        let mut is_touched = false;
         let matches = |version: &Version| {
             version.row.as_ref().is_some_and(|row| match probe {
                 Probe::All => true,
@@ -140,7 +144,8 @@ impl Store {
         id: TxnId,
         key: Key,
     ) -> Result<Option<CommitNumber>, Error> {
-        let (view, chain) = (self.view(id), self.chain(Target::Key(key)));
+        let view = self.view(id);
+        let chain = self.chain(Target::Key(key));
         let position = chain.iter().rposition(|v| v.committed.is_some() && view.sees(v));
         let visible = position.map(|position| (chain[position].writer, chain[position].number));
         let missed = chain.get(position.map_or(0, |position| position + 1)).map(|v| v.writer);
@@ -235,7 +240,8 @@ impl Store {
         if reader == writer || !self.is_serializable(writer) {
             return Ok(());
         }
-        let (from, to) = (self.txn(reader), self.txn(writer));
+        let from = self.txn(reader);
+        let to = self.txn(writer);
         if from.conflicts.is_doomed || to.conflicts.is_doomed || to.conflicts.ins.contains(&reader)
         {
             return Ok(());

@@ -43,7 +43,8 @@ fn rows_change_places_only_where_their_order_is_open_and_matters() {
 fn batches_in_opposite_orders_deadlock_if_one_yields() {
     let upsert =
         |rows| format!("INSERT INTO stock VALUES {rows} ON CONFLICT (item) DO UPDATE SET free = 0");
-    let (up, down) = (upsert("(1, 0), (4, 0)"), upsert("(4, 0), (1, 0)"));
+    let up = upsert("(1, 0), (4, 0)");
+    let down = upsert("(4, 0), (1, 0)");
     let mut server = Server { answer: Some(1), ..Server::new() };
     let [a, b] = [ReadCommitted; 2].map(|level| server.engine.begin(level));
     assert_eq!([server.run(a, &up), server.run(b, &down)], ["yields"; 2]);
@@ -59,8 +60,8 @@ fn batches_in_opposite_orders_deadlock_if_one_yields() {
 #[test]
 fn an_update_keeps_its_chosen_order_when_it_runs_again() {
     let mut server = Server { answer: Some(1), ..Server::new() };
-    let (txn, all) =
-        (server.engine.begin(ReadCommitted), "UPDATE stock SET free = free + 1 RETURNING free");
+    let txn = server.engine.begin(ReadCommitted);
+    let all = "UPDATE stock SET free = free + 1 RETURNING free";
     assert_eq!(server.run(txn, all), "yields");
     assert_eq!(server.engine.describe_locks(txn), ["stock item=3"]);
     assert_eq!(server.run(txn, all), "31; 21; 11");
@@ -136,7 +137,8 @@ fn an_index_orders_the_rows_before_their_advisory_locks() {
 #[test]
 fn a_hazard_that_depends_on_the_plan_gets_a_warning() {
     let users = "CREATE TABLE u (id serial PRIMARY KEY, mail text UNIQUE, n int)";
-    let (schema, claim) = (Schema::parse(users).unwrap().0, "SELECT id FROM u LIMIT 1 FOR UPDATE");
+    let schema = Schema::parse(users).unwrap().0;
+    let claim = "SELECT id FROM u LIMIT 1 FOR UPDATE";
     for (sql, expected) in [
         (format!("DELETE FROM u WHERE id IN ({claim})"), "LIMIT"),
         (format!("DELETE FROM u USING ({claim}) c WHERE u.id = c.id"), "LIMIT"),

@@ -110,7 +110,8 @@ fn a_rule_reads_isnull_as_a_test_from_version_3() {
         let query = Query::parse("SELECT n ISNULL FROM t", version, &mut |_, _| {
             Ok(Relation { id: 0, columns: vec!["n".into()], is_open: false, table: None })
         });
-        let (query, rows) = (query.unwrap(), [Row::from([Value::Int(5)])]);
+        let query = query.unwrap();
+        let rows = [Row::from([Value::Int(5)])];
         (show(&query.run(&[&rows], &Value::Null).unwrap()), query.warnings.len())
     };
     assert_eq!(outcome(ModelVersion::V3), ("f".to_owned(), 0));

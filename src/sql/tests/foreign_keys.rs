@@ -56,8 +56,8 @@ fn a_cascade_may_lock_in_another_order_and_pause() {
     let schema = format!("{TREE}; INSERT INTO t VALUES (5, 4), (6, 4)");
     let mut server = Server { answer: Some(1), ..Server::with_schema(&schema) };
     let [a, b] = [Isolation::ReadCommitted; 2].map(|level| server.engine.begin(level));
-    let (delete, lock) =
-        ("DELETE FROM t WHERE id = 4", |id| format!("SELECT id FROM t WHERE id = {id} FOR UPDATE"));
+    let delete = "DELETE FROM t WHERE id = 4";
+    let lock = |id| format!("SELECT id FROM t WHERE id = {id} FOR UPDATE");
     assert_eq!(server.run(a, delete), "yields");
     assert_eq!(server.asked, [Choice::RowOrder, Choice::Yield]);
     assert_eq!([server.run(b, &lock(5)), server.run(b, &lock(6))], ["5", "waits"]);

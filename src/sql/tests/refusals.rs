@@ -15,7 +15,8 @@ pub(super) fn check_refusals(script: &str, parse: impl Fn(&str) -> Option<Proble
         let (marked, expected) = line.trim().split_once(" => ").unwrap();
         let sql = marked.replace(['«', '»'], "");
         let found = parse(&sql).map(|Problem { range, message, help, .. }| {
-            let (before, after) = (&sql[..range.start], &sql[range.end..]);
+            let before = &sql[..range.start];
+            let after = &sql[range.end..];
             (format!("{before}«{}»{after}", &sql[range]), format!("{message}; {help}"))
         });
         if !found.as_ref().is_some_and(|(at, text)| at == marked && text.contains(expected)) {
@@ -171,8 +172,8 @@ fn long_unions_and_patterns_are_limited() {
 fn work_is_limited() {
     let statement = "SELECT 1 FROM generate_series(1, 30) a, generate_series(1, 30) b";
     let statement = Statement::parse(statement, &Schema::default()).unwrap();
-    let (context, mut store) =
-        (Context { work_max: 900, ..Context::new(Value::Null) }, Store::default());
+    let context = Context { work_max: 900, ..Context::new(Value::Null) };
+    let mut store = Store::default();
     let result = Run::new(&statement.plan, context, &mut store).command(&statement.command);
     assert!(matches!(result, Err(Interrupt::Failed(Error { code: "54000", .. }))));
 }

@@ -104,13 +104,16 @@ type History = Vec<(Option<CommitNumber>, Vec<(Key, CommitNumber, bool)>)>;
 /// Runs random transactions on three keys, with a delay between `prepare` and `commit`.
 fn random_history(mut engine: Engine, level: Isolation, seed: u64) -> History {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let (mut open, mut prepared, mut history) = (Vec::new(), VecDeque::new(), History::new());
+    let mut open = Vec::new();
+    let mut prepared = VecDeque::new();
+    let mut history = History::new();
     for step in 1..=100 {
         if open.len() < 3 {
             open.push((engine.begin(level), Vec::new()));
         }
         let index = rng.random_range(0..open.len());
-        let (txn, key) = (open[index].0, ("t".into(), Scalar::Int(rng.random_range(0..3))));
+        let txn = open[index].0;
+        let key = ("t".into(), Scalar::Int(rng.random_range(0..3)));
         match rng.random_range(0..6) {
             0 => {
                 let (_, accesses): (_, Vec<(Key, CommitNumber, bool)>) = open.swap_remove(index);
@@ -150,7 +153,8 @@ fn random_history(mut engine: Engine, level: Isolation, seed: u64) -> History {
 /// Whether the dependency graph of the transactions is acyclic.
 fn is_serializable(mut history: History) -> bool {
     let precedes = |a: usize, b: usize, history: &History| {
-        let ((a_number, a_accesses), (b_number, b_accesses)) = (&history[a], &history[b]);
+        let (a_number, a_accesses) = &history[a];
+        let (b_number, b_accesses) = &history[b];
         let is_overwritten = |(key, version, _): &(Key, CommitNumber, bool)| {
             Some(*version) < *b_number && b_accesses.iter().any(|b| b.0 == *key && b.2)
         };
@@ -182,14 +186,16 @@ fn drain_queue(version: ModelVersion, count: usize, sql: &str) -> (Vec<TxnId>, u
     let statement = Statement::parse(sql, &server.schema).unwrap();
     let environment = Environment { fields: Fields::default(), now: 0, entropy: 0 };
     let mut ready: VecDeque<_> = (0..count).map(|_| server.engine.begin(ReadCommitted)).collect();
-    let (mut order, mut runs) = (Vec::new(), 0);
+    let mut order = Vec::new();
+    let mut runs = 0;
     for _ in 0..count {
         while let Some(txn) = ready.pop_front().or_else(|| server.engine.next_ready()) {
             runs += 1;
             let result = server.engine.execute(txn, &statement, &environment, None);
             order.extend(result.is_ok().then_some(txn));
         }
-        let (holder, last) = (order[order.len() - 1], TxnId(order[0].0 + count as u32 - 1));
+        let holder = order[order.len() - 1];
+        let last = TxnId(order[0].0 + count as u32 - 1);
         assert_eq!(server.engine.blocker(last), (holder != last).then_some(holder));
         server.commit(holder).unwrap();
     }
@@ -202,7 +208,8 @@ fn a_long_queue_keeps_its_order_and_takes_linear_work() {
         "UPDATE stock SET free = free + 1 WHERE item = 1",
         "INSERT INTO stock VALUES (1, 0) ON CONFLICT (item) DO UPDATE SET free = stock.free + 1",
     ] {
-        let (released, corrected) = (ModelVersion::UNSTATED, ModelVersion::V3);
+        let released = ModelVersion::UNSTATED;
+        let corrected = ModelVersion::V3;
         assert_eq!(drain_queue(corrected, 17, sql), drain_queue(released, 17, sql));
         let (order, runs) = drain_queue(corrected, 150, sql);
         assert!(order.is_sorted() && runs < 150 * 18, "{sql}: {runs}");
@@ -263,7 +270,8 @@ fn a_new_waiter_queues_behind_a_wait_that_outlasts_its_lock() {
 
 #[test]
 fn a_rollback_to_a_savepoint_frees_host_keys() {
-    let (mut engine, name) = (Server::new().engine, Symbol::new("a"));
+    let mut engine = Server::new().engine;
+    let name = Symbol::new("a");
     let key = (Symbol::new("doctors"), Scalar::Int(1));
     let [a, b] = [ReadCommitted; 2].map(|level| engine.begin(level));
     [a, b].into_iter().for_each(|txn| engine.begin_statement(txn).unwrap());
@@ -279,9 +287,10 @@ fn a_rollback_to_a_savepoint_frees_host_keys() {
 
 #[test]
 fn a_standby_replays_under_its_readers_and_refuses_writes() {
-    let (mut primary, mut standby) = (Server::new(), Server::new());
-    let (sum, reader) =
-        ("SELECT sum(free) FROM stock", standby.engine.begin_on_standby(RepeatableRead));
+    let mut primary = Server::new();
+    let mut standby = Server::new();
+    let sum = "SELECT sum(free) FROM stock";
+    let reader = standby.engine.begin_on_standby(RepeatableRead);
     assert_eq!(standby.run(reader, sum), "60");
     primary.autocommit("UPDATE stock SET free = 0");
     standby.engine.apply(1, &primary.log[0]);

@@ -57,7 +57,8 @@ impl Tokens {
     /// Removes the column or constraint of a CREATE TABLE at an offset, unless it is the only one.
     pub(in crate::sql) fn remove_element(&mut self, offset: usize) -> Option<Self> {
         (self.is_word(0, "CREATE") && self.is_word(1, "TABLE")).then_some(())?;
-        let (mut depth, mut separators) = (0_usize, Vec::new());
+        let mut depth = 0_usize;
+        let mut separators = Vec::new();
         for (index, TokenWithSpan { token, .. }) in self.0.iter().enumerate() {
             depth += usize::from(*token == Token::LParen);
             if depth == 1 && matches!(token, Token::LParen | Token::Comma | Token::RParen) {
@@ -69,7 +70,8 @@ impl Tokens {
             depth = depth.saturating_sub(usize::from(*token == Token::RParen));
         }
         let next = separators.partition_point(|index| range_of(self.0[*index].span).start < offset);
-        let (before, after) = (separators[next.checked_sub(1)?], *separators.get(next)?);
+        let before = separators[next.checked_sub(1)?];
+        let after = *separators.get(next)?;
         let with_comma = match (&self.0[before].token, &self.0[after].token) {
             (Token::Comma, _) => before..after,
             (_, Token::Comma) => before + 1..after + 1,

@@ -55,7 +55,8 @@ pub(super) fn find(token: &str, span: Span) -> Option<Problem> {
 /// Returns whether a character is an apostrophe between letters, or a full-width parenthesis after
 /// a letter of another script. Names in other languages have them.
 fn belongs_to_name(token: &str, offset: usize) -> bool {
-    let (before, mut after) = (token[..offset].chars().next_back(), token[offset..].chars());
+    let before = token[..offset].chars().next_back();
+    let mut after = token[offset..].chars();
     match after.next() {
         Some('’') => {
             [before, after.next()].iter().all(|own| own.is_some_and(char::is_alphabetic))

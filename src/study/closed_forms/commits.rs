@@ -34,7 +34,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
         source: R_STAR,
         parameters: COMMIT_PARAMETERS,
         evaluate: |args| {
-            let (updaters, readers) = (args.number(1), args.number(2));
+            let updaters = args.number(1);
+            let readers = args.number(2);
             Some(match args.keyword(0) {
                 "Nothing" => 4.0 * (updaters + readers),
                 "Abort" => 4.0 * updaters + 2.0 * readers,
@@ -48,7 +49,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
         source: R_STAR,
         parameters: COMMIT_PARAMETERS,
         evaluate: |args| {
-            let (updaters, readers) = (args.number(1), args.number(2));
+            let updaters = args.number(1);
+            let readers = args.number(2);
             match args.keyword(0) {
                 "Nothing" => Some(1.0 + 2.0 * (updaters + readers)),
                 _ if updaters < 1.0 => None,
@@ -63,7 +65,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
         source: R_STAR,
         parameters: COMMIT_PARAMETERS,
         evaluate: |args| {
-            let (updaters, readers) = (args.number(1), args.number(2));
+            let updaters = args.number(1);
+            let readers = args.number(2);
             match args.keyword(0) {
                 "Nothing" => Some(2.0 + 2.0 * (updaters + readers)),
                 _ if updaters < 1.0 => None,
@@ -77,7 +80,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
         source: R_STAR,
         parameters: ABORT_PARAMETERS,
         evaluate: |args| {
-            let (all, yes) = (args.number(1), args.number(1) - args.number(2));
+            let all = args.number(1);
+            let yes = args.number(1) - args.number(2);
             match args.keyword(0) {
                 _ if yes < 0.0 => None,
                 "Nothing" => Some(2.0 * all + 2.0 * yes),
@@ -92,7 +96,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
         source: R_STAR,
         parameters: ABORT_PARAMETERS,
         evaluate: |args| {
-            let (yes, no) = (args.number(1) - args.number(2), args.number(2));
+            let yes = args.number(1) - args.number(2);
+            let no = args.number(2);
             match args.keyword(0) {
                 _ if yes < 0.0 => None,
                 "Nothing" => Some(1.0 + 2.0 * yes + no),
@@ -107,7 +112,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
         source: R_STAR,
         parameters: ABORT_PARAMETERS,
         evaluate: |args| {
-            let (yes, no) = (args.number(1) - args.number(2), args.number(2));
+            let yes = args.number(1) - args.number(2);
+            let no = args.number(2);
             match args.keyword(0) {
                 _ if yes < 0.0 => None,
                 "Nothing" => Some(2.0 + 2.0 * yes + no),
@@ -122,7 +128,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
         source: CONSENSUS,
         parameters: GRAY_LAMPORT_PARAMETERS,
         evaluate: |args| {
-            let (managers, faults) = (args.number(1), args.number(2));
+            let managers = args.number(1);
+            let faults = args.number(2);
             Some(match (args.keyword(0), args.keyword(3)) {
                 ("TwoPhaseCommit", "Apart") => 3.0 * managers - 1.0,
                 ("TwoPhaseCommit", _) => 3.0 * managers - 3.0,
@@ -139,7 +146,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
         source: CONSENSUS,
         parameters: GRAY_LAMPORT_PARAMETERS,
         evaluate: |args| {
-            let (managers, faults) = (args.number(1), args.number(2));
+            let managers = args.number(1);
+            let faults = args.number(2);
             let one_log = args.keyword(0) == "TwoPhaseCommit";
             Some(managers + 1.0 + if one_log { 0.0 } else { faults })
         },
@@ -186,7 +194,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
             ("delay", ParameterType::Span),
         ],
         evaluate: |args| {
-            let (down, inquiry) = (args.number(0), args.number(1));
+            let down = args.number(0);
+            let inquiry = args.number(1);
             Some(libm::ceil(down / inquiry) * inquiry + 2.0 * args.number(2))
         },
     },

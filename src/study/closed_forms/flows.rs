@@ -64,7 +64,9 @@ pub(super) const FORMS: &[ClosedForm] = &[
             ("force", ParameterType::Span),
         ],
         evaluate: |args| {
-            let (interval, link, force) = (args.number(0), args.number(1), args.number(2));
+            let interval = args.number(0);
+            let link = args.number(1);
+            let force = args.number(2);
             let wait = (interval - force).max(0.0);
             let poll_delay = if interval > 0.0 { wait * wait / (2.0 * interval) } else { 0.0 };
             Some(poll_delay + 3.0 * link + 2.0 * force)
@@ -90,7 +92,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
         source: "a request and a response per step and per compensation",
         parameters: &[("steps", ParameterType::Count), ("fails", ParameterType::Count)],
         evaluate: |args| {
-            let (steps, fails) = (args.number(0), args.number(1));
+            let steps = args.number(0);
+            let fails = args.number(1);
             Some(if fails < 1.0 { 2.0 * steps } else { 2.0 * fails + 2.0 * (fails - 1.0) })
         },
     },

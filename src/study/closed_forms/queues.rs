@@ -25,7 +25,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
         ],
         // Writes go to one server only.
         evaluate: |args| {
-            let (servers, customers) = (args.number(0), args.number(1));
+            let servers = args.number(0);
+            let customers = args.number(1);
             let busy = servers * customers / (customers + servers - 1.0);
             (args.number(4) >= 1.0).then_some(busy * args.number(3) / args.number(2))
         },
@@ -55,7 +56,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
             ("variation", ParameterType::Count),
         ],
         evaluate: |args| {
-            let (work, load) = (args.number(2), args.number(0) * args.number(2) / args.number(1));
+            let work = args.number(2);
+            let load = args.number(0) * args.number(2) / args.number(1);
             let wait = load * work * (1.0 + args.number(3)) / (2.0 * (1.0 - load));
             (load < 1.0).then_some(work + wait)
         },
@@ -104,8 +106,11 @@ pub(super) const FORMS: &[ClosedForm] = &[
 /// Returns the mean response time including the round trip, by mean-value analysis: an arriving
 /// customer sees the queue of a system with one customer fewer.
 fn mean_response(args: &FormulaArguments) -> f64 {
-    let (servers, service, round_trip) = (args.number(0), args.number(2), 2.0 * args.number(3));
-    let (mut waiting, mut total) = (0.0, 0.0);
+    let servers = args.number(0);
+    let service = args.number(2);
+    let round_trip = 2.0 * args.number(3);
+    let mut waiting = 0.0;
+    let mut total = 0.0;
     for customers in 1..=args.count(1) {
         let response = service * (1.0 + waiting / servers);
         total = response + round_trip;

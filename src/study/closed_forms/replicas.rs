@@ -28,7 +28,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
             ("down", ParameterType::Probability),
         ],
         evaluate: |args| {
-            let (replicas, down) = (args.count(0), args.number(2));
+            let replicas = args.count(0);
+            let down = args.number(2);
             let up = |k| choose(replicas, k) * power(1.0 - down, k) * power(down, replicas - k);
             Some((args.count(1)..=replicas).map(up).sum())
         },
@@ -44,7 +45,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
             ("versions", ParameterType::Count),
         ],
         evaluate: |args| {
-            let (replicas, reads) = (args.count(0), args.count(1));
+            let replicas = args.count(0);
+            let reads = args.count(1);
             let stale_replicas = replicas.checked_sub(args.count(2))?;
             Some(power(choose(stale_replicas, reads) / choose(replicas, reads), args.count(3)))
         },
@@ -62,7 +64,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
             ("after", ParameterType::Span),
         ],
         evaluate: |args| {
-            let (replicas, reads) = (args.count(0), args.count(1));
+            let replicas = args.count(0);
+            let reads = args.count(1);
             let stale_replicas = replicas.checked_sub(args.count(2))?;
             let missed = choose(stale_replicas, reads) / choose(replicas, reads);
             Some(missed * libm::exp(-args.number(1) * args.number(4) / args.number(3)))
@@ -78,7 +81,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
             ("mean", ParameterType::Span),
         ],
         evaluate: |args| {
-            let (replicas, quorum) = (args.count(0), args.count(1));
+            let replicas = args.count(0);
+            let quorum = args.count(1);
             let first = replicas.checked_sub(quorum)? + 1;
             Some(args.number(2) * (first..=replicas).map(|nth| 1.0 / f64::from(nth)).sum::<f64>())
         },
@@ -132,7 +136,8 @@ pub(super) const FORMS: &[ClosedForm] = &[
         source: "two offsets, each uniform within E",
         parameters: &[("offset", ParameterType::Span), ("gap", ParameterType::Span)],
         evaluate: |args| {
-            let (offset, margin) = (args.number(0), 2.0 * args.number(0) - args.number(1));
+            let offset = args.number(0);
+            let margin = 2.0 * args.number(0) - args.number(1);
             Some(if margin <= 0.0 { 0.0 } else { margin * margin / (8.0 * offset * offset) })
         },
     },

@@ -171,7 +171,8 @@ impl Driver<'_> {
             }
             "cancel_timer" => _ = self.timers.remove(&effect.required("id")?),
             "database_send" => {
-                let (number, bytes) = (effect.required("connection")?, from_hex(effect)?);
+                let number = effect.required("connection")?;
+                let bytes = from_hex(effect)?;
                 self.clients.entry(number).or_default().receive(&bytes);
                 self.serve(number).map_err(describe)?;
             }
@@ -192,8 +193,8 @@ impl Driver<'_> {
     }
 
     fn serve(&mut self, number: u64) -> Result<(), Failure> {
-        let (client, now) =
-            (self.clients.entry(number).or_default(), START + (self.now / 1_000) as i64);
+        let client = self.clients.entry(number).or_default();
+        let now = START + (self.now / 1_000) as i64;
         let Some((bytes, _)) = client.run(self.proxy, now, number)? else {
             let waits = Failure::new(
                 FailureKind::Unsupported,

@@ -22,7 +22,8 @@ const GATEWAY: usize = 0;
 
 pub(super) fn describe(model: &Model, calls: &[CallSignature], root: Place<'_>) -> Architecture {
     let components = components(model);
-    let (deploys, caveats) = (deploys(model, root), super::caveats::of(model));
+    let deploys = deploys(model, root);
+    let caveats = super::caveats::of(model);
     let architecture = Architecture { components, links: Vec::new(), deploys, caveats };
     let mut graph = Graph { model, architecture };
     for call in calls {
@@ -78,7 +79,8 @@ fn deploys(model: &Model, root: Place<'_>) -> Vec<(Duration, Span)> {
 fn components(model: &Model) -> Vec<architecture::Component> {
     let mut components = Vec::new();
     for replicas in model.nodes.chunk_by(|one, other| one.0.role == other.0.role) {
-        let (role, component) = (replicas[0].0.role, replicas[0].1);
+        let role = replicas[0].0.role;
+        let component = replicas[0].1;
         let kind = match component {
             Component::Gateway => ComponentKind::Gateway,
             Component::Monitor => ComponentKind::Monitor,

@@ -80,7 +80,8 @@ impl Caveats {
 
     fn add_databases(&mut self, model: &Model) {
         for (database, schema) in model.databases.iter().zip(&model.schemas) {
-            let (name, settings) = (database.name, &database.settings);
+            let name = database.name;
+            let settings = &database.settings;
             match settings.isolation {
                 Some(Isolation::ReadCommitted) => {
                     let text = "`isolation: ReadCommitted`: a plain read takes no lock, and sees only commits";
@@ -121,7 +122,8 @@ impl Caveats {
 
     fn add_brokers(&mut self, model: &Model) {
         for broker in &model.brokers {
-            let (name, settings) = (broker.name, &broker.settings);
+            let name = broker.name;
+            let settings = &broker.settings;
             if settings.unclean_election {
                 let text =
                     "`unclean_election: true`: a replica that lacks events can become leader";
@@ -213,7 +215,8 @@ impl Caveats {
 
     fn add_queues(&mut self, model: &Model) {
         for queue in &model.queues {
-            let (name, settings) = (queue.name, &queue.settings);
+            let name = queue.name;
+            let settings = &queue.settings;
             let text = format!(
                 "`visibility_timeout: {}`: it then redelivers a job, even if its handler still runs",
                 settings.visibility_timeout
@@ -270,7 +273,8 @@ impl Caveats {
     fn add_stores(&mut self, model: &Model) {
         for Named { name, settings } in &model.views {
             settings.caveats().iter().for_each(|text| self.add(*name, Use, None, text));
-            let (topic, key) = (&model.topic(settings.from).settings, settings.key);
+            let topic = &model.topic(settings.from).settings;
+            let key = settings.key;
             if settings.depends_on_arrival() && 1 < topic.partitions && topic.key != Some(key) {
                 let text =
                     format!("partitions that are not by {key}, so its events can be reordered");

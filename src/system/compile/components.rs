@@ -76,7 +76,8 @@ impl Compiler<'_> {
         self.add_queues();
         self.add_services();
         self.add_externals();
-        let (settings, root) = (self.settings, self.root);
+        let settings = self.settings;
+        let root = self.root;
         for (name, cache) in settings.caches.iter() {
             self.check_bounds(cache, root.field("caches").entry(name));
             self.model.caches.push(Named { name, settings: cache.clone() });
@@ -104,7 +105,8 @@ impl Compiler<'_> {
                 Planned(name, count(it), component(index), place.key(name))
             })
         }
-        let (settings, root) = (self.settings, self.root);
+        let settings = self.settings;
+        let root = self.root;
         let polled =
             settings.services.iter().filter(|(_, it)| matches!(it.outbox, Some(Relay::Polling(_))));
         let relays = polled.zip(settings.connectors.0.len()..).map(|((name, _), feed)| {
@@ -194,8 +196,8 @@ impl Compiler<'_> {
         rule: CommitRule,
         defers_syncs: bool,
     ) -> Group {
-        let (members, monitor) =
-            (self.nodes_of(name), self.nodes_of("monitor".into()).iter().next());
+        let members = self.nodes_of(name);
+        let monitor = self.nodes_of("monitor".into()).iter().next();
         let failover = match (failover, monitor) {
             (Failover::After(timeout), Some(monitor)) if members.len() > 1 => {
                 Some(replicated_log::Failover { monitor, timeout })
@@ -320,8 +322,8 @@ impl Compiler<'_> {
             let group = self.group(name, settings.failover, rule, settings.sync_after.is_some());
             self.model.brokers.push(Replicated { name, group, settings: settings.clone() });
             for (name, topic) in settings.topics.iter() {
-                let (topics, is_taken) =
-                    (place.field("topics"), self.model.topics.contains_key(&name));
+                let topics = place.field("topics");
+                let is_taken = self.model.topics.contains_key(&name);
                 self.check_bounds(topic, topics.entry(name));
                 if !self.check_unique(
                     "topic",
@@ -354,7 +356,8 @@ impl Compiler<'_> {
 
     fn add_services(&mut self) {
         for (name, settings) in self.settings.services.iter() {
-            let (place, nodes) = (self.root.field("services").entry(name), self.nodes_of(name));
+            let place = self.root.field("services").entry(name);
+            let nodes = self.nodes_of(name);
             self.check_bounds(settings, place);
             self.check_bounds(&settings.consumer, place.field("consumer"));
             if let Some(policy) = &settings.consumer.dead_letters {
@@ -368,10 +371,9 @@ impl Compiler<'_> {
             }
             self.check_deploy(settings, place);
             for (index, handler) in settings.handlers.iter().enumerate().take(NAMES_MAX + 1) {
-                let (trigger, span) = (
-                    &handler.on,
-                    place.field("handlers").item(index).field("on").literal(handler.on.name()),
-                );
+                let trigger = &handler.on;
+                let span =
+                    place.field("handlers").item(index).field("on").literal(handler.on.name());
                 let is_taken = settings.handlers[..index].iter().any(|other| {
                     other.on.name() == trigger.name() && !are_versions(other, handler)
                 });

@@ -165,7 +165,9 @@ impl<'a> Compiler<'a> {
         place: Place<'_>,
     ) -> Option<()> {
         let condition = self.expression(when, None, place.field("when"));
-        let (start, once, last_row) = (code.push(Control::Repeat), scope.once, scope.last_row);
+        let start = code.push(Control::Repeat);
+        let once = scope.once;
+        let last_row = scope.last_row;
         code.add_list(self, then, Runs::AsBranch, scope, place.field("then"));
         let after_then = (std::mem::replace(&mut scope.once, once), scope.last_row);
         scope.last_row = last_row;

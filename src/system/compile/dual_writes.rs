@@ -22,7 +22,8 @@ pub(super) fn pair(list: &mut [Instruction], indexes: &[usize]) {
     let has_write = indexes.iter().any(|&index| list[index].kind.is_write());
     let before = has_write.then_some(DualWrite::Before);
     // The last transaction that stores anything, and whether another has run since.
-    let (mut last_write, mut is_last_transaction) = (None, false);
+    let mut last_write = None;
+    let mut is_last_transaction = false;
     for &index in indexes {
         let (earlier, [Instruction { step, kind, .. }, ..]) = list.split_at_mut(index) else {
             unreachable!("the indexes are within the list")

@@ -151,10 +151,12 @@ pub(super) fn declare_tables(
         let own = model.tables.iter().filter(|(_, table)| table.database == index);
         let keyed = own.map(|(&name, table)| {
             let row = row(name);
-            let (columns, initial) = (row.symbols(), table.initial.clone());
+            let columns = row.symbols();
+            let initial = table.initial.clone();
             KeyedTable { name, key: table.key, columns, is_open: row.is_open, initial }
         });
-        let (database, schema) = (model.databases[index].name, model.schemas[index].clone());
+        let database = model.databases[index].name;
+        let schema = model.schemas[index].clone();
         let place = root.field("databases").entry(database);
         let schema_literal =
             model.databases[index].settings.schema.as_ref().map(|_| place.field("schema").extent());
@@ -238,8 +240,8 @@ fn declare_components(model: &Model, sinks: &BTreeMap<Sink, FieldSet>, events: &
             &none,
         );
     }
-    let (term, replicated) =
-        (FieldSet::of(["term".into()]), model.brokers.iter().map(|broker| broker.name));
+    let term = FieldSet::of(["term".into()]);
+    let replicated = model.brokers.iter().map(|broker| broker.name);
     for name in replicated.chain(model.databases.iter().map(|database| database.name)) {
         events.add_all(name, &[("elected", "A replica begins a new term as the leader.")], &term);
     }

@@ -23,7 +23,8 @@ use crate::{
 impl Compiler<'_> {
     pub(super) fn add_externals(&mut self) {
         for (api, settings) in self.settings.externals.iter() {
-            let (place, nodes) = (self.root.field("externals").entry(api), self.nodes_of(api));
+            let place = self.root.field("externals").entry(api);
+            let nodes = self.nodes_of(api);
             self.check_bounds(settings, place);
             let place = place.field("operations");
             // Each one scans the others, and the first beyond the limit is already an error.

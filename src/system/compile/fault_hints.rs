@@ -108,11 +108,13 @@ impl Builder<'_> {
     fn add_stores(&mut self) {
         let model = self.model;
         for (index, database) in model.databases.iter().enumerate() {
-            let (nodes, settings) = (self.nodes_of(Component::Database(index)), &database.settings);
+            let nodes = self.nodes_of(Component::Database(index));
+            let settings = &database.settings;
             self.add_replicas(nodes, settings.failover, settings.degrade_after);
         }
         for (index, broker) in model.brokers.iter().enumerate() {
-            let (nodes, settings) = (self.nodes_of(Component::Broker(index)), &broker.settings);
+            let nodes = self.nodes_of(Component::Broker(index));
+            let settings = &broker.settings;
             self.add_replicas(nodes, settings.failover, Some(settings.lag_max));
         }
     }
@@ -245,7 +247,8 @@ impl Builder<'_> {
     }
 
     fn add_program(&mut self, index: usize, nodes: NodeSet) {
-        let (model, program) = (self.model, &self.model.programs[index]);
+        let model = self.model;
+        let program = &self.model.programs[index];
         self.hints.clock_readers = self.hints.clock_readers.union(nodes);
         program.calls.iter().for_each(|callee| self.add_route(callee.route));
         model.leases.iter().for_each(|lease| self.add_takeover(nodes, lease.settings.ttl));

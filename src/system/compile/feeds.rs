@@ -94,7 +94,8 @@ impl Compiler<'_> {
         if self.broker_of(topic, place).is_none() {
             return false;
         }
-        let (broker, feed) = (self.model.topic(topic).nodes, &self.model.feeds[usize::from(index)]);
+        let broker = self.model.topic(topic).nodes;
+        let feed = &self.model.feeds[usize::from(index)];
         let has_other_broker =
             feed.topics.iter().any(|&other| self.model.topic(other).nodes != broker);
         if has_other_broker || feed.database.is_some_and(|other| other != database) {

@@ -89,7 +89,8 @@ struct Flow<'a> {
 }
 
 pub(super) fn analyze(model: &Model, calls: &[CallSignature], root: Place<'_>) -> Analysis {
-    let (sinks, analysis) = (BTreeMap::new(), Analysis::default());
+    let sinks = BTreeMap::new();
+    let analysis = Analysis::default();
     let mut flow = Flow {
         model,
         root,
@@ -371,7 +372,8 @@ impl Flow<'_> {
     }
 
     fn run_saga(&mut self, index: usize, mut fields: FieldSet) {
-        let (saga, outer) = (&self.model.sagas[index], self.span);
+        let saga = &self.model.sagas[index];
+        let outer = self.span;
         self.span = saga.span;
         self.emit(saga.name, "started", "The saga's start commits.", &fields);
         saga.calls.iter().for_each(|call| self.call(call.forward.0, &mut fields));

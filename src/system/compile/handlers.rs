@@ -68,7 +68,8 @@ impl<'a> Compiler<'a> {
         self.check_pools();
         let databases: Vec<Symbol> = self.settings.databases.names().collect();
         for (service, (name, settings)) in self.settings.services.iter().enumerate() {
-            let (place, errors) = (self.root.field("services").entry(name), self.errors.len());
+            let place = self.root.field("services").entry(name);
+            let errors = self.errors.len();
             let database = settings
                 .database
                 .and_then(|it| self.find("database", it, place.field("database"), &databases));
@@ -125,7 +126,8 @@ impl<'a> Compiler<'a> {
         service: Place<'_>,
         place: Place<'_>,
     ) -> Handler {
-        let (name, errors) = (scope.handler, self.errors.len());
+        let name = scope.handler;
+        let errors = self.errors.len();
         scope.once =
             settings.once_per.map(|field| (field, self.undone_handler(settings, scope, place)));
         if let (Some(_), None) = (settings.undoes, settings.once_per) {
@@ -159,7 +161,8 @@ impl<'a> Compiler<'a> {
         let dead_letter = self.connect_trigger(&settings.on, scope, service, place);
         let end_step =
             self.step(&format!("{name}.end"), "The handler has run its last action.", place.span());
-        let (trigger, version) = (settings.on.clone(), settings.version);
+        let trigger = settings.on.clone();
+        let version = settings.version;
         Handler { name, trigger, version, actions, on_failure, dead_letter, end_step }
     }
 
@@ -171,7 +174,8 @@ impl<'a> Compiler<'a> {
         service: Place<'_>,
         place: Place<'_>,
     ) -> Vec<Instruction> {
-        let (name, mut dead_letter) = (scope.handler, Vec::new());
+        let name = scope.handler;
+        let mut dead_letter = Vec::new();
         match *trigger {
             Trigger::Job(queue, _) => self.add_worker(scope.service, queue, place.field("on")),
             Trigger::Event(topic, event) => {
@@ -246,7 +250,8 @@ impl<'a> Compiler<'a> {
         place: Place<'_>,
     ) -> Option<InstructionKind> {
         use InstructionKind as Kind;
-        let (settings, attempts) = (self.settings, STORAGE_ATTEMPTS);
+        let settings = self.settings;
+        let attempts = STORAGE_ATTEMPTS;
         Some(match *action {
             Action::Publish(topic, name) => {
                 self.check_name(name, place.item(1).span());

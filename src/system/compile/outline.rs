@@ -103,7 +103,8 @@ impl Outline {
                 Some(field) => (format!("{path}.{field}"), place.field(field)),
                 None => (format!("{path}[0]"), place.item(0)),
             };
-            let (first, handler) = (self.code.actions.len(), self.code.handlers.len());
+            let first = self.code.actions.len();
+            let handler = self.code.handlers.len();
             let range = first..first + actions.len();
             self.code.lists.push(actions::List {
                 handler,
@@ -129,7 +130,8 @@ impl Outline {
     }
 
     fn add_action(&mut self, action: &Action, model: &Model, place: Place<'_>) {
-        let (index, kind) = (self.code.actions.len(), describe(action, model));
+        let index = self.code.actions.len();
+        let kind = describe(action, model);
         let (reads, writes) = match (&kind, action) {
             (&ActionKind::Row { table, access: RowAccess::Write(_) }, _)
             | (_, &Action::Append { stream: table, .. }) => (Vec::new(), vec![table]),
@@ -222,8 +224,8 @@ impl Outline {
         literal: Span,
     ) -> Option<usize> {
         let index = self.code.action_at(literal)?;
-        let (action, name) =
-            (&mut self.code.actions[index], |table: usize| schema.tables()[table].name);
+        let action = &mut self.code.actions[index];
+        let name = |table: usize| schema.tables()[table].name;
         action.statement = Some(SqlText::new(text, literal));
         action.is_by_key = action.statement.as_ref().is_some_and(|sql| sql.is_by_key(schema));
         action.reads = statement.reads().into_iter().map(name).collect();

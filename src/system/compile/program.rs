@@ -42,7 +42,8 @@ impl Compiler<'_> {
         let Action::Program { fields, calls, publishes, enqueues, emits, steps } = action else {
             return None;
         };
-        let (handler, timeout) = (scope.handler, scope.settings.storage_timeout);
+        let handler = scope.handler;
+        let timeout = scope.settings.storage_timeout;
         if self.has_program(scope) {
             let help = "a handler has one function in the program; merge the two";
             self.error(place.span(), format!("`{handler}` has a second `Program`"), help);

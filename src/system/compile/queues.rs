@@ -30,7 +30,8 @@ const SQS_DELAY_HELP: &str = "store the job with its due time, and enqueue it fr
 impl Compiler<'_> {
     /// Warns of the settings and the `Enqueue` actions that exceed a limit of SQS.
     pub(super) fn check_sqs_limits(&mut self) {
-        let (model, warnings) = (&self.model, &mut self.warnings);
+        let model = &self.model;
+        let warnings = &mut self.warnings;
         let mut warn = |span: Span, what: &str, help: &str| {
             let warning =
                 Diagnostic::warning(Code::BadSetting, span, format!("SQS rejects {what}"));
@@ -69,8 +70,8 @@ impl Compiler<'_> {
 
     pub(super) fn add_queues(&mut self) {
         for (index, (name, settings)) in self.settings.queues.iter().enumerate() {
-            let (queues, is_taken) =
-                (self.root.field("queues"), self.model.topics.contains_key(&name));
+            let queues = self.root.field("queues");
+            let is_taken = self.model.topics.contains_key(&name);
             let place = queues.entry(name);
             self.check_bounds(settings, place);
             if let Some(policy) = &settings.dead_letters {
@@ -84,7 +85,8 @@ impl Compiler<'_> {
             self.check_unique("queue", name, queues.key(name), self.model.topics.len(), is_taken);
             let key =
                 if let JobOrder::PerGroup(field) = settings.order { Some(field) } else { None };
-            let (nodes, topic) = (self.nodes_of(name), TopicSettings { partitions: 1, key });
+            let nodes = self.nodes_of(name);
+            let topic = TopicSettings { partitions: 1, key };
             self.model
                 .topics
                 .insert(name, TopicModel { nodes, queue: Some(index), settings: topic });

@@ -36,7 +36,9 @@ impl<'a> Compiler<'a> {
             self.error(place.field("steps").span(), message, "list the calls in `steps`");
             return None;
         }
-        let (mut plan, mut calls, errors) = (SagaPlan::default(), Vec::new(), self.errors.len());
+        let mut plan = SagaPlan::default();
+        let mut calls = Vec::new();
+        let errors = self.errors.len();
         for (index, step) in steps.iter().enumerate() {
             let place = place.field("steps").item(index);
             let planned = self.plan_step(step, plan.steps.last(), calls.len(), place);
@@ -67,8 +69,10 @@ impl<'a> Compiler<'a> {
         let database = self.model.databases[scope.database?].group.members;
         let route = self.storage_route(database, scope.settings.storage_timeout, STORAGE_ATTEMPTS);
         self.model.services[scope.service].saga_route = Some(route);
-        let (name, no_ops) = (qualified(scope.handler, "saga"), Shared::new(Vec::new()));
-        let (service, span) = (scope.service, place.extent());
+        let name = qualified(scope.handler, "saga");
+        let no_ops = Shared::new(Vec::new());
+        let service = scope.service;
+        let span = place.extent();
         self.model.sagas.push(SagaModel { name, service, span, plan, calls, done, undone, no_ops });
         (self.errors.len() == errors).then(|| self.model.sagas.len() - 1)
     }

@@ -101,7 +101,8 @@ impl Compiler<'_> {
                 continue;
             };
             totals[index] += u32::from(service.instances) * u32::from(pool.size);
-            let (total, database) = (totals[index], &databases[index]);
+            let total = totals[index];
+            let database = &databases[index];
             if let Some(limit) = database.settings.max_connections.filter(|limit| *limit < total) {
                 let message = format!(
                     "the pools can keep {total} connections open, but `{}` has `max_connections: {limit}`",

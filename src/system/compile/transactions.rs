@@ -119,7 +119,8 @@ impl<'a> Compiler<'a> {
     ) -> Option<InstructionKind> {
         let is_standby_read = matches!(action, Action::ReadStandby(_));
         let mut draft = if is_standby_read { Draft::default() } else { Draft::within(scope) };
-        let (errors, may_write) = (self.errors.len(), self.may_write(action, scope));
+        let errors = self.errors.len();
+        let may_write = self.may_write(action, scope);
         self.add_once(is_certain && may_write, &mut draft, scope, place);
         match *action {
             Action::Transaction(ref actions) => {

@@ -223,7 +223,8 @@ impl Broker {
     }
 
     fn produce(&mut self, to: ReplyTo, batch: &Produce, ctx: &mut Ctx<'_>) {
-        let (settings, request) = (&self.model(ctx).settings, to.request());
+        let settings = &self.model(ctx).settings;
+        let request = to.request();
         if !(settings.idempotent_producers && self.topics.state(ctx).appended.contains(&request)) {
             count_direct(batch, ctx);
             let at = ctx.now();

@@ -53,7 +53,8 @@ impl Cache {
 
     /// Lists the entries that were filled last.
     pub(crate) fn card(&self, model: &Model) -> Card {
-        let (settings, mut filled) = (&model.caches[self.index].settings, Vec::new());
+        let settings = &model.caches[self.index].settings;
+        let mut filled = Vec::new();
         for slot in self.slots.values() {
             if let Slot::Filled(fields, at) = slot {
                 filled.push((*at, fields));

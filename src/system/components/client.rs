@@ -137,7 +137,8 @@ impl<W: Copy> Client<W> {
             Pick::Leader | Pick::Standby => leader,
             Pick::Any => any_of(deploy::routable(route.nodes, ctx), topic, ctx),
         };
-        let (id, request) = (CallId(self.next_id()), NumberedRequest { request, attempt: 0 });
+        let id = CallId(self.next_id());
+        let request = NumberedRequest { request, attempt: 0 };
         if self
             .caller
             .call::<Response, System>(id, (node, request), route.policy(ctx), ctx)
@@ -221,7 +222,8 @@ impl<W: Copy> Client<W> {
             Component::Service(service) => model.services[service].statement_timeout.is_some(),
             _ => false,
         };
-        let (now, timeout) = (ctx.true_time(), route.policy(ctx).timeout);
+        let now = ctx.true_time();
+        let timeout = route.policy(ctx).timeout;
         let limit = if ctx.probe(*node).is_some() { LOSS_WAIT_MAX } else { PARTITION_WAIT_MAX };
         if is_written || request.is_poll() || now.saturating_since(stall.since) >= limit {
             return None;
@@ -238,7 +240,8 @@ impl<W: Copy> Client<W> {
         ctx: &mut Ctx<'_>,
     ) -> Option<(W, Response)> {
         let call = self.open.get_mut(&id)?;
-        let (route, failed) = (call.route, call.node);
+        let route = call.route;
+        let failed = call.node;
         if reason == Reason::Timeout {
             reach_at(failed, Situation::TimedOut, ctx);
         }
@@ -252,7 +255,8 @@ impl<W: Copy> Client<W> {
             }
             call.node = *leader;
         }
-        let (waiter, next) = (call.waiter, call.node);
+        let waiter = call.waiter;
+        let next = call.node;
         if reason == Reason::Timeout && !route.is_repeatable {
             self.abandon(id, ctx);
             return Some((waiter, Response::Failed(reason)));

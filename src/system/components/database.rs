@@ -131,7 +131,8 @@ impl Database {
     }
 
     pub(crate) fn on_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
-        let (group, mut election) = (&self.model(ctx).group, None);
+        let group = &self.model(ctx).group;
+        let mut election = None;
         match timer {
             Timer::Log(timer) => self.data.replica.on_timer(timer, group, ctx),
             Timer::AnswerFeed(feed) => self.answer_feed(feed, ctx),
@@ -205,7 +206,8 @@ impl Database {
     /// Returns the end of the prefix of its log that a standby serves. One of PostgreSQL shows all
     /// that it has, also a commit that still waits for another standby.
     fn replayed(&self, ctx: &Ctx<'_>) -> Option<u32> {
-        let (settings, replica) = (&self.model(ctx).settings, &self.data.replica);
+        let settings = &self.model(ctx).settings;
+        let replica = &self.data.replica;
         let shows_all = settings.is_postgresql() && ModelVersion::V3 <= model(ctx).version;
         match replica.following() {
             Some(_) if !shows_all => Some(replica.commit()),
@@ -293,7 +295,8 @@ impl Database {
             return self.run_in_session(to, transaction, ctx);
         }
         self.note_contention(&transaction, ctx);
-        let (next, pairing) = (self.next_commit(ctx), transaction.pairing.take());
+        let next = self.next_commit(ctx);
+        let pairing = transaction.pairing.take();
         let (changes, response) =
             transaction::execute(self.data.state(ctx), transaction, to, next, ctx);
         let feeds: List<u16> = changes.iter().filter_map(Change::feed).collect();
@@ -306,7 +309,8 @@ impl Database {
     /// Hands the claimant the sagas that were not renewed in time. Their new epoch fences the
     /// instance that ran them.
     fn claim_sagas(&mut self, to: ReplyTo, claim: &SagaClaim, ctx: &mut Ctx<'_>) {
-        let (model, now) = (model(ctx), ctx.now());
+        let model = model(ctx);
+        let now = ctx.now();
         let timeout = model.services[claim.service].settings.resume_sagas_after;
         let sagas = &self.data.state(ctx).sagas;
         self.renewed.retain(|id, _| sagas.contains_key(id));

@@ -229,7 +229,8 @@ impl External {
     }
 
     fn execute(&mut self, to: ReplyTo, mut call: Invocation, ctx: &mut Ctx<'_>) {
-        let (model, fields) = (operation(call.operation, ctx), &call.context.fields);
+        let model = operation(call.operation, ctx);
+        let fields = &call.context.fields;
         if let Some(read @ (_, per)) = model.reads {
             let effect = fields.get(per).and_then(|value| self.effects[&read].get(&value));
             let found = |effect: &Fields| Response::Done(effect.clone().into());
@@ -240,8 +241,8 @@ impl External {
             let values: Vec<_> = model.parameters.iter().map(|&name| fields.get(name)).collect();
             id_of(&(call.operation, values))
         });
-        let (lifetime, at) =
-            (super::model(ctx).externals[self.index].settings.idempotency_keys, ctx.now());
+        let lifetime = super::model(ctx).externals[self.index].settings.idempotency_keys;
+        let at = ctx.now();
         let key = self.key_of(&call);
         let is_current = |(_, stored_at): &&(Outcome, Time)| {
             lifetime.is_some_and(|it| at.saturating_since(*stored_at) < it)
@@ -259,8 +260,8 @@ impl External {
         let outcome = match stored {
             Some(_) if key.is_some_and(|key| self.signatures.get(&key).copied() != signature) => {
                 let reason = Reason::Refusal(IDEMPOTENCY_ERROR.into());
-                let (name, fields) =
-                    (qualified(call.operation, "refused"), reason.added_to(fields.clone()));
+                let name = qualified(call.operation, "refused");
+                let fields = reason.added_to(fields.clone());
                 ctx.emit_facts(None, |facts| facts.emit_fields(name, &fields));
                 Outcome::Refusal(reason)
             }

@@ -53,7 +53,8 @@ impl LeaseService {
         let mut leases: Vec<&LeaseRecord> = self.leases.values().collect();
         leases.order_by_key(|lease| lease.until);
         let cells = leases[leases.len().saturating_sub(LISTED_MAX)..].iter().map(|lease| {
-            let (holder, until) = (context.name(lease.request.0), lease.until.as_seconds_text(3));
+            let holder = context.name(lease.request.0);
+            let until = lease.until.as_seconds_text(3);
             let text = format!("{holder} has token {} until {until}", lease.token);
             CardCell::new(text).caption(format!("{name}={}", lease.key))
         });

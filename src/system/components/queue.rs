@@ -84,7 +84,9 @@ pub(crate) struct Queue {
 impl Queue {
     /// Counts the jobs by their state, and lists the oldest.
     pub(crate) fn card(&self, context: &card::Context<'_>) -> Card {
-        let (mut waiting, mut held, mut cells) = (0, 0, Vec::new());
+        let mut waiting = 0;
+        let mut held = 0;
+        let mut cells = Vec::new();
         for (_, job) in self.jobs.iter() {
             let (count, state, tone) = match job.state {
                 State::Ready => (&mut waiting, "ready".to_owned(), Tone::Plain),
@@ -204,7 +206,8 @@ impl Queue {
     }
 
     fn add(&mut self, event: &Shared<Event>, batch: &Produce, ctx: &mut Ctx<'_>) {
-        let (Named { name, settings }, now) = (self.model(ctx), ctx.now());
+        let Named { name, settings } = self.model(ctx);
+        let now = ctx.now();
         let fields = &event.context.fields;
         let key = settings.deduplication.map(|window| {
             let key = match settings.deduplicate_by.and_then(|field| fields.get(field)) {
@@ -234,7 +237,8 @@ impl Queue {
             JobOrder::Strict => Some(Scalar::Int(0)),
             JobOrder::PerGroup(field) => fields.get(field),
         };
-        let (delay, number) = (batch.delay.unwrap_or(settings.delay), self.jobs.next_number());
+        let delay = batch.delay.unwrap_or(settings.delay);
+        let number = self.jobs.next_number();
         let state = if delay.is_zero() { State::Ready } else { State::Delayed(now + delay) };
         let sent = Produce { events: List::from(vec![event.clone()]), ..*batch };
         self.log(QueueRecord::Added(Box::new(Addition { sent, state, group, key })), ctx);
@@ -319,7 +323,8 @@ impl Queue {
     }
 
     fn deliver(&mut self, worker: NodeId, boot: u16, ctx: &mut Ctx<'_>) -> Option<DeliveredJob> {
-        let (settings, choices) = (&self.model(ctx).settings, self.jobs.ready().take(16).count());
+        let settings = &self.model(ctx).settings;
+        let choices = self.jobs.ready().take(16).count();
         let is_random = settings.order == JobOrder::Any && choices > 1;
         let index = if is_random { ctx.choose("job", Topic::NONE, choices as u64) } else { 0 };
         let number = self.jobs.ready().nth(index as usize)?;
@@ -364,7 +369,8 @@ impl Queue {
     }
 
     fn settle(&mut self, Settle(receipt, progress): Settle, ctx: &mut Ctx<'_>) {
-        let (Named { name, settings }, number) = (self.model(ctx), receipt.job);
+        let Named { name, settings } = self.model(ctx);
+        let number = receipt.job;
         let Some(job) = self.jobs.get(number).filter(|_| self.accepts(receipt, progress, ctx))
         else {
             return;

@@ -43,7 +43,8 @@ pub(super) struct ReplicatedState<S, E: 'static> {
 
 impl<S: Default, E> Default for ReplicatedState<S, E> {
     fn default() -> Self {
-        let (replica, applied) = (Replica::default(), Position::default());
+        let replica = Replica::default();
+        let applied = Position::default();
         Self { replica, state: S::default(), applied, reported: 0, held: VecDeque::new() }
     }
 }
@@ -155,7 +156,8 @@ impl<S: StateMachine<Entry = E>, E: Clone> ReplicatedState<S, E> {
     ) {
         let commit = self.replica.commit();
         assert!(self.reported <= commit, "a leader's commit index never decreases");
-        let (log, key_of) = (self.replica.log(), |position| id_of(&(component, position)));
+        let log = self.replica.log();
+        let key_of = |position| id_of(&(component, position));
         if self.reported == 0 && commit > 0 {
             self.reported = ctx.skip_emitted(commit, |index| key_of(log.position(index)));
         }

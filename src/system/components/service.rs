@@ -155,7 +155,8 @@ impl Service {
         let OperationKind::Handler(handler) = model(ctx).operation(call.operation).kind else {
             unreachable!("requests are routed by the model")
         };
-        let (service, version) = (self.model(ctx), self.process.version);
+        let service = self.model(ctx);
+        let version = self.process.version;
         let is_called = |it: &Handler| it.name == call.operation && it.is_in(version);
         let handler = match service.handlers[handler].is_in(version) {
             true => handler,
@@ -297,7 +298,8 @@ impl Service {
     }
 
     pub(crate) fn waiting(&self) -> Option<String> {
-        let (handlers, sagas) = (self.tasks.len() + self.queue.len(), self.sagas.len());
+        let handlers = self.tasks.len() + self.queue.len();
+        let sagas = self.sagas.len();
         let events: usize = self.consumers.iter().map(Consumer::buffered).sum();
         let counts =
             [(handlers, "running handler"), (sagas, "open saga"), (events, "unhandled event")];

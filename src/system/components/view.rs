@@ -74,7 +74,8 @@ impl std::fmt::Debug for View {
 
 impl View {
     pub(crate) fn new(index: usize, model: &Model) -> Self {
-        let (name, settings) = (model.views[index].name, model.views[index].settings.clone());
+        let name = model.views[index].name;
+        let settings = model.views[index].settings.clone();
         Self {
             name,
             store: ViewStore::new(&settings),
@@ -127,7 +128,8 @@ impl View {
     }
 
     fn poll_all(&mut self, ctx: &mut Ctx<'_>) {
-        let (name, subscriptions) = (self.name, model(ctx).subscriptions.iter().zip(0..));
+        let name = self.name;
+        let subscriptions = model(ctx).subscriptions.iter().zip(0..);
         subscriptions
             .filter(|(it, _)| it.consumer == name)
             .for_each(|(_, index)| self.poll(index, ctx));

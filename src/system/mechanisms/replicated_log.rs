@@ -298,8 +298,10 @@ impl<E: Clone + PartialEq> Replica<E> {
         match message {
             MonitorMessage::Fence { term } if term >= self.term => {
                 self.advance_term(term, ctx);
-                let (last, is_wiped) = (self.log.last(), self.is_recovering || self.is_wiped(ctx));
-                let (group, losses) = (group.id, ctx.log_losses());
+                let last = self.log.last();
+                let is_wiped = self.is_recovering || self.is_wiped(ctx);
+                let group = group.id;
+                let losses = ctx.log_losses();
                 ctx.send(from, MonitorMessage::Fenced { group, term, last, is_wiped, losses });
             }
             // After a loss of records, the replica cannot tell whether it has led the term.

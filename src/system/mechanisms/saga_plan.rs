@@ -194,7 +194,9 @@ mod tests {
     /// Runs a saga whose calls return `outcomes` in order, then succeed. Returns the calls made and
     /// the saga's result as text, where `1` is call 1 and `-1` is its compensation.
     fn run(plan: &SagaPlan, outcomes: &[CallStatus]) -> String {
-        let (mut progress, mut outcomes, mut log) = (plan.start(), outcomes.iter(), Vec::new());
+        let mut progress = plan.start();
+        let mut outcomes = outcomes.iter();
+        let mut log = Vec::new();
         loop {
             let calls = match plan.next(&progress) {
                 Next::Calls(calls) => calls,

@@ -211,7 +211,8 @@ impl Frames {
                     *next += skip;
                 } else {
                     load_row(fields, query.columns(), rows.first());
-                    let (start, query) = (*next, query.clone());
+                    let start = *next;
+                    let query = query.clone();
                     self.stack.push(Frame::Loop { start, query, rows, current: 0 });
                 }
             }

@@ -347,7 +347,8 @@ pub(crate) struct OwedSend {
 impl OwedSend {
     pub(crate) fn report(&self, commit: Commit, at: Time, facts: &mut Facts) {
         let Self { topic, name, ref context, .. } = *self;
-        let (intent, context) = (context.intent, context.clone());
+        let intent = context.intent;
+        let context = context.clone();
         let id = id_of(&(commit, intent));
         let event = Event { id, topic, name, context, at, kind: EventKind::Change };
         event.report_committed(Some(commit), facts);

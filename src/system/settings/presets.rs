@@ -182,7 +182,8 @@ fn queue(queue: &mut QueueSettings, place: Place<'_>) {
             );
         }
         Some(QueuePreset::Sidekiq) => {
-            let (base, cap) = (Duration::from_secs(15), minutes(2400));
+            let base = Duration::from_secs(15);
+            let cap = minutes(2400);
             unless_written!(
                 queue,
                 place,
@@ -250,8 +251,8 @@ fn external(api: &mut ExternalSettings, place: Place<'_>, version: ModelVersion)
     let timeout = Duration::from_secs(10);
     for (name, operation) in &mut api.operations.0 {
         let Some(webhook) = &mut operation.webhook else { continue };
-        let (calls, place) =
-            (webhook.calls.get_or_insert_default(), place.field("operations").entry(*name));
+        let calls = webhook.calls.get_or_insert_default();
+        let place = place.field("operations").entry(*name);
         let place = place.field("webhook").field("calls");
         unless_written!(
             calls,

@@ -63,7 +63,8 @@ pub(crate) fn describe_decoded(catalog: &Catalog, value: &DecodedValue) -> Strin
 
 /// Formats an amount of a bank account: `-800` cents is `-8.00`.
 pub(crate) fn format_cents(cents: i64) -> String {
-    let (sign, cents) = (if cents < 0 { "-" } else { "" }, cents.unsigned_abs());
+    let sign = if cents < 0 { "-" } else { "" };
+    let cents = cents.unsigned_abs();
     format!("{sign}{}.{:02}", cents / 100, cents % 100)
 }
 
@@ -174,7 +175,8 @@ fn data_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
         Moves { phase: 0, .. } => "finished the migration",
         Moves { table, phase, from, to, .. } => {
             let phase = MIGRATION_PHASES.get(phase as usize).unwrap_or(&"?").replace('_', " ");
-            let (from, to) = (catalog.name(from), catalog.name(to));
+            let from = catalog.name(from);
+            let to = catalog.name(to);
             format!("entered the phase \"{phase}\" to move table {table} from {from} to {to}")
         },
         Took { op, item, quantity, left, of } => {

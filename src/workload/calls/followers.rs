@@ -170,7 +170,8 @@ fn errors(
 
 /// Returns whether `start` is the operation `target`, or follows it directly or indirectly.
 fn leads_back(entries: &[CallStream], start: Symbol, target: Symbol) -> bool {
-    let (mut reached, mut next) = (vec![start], 0);
+    let mut reached = vec![start];
+    let mut next = 0;
     while let Some(&operation) = reached.get(next) {
         for follows in entries.iter().filter(|it| it.to == operation).filter_map(|it| it.follows) {
             if !reached.contains(&follows) {

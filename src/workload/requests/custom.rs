@@ -42,7 +42,8 @@ pub(super) struct CustomRequest {
 /// Replaces the custom requests in `text` with placeholders. Returns the new text and the requests
 /// by list index.
 pub(super) fn extract(text: &str, named: &NamedValue<'_>) -> (String, Table<usize, CustomRequest>) {
-    let (mut rest, mut requests) = (text.to_owned(), Table::new());
+    let mut rest = text.to_owned();
+    let mut requests = Table::new();
     let Ok(SyntaxTree { root }) = SyntaxTree::parse_part(text, named.arguments) else {
         return (rest, requests);
     };

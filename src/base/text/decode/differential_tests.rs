@@ -104,7 +104,8 @@ fn mutate(text: &str, from: Index, length: usize, inserted: &str) -> String {
     let letters: Vec<char> = text.chars().collect();
     let from = from.index(letters.len());
     let end = (from + length).min(letters.len());
-    let (before, after) = (letters[..from].iter(), letters[end..].iter());
+    let before = letters[..from].iter();
+    let after = letters[end..].iter();
     before.copied().chain(inserted.chars()).chain(after.copied()).collect()
 }
 

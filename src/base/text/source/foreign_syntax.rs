@@ -57,7 +57,8 @@ fn is_curly(c: char) -> bool {
 
 /// Detects a curly quote at `at`, or inside a string that starts or ends there.
 fn curly_quotes(text: &str, at: usize) -> Option<Diagnostic> {
-    let (before, after) = (&text[..at], &text[at..]);
+    let before = &text[..at];
+    let after = &text[at..];
     let curly = |part: &str, from: usize| {
         part.char_indices().find(|(_, c)| is_curly(*c)).map(|(offset, c)| (from + offset, c))
     };

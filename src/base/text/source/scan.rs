@@ -88,7 +88,8 @@ impl Scanner<'_> {
     /// Parses a parenthesized unit, struct or tuple.
     fn parenthesized(&mut self, name: Option<Span>) -> ScanResult<SyntaxNode> {
         let open = self.open_bracket()?;
-        let (mut fields, mut items) = (Vec::new(), Vec::new());
+        let mut fields = Vec::new();
+        let mut items = Vec::new();
         while !self.close_bracket(')')? {
             let token = self.token();
             if matches!(self.peek(), None | Some(']' | '}')) {

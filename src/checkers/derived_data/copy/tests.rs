@@ -166,7 +166,8 @@ fn liveness_is_not_checked_while_faults_last() {
 
 #[test]
 fn late_change_is_within_the_grace_period() {
-    let (one, two) = (commit(1, Some(7)), commit(2, Some(9)));
+    let one = commit(1, Some(7));
+    let two = commit(2, Some(9));
     let exposed = copied(P1, 1, Some(7));
     // The run ends at 1 s, and the grace period is 500 ms.
     let gives = |changed, healed, verdict| {

@@ -50,7 +50,8 @@ pub(crate) fn check_level(log: &TransactionLog, level: Isolation, states_max: u6
     );
     let steps_max = states_max.saturating_mul(STEPS_PER_STATE);
     let checker = IsolationChecker { log, included, steps_max };
-    let (mut ruling, mut weakest_violated) = (checker.verdict(level), None);
+    let mut ruling = checker.verdict(level);
+    let mut weakest_violated = None;
     if matches!(ruling, IsolationVerdict::Violated(_)) {
         let mut strongest_held = None;
         weakest_violated = Some(level);
@@ -324,9 +325,11 @@ impl IsolationChecker<'_> {
     /// Minimizes a violating set of transactions by removing ever smaller chunks, and builds its
     /// proof.
     fn minimize(&self, mut set: Vec<u32>, orders: &VersionOrders, level: Isolation) -> Anomaly {
-        let (mut chunk, mut budget) = (set.len().div_ceil(2), self.budget(SHRINK_STEPS_MAX));
+        let mut chunk = set.len().div_ceil(2);
+        let mut budget = self.budget(SHRINK_STEPS_MAX);
         while budget.remaining > 0 {
-            let (mut from, before) = (0, set.len());
+            let mut from = 0;
+            let before = set.len();
             while from < set.len() && budget.remaining > 0 {
                 let to = (from + chunk).min(set.len());
                 let smaller = [&set[..from], &set[to..]].concat();

@@ -32,7 +32,8 @@ impl TransitiveClosure {
 
     /// Returns whether one start or commit point is known to precede another.
     pub(super) fn reaches(&self, from: u32, to: u32) -> bool {
-        let (from, to) = (self.position(from) as usize, self.position(to) as usize);
+        let from = self.position(from) as usize;
+        let to = self.position(to) as usize;
         from < to && self.rows[from * self.row_words + to / 64] >> (to % 64) & 1 == 1
     }
 
@@ -77,7 +78,8 @@ impl TransitiveClosure {
                 .collect();
             reached.sort_unstable();
             for to in reached {
-                let (word, bit) = (to as usize / 64, 1_u64 << (to % 64));
+                let word = to as usize / 64;
+                let bit = 1_u64 << (to % 64);
                 if own[word] & bit != 0 {
                     continue;
                 }

@@ -161,8 +161,8 @@ impl TransactionParser<'_> {
             _ => TransactionOutcome::Unknown,
         };
         let is_committed = outcome == TransactionOutcome::Committed;
-        let (mut steps, mut returned) =
-            (std::mem::take(&mut self.requested), std::mem::take(&mut self.returned));
+        let mut steps = std::mem::take(&mut self.requested);
+        let mut returned = std::mem::take(&mut self.returned);
         if let Some(end) = end.filter(|end| is_committed && !end.result.is_compound()) {
             end.check_success(invoke, true).map_err(at(end))?;
         }
@@ -206,8 +206,9 @@ impl TransactionParser<'_> {
                 }
             }
         }
-        let (process, invoked, to) =
-            (invoke.process, invoke.position, self.log.accesses.len() as u32);
+        let process = invoke.process;
+        let invoked = invoke.position;
+        let to = self.log.accesses.len() as u32;
         let ended = end.filter(|_| is_committed).map(|end| end.position);
         self.log.transactions.push(Transaction { process, invoked, ended, outcome, from, to });
         (self.requested, self.returned) = (steps, returned);
@@ -223,7 +224,8 @@ impl TransactionParser<'_> {
     ) -> Result<(), String> {
         let is_write =
             |step: &&Step| matches!(step, Step::Known(Access::Write(_)) | Step::OpenWrite(_));
-        let (mut requested, mut returned) = (requested.iter(), returned.iter().filter(is_write));
+        let mut requested = requested.iter();
+        let mut returned = returned.iter().filter(is_write);
         let format = |step: Option<&Step>| match step {
             Some(Step::Known(access)) => self.log.format_access(*access),
             Some(Step::OpenWrite(object)) => {
@@ -238,8 +240,9 @@ impl TransactionParser<'_> {
                 (Some(Step::OpenWrite(object)), Some(Step::Known(Access::Write(version))))
                     if self.log.versions[*version as usize].object == *object => {}
                 (before, now) => {
-                    let (now, before, place) =
-                        (format(now), format(before), self.events.locate(line));
+                    let now = format(now);
+                    let before = format(before);
+                    let place = self.events.locate(line);
                     return Err(format!(
                         "`value` has `{now}`, but its invocation in {place} has `{before}`"
                     ));
@@ -335,11 +338,12 @@ impl TransactionParser<'_> {
 /// Returns whether a completion repeats its invocation's text, with values in place of nulls that
 /// end a list. Its writes then agree with the invocation, which need not be parsed.
 fn only_fills_nulls(requested: Raw<'_>, returned: Raw<'_>) -> bool {
-    let (mut asked, mut parser) =
-        (requested.text.as_bytes(), ValueParser::new(returned.text, returned.syntax));
+    let mut asked = requested.text.as_bytes();
+    let mut parser = ValueParser::new(returned.text, returned.syntax);
     loop {
         let answered = &returned.text.as_bytes()[parser.offset..];
-        let (mut same, length) = (0, asked.len().min(answered.len()));
+        let mut same = 0;
+        let length = asked.len().min(answered.len());
         while same < length && asked[same] == answered[same] {
             same += 1;
         }
@@ -374,7 +378,8 @@ fn expected_syntax(kind: ObjectKind) -> &'static str {
 fn rank_events(transactions: &mut [Transaction]) {
     let mut history = History::default();
     for &Transaction { process, invoked, ended, .. } in &*transactions {
-        let (key, action) = (Value::NOTHING, Action::Release);
+        let key = Value::NOTHING;
+        let action = Action::Release;
         history.add(Call { process, key, action, invoked, ended });
     }
     history.rank_instants();

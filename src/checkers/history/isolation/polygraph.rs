@@ -95,7 +95,8 @@ impl Polygraph {
 
     /// Returns the ww and rw edges implied by ordering `one` before `other`.
     pub(super) fn edges(&self, (one, other): WriterPair) -> impl Iterator<Item = (u32, u32)> {
-        let (one, to) = (&self.writers[one as usize], self.commit(other));
+        let one = &self.writers[one as usize];
+        let to = self.commit(other);
         let readers = one.readers.iter().filter(move |reader| **reader != to);
         let missed = readers.map(move |reader| (self.start(*reader), to));
         std::iter::once((one.transaction, self.start(to))).chain(missed)
@@ -137,7 +138,8 @@ pub(super) fn build_polygraph(
         }
     };
     let ranks = estimate_ranks(log, set, has_two_points);
-    let (writers, undecided) = (Vec::new(), Vec::new());
+    let writers = Vec::new();
+    let undecided = Vec::new();
     let mut polygraph = Polygraph { ranks, transactions, has_two_points, writers, undecided };
     let written = sorted_writes(log, set);
     let writer = |&(_, transaction): &(u32, u32)| Writer {
@@ -347,7 +349,9 @@ fn real_time_edges(
         .filter_map(|index| Some((transaction(index).ended?.rank + slack, *index)))
         .collect();
     ended.sort_unstable();
-    let (mut edges, mut recent, mut next) = (Vec::new(), Vec::<(u32, u32)>::new(), 0);
+    let mut edges = Vec::new();
+    let mut recent = Vec::<(u32, u32)>::new();
+    let mut next = 0;
     for index in begun {
         let now = transaction(&index).invoked.rank;
         while let Some(&(rank, other)) = ended.get(next).filter(|(rank, _)| *rank < now) {

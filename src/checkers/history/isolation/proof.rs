@@ -130,7 +130,8 @@ fn shortest_cycle(graph: &DependencyGraph, components: &[Vec<u32>]) -> Vec<Edge>
     };
     let mut edges: Vec<Edge> = graph.edges.iter().filter(inner).copied().collect();
     edges.order_by_key(|edge| edge.from);
-    let (mut best, mut budget): (Vec<Edge>, usize) = (Vec::new(), STEPS_MAX);
+    let mut best: Vec<Edge> = Vec::new();
+    let mut budget: usize = STEPS_MAX;
     let mut search = CycleSearch {
         graph,
         edges: &edges,
@@ -226,7 +227,8 @@ fn describe_dependency(
     (from, to): (usize, usize),
     edge_kind: EdgeKind,
 ) -> (&'static str, String) {
-    let (from, to) = (from + 1, to + 1);
+    let from = from + 1;
+    let to = to + 1;
     let key_and_value = |version: u32| {
         let known = log.versions[version as usize];
         let key = log.names.text(log.objects[known.object as usize].key);

@@ -187,7 +187,8 @@ impl<'l> ReadChecker<'l> {
             self.level >= Isolation::ReadCommitted && self.is_intermediate[version as usize];
         check_version(log, reader, version, self.level).or_else(|| {
             is_dirty.then(|| {
-                let (key, value) = (key_text(log, version), value_text(log, version));
+                let key = key_text(log, version);
+                let value = value_text(log, version);
                 let description = format!(
                     "read {value} from {key}, an intermediate value that its writer later \
                      overwrote"
@@ -212,17 +213,20 @@ impl<'l> ReadChecker<'l> {
         if self.checks_own_writes(Isolation::ReadUncommitted)
             && let Some(&version) = seen.iter().find(is_future)
         {
-            let (key, value) = (key_text(log, version), value_text(log, version));
+            let key = key_text(log, version);
+            let value = value_text(log, version);
             let description = format!("read {value} from {key} before its own write of that value");
             return Some(ReadAnomaly { name: "future-read", members: vec![reader], description });
         }
-        let (mut expected, mut rest) = (latest, seen.iter().rev());
+        let mut expected = latest;
+        let mut rest = seen.iter().rev();
         while expected != NONE && rest.next() == Some(&expected) {
             let is_list = log.kind == ObjectKind::ListAppend;
             expected = if is_list { self.previous[expected as usize] } else { NONE };
         }
         (expected != NONE && self.checks_own_writes(Isolation::ReadCommitted)).then(|| {
-            let (key, value) = (key_text(log, expected), value_text(log, expected));
+            let key = key_text(log, expected);
+            let value = value_text(log, expected);
             let description =
                 format!("wrote {value} to {key}, and its later read contradicts that");
             ReadAnomaly { name: "internal", members: vec![reader], description }

@@ -126,7 +126,8 @@ struct Search<'p> {
 impl Search<'_> {
     /// Searches until only `reserve` steps remain.
     fn run(&mut self, set: &[u32], edges: Vec<(u32, u32)>, reserve: u64) -> OrderOutcome {
-        let (mut next, mut choices) = (self.initial_state(edges), Vec::new());
+        let mut next = self.initial_state(edges);
+        let mut choices = Vec::new();
         loop {
             if let Some(state) = next {
                 let violated = self.violated_pairs(&state);

@@ -81,7 +81,8 @@ pub(super) fn read_atomic(
 
 impl<'l> Visibility<'l> {
     fn new(log: &'l TransactionLog, included: &[bool]) -> Self {
-        let (mut reads, mut final_writes) = (Rows::new(), Rows::new());
+        let mut reads = Rows::new();
+        let mut final_writes = Rows::new();
         for (txn, transaction) in (0..).zip(&log.transactions) {
             let has_reads = transaction.outcome == TransactionOutcome::Committed;
             let accesses = log.accesses_of(txn).iter().filter(|_| has_reads);

@@ -91,7 +91,9 @@ impl<'l> WindowedSearch<'l> {
         steps_max: u64,
     ) -> PassOutcome {
         let mut positions = vec![NONE; self.log.transactions.len()];
-        let (mut done, mut waiting, mut failures) = (Vec::new(), Vec::new(), 0);
+        let mut done = Vec::new();
+        let mut waiting = Vec::new();
+        let mut failures = 0;
         let mut later = self.by_end.iter().copied();
         let budget =
             || Budget { remaining: steps_max, guessing: WORK_PER_TRANSACTION * size as u64 };

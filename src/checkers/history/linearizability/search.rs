@@ -237,7 +237,9 @@ impl<'s, O: SequentialSpec> Search<'s, O> {
     fn next_branch(&mut self) -> Option<StateId> {
         loop {
             let frame = self.frames.last_mut()?;
-            let (state, prefix_len, order_len) = (frame.state, frame.prefix_len, frame.order_len);
+            let state = frame.state;
+            let prefix_len = frame.prefix_len;
+            let order_len = frame.order_len;
             if frame.next_choice == frame.choices_end {
                 self.choices.truncate(frame.choices_start as usize);
                 self.frames.pop();

@@ -146,7 +146,8 @@ impl<'h> Minimizer<'h> {
         let mut ends: Vec<u32> =
             calls.iter().filter_map(|call| call.ended).map(|end| end.rank).collect();
         ends.order();
-        let (mut legal, mut illegal) = (0, ends.len());
+        let mut legal = 0;
+        let mut illegal = ends.len();
         let mut shortest = calls;
         while legal + 1 < illegal {
             let middle = usize::midpoint(legal, illegal);

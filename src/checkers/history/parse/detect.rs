@@ -112,7 +112,8 @@ fn unsupported_message(functions: &[&str]) -> String {
         let hint = suggestion
             .next()
             .map_or_else(String::new, |suggestion| format!(", did you mean `{suggestion}`?"));
-        let (calls, models) = (functions.join(", "), models.join(" · "));
+        let calls = functions.join(", ");
+        let models = models.join(" · ");
         (format!("no model has the calls {calls}{hint}; models: {models}"), "AtomicCommit")
     };
     format!("{reason}. {}", node_log_hint(check))

@@ -46,7 +46,8 @@ pub(super) fn check_list(
     }
     elements.sort_unstable();
     if let Some(duplicate) = elements.windows(2).find(|two| two[0] == two[1]) {
-        let (element, object) = (history.names.text(duplicate[0]), key_name(history, calls[0].key));
+        let element = history.names.text(duplicate[0]);
+        let object = key_name(history, calls[0].key);
         return Err(format!("{element} is appended to {object} more than once"));
     }
     let required = session_pairs(calls, guarantee.access_kinds());

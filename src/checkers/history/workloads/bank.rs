@@ -36,7 +36,8 @@ impl<'l> Balances<'l> {
     /// Parses an object, a list of balances or of `[account, balance]`, or a total. A null
     /// balance counts as zero.
     fn parse(value: RawValue<'l>) -> Result<Self, String> {
-        let (mut total, mut overdrawn) = (0, None);
+        let mut total = 0;
+        let mut overdrawn = None;
         let mut add = |account: &dyn ToString, balance: &RawValue<'_>| {
             let balance = if *balance == RawValue::Null { 0 } else { integer(balance)? };
             total += balance;

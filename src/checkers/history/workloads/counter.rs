@@ -79,8 +79,11 @@ pub(super) fn check(
         Ok(Some(Operation { key: canonical_text(key), is_read, value }))
     })?;
     calls.order_by(|one, other| one.operation.key.cmp(&other.operation.key));
-    let (mut out_of_bounds, mut decrease) = (None, None);
-    let (mut add_count, mut bounded, mut ordered) = (0, 0, 0);
+    let mut out_of_bounds = None;
+    let mut decrease = None;
+    let mut add_count = 0;
+    let mut bounded = 0;
+    let mut ordered = 0;
     for counter in calls.chunk_by(|one, other| one.operation.key == other.operation.key) {
         let (reads, adds): (Vec<&Counted>, Vec<&Counted>) =
             counter.iter().partition(|call| call.operation.is_read);
@@ -162,13 +165,16 @@ fn find_out_of_bounds(calls: &[Counted], adds: &[&Counted], initial: i128) -> Op
             so_far[2 + sign] += amount;
             return None;
         }
-        let (read, mut sums) = (call, all.seen_by(call));
+        let read = call;
+        let mut sums = all.seen_by(call);
         if let Some((by_rank, so_far)) = own.get(&read.process) {
             let by_rank = by_rank.seen_by(read);
             sums = std::array::from_fn(|part| sums[part] - by_rank[part] + so_far[part]);
         }
-        let (certain, possible) = ((sums[0], sums[1]), (sums[2], sums[3]));
-        let (low, high) = (initial + certain.1 + possible.0, initial + certain.0 + possible.1);
+        let certain = (sums[0], sums[1]);
+        let possible = (sums[2], sums[3]);
+        let low = initial + certain.1 + possible.0;
+        let high = initial + certain.0 + possible.1;
         let value = read.operation.value;
         if (low..=high).contains(&value) {
             return None;
@@ -198,7 +204,8 @@ fn find_out_of_bounds(calls: &[Counted], adds: &[&Counted], initial: i128) -> Op
 fn with_greatest_predecessor<'c>(reads: &[&'c Counted]) -> Vec<[&'c Counted; 2]> {
     let mut by_end = reads.to_vec();
     order_by_number(&mut by_end, |read| read.end_rank());
-    let (mut ended, mut greatest) = (by_end.into_iter().peekable(), None::<&Counted>);
+    let mut ended = by_end.into_iter().peekable();
+    let mut greatest = None::<&Counted>;
     let mut previous = BTreeMap::new();
     let pairs = reads.iter().filter_map(|&read| {
         while let Some(earlier) = ended.next_if(|it| it.end_rank() < read.invoked.rank) {

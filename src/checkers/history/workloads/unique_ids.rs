@@ -15,7 +15,8 @@ pub(super) fn check(log: &EventLog) -> Result<Vec<InvariantResult>, WorkloadErro
         Some(RawValue::Null) => Err("a successful `generate` needs its id as `value`".to_owned()),
         Some(id) => Ok(Some((canonical_text(invoke.key.parse()?), canonical_text(id)))),
     })?;
-    let (mut first_calls, mut first_duplicate) = (BTreeMap::new(), None);
+    let mut first_calls = BTreeMap::new();
+    let mut first_duplicate = None;
     for call in &calls {
         let first: &Call<_> = first_calls.entry(&call.operation).or_insert(call);
         if !std::ptr::eq(first, call) {

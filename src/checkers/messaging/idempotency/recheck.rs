@@ -65,7 +65,8 @@ pub(super) fn verify_different_responses(
     signals: &[Signal],
 ) -> RecheckResult {
     let [one, other] = pair(cited)?;
-    let ((one, first), (other, second)) = (completion(one)?, completion(other)?);
+    let (one, first) = completion(one)?;
+    let (other, second) = completion(other)?;
     ensure(
         request_body(signals, one)? == request_body(signals, other)?,
         "they asked for different things",
@@ -80,7 +81,8 @@ pub(super) fn verify_conflicting_bodies(
     signals: &[Signal],
 ) -> RecheckResult {
     let [one, other] = pair(cited)?;
-    let (one, other) = (effective_body(one, signals)?, effective_body(other, signals)?);
+    let one = effective_body(one, signals)?;
+    let other = effective_body(other, signals)?;
     ensure(one.0 == other.0, "the keys differ")?;
     ensure(one.1 != other.1, "the amounts are the same")
 }

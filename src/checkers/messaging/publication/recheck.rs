@@ -141,7 +141,8 @@ pub(super) fn verify_inversion(cited: &[IndexedSignal], signals: &[Signal]) -> R
         let mut commits = cited.iter().filter_map(|(_, signal)| commit(&signal.what));
         commits.find(|(_, _, of)| *of == event).ok_or("a commit is not cited")
     };
-    let (first, second) = (commit_of(early.1)?, commit_of(late.1)?);
+    let first = commit_of(early.1)?;
+    let second = commit_of(late.1)?;
     ensure(first.1 == second.1, "their keys differ")?;
     ensure(first.0 > second.0, "they took effect in the order of their commits")
 }

@@ -143,7 +143,8 @@ impl EventReader {
         };
         Ok(match name {
             APPENDED => {
-                let (entry, prev_term) = (entry()?, number(prev_term, 0)?);
+                let entry = entry()?;
+                let prev_term = number(prev_term, 0)?;
                 RaftEvent::Appended { entry, prev_term, command: command()? }
             }
             APPLIED => RaftEvent::Applied { entry: entry()?, command: command()? },

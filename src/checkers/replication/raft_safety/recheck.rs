@@ -40,7 +40,8 @@ impl AllEvents {
     fn violate(&self, property: &str, first: usize, second: usize) -> bool {
         use RaftEvent::{Appended, Applied, Committed, Elected};
         let is = |other: Property| NAMES[other as usize] == property;
-        let ((one_node, one), (other_node, other)) = (self.0[first], self.0[second]);
+        let (one_node, one) = self.0[first];
+        let (other_node, other) = self.0[second];
         if is(Property::StateMachineSafety) && self.skips(first, second) {
             return true;
         }

@@ -33,7 +33,8 @@ fn elected(node: u16, term: u32, (last_index, last_term): (u32, u32)) -> Event {
 }
 
 fn appended(node: u16, (index, term): (u32, u32), prev_term: u32, command: &'static str) -> Event {
-    let (index, term) = (("index", index.into()), ("term", term.into()));
+    let index = ("index", index.into());
+    let term = ("term", term.into());
     let fields = [index, term, ("prev_term", prev_term.into()), ("command", command.into())];
     event(node, "raft.appended", &fields)
 }
@@ -72,7 +73,8 @@ fn a_term_has_at_most_one_leader() {
 #[test]
 fn only_a_node_that_no_longer_leads_may_overwrite_entries() {
     let with = |between: Event| {
-        let (first, again) = (appended(P1, (1, 1), 0, "a"), appended(P1, (1, 1), 0, "b"));
+        let first = appended(P1, (1, 1), 0, "a");
+        let again = appended(P1, (1, 1), 0, "b");
         verdict(APPEND_ONLY, &[elected(P1, 1, (0, 0)), first, between, again])
     };
     assert_eq!(with(event(P1, "raft.stepped_down", &[])), "holds");
@@ -112,7 +114,8 @@ fn a_later_leader_has_every_committed_entry_whichever_comes_first() {
     for (last, expected) in
         [((2, 1), "holds"), ((3, 1), "holds"), ((1, 1), lost), ((2, 2), lost), ((3, 2), lost)]
     {
-        let (commit, election) = (committed(P1, (2, 1)), elected(P2, 3, last));
+        let commit = committed(P1, (2, 1));
+        let election = elected(P2, 3, last);
         assert_eq!(verdict(COMPLETENESS, &[fork(), commit.clone(), election.clone()]), expected);
         assert_eq!(verdict(COMPLETENESS, &[fork(), election, commit]), expected);
     }

@@ -35,7 +35,8 @@ impl Log {
             for filter in &selector.filters {
                 let Test::Among { values, .. } = &filter.test else { continue };
                 for (written, near) in self.misspelt_values(selector, &filter.field, values) {
-                    let (name, field) = (selector.name, filter.field.name);
+                    let name = selector.name;
+                    let field = filter.field.name;
                     result.note += &format!(
                         "; `{field}` of `{name}` is never `{written}` (did you mean `{near}`?)"
                     );

@@ -128,7 +128,8 @@ impl<'l> FileReader<'l> {
     /// otherwise makes fields such as `type` ordinary.
     fn prefer_explicit_name(&self, names: &mut Candidates<Raw<'_>>) {
         let Log { layout: Layout { name_fields, .. }, rules, .. } = &*self.log;
-        let (field, name) = (names[0].0, names[0].1.unquoted());
+        let field = names[0].0;
+        let name = names[0].1.unquoted();
         if !name_fields[field].ends_with("event") || name.contains(' ') {
             return;
         }
@@ -152,7 +153,8 @@ impl<'l> FileReader<'l> {
             Format::Otlp => layout.time_field("timeUnixNano"),
             _ => None,
         };
-        let (mut times, mut failures) = (Candidates::new(), Candidates::new());
+        let mut times = Candidates::new();
+        let mut failures = Candidates::new();
         for &(field, value) in found.times.iter().filter(|it| own.is_none_or(|own| own == it.0)) {
             match parser.parse(&value.unquoted(), layout.time_fields[field].1) {
                 Ok(time) => times.push((field, time)),
@@ -302,7 +304,8 @@ impl<'l> FileReader<'l> {
 
     /// Chooses the fields, keeps the candidates that are events, and returns the file's errors.
     pub(super) fn finish(mut self) -> Vec<LineError> {
-        let (times, names) = (self.survey.rank_times(), self.survey.rank_names());
+        let times = self.survey.rank_times();
+        let names = self.survey.rank_names();
         if self.records == 0
             && self.skipped > 0
             && !self.log.options.skip_invalid
@@ -320,7 +323,8 @@ impl<'l> FileReader<'l> {
             }
         }
         let other_time = self.resolve(&times, &names);
-        let (log, survey) = (self.log, &self.survey);
+        let log = self.log;
+        let survey = &self.survey;
         log.end = log.end.max(survey.end(|set| times.among(set).next()));
         log.rival_end =
             log.rival_end.max(survey.end(|set| Some(time_fields(survey, &times, set)?.1)));
@@ -352,11 +356,15 @@ impl<'l> FileReader<'l> {
     /// Removes the candidates that are no events, and gives the others their times. Returns the used
     /// and the unused field of the first event whose times disagree.
     fn resolve(&mut self, times: &Ranking, names: &Ranking) -> Option<[String; 2]> {
-        let (log, survey) = (&mut *self.log, &self.survey);
+        let log = &mut *self.log;
+        let survey = &self.survey;
         let first = log.store.entries.len() - self.candidates.len();
-        let (mut kept, mut all_times, mut disagreement) = (first, &self.times[..], None);
+        let mut kept = first;
+        let mut all_times = &self.times[..];
+        let mut disagreement = None;
         for (index, candidate) in (first..).zip(&self.candidates) {
-            let (mut entry, count) = (log.store.entries[index], candidate.time_fields.count_ones());
+            let mut entry = log.store.entries[index];
+            let count = candidate.time_fields.count_ones();
             if let Some((best, rival)) =
                 time_fields(survey, times, candidate.time_fields).filter(|_| count > 1)
             {
@@ -377,8 +385,8 @@ impl<'l> FileReader<'l> {
                 let other = times.among(candidate.time_fields).find(differs);
                 disagreement = disagreement.or(other.map(|other| [best, other]));
             }
-            let (field, chosen) =
-                (usize::from(candidate.name_field), names.among(candidate.name_fields).next());
+            let field = usize::from(candidate.name_field);
+            let chosen = names.among(candidate.name_fields).next();
             match chosen.filter(|chosen| *chosen != field) {
                 None => {
                     log.store.entries[kept] = entry;
@@ -413,7 +421,8 @@ fn other_fields(
 ) -> Vec<(String, String)> {
     let time = found.times.iter().find(|it| candidate.time_fields >> it.0 & 1 == 1);
     let name = found.names.iter().find(|it| it.0 == usize::from(candidate.name_field));
-    let (known, mut fields) = ([time, name, found.slots[NODE_SLOT].as_ref()], Vec::new());
+    let known = [time, name, found.slots[NODE_SLOT].as_ref()];
+    let mut fields = Vec::new();
     // The record was scanned before, without an error.
     _ = record.visit_scalars(&mut String::new(), &mut |path, value| {
         if known.iter().flatten().all(|(_, known)| !std::ptr::eq(known.text, value.text)) {

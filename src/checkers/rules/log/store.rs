@@ -83,8 +83,10 @@ impl Store {
             };
             self.values.push((field, stored));
         }
-        let (name, file) = (name as u32, self.files.len() as u32 - 1);
-        let (sequence, values) = (self.pushed, (start, self.values.len()));
+        let name = name as u32;
+        let file = self.files.len() as u32 - 1;
+        let sequence = self.pushed;
+        let values = (start, self.values.len());
         self.entries.push(Entry {
             at,
             rival_at: at,
@@ -141,7 +143,8 @@ impl Events for Store {
     fn cite(&self, event: EventIndex) -> Citation {
         let Entry { at, file, line, .. } = self.entries[event as usize];
         let fields = self.values(event).iter().map(|(name, it)| (name, self.load(*it)));
-        let (name, file) = (self.name(event), &self.files[file as usize]);
+        let name = self.name(event);
+        let file = &self.files[file as usize];
         let says = format!("{} at {file}:{line}", describe_event(name, fields));
         Citation { event: EventId(line as u32), at, node: None, says }
     }

@@ -53,7 +53,8 @@ fn the_name_field_is_the_one_that_holds_the_events_of_the_rules() {
 
 #[test]
 fn a_skipped_event_makes_its_rules_unknown() {
-    let (bad_time, cut) = (r#""time_ms":"01/03/2026","event":"a""#, r#""event":"a","x"#);
+    let bad_time = r#""time_ms":"01/03/2026","event":"a""#;
+    let cut = r#""event":"a","x"#;
     assert_verdict(ONCE, &[&[A, bad_time]], "unknown: the skipped line log:2");
     assert_verdict(ONCE, &[&[A, cut]], "unknown");
     assert_verdict(ONCE, &[&[A, A, cut]], "violated");

@@ -44,7 +44,8 @@ fn surviving_facts(signals: &[Signal]) -> Vec<Fact> {
 }
 
 fn is_active(surviving: &[Fact], saga: u64, step: u16) -> bool {
-    let (did, undid) = (Fact::DidStep(saga, step), Fact::UndidStep(saga, step));
+    let did = Fact::DidStep(saga, step);
+    let undid = Fact::UndidStep(saga, step);
     surviving.iter().rev().find(|&&fact| fact == did || fact == undid) == Some(&did)
 }
 
@@ -76,7 +77,8 @@ fn depends_on(signals: &[Signal], saga: u64, step: u16, other: u16) -> bool {
 
 pub(super) fn at_most_once(cited: &[IndexedSignal], signals: &[Signal]) -> RecheckResult {
     let [first, again] = cited else { return Err("two effects are needed".to_owned()) };
-    let (one, other) = (fact(first)?, fact(again)?);
+    let one = fact(first)?;
+    let other = fact(again)?;
     let is_effect = matches!(one, Fact::DidStep(..) | Fact::UndidStep(..));
     ensure(is_effect && one == other, "they are not the same effect")?;
     ensure(

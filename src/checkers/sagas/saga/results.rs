@@ -96,7 +96,8 @@ impl Saga {
 
     fn violation_witness(&self, violation: &SafetyViolation) -> Witness {
         let SafetyViolation { kind, saga, step, before, signal } = *violation;
-        let (here, at) = (node_name(&self.catalog, &signal), signal.at);
+        let here = node_name(&self.catalog, &signal);
+        let at = signal.at;
         let (other, since) = before.map_or((step, at), |(other, first)| (other, first.at));
         let there = before.map_or(here, |(_, first)| node_name(&self.catalog, &first)).to_owned();
         let [step, other] = [step, other].map(|step| describe_step(&self.catalog, step));
@@ -220,7 +221,9 @@ impl Saga {
     }
 
     pub(super) fn balance(&self, finish: &EndOfRun<'_>) -> CheckResult {
-        let (mut exercised, mut total, mut violation) = (0, 0, None);
+        let mut exercised = 0;
+        let mut total = 0;
+        let mut violation = None;
         for (saga, state) in
             self.sagas.iter().filter(|(_, state)| !state.balance_changes.is_empty())
         {
@@ -265,7 +268,8 @@ fn outcome_mismatch(
     end: SagaOutcome,
     step: u16,
 ) -> Option<(&'static str, Option<Signal>)> {
-    let (active, undone) = (state.active(step), state.undone(step));
+    let active = state.active(step);
+    let undone = state.undone(step);
     let is_kept = state.kind(step) == StepKind::Kept;
     match (end, active) {
         (SagaOutcome::Done, _) if undone.is_some() => Some(("was compensated", undone)),

@@ -104,7 +104,8 @@ fn commits_kept(observed: &Observed, survivors: &Survivors<'_>) -> Outcome {
         ),
     };
     let violation = lost.map(|(signal, commit, kind, name, fields)| {
-        let (database, at) = (commit.database, signal.at);
+        let database = commit.database;
+        let at = signal.at;
         let message = format!(
             "{database} acknowledged {kind}{name} ({fields}) at {at}, but the surviving log lacks it"
         );
@@ -188,7 +189,8 @@ fn effect_of_lost_commit(observed: &Observed, survivors: &Survivors<'_>) -> Opti
             .unwrap_or(first)
     });
     shown.and_then(|(signal, effect)| {
-        let (name, fields) = (effect.name, &observed.fields(effect.fields));
+        let name = effect.name;
+        let fields = &observed.fields(effect.fields);
         let lost = observed.basis(effect).iter().find(|commit| !survivors.contains(commit))?;
         let write = lost_write(observed, survivors, lost, fields);
         let write = write.map(|(signal, write)| (*signal, write.table, observed.fields(write.row)));
@@ -198,7 +200,8 @@ fn effect_of_lost_commit(observed: &Observed, survivors: &Survivors<'_>) -> Opti
                 format!("a transaction without rows (term {}, index {})", lost.term, lost.index)
             }
         };
-        let (database, at) = (lost.database, signal.at);
+        let database = lost.database;
+        let at = signal.at;
         let message = format!(
             "{name} ({fields}) took place at {at} because of {cause}, but the surviving log of \
              {database} lacks that commit"

@@ -172,7 +172,8 @@ pub(super) fn sagas(observed: &Observed, survivors: &Survivors<'_>, timing: &Tim
     {
         ended.entry(end.id).or_insert(signal.at);
     }
-    let (mut result, mut started) = (Outcome::default(), BTreeSet::new());
+    let mut result = Outcome::default();
+    let mut started = BTreeSet::new();
     for (signal, SagaBegan { id, name, fields, commit }) in &observed.saga_starts {
         if survivors.contains(commit) && started.insert(*id) {
             result.judge(timing, (signal, fields, signal.at), ended.get(id).copied(), |ended| {

@@ -103,12 +103,14 @@ impl Observed {
     }
 
     fn take_write(&mut self, numbers: &mut NumberCursor<'_>) -> Option<Write> {
-        let (commit, table) = (CustomType::take(numbers)?, Symbol::take(numbers)?);
+        let commit = CustomType::take(numbers)?;
+        let table = Symbol::take(numbers)?;
         Some(Write { commit, table, row: self.take_fields(numbers)? })
     }
 
     fn take_effect(&mut self, numbers: &mut NumberCursor<'_>) -> Option<Effect> {
-        let (name, fields) = (Symbol::take(numbers)?, self.take_fields(numbers)?);
+        let name = Symbol::take(numbers)?;
+        let fields = self.take_fields(numbers)?;
         let start = self.bases.len();
         for _ in 0..numbers.number()? {
             self.bases.push(CustomType::take(numbers)?);
@@ -117,7 +119,8 @@ impl Observed {
     }
 
     pub(super) fn record(&mut self, decoded: &DecodedValue) {
-        let (signal, value) = (decoded.signal, &decoded.said);
+        let signal = decoded.signal;
+        let value = &decoded.said;
         let numbers = &mut NumberCursor(&value.numbers);
         if value.kind == RowCommitted::INFO.kind {
             let Some(write) = self.take_write(numbers) else { return };

@@ -116,7 +116,8 @@ impl Run<'_> {
         // By intent, the place in the run before which no unpublished event is owed.
         let mut replaced: BTreeMap<u64, usize> =
             self.all().map(|(_, IntentAbandoned { intent })| (intent, usize::MAX)).collect();
-        let (mut candidates, undecided) = (Vec::new(), self.undecided());
+        let mut candidates = Vec::new();
+        let undecided = self.undecided();
         for (id, reports) in reports {
             let is_published = reports.iter().any(|(_, (_, event))| event.commit.is_none());
             let Some((order, report)) = self.deciding(reports) else { continue };
@@ -138,7 +139,8 @@ impl Run<'_> {
 
     /// Returns the intents whose last report says that they are undecided.
     fn undecided(&self) -> BTreeSet<u64> {
-        let (mut undecided, mut seen) = (BTreeSet::new(), BTreeSet::new());
+        let mut undecided = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         for fact in self.facts.iter().rev() {
             if let Some(IntentConfirmed { intent }) = fact.said.decode() {
                 seen.insert(intent);

@@ -54,7 +54,9 @@ fn write(commit: CommitId) -> Step {
 
 /// Reports that an event with the fields in `text` was committed for `topic`.
 fn event_on(topic: &str, id: u64, text: &str, commit: Option<CommitId>) -> Step {
-    let (topic, name, fields) = (topic.into(), "Changed".into(), fields(text));
+    let topic = topic.into();
+    let name = "Changed".into();
+    let fields = fields(text);
     report(0, &EventCommitted { id, topic, name, fields, deleted: 0, at: id, commit })
 }
 
@@ -63,7 +65,8 @@ fn event(id: u64, text: &str, commit: Option<CommitId>) -> Step {
 }
 
 fn subscribed(consumer: &str, name: Option<&str>) -> Step {
-    let (consumer, name) = (consumer.into(), name.map(Into::into));
+    let consumer = consumer.into();
+    let name = name.map(Into::into);
     report(2, &Subscribed { consumer, topic: "accounts".into(), name })
 }
 
@@ -90,7 +93,8 @@ fn signals(steps: &[(u64, Step)]) -> Vec<Signal> {
 /// Checks `property` on a one-second run made of `steps`, each with a time in milliseconds. If it
 /// finds no violation, also asserts that no single event is accepted as a counterexample.
 fn run_checker(settings: &str, property: &str, steps: &[(u64, Step)]) -> CheckResult {
-    let (case, signals) = (CheckCase { settings, ..CheckCase::of("EndToEnd") }, signals(steps));
+    let case = CheckCase { settings, ..CheckCase::of("EndToEnd") };
+    let signals = signals(steps);
     let result = case.result(property, &signals);
     if !matches!(result.verdict, Verdict::Violated(_)) {
         (0..signals.len()).for_each(|index| case.assert_rejects(property, &signals, &[index]));
@@ -187,7 +191,8 @@ fn work_is_checked_only_after_its_grace_period_and_within_is_a_deadline() {
         let result = run_checker(settings, EVENTS_DELIVERED, &steps);
         result.failure_kind().unwrap_or(result.verdict.word()).to_owned()
     };
-    let (within, faults) = (r#"(within: "100ms")"#, [(0, vec![DISTURBED]), (800, vec![HEALED])]);
+    let within = r#"(within: "100ms")"#;
+    let faults = [(0, vec![DISTURBED]), (800, vec![HEALED])];
     assert_eq!(delivery("()", &[], 500, None), "never completed");
     assert_eq!(delivery("()", &[], 501, None), "not_exercised");
     assert_eq!(delivery("()", &faults, 900, None), "never completed");
@@ -319,7 +324,8 @@ fn projected(store: &str, committed: &[ViewEvent], delivered: &[ViewEvent]) -> V
     }
     let events = committed.iter().cloned().map(
         |ViewEvent { id, topic, name, fields, is_delete, at, .. }| {
-            let (deleted, at) = (is_delete.into(), at.as_nanos());
+            let deleted = is_delete.into();
+            let at = at.as_nanos();
             report(0, &EventCommitted { id, topic, name, fields, deleted, at, commit: None })
         },
     );

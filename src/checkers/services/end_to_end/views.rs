@@ -64,7 +64,8 @@ pub(super) fn compare(
     let projected = definition.project(events);
     let keys: Vec<Sorted> = projected.iter().map(|(query, _)| sorted(query)).collect();
     let positions: BTreeMap<&Sorted, usize> = keys.iter().zip(0..).collect();
-    let (mut is_answered, mut mismatches) = (vec![false; keys.len()], Vec::new());
+    let mut is_answered = vec![false; keys.len()];
+    let mut mismatches = Vec::new();
     for ViewRow { query, result, .. } in rows {
         let position = positions.get(&sorted(query)).copied();
         if let Some(position) = position {
@@ -72,7 +73,8 @@ pub(super) fn compare(
         }
         let expected = position.map(|position| &projected[position].1);
         if expected.is_none_or(|row| row != result && sorted(row) != sorted(result)) {
-            let (query, actual) = (query.clone(), Some(result.clone()));
+            let query = query.clone();
+            let actual = Some(result.clone());
             mismatches.push(Mismatch { query, expected: expected.cloned(), actual });
         }
     }
@@ -147,7 +149,8 @@ pub(super) fn views_match(
             result.in_progress += rows.len() as u64;
             continue;
         }
-        let (mut events, mut in_flight) = (Vec::new(), Vec::new());
+        let mut events = Vec::new();
+        let mut in_flight = Vec::new();
         for (signal, event) in
             definition.topics().iter().filter_map(|it| by_topic.get(it)).flatten()
         {

@@ -34,7 +34,9 @@ pub(super) fn recheck(property: &str, witness: &Witness, signals: &[Signal]) -> 
 /// Returns the authoritative log after these checker events, and its primary. In protocols with
 /// terms, only the leader of the newest term takes over, and its own log becomes authoritative.
 pub(crate) fn rebuild_log(signals: &[Signal]) -> (Vec<WriteId>, Option<NodeId>) {
-    let (mut log, mut primary, mut newest) = (Vec::new(), None, None);
+    let mut log = Vec::new();
+    let mut primary = None;
+    let mut newest = None;
     for (at, node, fact) in emitted_facts(signals) {
         match fact {
             Fact::Logged { lsn, key, value }
@@ -43,7 +45,8 @@ pub(crate) fn rebuild_log(signals: &[Signal]) -> (Vec<WriteId>, Option<NodeId>) 
                 log.push((key, value));
             }
             Fact::Recovered(last_lsn) => {
-                let (term, last_lsn) = (announced_term(&signals[..at], node), last_lsn as usize);
+                let term = announced_term(&signals[..at], node);
+                let last_lsn = last_lsn as usize;
                 newest = newest.max(term);
                 if newest.is_none() {
                     primary = (!log.is_empty()).then_some(node);
@@ -337,7 +340,8 @@ fn verify_not_idempotent(cited: &[IndexedSignal], signals: &[Signal]) -> Result<
     }
     let [(one, one_complete), (other, other_complete)] =
         [*one, *other].map(|position| recovered_values(signals, position, *node));
-    let (one, other) = (last_of_each(&one), last_of_each(&other));
+    let one = last_of_each(&one);
+    let other = last_of_each(&other);
     let differs_from = |has: &[WriteId], others: &[WriteId], is_complete: bool| {
         has.iter().any(|&(key, value)| match others.iter().find(|(of, _)| *of == key) {
             Some((_, its)) => *its != value,

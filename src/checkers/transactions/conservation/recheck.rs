@@ -23,7 +23,8 @@ use crate::{
 
 /// Returns the initial and final totals.
 pub(super) fn totals(signals: &[Signal]) -> (i128, i128) {
-    let (mut first, mut last) = (Table::new(), Table::new());
+    let mut first = Table::new();
+    let mut last = Table::new();
     for signal in signals {
         if let SignalKind::Stated(_, fact) | SignalKind::Replayed(_, fact) = signal.what
             && let Fact::Stages { key, before, .. } = fact

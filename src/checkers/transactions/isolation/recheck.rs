@@ -82,7 +82,8 @@ pub(super) fn has_read_cycle(cited: &[usize], signals: &[Signal], level: Level) 
 }
 
 fn ordered_writes(signals: &[Signal]) -> Vec<OrderedWrite> {
-    let (mut decisions, mut committed) = (PagedMap::new(), PagedMap::new());
+    let mut decisions = PagedMap::new();
+    let mut committed = PagedMap::new();
     for (index, signal) in signals.iter().enumerate() {
         if let SignalKind::Stated(node, Fact::Decided(txn, decision)) = signal.what {
             decisions.or_insert_with((txn, node), || (index, decision));

@@ -80,7 +80,8 @@ impl ExerciseContext<'_> {
             if is_interrupted() {
                 return ControlFlow::Break(());
             }
-            let (row, nth) = (job as usize / parts.len(), job as usize % parts.len());
+            let row = job as usize / parts.len();
+            let nth = job as usize % parts.len();
             book.rows[row].exercises[0].parts[nth] = [report.clone(), report];
             write_partial_grades(arguments, &book);
             ControlFlow::Continue(())

@@ -43,7 +43,8 @@ pub(super) fn list(course: &Course, progress: &Progress) -> String {
     if !course.to_come.is_empty() {
         text += "\nplanned\n";
         for one in &course.to_come {
-            let (number, id) = (one.number, &one.id);
+            let number = one.number;
+            let id = &one.id;
             text += &format!(
                 "{:10}{number:>2}  {id:<width$}  {} (requires {})\n",
                 "", one.title, one.needs
@@ -110,7 +111,8 @@ pub(super) fn indent_trace(lines: &[String]) -> String {
 }
 
 pub(super) fn next_hint(exercise: &Exercise, read: usize) -> String {
-    let (id, all) = (&exercise.id, exercise.file.hints.len());
+    let id = &exercise.id;
+    let all = exercise.file.hints.len();
     format!("\nnext  splitbrain exercise hint {id}      {read} of {all} hints read\n")
 }
 

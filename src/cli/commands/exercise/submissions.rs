@@ -39,7 +39,8 @@ pub(super) fn list(root: &Path, course: &Course) -> Vec<Submission> {
 pub(super) fn entries(root: &Path) -> Vec<(String, PathBuf)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(root).into_iter().flatten().flatten() {
-        let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        let path = entry.path();
+        let name = entry.file_name().to_string_lossy().into_owned();
         let is_archive = path.extension().is_some_and(|extension| {
             ARCHIVE_EXTENSIONS.iter().any(|known| extension.eq_ignore_ascii_case(known))
         });

@@ -365,7 +365,8 @@ fn format_end(report: &SearchReport, memory_limit_hit: Option<u64>) -> String {
 }
 
 fn format_counts(report: &SearchReport) -> String {
-    let (distinct, generated) = (u64::from(report.distinct), report.generated);
+    let distinct = u64::from(report.distinct);
+    let generated = report.generated;
     format!(
         "states     {} distinct, {} generated, depth {}\n",
         with_separators(distinct),

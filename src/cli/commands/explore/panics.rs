@@ -16,7 +16,8 @@ pub(super) fn report_panic(
     panic: &str,
 ) -> Code {
     let plan = &file.plan;
-    let (name, protocol) = (&plan.name, &plan.protocol);
+    let name = &plan.name;
+    let protocol = &plan.protocol;
     if panic.ends_with(RNG_NOT_EXPLORABLE) {
         return environment.usage_error(&format!("{name}: {protocol}: {RNG_NOT_EXPLORABLE}"));
     }

@@ -188,7 +188,8 @@ pub(super) fn apply(
                 report = check(&arguments, log).filter(HistoryReport::holds).unwrap_or(report);
             }
             Doubt::Order(uncertainty) => {
-                let (mut log, width) = (read(&arguments), uncertainty.width());
+                let mut log = read(&arguments);
+                let width = uncertainty.width();
                 log.widen(width);
                 let lengthen = |lag: Duration| lag.as_nanos().saturating_add(width.as_nanos());
                 arguments.lag = arguments.lag.map(|lag| Duration::from_nanos(lengthen(lag)));

@@ -150,7 +150,8 @@ fn survey(
             "{reason}, and each is checked alone; --files {option} makes them one history"
         ))
     };
-    let (mut outlines, mut processes) = (Vec::<Outline>::new(), BTreeSet::new());
+    let mut outlines = Vec::<Outline>::new();
+    let mut processes = BTreeSet::new();
     for (index, source) in sources.iter().enumerate() {
         let files = read(source).ok_or_else(|| Separate {
             note: note("the inputs cannot be compared", "one"),
@@ -160,7 +161,8 @@ fn survey(
             continue;
         }
         let log = EventLog::read(&files, options);
-        let (period, indices) = (log.period(), log.indices());
+        let period = log.period();
+        let indices = log.indices();
         let outline =
             Outline { source: index, process_count: log.processes.len(), period, indices };
         if !log.processes.names().all(|name| processes.insert(name.to_owned())) {
@@ -192,7 +194,8 @@ fn doubt(outlines: &[Outline], joined: &HistorySource, options: &HistoryOptions)
         None => "no times".to_owned(),
         Some(mut periods) => {
             periods.order_by_key(|period| *period.start());
-            let (mut end, mut pause) = (*periods[0].end(), Duration::ZERO);
+            let mut end = *periods[0].end();
+            let mut pause = Duration::ZERO;
             for period in &periods {
                 pause = pause.max(period.start().saturating_since(end));
                 end = end.max(*period.end());

@@ -53,7 +53,8 @@ impl HistoryCheck<'_> {
         let usage = |message: String| Box::new(HistoryReport::usage_error(name, &message));
         let mut files = self.source.read().map_err(usage)?;
         let is_auto_detected = arguments.model.is_none() && arguments.level.is_none();
-        let (checks, options) = (&arguments.check, arguments.input.options());
+        let checks = &arguments.check;
+        let options = arguments.input.options();
         if !checks.is_empty() || is_auto_detected && sources::is_fact_log(&files[0].text, &options)
         {
             return Ok(node_logs::check_log(self.registry, checks, name, &files, &options));
@@ -85,8 +86,8 @@ impl HistoryCheck<'_> {
                            it as one value";
             log.warnings.push(warning.to_owned());
         }
-        let (reading, doubts) =
-            (Reading::of(&log, arguments), doubts::find(&log, subject, arguments));
+        let reading = Reading::of(&log, arguments);
+        let doubts = doubts::find(&log, subject, arguments);
         if doubts.is_empty() {
             files.clear();
         }

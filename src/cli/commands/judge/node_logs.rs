@@ -90,7 +90,8 @@ fn run_checks(
     name: &str,
     clock_skew: Option<Duration>,
 ) -> HistoryReport {
-    let (mut results, mut warnings) = (Vec::new(), Vec::from_iter(facts.restart_warning()));
+    let mut results = Vec::new();
+    let mut warnings = Vec::from_iter(facts.restart_warning());
     let prolonged = facts.prolonged();
     for check in checks {
         let mut checker = match registry.check(check, &facts.catalog) {
@@ -167,7 +168,8 @@ fn format_witness(
     let mut text = format!("{}: {}\n\n", result.property, witness.sentence);
     for citation in &witness.citations {
         let node = citation.node.map(|node| format!("{} ", facts.catalog.node(node)));
-        let (node_name, description) = (node.unwrap_or_default(), &citation.says);
+        let node_name = node.unwrap_or_default();
+        let description = &citation.says;
         let event = citation.event.0;
         let location = match source_map.is_single_file() || facts.is_numbered() {
             true => format!("#{event}"),

@@ -82,7 +82,8 @@ fn has_log_name(path: &Path) -> bool {
 
 /// Returns whether a file ends with the summary line of `run --export events`.
 fn is_export(path: &Path) -> io::Result<bool> {
-    let (mut file, mut tail) = (File::open(path)?, Vec::new());
+    let mut file = File::open(path)?;
+    let mut tail = Vec::new();
     let start = file.metadata()?.len().saturating_sub(BUFFER_BYTES as u64);
     file.seek(SeekFrom::Start(start))?;
     file.read_to_end(&mut tail)?;
@@ -169,8 +170,8 @@ pub(super) fn check_logs(rules: RuleSet, options: &ReadOptions, logs: &LogFiles)
         }
         object
     };
-    let (rows, objects) =
-        (results.iter().map(result_row).collect(), results.iter().map(object).collect());
+    let rows = results.iter().map(result_row).collect();
+    let objects = results.iter().map(object).collect();
     let witnesses = results.iter().filter_map(format_witness).collect();
     let code = results.iter().map(exit_code).fold(Code::AsExpected, Code::most_severe);
     HistoryReport::from_check_results(&name, code, rows, witnesses, objects)

@@ -173,7 +173,8 @@ fn collect_histories(folder: &Path, found: &mut Vec<PathBuf>) -> std::io::Result
     let mut entries = std::fs::read_dir(folder)?.collect::<Result<Vec<_>, _>>()?;
     entries.order_by_key(std::fs::DirEntry::file_name);
     for entry in entries {
-        let (path, kind) = (entry.path(), entry.file_type()?);
+        let path = entry.path();
+        let kind = entry.file_type()?;
         let extension =
             path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
         let is_hidden = entry.file_name().to_string_lossy().starts_with('.');

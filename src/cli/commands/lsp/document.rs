@@ -42,7 +42,8 @@ impl Document {
     /// Converts a position. One beyond the end of its line or of the text means that end.
     pub(super) fn offset(&self, position: &Value) -> Option<usize> {
         let number = |name: &str| usize::try_from(position[name].as_u64()?).ok();
-        let (line, character) = (number("line")?, number("character")?);
+        let line = number("line")?;
+        let character = number("character")?;
         let Some(&start) = self.line_starts.get(line) else { return Some(self.text.len()) };
         let end = self.line_starts.get(line + 1).map_or(self.text.len(), |next| next - 1);
         Some(start + byte_offset(&self.text[start..end], character))

@@ -77,7 +77,8 @@ fn parse(body: &str) -> Incoming {
 /// Replaces each unpaired `\uD800` to `\uDFFF`. The replacement is one UTF-16 unit too, so columns stay.
 fn without_lone_surrogates(json: &str) -> String {
     let unit = |text: &str| u16::from_str_radix(text.strip_prefix("\\u")?.get(..4)?, 16).ok();
-    let (mut repaired, mut rest) = (String::with_capacity(json.len()), json);
+    let mut repaired = String::with_capacity(json.len());
+    let mut rest = json;
     while let Some(start) = rest.find('\\') {
         repaired += &rest[..start];
         rest = &rest[start..];

@@ -53,7 +53,8 @@ fn parse_name(name: &str) -> Result<String, String> {
 pub(super) fn write(environment: &Environment<'_>, Arguments { name, course }: &Arguments) -> Code {
     match write_files(course, name) {
         Ok(path) => {
-            let (path, course) = (shell_path(&path), shell_path(course));
+            let path = shell_path(&path);
+            let course = shell_path(course);
             environment.print(&format!(
                 "wrote {path}\nnext  splitbrain exercise --course {course} audit --verbose {name}\n"
             ));
@@ -76,7 +77,8 @@ fn write_files(course: &Path, name: &str) -> Result<PathBuf, String> {
         last = last.max(number);
     }
     let folder = format!("{:02}_{name}", last.saturating_add(1));
-    let (definition, path) = (course.join("course.ron"), course.join(&folder));
+    let definition = course.join("course.ron");
+    let path = course.join(&folder);
     if let Err(error) = file_io::write_new(&definition, COURSE)
         && error.kind() != ErrorKind::AlreadyExists
     {

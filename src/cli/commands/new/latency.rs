@@ -62,7 +62,8 @@ impl Unit {
 
     /// Returns the unit that a name states, as in `took_ms`, `tookMs` or `Latency (µs) p99`.
     fn stated_by(name: &str) -> Option<Self> {
-        let (mut words, mut previous) = (String::new(), ' ');
+        let mut words = String::new();
+        let mut previous = ' ';
         for letter in name.chars() {
             words.extend((previous.is_lowercase() && letter.is_uppercase()).then_some(' '));
             words.extend(letter.to_lowercase());
@@ -131,7 +132,8 @@ pub(super) fn convert(environment: &Environment<'_>, arguments: &Arguments) -> C
         Ok(Measured { points, source, stated_unit }) => {
             environment.eprint(&format!("read {source}\n"));
             if let Some((given, stated)) = arguments.unit.zip(stated_unit).filter(|(a, b)| a != b) {
-                let (given, stated) = (given.symbol(), stated.symbol());
+                let given = given.symbol();
+                let stated = stated.symbol();
                 environment.eprint(&format!(
                     "warning: the numbers were read as {given}, but the file labels them as \
                      {stated}: did you mean --unit {stated}?\n"

@@ -75,7 +75,8 @@ pub(super) fn write(environment: &Environment<'_>, arguments: &Arguments) -> Cod
             return environment.usage_error(&error);
         }
     }
-    let (path, snake) = (shell_path(path), &name.snake);
+    let path = shell_path(path);
+    let snake = &name.snake;
     environment.print(&format!(
         "wrote {path}\nnext  cd {path} && cargo run -- run scenarios/{snake}/under_faults.ron\n"
     ));

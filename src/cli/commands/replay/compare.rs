@@ -54,7 +54,8 @@ impl DivergencePoint {
                 |one| json!({ "event": one.event, "at_ns": one.at.as_nanos(), "says": one.told }),
             )
         };
-        let (recorded, replayed) = (side(&self.recorded), side(&self.replayed));
+        let recorded = side(&self.recorded);
+        let replayed = side(&self.replayed);
         json!({ "same_events": self.common_events, "recorded": recorded, "now": replayed })
     }
 

@@ -184,7 +184,8 @@ impl<'a> Session<'a> {
     }
 
     fn execute(&mut self, command: Command) -> Result<String, String> {
-        let (here, message) = (self.frame().current_event(), self.frame().current_message());
+        let here = self.frame().current_event();
+        let message = self.frame().current_message();
         let or_current = |event: Option<EventId>| event.unwrap_or(message);
         match command {
             Command::Next(count) => self.step(count),
@@ -221,7 +222,8 @@ impl<'a> Session<'a> {
 
     fn step(&mut self, count: usize) -> Result<String, String> {
         let frame = self.frame_mut();
-        let (from, before) = (frame.stepper.place(), frame.stepper.event());
+        let from = frame.stepper.place();
+        let before = frame.stepper.event();
         frame.go_to(from.saturating_add(count));
         if frame.stepper.place() == from {
             return Err("the run ends here".to_owned());
@@ -305,7 +307,8 @@ impl<'a> Session<'a> {
         let here = frame.current_event();
         let entries = &frame.run.entries;
         let index = entries.partition_point(|entry| entry.event <= here);
-        let (from, until) = (index.saturating_sub(count + 1), (index + count).min(entries.len()));
+        let from = index.saturating_sub(count + 1);
+        let until = (index + count).min(entries.len());
         let shown = entries[from..until].iter();
         shown
             .map(|entry| format_event(&words, entry, if entry.event == here { '▸' } else { ' ' }))
@@ -315,8 +318,8 @@ impl<'a> Session<'a> {
     fn show(&self, event: EventId) -> Result<String, String> {
         let frame = self.frame();
         let entry = frame.entry(event).ok_or_else(|| format!("there is no event {event}"))?;
-        let (at, description) =
-            (entry.at.as_seconds_text(9), EventFormatter::of(&frame.run).line(entry));
+        let at = entry.at.as_seconds_text(9);
+        let description = EventFormatter::of(&frame.run).line(entry);
         let cause = match entry.cause {
             EventId(0) => String::new(),
             cause => format!("  because of {cause}\n"),
@@ -346,7 +349,8 @@ impl<'a> Session<'a> {
         }
         let words = EventFormatter::of(&frame.run);
         let lines = in_flight.iter().map(|message| {
-            let (from, to) = (words.name(message.from), words.name(message.to));
+            let from = words.name(message.from);
+            let to = words.name(message.to);
             let payload = sanitize(&message.message);
             let arrives = message.arrives.as_seconds_text(6);
             format!(
@@ -462,7 +466,8 @@ fn states(run: &Run, stepper: &Stepper) -> String {
 
 /// Formats one event as a line.
 fn format_event(words: &EventFormatter<'_>, entry: &TraceEntry, mark: char) -> String {
-    let (number, at) = (entry.event.to_string(), entry.at.as_seconds_text(6));
+    let number = entry.event.to_string();
+    let at = entry.at.as_seconds_text(6);
     let text = format!("{mark} {number:6}  {at}  {} {}", symbol(entry.kind), words.line(entry));
     clipped(&text, divergence::WIDTH) + "\n"
 }

@@ -107,14 +107,16 @@ pub(super) fn is_time_stalled(run: &Run) -> bool {
 
 /// Explains why a run hit a limit, naming the likely setting.
 pub(super) fn event_limit_message(plan: &Plan, runner: &Runner<'_>, run: &Run) -> String {
-    let (at, events) = (run.end.quiet_at, run.counters.events);
+    let at = run.end.quiet_at;
+    let events = run.counters.events;
     // The `Debug` output of settings uses scenario syntax.
     let settings = plan.configured.settings();
     let zero = settings.split([',', '{', '(']).filter_map(|part| part.split_once(": \"0s\""));
     let zero: Vec<String> = zero.map(|(name, _)| format!("`protocol.{}`", name.trim())).collect();
     let why = match zero.as_slice() {
         [] if is_time_stalled(run) => {
-            let (protocol, handler) = (&run.protocol, last_handler(run).unwrap_or_default());
+            let protocol = &run.protocol;
+            let handler = last_handler(run).unwrap_or_default();
             format!(
                 "simulated time does not advance, because {protocol} sets zero-length timers or \
                  exchanges messages with zero latency; its last handler was {handler}"

@@ -26,7 +26,8 @@ impl ScenarioRunner<'_> {
         met: &ExpectationResult,
         reports: Vec<String>,
     ) {
-        let (environment, plan) = (self.environment, &self.file.plan);
+        let environment = self.environment;
+        let plan = &self.file.plan;
         if !self.is_first {
             environment.print("\n");
         }
@@ -46,7 +47,8 @@ impl ScenarioRunner<'_> {
     }
 
     fn print_summary(&self, run: &Run, met: &ExpectationResult, reports: Vec<String>) {
-        let (environment, plan) = (self.environment, &self.file.plan);
+        let environment = self.environment;
+        let plan = &self.file.plan;
         let expected = Some(expectation(plan, met));
         let mut context =
             SummaryContext { expected, reproduce: self.next_command(run, met), reports };
@@ -78,7 +80,8 @@ impl ScenarioRunner<'_> {
         if lines.is_empty() {
             self.environment.eprint(&format!("warning: {}\n", key.explain_absence(run)));
         } else {
-            let (address, lines) = (self.address(), lines.join("\n  "));
+            let address = self.address();
+            let lines = lines.join("\n  ");
             self.environment.print(&format!("{address} --follow {key}\n\n  {lines}\n\n"));
         }
         self.environment.print(&verdict_text(run, &expectation(&self.file.plan, met)));

@@ -28,7 +28,8 @@ impl ScenarioRunner<'_> {
     /// Runs the seed. A panic is returned as its message, with the run up to it; `runner` holds an
     /// interrupted run.
     pub(super) fn simulate(&self, runner: &mut Runner<'_>) -> Result<Run, Aborted> {
-        let (seed, is_full) = (self.seed, self.needs_full_recording());
+        let seed = self.seed;
+        let is_full = self.needs_full_recording();
         let result = catch_panic(|| match is_full {
             true => runner.run(seed, Recording::Full),
             false => runner.run_outlined(seed, NO_TEXT),

@@ -89,7 +89,8 @@ impl CellCache {
             let bounds = |interval: Option<Interval>| {
                 interval.map(|Interval { low, high }| (bits(low), bits(high))).unzip()
             };
-            let ((low, high), (min, max)) = (bounds(estimate.interval), bounds(estimate.tolerance));
+            let (low, high) = bounds(estimate.interval);
+            let (min, max) = bounds(estimate.tolerance);
             (estimate.value.map(bits), low, high, estimate.trials.to_string(), min, max)
         });
         let row = CacheLine {

@@ -76,7 +76,8 @@ impl SweepSession<'_> {
         failure: &FailureSummary,
         artifacts: &mut ArtifactFolders,
     ) -> Result<String, String> {
-        let (plan, seed) = (&case.file.plan, Seed(failure.smallest));
+        let plan = &case.file.plan;
+        let seed = Seed(failure.smallest);
         let edits = [&case.head.sets[..], &case.head.variation].concat();
         let address = short_address(&ScenarioIndex::scan(), &case.file.path, seed, &edits);
         match shrink_run(self.environment.registry, (plan, seed, address), fingerprint, RUNS_MAX) {

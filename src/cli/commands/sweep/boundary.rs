@@ -92,7 +92,8 @@ pub(super) fn search_all(
     if files.is_empty() {
         return Err(environment.report_no_scenarios(&arguments.paths));
     }
-    let (mut code, mut objects) = (Code::AsExpected, Vec::new());
+    let mut code = Code::AsExpected;
+    let mut objects = Vec::new();
     for (index, file) in files.into_iter().enumerate() {
         let mut search =
             Search { environment, arguments, options: &options, range, file, cells: Table::new() };
@@ -241,7 +242,8 @@ impl Search<'_> {
             }
         }
         for Boundary { failing, passing } in found {
-            let (fails, passes) = (scale.format(*failing), scale.format(*passing));
+            let fails = scale.format(*failing);
+            let passes = scale.format(*passing);
             let result = self.cell(*passing).result().replace("undecided", "is undecided");
             text += &line("boundary", &format!("{path} fails at {fails} and {result} at {passes}"));
             text += &line("bound", &self.describe_bound(*passing));
@@ -257,7 +259,8 @@ impl Search<'_> {
     }
 
     fn describe_bound(&self, value: u64) -> String {
-        let (cell, value) = (self.cell(value), self.range.scale.format(value));
+        let cell = self.cell(value);
+        let value = self.range.scale.format(value);
         let fail = if cell.head.known.is_empty() { "fail" } else { "fail outside the quarantine" };
         match cell.bound() {
             Some(bound) => format!("at {value}, {}; this is not a proof", bound.describe(fail)),

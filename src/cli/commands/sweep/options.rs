@@ -59,7 +59,8 @@ impl SweepOptions {
     ) -> Result<Self, Code> {
         let mut settings = environment.load_ci_settings(arguments.config.as_deref())?;
         let usage = |reason: String| environment.usage_error(&reason);
-        let (name, file) = (arguments.profile.as_deref(), arguments.config.as_deref());
+        let name = arguments.profile.as_deref();
+        let file = arguments.config.as_deref();
         let profile = find_profile(&settings, name, file).map_err(usage)?;
         remove_expired(environment, &mut settings, arguments)?;
         let cited = settings.quarantine.iter().map(|entry| entry.known.failure.as_str());
@@ -143,8 +144,8 @@ fn remove_expired(
     settings.quarantine.retain(|entry| {
         let is_valid = today <= entry.known.until;
         if !is_valid {
-            let (scenario, KnownFailure { failure, until, reason }) =
-                (&entry.scenario, &entry.known);
+            let scenario = &entry.scenario;
+            let KnownFailure { failure, until, reason } = &entry.known;
             environment.eprint(&format!(
                 "the quarantine of {failure} in {scenario} expired on {until}: {reason}\n"
             ));

@@ -41,7 +41,8 @@ use std::{fmt::Write as _, path::Path};
 
 /// Builds the report section of one scenario variant.
 pub(super) fn page_case(head: &SweepHeader, swept: &SweepResult, account: &Account) -> SweepCase {
-    let (tally, expect) = (&swept.tally, head.expectation());
+    let tally = &swept.tally;
+    let expect = head.expectation();
     let cell = |property: &String| {
         let counts = tally.properties.get(property).copied().unwrap_or_default();
         PropertyCounts {
@@ -247,7 +248,8 @@ mod tests {
 
     #[test]
     fn a_rerun_without_the_failure_says_why_it_has_no_story() {
-        let (failing, passing) = (plan("2s"), plan("1ms"));
+        let failing = plan("2s");
+        let passing = plan("1ms");
         let run = record(&failing, Seed(1), None).expect("the run must be short enough to record");
         let mut results = run.judgements.iter();
         let fingerprint = results.find_map(|result| Fingerprint::of(result, &run.catalog));

@@ -55,7 +55,8 @@ impl Screen<'_> {
     }
 
     fn story(self, head: &SweepHeader, swept: &SweepResult) -> Option<String> {
-        let (plan, tally) = (self.plan?, &swept.tally);
+        let plan = self.plan?;
+        let tally = &swept.tally;
         let is_wanted = self.is_only_scenario || !head.unexpected(tally).is_empty();
         let is_repeatable = panic_or_nondeterminism(head, tally).is_none()
             && swept.ending != SweepStopReason::Interrupted;

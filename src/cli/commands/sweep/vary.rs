@@ -43,7 +43,8 @@ pub(crate) fn parse_axis(text: &str) -> Result<VaryAxis, String> {
 /// Splits at commas outside brackets and quotes.
 fn split(text: &str) -> Vec<String> {
     let mut parts = vec![String::new()];
-    let (mut depth, mut quoted) = (0_u32, false);
+    let mut depth = 0_u32;
+    let mut quoted = false;
     for c in text.chars() {
         match c {
             '"' => quoted = !quoted,

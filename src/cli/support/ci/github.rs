@@ -31,7 +31,8 @@ const SUMMARY_MAX: usize = 900_000;
 /// Formats one annotation per warning and per failed, undecided or quarantined case. `locate` maps
 /// a scenario to its path in the repository.
 pub(crate) fn annotations(suites: &[CiSuite], locate: &dyn Fn(&str) -> String) -> String {
-    let (mut errors, mut warnings) = (Vec::new(), Vec::new());
+    let mut errors = Vec::new();
+    let mut warnings = Vec::new();
     for suite in suites {
         let file = escape_property(&locate(&suite.scenario));
         for case in &suite.cases {

@@ -178,8 +178,9 @@ impl Cluster {
             let file = File::create(folder.0.join(name))?;
             file.set_permissions(Permissions::from_mode(0o644)).map(|()| file)
         };
-        let (clock, backends, (log, theirs)) =
-            (readable("clock")?, readable("backends")?, UnixStream::pair()?);
+        let clock = readable("clock")?;
+        let backends = readable("backends")?;
+        let (log, theirs) = UnixStream::pair()?;
         log.set_nonblocking(true)?;
         let mut command = installation.command("/bin/sh");
         command.args(["-c", GUARD_SCRIPT, "guard"]).arg(installation.folder.join("postgres"));
@@ -261,8 +262,9 @@ impl Cluster {
     ) -> Result<(Option<Backend>, Vec<Message>), Failure> {
         const UNKNOWN: Backend = Backend(0);
         socket.set_nonblocking(true).map_err(start_failure)?;
-        let (unsent, received, running_since) =
-            (wire::startup(parameters), Vec::new(), Deadline::now());
+        let unsent = wire::startup(parameters);
+        let received = Vec::new();
+        let running_since = Deadline::now();
         let link = Link {
             socket,
             unsent,
@@ -322,7 +324,8 @@ impl Cluster {
             let is_open = self.link(backend).transfer();
             self.read_log();
             self.refusal.take().map_or(Ok(()), Err)?;
-            let (time_limit, link) = (self.time_limit, self.link(backend));
+            let time_limit = self.time_limit;
+            let link = self.link(backend);
             if link.state == LinkState::Waiting {
                 link.transfer();
             }
@@ -412,7 +415,8 @@ impl Cluster {
             signal(backend, Signal::TERM);
             signal(backend, Signal::CONT);
         }
-        let (start, mut have_ended) = (Deadline::now(), true);
+        let start = Deadline::now();
+        let mut have_ended = true;
         for &backend in backends {
             self.link(backend).unsent.clear();
             while self.link(backend).transfer() && have_ended {

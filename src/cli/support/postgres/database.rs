@@ -197,7 +197,8 @@ impl server::Template for Image {
         let mut server = idle.map_or_else(|| self.start_copy(), Ok)?;
         server.execute(&RENEWAL)?;
         server.cluster.time_limit = STATEMENT_TIME_MAX;
-        let (idle, site) = (Some(Arc::clone(&self.idle)), Arc::clone(&self.site));
+        let idle = Some(Arc::clone(&self.idle));
+        let site = Arc::clone(&self.site);
         Ok(Box::new(Database { server: Some(server), idle, site }))
     }
 }
@@ -258,7 +259,8 @@ impl server::Database for Database {
         let mut server = self.server.take().expect("sealing consumes the database");
         server.cluster.close_all(Some(server.administrator));
         server.execute(&SEALING)?;
-        let (files, site) = (server.cluster.into_folder(), Arc::clone(&self.site));
+        let files = server.cluster.into_folder();
+        let site = Arc::clone(&self.site);
         Ok(Arc::new(Image { idle: Idle::default(), files, site }))
     }
 }

@@ -96,14 +96,17 @@ fn surplus_output(output: &[u8]) -> String {
 
 impl Children {
     pub(super) fn start(&self, launcher: &ProgramLauncher) -> Result<Box<dyn Connection>, String> {
-        let (words, folder) = (&launcher.command.words, launcher.folder.as_deref());
+        let words = &launcher.command.words;
+        let folder = launcher.folder.as_deref();
         let started =
             Process::start(words, folder, Arc::clone(&self.leftover), Arc::clone(&self.warnings));
         let (process, streams) = started.map_err(|error| start_error(launcher, &error))?;
-        let (process, mut all) = (Arc::new(Mutex::new(process)), lock(&self.processes));
+        let process = Arc::new(Mutex::new(process));
+        let mut all = lock(&self.processes);
         all.retain(|process| process.strong_count() > 0);
         all.push(Arc::downgrade(&process));
-        let (timeout, host_failure) = (launcher.timeout, Arc::clone(&launcher.host_failure));
+        let timeout = launcher.timeout;
+        let host_failure = Arc::clone(&launcher.host_failure);
         Ok(Box::new(ChildConnection {
             process,
             writer: streams.input,
@@ -130,7 +133,8 @@ impl Children {
 
 /// Says why a command did not start, and how to name the program instead.
 fn start_error(launcher: &ProgramLauncher, error: &io::Error) -> String {
-    let (word, text) = (&launcher.command.words[0], launcher.command.text.trim());
+    let word = &launcher.command.words[0];
+    let text = launcher.command.text.trim();
     let path = launcher.folder.as_deref().unwrap_or(Path::new("")).join(word);
     // A directory in PATH that cannot be read turns "not found" into "permission denied".
     let is_missing = error.kind() == ErrorKind::NotFound
@@ -189,7 +193,8 @@ impl Process {
         input.set_write_timeout(Some(POLL_INTERVAL))?;
         output.set_read_timeout(Some(POLL_INTERVAL))?;
         let copy = Streams { input: input.try_clone()?, output: output.try_clone()? };
-        let (streams, stderr) = (Streams { input, output }, Arc::<Mutex<Vec<u8>>>::default());
+        let streams = Streams { input, output };
+        let stderr = Arc::<Mutex<Vec<u8>>>::default();
         let mut command = Command::new(&words[0]);
         command
             .args(&words[1..])
@@ -214,7 +219,8 @@ impl Process {
             command.process_group(guard.id() as i32);
         }
         let mut child = command.spawn().inspect_err(|_| _ = guard.wait())?;
-        let (pipe, tail) = (child.stderr.take().expect("stderr is piped"), Arc::clone(&stderr));
+        let pipe = child.stderr.take().expect("stderr is piped");
+        let tail = Arc::clone(&stderr);
         let reader = thread::Builder::new().spawn(move || read_errors(pipe, &tail, &warnings));
         let stderr_reader = reader.inspect_err(|_| _ = (guard.wait(), child.wait()))?;
         Ok((Self { child, guard, streams, stderr, stderr_reader, is_idle: false, leftover }, copy))
@@ -264,7 +270,8 @@ impl Drop for Process {
 
 /// Reads a child's error output to its end. Keeps the warnings, and the tail of the rest.
 fn read_errors(pipe: ChildStderr, tail: &Mutex<Vec<u8>>, warnings: &Warnings) {
-    let (mut pipe, mut line) = (BufReader::new(pipe), Vec::new());
+    let mut pipe = BufReader::new(pipe);
+    let mut line = Vec::new();
     while let Ok(1..) = (&mut pipe).take(STDERR_BYTES_MAX as u64).read_until(b'\n', &mut line) {
         if let Some(text) = line.strip_prefix(WARNING_PREFIX) {
             let text = sanitize(String::from_utf8_lossy(text).trim_end());

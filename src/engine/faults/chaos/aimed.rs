@@ -111,7 +111,8 @@ impl<'a> AimedDraw<'a> {
         slot: &'a Slot,
         draws: &'a Draws,
     ) -> Self {
-        let (shared, own) = (NamedDraws::of(draws, "aimed"), NamedDraws::of(draws, slot.id));
+        let shared = NamedDraws::of(draws, "aimed");
+        let own = NamedDraws::of(draws, slot.id);
         let broad = RuleDraw::new(profile, slot, draws);
         Self { aim, profile, slot, focus: aim.focus(draws), broad, shared, own }
     }
@@ -271,7 +272,8 @@ impl<'a> AimedDraw<'a> {
         let Self { aim, profile, shared, .. } = *self;
         let replicas = self.replicas();
         let leader = replicas.iter().take(1).collect();
-        let (timeouts, max) = (self.timeouts(replicas), profile.outages.1);
+        let timeouts = self.timeouts(replicas);
+        let max = profile.outages.1;
         let longest = timeouts.iter().copied().filter(|it| *it < max / 2).max();
         let down = self.beyond(shared, longest.as_slice(), max).unwrap_or((max, max));
         let lag = self.beyond(shared, &timeouts, self.active().min(max) / 2);
@@ -338,7 +340,8 @@ impl<'a> AimedDraw<'a> {
 
     /// Aims at every nth event of one site.
     fn at_site(&self) -> Option<Shot> {
-        let (site, own) = (self.site()?, self.own);
+        let site = self.site()?;
+        let own = self.own;
         let expiries = site.expiries.clone().filter(|it| !it.is_empty());
         let lengths = self.lengths(&expiries.unwrap_or_else(|| self.timeouts(site.nodes)));
         let injections = self.injections(lengths.1).min(site.count);

@@ -107,14 +107,16 @@ pub(super) struct RuleDraw<'a> {
 
 impl<'a> RuleDraw<'a> {
     pub(super) fn new(profile: &'a Profile, slot: &'a Slot, draws: &'a Draws) -> Self {
-        let (shared, own) = (NamedDraws::of(draws, "chaos"), NamedDraws::of(draws, slot.id));
+        let shared = NamedDraws::of(draws, "chaos");
+        let own = NamedDraws::of(draws, slot.id);
         Self { profile, slot, style: *shared.pick("style", &Style::ALL), shared, own }
     }
 
     /// Returns the seed's rule, whose id is the slot's.
     pub(super) fn rule(&self) -> (FaultCondition, FaultAction) {
         let Self { profile, slot, own, .. } = *self;
-        let (length, victims) = (self.length(), self.victims());
+        let length = self.length();
+        let victims = self.victims();
         let typical = length.sample(u64::MAX / 4 * 3).as_nanos().max(1);
         let is_used = own.percent("used", slot.percent[self.style as usize])
             && !self.shared.percent("fault-free", FAULT_FREE_PERCENT);
@@ -278,7 +280,8 @@ pub(super) struct FaultParams {
 impl FaultParams {
     pub(super) fn action(self, kind: FaultKind) -> FaultAction {
         let Self { target: node, length, groups, direction, held, jump } = self;
-        let (span, keeps) = (FaultDuration::For(length.clone()), SurvivingData::default());
+        let span = FaultDuration::For(length.clone());
+        let keeps = SurvivingData::default();
         let crash = |node, down, disk| FaultAction::Crash {
             node,
             down,

@@ -40,7 +40,8 @@ pub(super) struct Axis {
 
 impl Axis {
     pub(super) fn x(&self, at: Time) -> f64 {
-        let (from, to) = (self.left + self.inset.0, self.right - self.inset.1);
+        let from = self.left + self.inset.0;
+        let to = self.right - self.inset.1;
         match at {
             _ if at < self.first => self.left,
             _ if self.last < at => self.right,
@@ -211,7 +212,8 @@ impl<'a> LaneLayout<'a> {
             .space
             .moved_inside(Area::new(self.axis.x(event.since) - radius, 0.0, marks, 0.0))
             .left;
-        let (before, after) = (start - self.axis.left, self.axis.right - start - marks);
+        let before = start - self.axis.left;
+        let after = self.axis.right - start - marks;
         let is_after =
             labels::text_width(&event.label, FONT_SIZE) + 10.0 <= after || before <= after;
         let room = if is_after { after } else { before } - 10.0;
@@ -244,9 +246,11 @@ impl<'a> LaneLayout<'a> {
 
     pub(super) fn draw(&self, svg: &mut SvgWriter, top: f64) {
         let shifted = |at: &Point| point(at.x, top + at.y);
-        let (upper, middle) = (top + (PITCH - BAR_HEIGHT) / 2.0, top + PITCH / 2.0);
+        let upper = top + (PITCH - BAR_HEIGHT) / 2.0;
+        let middle = top + PITCH / 2.0;
         for bar in &self.bars {
-            let ((from, to), colour) = (self.axis.extent(bar), bar.style.1);
+            let (from, to) = self.axis.extent(bar);
+            let colour = bar.style.1;
             svg.rect(&colour.on("mark"), point(from, upper), point(to - from, BAR_HEIGHT), 2.0);
             // An arrowhead marks a bar that continues beyond the picture.
             if Some(self.axis.last) < bar.until {

@@ -131,7 +131,8 @@ mod tests {
 
     #[test]
     fn folding_keeps_the_marked_entry_and_the_first_conflict() {
-        let (a, b) = (log(&[(1, 50), (2, 90), (4, 200)]), log(&[(1, 50), (2, 80), (3, 85)]));
+        let a = log(&[(1, 50), (2, 90), (4, 200)]);
+        let b = log(&[(1, 50), (2, 80), (3, 85)]);
         let columns = fold(&[(&a, 200), (&b, 80)], Some(20), 6);
         assert_eq!(columns, [1..=19, 20..=20, 21..=80, 81..=85, 86..=90, 91..=200]);
         assert_eq!(fold(&[(&log(&[(1, 3)]), 3)], None, 6), [1..=1, 2..=2, 3..=3]);

@@ -93,7 +93,8 @@ impl<'a> Replay<'a> {
             violated_index: violated.and_then(|event| event.kind.entry()).map(|entry| entry.index),
         };
         let mut states = vec![NodeState::default(); run.catalog.nodes.len()];
-        let (mut predecessors, mut replayed) = (Predecessors::new(), 0);
+        let mut predecessors = Predecessors::new();
+        let mut replayed = 0;
         for (position, mut moment) in choose_moments(run, &events) {
             for event in &events[replayed..position] {
                 replay.apply(event, &mut states[usize::from(event.node.0)], &mut predecessors);

@@ -137,7 +137,8 @@ impl LogTable<'_> {
     fn draw_logs(&self, svg: &mut SvgWriter, corner: Point, moment: &Moment, columns: &Columns) {
         let x = |column: usize| corner.x + self.column_width * column as f64;
         for (column, indexes) in columns.iter().enumerate() {
-            let (first, last) = (*indexes.start(), *indexes.end());
+            let first = *indexes.start();
+            let last = *indexes.end();
             if self.replay.violated_index == Some(last) {
                 let height = ROW_HEIGHT * self.replay.nodes.len() as f64 + 16.0;
                 let at = point(x(column) - 2.5, corner.y - 18.0);
@@ -171,7 +172,8 @@ impl LogTable<'_> {
         indexes: &RangeInclusive<Index>,
         node: &NodeState,
     ) {
-        let (first, last) = (*indexes.start(), node.log.last_index().min(*indexes.end()));
+        let first = *indexes.start();
+        let last = node.log.last_index().min(*indexes.end());
         let (Some(first_term), Some(term)) = (node.log.term_at(first), node.log.term_at(last))
         else {
             return;

@@ -19,7 +19,8 @@ use std::sync::Arc;
 /// Records the named events of a run. Replayed facts are normally not events, but the values that a
 /// node recovers are, and so is a commit that first appears in a replay.
 pub(super) fn record(run: &Run) -> Recorder {
-    let (mut signals, mut commits) = (run.signals.clone(), Set::new());
+    let mut signals = run.signals.clone();
+    let mut commits = Set::new();
     for signal in &mut signals {
         let (SignalKind::Stated(node, fact) | SignalKind::Replayed(node, fact)) = signal.what
         else {

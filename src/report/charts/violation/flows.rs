@@ -97,7 +97,8 @@ impl Flow {
         let is_own = |it: &(usize, &Event<'_>)| it.1.node.is_some() && it.1.int("op") == Some(op);
         let events: Vec<_> = evidence.events.iter().enumerate().filter(is_own).collect();
         let named = |name| events.iter().map(|it| it.1).filter(move |event| event.name == name);
-        let (mut markers, mut is_cited) = (Vec::new(), false);
+        let mut markers = Vec::new();
+        let mut is_cited = false;
         for &(index, event) in &events {
             let is_detail = matches!(
                 event.name,
@@ -155,7 +156,8 @@ fn last_message(run: &Run, field: &str, op: i64) -> Option<Item> {
         fields.is_some_and(|fields| fields.numbers(field).any(|number| number == op))
     };
     let entry = run.entries.iter().rfind(is_about)?;
-    let (from, to) = (run.catalog.endpoint(entry.peer), run.catalog.endpoint(entry.who));
+    let from = run.catalog.endpoint(entry.peer);
+    let to = run.catalog.endpoint(entry.who);
     Some(Item::marker(entry.at, format!("last message, {from} -> {to}: {}", entry.text), EVENT))
 }
 
@@ -163,7 +165,8 @@ fn last_message(run: &Run, field: &str, op: i64) -> Option<Item> {
 fn cited_balance(evidence: &Evidence<'_>) -> Option<Plot> {
     let is_change = |event: &&Event<'_>| event.name == "balance.changed";
     let name = balance(evidence.cited().find(is_change)?);
-    let (mut plot, mut sum) = (Plot::new("change since the start of the run"), 0.0);
+    let mut plot = Plot::new("change since the start of the run");
+    let mut sum = 0.0;
     plot.add(&name, Time::ZERO, sum);
     for event in evidence.events.iter().filter(is_change).filter(|it| balance(it) == name) {
         sum += event.int("change")? as f64;

@@ -57,10 +57,12 @@ pub(super) fn scene(evidence: &Evidence<'_>, plan: &Plan) -> Option<Scene> {
 
 /// Plots the longest queues up to `end`.
 fn queues(run: &Run, plan: &Plan, end: Time) -> Option<Plot> {
-    let (catalog, events_max) = (&run.catalog, run.events_before_panic()?);
+    let catalog = &run.catalog;
+    let events_max = run.events_before_panic()?;
     let mut world = plan.configured.simulation(plan.setup.clone());
     world.reset(run.seed, Recording::HashOnly);
-    let (mut plot, mut due) = (Plot::new("queue length (requests)"), Time::ZERO);
+    let mut plot = Plot::new("queue length (requests)");
+    let mut due = Time::ZERO;
     while due <= end && world.counters().events < events_max && world.step() {
         let now = world.gauges(NodeId(0)).at;
         if now < due {

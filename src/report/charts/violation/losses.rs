@@ -44,7 +44,8 @@ pub(super) fn scene(evidence: &Evidence<'_>) -> Option<Scene> {
 /// Adds a marker per write, given as its time and whether it is lost, and sets the window.
 fn add_writes(scene: &mut Scene, writes: &[(Time, bool)], noun: &str, end: Time) -> Option<()> {
     let lost = || writes.iter().filter(|(_, is_lost)| *is_lost).map(|(at, _)| *at);
-    let (first, last) = (lost().min()?, lost().max()?);
+    let first = lost().min()?;
+    let last = lost().max()?;
     scene.include(first.saturating_sub(end.saturating_since(first) / 3));
     scene.include(end + end.saturating_since(first) / 8);
     for &(at, is_lost) in writes {
@@ -62,8 +63,10 @@ fn add_writes(scene: &mut Scene, writes: &[(Time, bool)], noun: &str, end: Time)
 
 fn log_loss(evidence: &Evidence<'_>, since: Time, recovery: &Event<'_>) -> Option<Scene> {
     let mut scene = Scene::new("acknowledged writes and the recovered log");
-    let (recovered, mut plot) = (recovery.int("position")?, Plot::new("log position"));
-    let (mut positions, mut writes) = (Table::new(), Vec::new());
+    let recovered = recovery.int("position")?;
+    let mut plot = Plot::new("log position");
+    let mut positions = Table::new();
+    let mut writes = Vec::new();
     for event in &evidence.events {
         let write = (event.int("key"), event.int("value"));
         match (event.name, event.int("position")) {
@@ -81,7 +84,8 @@ fn log_loss(evidence: &Evidence<'_>, since: Time, recovery: &Event<'_>) -> Optio
     }
     add_writes(&mut scene, &writes, "acknowledged write", recovery.at)?;
     for event in evidence.cited() {
-        let (position, node) = (event.text("position"), event.text("node"));
+        let position = event.text("position");
+        let node = event.text("node");
         let write = format!("key {} = {}", event.text("key"), event.text("value"));
         let (label, style) = match event.name {
             "log.recovered" => (format!("serves with the log up to position {position}"), RECOVERY),

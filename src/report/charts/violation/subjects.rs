@@ -149,7 +149,8 @@ fn select(
         let end = related.len().min(position + CONTEXT.1 + 1);
         shown.extend(related[position.saturating_sub(CONTEXT.0)..end].iter().copied());
     }
-    let (first, last) = (shown.iter().min().copied(), shown.iter().max().copied());
+    let first = shown.iter().min().copied();
+    let last = shown.iter().max().copied();
     let between = related.iter().filter(|it| first <= Some(**it) && Some(**it) <= last).count();
     scene.leave_out(between - shown.len(), "related event");
     shown
@@ -157,7 +158,8 @@ fn select(
 
 /// Adds a bar for each of these client operations, from its invocation to its outcome.
 fn add_operations(scene: &mut Scene, evidence: &Evidence<'_>, ops: &Set<i64>, states: &States) {
-    let (run, formatter) = (evidence.run, OperationFormatter::of(evidence.run));
+    let run = evidence.run;
+    let formatter = OperationFormatter::of(evidence.run);
     for entry in run.history.iter().filter(|entry| ops.contains(&i64::from(entry.op.0))) {
         let (outcome, style) = match entry.ending {
             Some((_, OpOutcome::Ok(None))) => ("ok".to_owned(), SUCCEEDED),
@@ -325,7 +327,8 @@ impl States {
     }
 
     fn add_to(self, scene: &mut Scene) {
-        let (mut styles, start) = (Table::new(), scene.window().0);
+        let mut styles = Table::new();
+        let start = scene.window().0;
         for (StateLane { group, subject, node }, (_, mut bars)) in self.lanes {
             // Rewriting the same value does not change the state.
             bars.dedup_by(|next, bar| {
@@ -377,7 +380,8 @@ fn push_state(bars: &mut Vec<Item>, event: &Event<'_>, label: String, style: Sty
 fn add_lag_by_copy(scene: &mut Scene, evidence: &Evidence<'_>) {
     let run = evidence.run;
     scene.topic = "the cited key and the lag of each copy";
-    let (mut lags, mut plot) = (CopyLags::default(), Plot::new("changes not yet applied"));
+    let mut lags = CopyLags::default();
+    let mut plot = Plot::new("changes not yet applied");
     run.signals.iter().for_each(|signal| lags.on_signal(signal));
     for (copy, changes) in lags.changes_by_copy(full_copies(&run.catalog)) {
         for change in

@@ -122,7 +122,8 @@ impl<'a> Layout<'a> {
         let ends = row.marks.iter().map(|mark| self.extent(mark).1);
         let from = self.x(row.marks[0].since);
         let to = ends.chain(badges.iter().map(|badge| badge.0)).fold(from, f64::max);
-        let (before, after) = (from - self.left, self.width - MARGIN - to - CLEARANCE);
+        let before = from - self.left;
+        let after = self.width - MARGIN - to - CLEARANCE;
         let needed = text_width(&text, FONT_SIZE);
         // Inside a bar, a label begins after the last badge or failed attempt that is not at its end.
         let failures = row.marks[0].failures.iter().map(|at| self.x(*at));
@@ -178,7 +179,8 @@ impl<'a> Layout<'a> {
     }
 
     fn draw_row(&self, svg: &mut SvgWriter, row: &Row, top: f64, colour: Colour) {
-        let (label, height) = (self.label(row), self.row_height(row));
+        let label = self.label(row);
+        let height = self.row_height(row);
         let class = match row.kind {
             RowKind::Event => "row instant",
             RowKind::Handler => "row handler",

@@ -82,7 +82,8 @@ pub(super) fn of(activity: &Activity<'_>, owner: Owner) -> Vec<Row> {
 }
 
 fn client_row(activity: &Activity<'_>, request: OpId) -> Option<Row> {
-    let (run, formatter) = (activity.run, OperationFormatter::of(activity.run));
+    let run = activity.run;
+    let formatter = OperationFormatter::of(activity.run);
     let entry = run.history.iter().find(|entry| entry.op == request)?;
     let (until, outcome) = match entry.ending {
         Some((at, outcome)) => (at, formatter.format_outcome(entry, outcome)),
@@ -129,8 +130,10 @@ fn execution_rows(activity: &Activity<'_>, index: usize) -> Vec<Row> {
 
 /// `end` is the end of the execution, which also ends an action without an answer.
 fn action_row(activity: &Activity<'_>, place: Place, end: Time) -> Row {
-    let (execution, performed) = (&activity.executions[place.0], activity.action(place));
-    let (action, until) = (performed.action, performed.end().min(end));
+    let execution = &activity.executions[place.0];
+    let performed = activity.action(place);
+    let action = performed.action;
+    let until = performed.end().min(end);
     let mut results: Vec<String> = Vec::new();
     if let Some((note, _)) = performed.blocked {
         let wait = until.min(activity.run.end.end).saturating_since(note.at);

@@ -62,7 +62,8 @@ fn waits<'a>(all: &'a [Execution<'a>], index: usize) -> impl Iterator<Item = Wai
 
 /// Follows the waits that are open when `last` begins.
 fn cycle_closed_by<'a>(all: &'a [Execution<'a>], last: Wait<'a>) -> Option<Vec<Wait<'a>>> {
-    let (now, mut cycle) = (last.note.at, vec![last]);
+    let now = last.note.at;
+    let mut cycle = vec![last];
     while cycle.len() <= MEMBERS_MAX {
         let Wait { holder, note, .. } = *cycle.last()?;
         let locking = all[holder].actions.iter().rfind(|action| action.start.at <= note.at)?;

@@ -87,7 +87,9 @@ fn unmatched<'v>(one: &[&'v Values], other: &[&Values]) -> Option<&'v Values> {
 impl Behaviour {
     /// The run must have its signals.
     pub(super) fn of(run: &Run, system: &Blueprint) -> Self {
-        let (mut behaviour, mut shapes, mut row_event) = (Self::default(), Table::new(), None);
+        let mut behaviour = Self::default();
+        let mut shapes = Table::new();
+        let mut row_event = None;
         for decoded in FactDecoder::all(&run.signals).filter(|decoded| !decoded.replayed) {
             if let Some(event) = NamedEvent::decode(&decoded.said) {
                 let role = run.catalog.roles

@@ -189,7 +189,8 @@ fn vanished_event<'r>(original: &'r Run, changed: &Run, property: &str) -> Optio
     if finding.kind != FindingKind::Unfinished {
         return None;
     }
-    let (before, after) = (events_of(original), events_of(changed));
+    let before = events_of(original);
+    let after = events_of(changed);
     let mut names = finding.cited.iter().map(|cited| cited.name.as_str());
     names.find(|name| occurs(&before, name) && !occurs(&after, name))
 }
@@ -247,7 +248,8 @@ fn variations_for(
 /// Whether the unchanged scenario fails in enough variations, and in a tenth of those that it runs.
 fn fails_often(experimenter: &mut Experimenter<'_>, moved: &[Variation], events_max: u64) -> bool {
     let Trial { property, mut cost_left, .. } = Trial::new(experimenter, VARIED_SHARE);
-    let (mut runs, mut failures) = (0, 0);
+    let mut runs = 0;
+    let mut failures = 0;
     experimenter.vary(&[], moved, events_max, &mut |_, seen| {
         runs += 1;
         failures += u64::from(seen.violates(property));

@@ -150,9 +150,11 @@ fn requests(run: &Run, tree: &SyntaxTree, text: &str) -> Vec<String> {
     let streams = tree.find(text, "workload[0]").map_or(&[][..], |list| list.items());
     let has_repeats = streams.iter().any(|stream| stream.field(text, "repeats").is_some());
     let history = CustomHistory::of(run);
-    let (mut requests, mut operations) = (Vec::new(), Vec::new());
+    let mut requests = Vec::new();
+    let mut operations = Vec::new();
     for call in run.history.iter().filter_map(|call| history.asked(call)) {
-        let (written, operation) = (call.written(), operation_of(&call));
+        let written = call.written();
+        let operation = operation_of(&call);
         let has_room = requests.len() < REQUESTS_MAX || !operations.contains(&operation);
         if has_room && !(has_repeats && requests.contains(&written)) {
             requests.push(written);
@@ -182,7 +184,8 @@ fn operations(tree: &SyntaxTree, text: &str) -> Vec<String> {
 
 /// Returns the overrides that make a scenario serial.
 fn overrides(plan: &Plan, requests: &[String], providers: Providers<'_>) -> Option<Vec<Override>> {
-    let (text, code) = (&plan.text, &plan.catalog.blueprint()?.code);
+    let text = &plan.text;
+    let code = &plan.catalog.blueprint()?.code;
     let tree = SyntaxTree::parse(text).ok()?;
     let is_written = |path: &str| tree.find(text, path).is_ok();
     let mut neutral: Vec<(String, &str)> =

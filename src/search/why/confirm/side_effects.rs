@@ -191,7 +191,8 @@ fn conflated_request(serial: &SerialRuns, original: &Plan, changed: &Plan) -> Op
 }
 
 fn failures(experimenter: &mut Experimenter<'_>, sets: &[Override], events_max: u64) -> Failures {
-    let (mut groups, own) = (Failures::new(), experimenter.failing.captured.run.seed);
+    let mut groups = Failures::new();
+    let own = experimenter.failing.captured.run.seed;
     let Some(plan) = experimenter.failing.plan_with(sets) else { return groups };
     let system = plan.catalog.blueprint().expect("a changed system is a system");
     for seed in (1..=GROUPED_SEEDS).map(Seed).filter(|seed| *seed != own).chain([own]) {

@@ -39,13 +39,15 @@ pub(super) fn follow_steps(
         return change;
     };
     let changed = &plan.catalog.blueprint().expect("a changed system is a system").code;
-    let (before, after) = ((code, &*failing.plan.text), (changed, &*plan.text));
+    let before = (code, &*failing.plan.text);
+    let after = (changed, &*plan.text);
     for (index, fault, action) in named {
         let own = counterpart(action, before, after);
         if own == code.actions[action].step {
             continue;
         }
-        let (handler, end) = (code.handler_of(action), code.actions[action].span.end);
+        let handler = code.handler_of(action);
+        let end = code.actions[action].span.end;
         let later = handler.actions.clone().filter(|other| end <= code.actions[*other].span.start);
         let next = later
             .filter_map(|other| {
@@ -69,7 +71,8 @@ type Version<'a> = (&'a Code, &'a str);
 /// Returns the step of an action after a change. Steps are numbered by kind, so a change that adds or
 /// removes an action renames the later ones of that kind.
 fn counterpart(action: usize, before: Version<'_>, after: Version<'_>) -> Option<&'static str> {
-    let (own, handler) = (&before.0.actions[action], before.0.handler_of(action).name);
+    let own = &before.0.actions[action];
+    let handler = before.0.handler_of(action).name;
     let [old, new] = [before, after].map(|(code, text)| {
         let handlers = code.handlers.iter().filter(|other| other.name == handler);
         let all = handlers.flat_map(|handler| &code.actions[handler.actions.clone()]);

@@ -17,8 +17,8 @@ pub(super) struct Goal<'a> {
 impl<'a> Goal<'a> {
     pub(super) fn new(text: &'a str, tree: &'a SyntaxTree, property: &str) -> Self {
         let mut goal = Self { text, tree, rule: None };
-        let (mut rules, name) =
-            (goal.entries_within("checks").into_iter(), property.strip_prefix("rules."));
+        let mut rules = goal.entries_within("checks").into_iter();
+        let name = property.strip_prefix("rules.");
         goal.rule = rules.find(|(key, _)| Some(*key) == name).map(|(_, rule)| rule);
         goal
     }
@@ -26,7 +26,8 @@ impl<'a> Goal<'a> {
     /// Returns the entries of all maps within a section of the scenario, outermost first.
     fn entries_within(&self, section: &str) -> Vec<(&'a str, &'a SyntaxNode)> {
         let mut nodes = Vec::from_iter(self.tree.root.field(self.text, section));
-        let (mut visited, mut found) = (0, Vec::new());
+        let mut visited = 0;
+        let mut found = Vec::new();
         while let Some(&node) = nodes.get(visited) {
             nodes.extend(node.children());
             visited += 1;

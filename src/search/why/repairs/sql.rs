@@ -58,8 +58,8 @@ fn locked(action: Action<'_>, clause: &str) -> Option<Change> {
     let sets = match action.transaction() {
         Some(_) => vec![set_statement(action, literal)],
         None => {
-            let (before, after) =
-                (action.span.start..query.literal.start, query.literal.end..action.span.end);
+            let before = action.span.start..query.literal.start;
+            let after = query.literal.end..action.span.end;
             action
                 .wrap_through(last, [&action.text[before], &literal, &action.text[after]].concat())
         }
@@ -80,7 +80,8 @@ pub(super) fn skip_locked(action: Action<'_>) -> Option<Change> {
 /// Locks the rows that a transaction updates by key before its first update, in a fixed order.
 pub(super) fn ordered_locks(action: Action<'_>) -> Option<Change> {
     let first = action.sql().filter(|first| first.clauses.verb == Some(Verb::Update))?;
-    let (table, (key, value)) = (first.clauses.table.as_ref()?, key_of(first)?);
+    let table = first.clauses.table.as_ref()?;
+    let (key, value) = key_of(first)?;
     let keys = action.later().filter_map(|next| key_of(update_of(next, table)?));
     let others = keys.filter(|other| other.0 == *key && other.1 != *value).map(|other| &*other.1);
     let values: Vec<&str> = [&**value].into_iter().chain(others).collect();
@@ -88,7 +89,8 @@ pub(super) fn ordered_locks(action: Action<'_>) -> Option<Change> {
     if values.len() < 2 || !is_first || action.transaction().is_none() {
         return None;
     }
-    let (values, TableName { name, sql }) = (values.join(", "), table);
+    let values = values.join(", ");
+    let TableName { name, sql } = table;
     let query =
         format!("SELECT {key} FROM {sql} WHERE {key} IN ({values}) ORDER BY {key} FOR UPDATE");
     let description =
@@ -101,7 +103,8 @@ pub(super) fn repeated_condition(action: Action<'_>) -> Option<Change> {
     let (query, table) = plain_query(action)?;
     let (write, update) =
         action.following().find_map(|next| Some((next, update_of(next, table)?)))?;
-    let (condition, own) = (query.clauses.condition.as_ref()?, update.clauses.condition.as_ref()?);
+    let condition = query.clauses.condition.as_ref()?;
+    let own = update.clauses.condition.as_ref()?;
     let is_repeated = condition.terms.iter().all(|term| own.terms.contains(term));
     if condition.is_disjunction || own.is_disjunction || is_repeated {
         return None;
@@ -120,7 +123,8 @@ pub(super) fn database_clock(action: Action<'_>) -> Option<Change> {
         let (_, sql) = times.iter().find(|(name, _)| name == field)?;
         Some(if sql.contains(' ') { format!("({sql})") } else { sql.clone() })
     };
-    let (mut sets, mut is_still_needed) = (Vec::new(), times.len() < action.fields_written.len());
+    let mut sets = Vec::new();
+    let mut is_still_needed = times.len() < action.fields_written.len();
     for user in action
         .following()
         .filter(|next| next.fields_read.iter().any(|field| expression_of(field).is_some()))

@@ -83,9 +83,10 @@ proptest! {
             let mut changes = Vec::new();
             for (input, key, values) in commit {
                 let input = input % tables.len();
-                let (width, value) = (query.inputs()[input].1.len(), |number: &Option<i64>| {
+                let width = query.inputs()[input].1.len();
+                let value = |number: &Option<i64>| {
                     number.map_or(Value::Null, Value::Int)
-                });
+                };
                 let row = values.map(|values| values[..width].iter().map(value).collect::<Row>());
                 match &row {
                     Some(row) => tables[input].insert(key, row.clone()),
@@ -126,7 +127,8 @@ fn the_work_is_proportional_to_the_commits() {
             }
             incremental.work
         };
-        let (short, long) = (work(50), work(500));
+        let short = work(50);
+        let long = work(500);
         assert!(0 < short && long <= 12 * short, "{text}: {short} steps, then {long}");
     }
 }

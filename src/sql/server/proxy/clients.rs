@@ -63,7 +63,8 @@ impl Client {
     }
 
     fn take_messages(&mut self) -> Result<Vec<Message>, Failure> {
-        let (mut rest, mut messages) = (&self.received[..], Vec::new());
+        let mut rest = &self.received[..];
+        let mut messages = Vec::new();
         while let Some(mut message) = Message::take(&mut rest) {
             self.is_closed |= message.kind == request::TERMINATE;
             if let Some((literal, statement)) = Connection::rewrite(&mut message) {
@@ -76,7 +77,8 @@ impl Client {
     }
 
     fn start(&mut self, proxy: &mut Proxy, entropy: u64) -> Result<(Vec<u8>, Answer), Failure> {
-        let (mut rest, mut answer) = (&self.received[..], Answer::default());
+        let mut rest = &self.received[..];
+        let mut answer = Answer::default();
         let startup = take_frame(&mut rest).map(Startup::read);
         self.received = rest.to_vec();
         match startup {

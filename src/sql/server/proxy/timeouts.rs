@@ -32,7 +32,8 @@ impl Proxy {
         if !connection.may_have_timeouts {
             return Ok(());
         }
-        let (backend, statement) = (connection.backend, connection.statement().to_owned());
+        let backend = connection.backend;
+        let statement = connection.statement().to_owned();
         let sql = TIMEOUTS.map(|name| format!("SHOW {PREFIX}{name};")).concat();
         let rows = self.exchange(backend, &[Message::query(&sql)])?.texts();
         let mut values = [None; TIMEOUTS.len()];

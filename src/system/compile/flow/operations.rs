@@ -85,7 +85,8 @@ impl Flow<'_> {
     }
 
     pub(super) fn row(&self, table: Symbol) -> FieldSet {
-        let (mut row, model) = (self.get(Sink::Row(table)), self.model.table(table));
+        let mut row = self.get(Sink::Row(table));
+        let model = self.model.table(table);
         row.absorb(&FieldSet::of(
             [model.key, *VERSION].into_iter().chain(model.columns.iter().copied()),
         ));
@@ -94,7 +95,8 @@ impl Flow<'_> {
 
     /// Reads a row, and writes it if there are `verbs` for its events.
     pub(super) fn access(&mut self, table: Symbol, verbs: &[&str], fields: &mut FieldSet) {
-        let (model, mut row) = (self.model.table(table), self.row(table));
+        let model = self.model.table(table);
+        let mut row = self.row(table);
         self.need(model.key, &format!("the key of `{table}`"), fields);
         fields.absorb(&row);
         row.add(*REQUEST);

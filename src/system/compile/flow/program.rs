@@ -11,7 +11,8 @@ use crate::{
 
 impl Flow<'_> {
     pub(super) fn run_program(&mut self, index: usize, fields: &mut FieldSet) {
-        let (model, program) = (self.model, &self.model.programs[index]);
+        let model = self.model;
+        let program = &self.model.programs[index];
         let tables = || model.tables.iter().filter(|(_, it)| program.uses_database(it.database));
         fields.is_open |= model.has_application;
         program.fields.iter().for_each(|&field| fields.add(field));

@@ -19,7 +19,8 @@ use crate::{
 
 impl Broker {
     pub(crate) fn card(&self, model: &Model) -> Card {
-        let (mut lengths, mut offsets) = (Table::<Symbol, u32>::new(), Table::<u16, u32>::new());
+        let mut lengths = Table::<Symbol, u32>::new();
+        let mut offsets = Table::<u16, u32>::new();
         for (_, entry) in self.topics.replica.log().after(0) {
             match &**entry {
                 Entry::TermStart => {}

@@ -122,8 +122,10 @@ impl Database {
     }
 
     pub(crate) fn card(&self, model: &Model, context: &Context<'_>) -> Card {
-        let (replica, schema) = (&self.data.replica, model.schemas[self.index].as_deref());
-        let (mut tables, mut uncommitted) = (Tables::seeded(self.index, model), Vec::new());
+        let replica = &self.data.replica;
+        let schema = model.schemas[self.index].as_deref();
+        let mut tables = Tables::seeded(self.index, model);
+        let mut uncommitted = Vec::new();
         // A node forgets its commit index in a crash.
         let commit = if replica.commit() == 0 { u32::MAX } else { replica.commit() };
         for (position, entry) in replica.log().after(0) {

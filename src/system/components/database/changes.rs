@@ -134,15 +134,18 @@ impl Database {
 
     /// Returns a marker for each topic, the outbox, and the last change of each existing row.
     fn snapshot(&mut self, feed: u16, ctx: &mut Ctx<'_>) -> List<Shared<Event>> {
-        let (at, end, mut seen) = (ctx.now(), self.data.last(), BTreeSet::new());
+        let at = ctx.now();
+        let end = self.data.last();
+        let mut seen = BTreeSet::new();
         let is_current = |item: &&FeedItem| {
             item.row.is_none_or(|row| seen.insert(row) && item.event.kind != EventKind::Deletion)
         };
         let items = self.events_after(feed, 0, ctx).iter().rev().map(|(_, item)| item);
         let current: Vec<_> = items.filter(is_current).map(|item| item.event.clone()).collect();
         let marker = |&topic| {
-            let (id, name, context) =
-                (id_of(&(feed, end, topic)), "Snapshot".into(), Context::default());
+            let id = id_of(&(feed, end, topic));
+            let name = "Snapshot".into();
+            let context = Context::default();
             Shared::new(Event { id, topic, name, context, at, kind: EventKind::SnapshotStart })
         };
         let topics = &model(ctx).feeds[usize::from(feed)].topics;
@@ -172,7 +175,8 @@ impl Database {
         if !self.data.replica.is_leader() {
             return to.send(Response::NotLeader(self.data.replica.following()), ctx);
         }
-        let (last, has_sessions) = (self.data.last().index, self.sessions.is_some());
+        let last = self.data.last().index;
+        let has_sessions = self.sessions.is_some();
         let is_polled = matches!(model(ctx).feeds[usize::from(feed)].mode, FeedMode::Polling(_));
         let published = self.data.state(ctx).feeds.get(&feed).map_or(0, |feed| feed.published);
         let is_next = !is_polled || after.index == published;

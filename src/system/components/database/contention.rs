@@ -32,14 +32,16 @@ fn table_of(op: &Op) -> Option<Symbol> {
 impl Database {
     /// Records the situations of a serial transaction that is about to run.
     pub(super) fn note_contention(&mut self, transaction: &Transaction, ctx: &mut Ctx<'_>) {
-        let (name, ops) = (self.model(ctx).name, &transaction.ops);
+        let name = self.model(ctx).name;
+        let ops = &transaction.ops;
         if ops.iter().any(|op| matches!(op, Op::Delete(_))) {
             reach(name, Situation::Deleted, ctx);
         }
         if ops.iter().filter_map(table_of).nth(1).is_none() {
             return;
         }
-        let (model, mut fields) = (model(ctx), &transaction.context.fields);
+        let model = model(ctx);
+        let mut fields = &transaction.context.fields;
         let rows = &self.data.state(ctx).rows;
         let mut latest = 0;
         for op in ops.iter() {

@@ -259,7 +259,8 @@ impl Database {
     }
 
     fn accept(&mut self, from: NodeId, statement: &Shared<Statement>, ctx: &mut Ctx<'_>) {
-        let (id, number) = ((from, statement.session), statement.number);
+        let id = (from, statement.session);
+        let number = statement.number;
         self.sessions().record(&(from, statement));
         self.forget_sessions(from, statement.oldest_session, ctx);
         // An application's driver meets the limit of the real server.
@@ -330,7 +331,9 @@ impl Database {
         }
         let Transaction { ops, context, kind, pairing } = transaction;
         let saga = if let TransactionKind::Saga(update) = kind { Some(update) } else { None };
-        let (owner, topic, term) = (to.request(), to.topic, self.data.last().term);
+        let owner = to.request();
+        let topic = to.topic;
+        let term = self.data.last().term;
         let request = Request {
             number: 0,
             term,
@@ -355,7 +358,8 @@ impl Database {
         ctx: &mut Ctx<'_>,
     ) {
         let settings = &self.model(ctx).settings;
-        let (sessions, progress) = (self.sessions(), Progress::new(context));
+        let sessions = self.sessions();
+        let progress = Progress::new(context);
         let session = if let Some(mut session) = sessions.open.remove(&id) {
             assert!(
                 matches!(session.state, State::Idle(_)),

@@ -56,7 +56,8 @@ impl Entry {
                 }
                 Change::SagaStarted(saga) => {
                     let SagaRow { id, definition, context, .. } = &**saga;
-                    let (name, fields) = (model.sagas[*definition].name, context.fields.clone());
+                    let name = model.sagas[*definition].name;
+                    let fields = context.fields.clone();
                     facts.emit_custom(&SagaBegan { id: *id, name, fields, commit: commit.into() });
                 }
                 Change::SagaEnded { saga, .. } => {

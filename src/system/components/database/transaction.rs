@@ -106,7 +106,8 @@ impl<'a> Execution<'a> {
         commit: Commit,
         ctx: &mut Ctx<'c>,
     ) -> Self {
-        let (at, sagas) = (ctx.now(), Vec::new());
+        let at = ctx.now();
+        let sagas = Vec::new();
         Self {
             data,
             model: model(ctx),
@@ -126,7 +127,8 @@ impl<'a> Execution<'a> {
     }
 
     fn run(mut self, ops: &[Op], ctx: &mut Ctx<'_>) -> (Vec<Change>, Response) {
-        let (mut frames, mut next) = (Frames::default(), 0);
+        let mut frames = Frames::default();
+        let mut next = 0;
         while let Some(op) = ops.get(next) {
             let result = if let Op::Control(control) = op {
                 self.moment = self.moment.advanced();
@@ -299,7 +301,8 @@ impl<'a> Execution<'a> {
     }
 
     fn find(&mut self, table: Symbol) -> Result<Option<Fields>, Reason> {
-        let (key, model) = (self.key(table)?, self.model.table(table));
+        let key = self.key(table)?;
+        let model = self.model.table(table);
         let Some(Row { fields, is_deleted, position, .. }) = self.latest(key).cloned() else {
             let initial = |columns: &Fields| {
                 [(model.key, key.1)]
@@ -329,7 +332,8 @@ impl<'a> Execution<'a> {
 
     /// Copies a row into the handler's fields.
     fn load(&mut self, table: Symbol, row: &Fields) {
-        let (columns, fields) = (&self.model.table(table).columns, &mut self.result.context.fields);
+        let columns = &self.model.table(table).columns;
+        let fields = &mut self.result.context.fields;
         for (name, value) in row.iter() {
             if columns.contains(&name) || fields.get(name).is_none() {
                 fields.set(name, value);
@@ -359,9 +363,11 @@ impl<'a> Execution<'a> {
         }
         // An application's own events carry the version, even if it has started again.
         self.result.is_ordered_by_commit = false;
-        let (position, basis) = (self.result.commit.position, self.result.context.basis.clone());
+        let position = self.result.commit.position;
+        let basis = self.result.context.basis.clone();
         let row = Row { fields, is_deleted, position, basis };
-        let (event, fields) = (qualified(table, verb), self.result.context.fields.clone());
+        let event = qualified(table, verb);
+        let fields = self.result.context.fields.clone();
         self.changes.push(Change::Row { key, row, event, fields });
         Ok(())
     }
@@ -382,8 +388,8 @@ impl<'a> Execution<'a> {
         let Committed { commit, at, .. } = self.result;
         let mut context = self.result.context.clone();
         context.depend_on(commit);
-        let (id, progress) =
-            (id_of(&(commit, self.changes.len())), self.model.sagas[definition].plan.start());
+        let id = id_of(&(commit, self.changes.len()));
+        let progress = self.model.sagas[definition].plan.start();
         let saga =
             SagaRow { id, definition, context, progress, epoch: 0, sequence: 0, updated_at: at };
         self.result.sagas.push(saga.clone());

@@ -105,7 +105,8 @@ impl Webhook {
     }
 
     fn schedule(&self, number: u32, copy: u16, ctx: &mut Ctx<'_>) -> Delay {
-        let (label, topic) = (qualified(self.operation, "webhook"), topic_of(&self.context.fields));
+        let label = qualified(self.operation, "webhook");
+        let topic = topic_of(&self.context.fields);
         let delay = ctx.delay(label.as_str(), topic, &self.model(ctx).delay);
         ctx.set_timer(delay, Timer::SendWebhook(number, copy));
         delay
@@ -126,13 +127,15 @@ impl External {
     }
 
     pub(super) fn begin_webhook(&mut self, number: u32, ctx: &mut Ctx<'_>) {
-        let (id, at) = (id_in(self.index, number), ctx.now().as_nanos());
+        let id = id_in(self.index, number);
+        let at = ctx.now().as_nanos();
         let is_stripe = self.is_stripe(ctx);
         let webhook = &self.webhooks().sent[&number];
         let (Delay::Exactly(delay) | Delay::Between(_, delay)) = webhook.schedule(number, 1, ctx);
         count_handler(webhook.model(ctx).callee.operation, Observation::Sent, "", ctx);
-        let (topic, name, fields) =
-            (webhook.operation, "Webhook".into(), webhook.context.fields.clone());
+        let topic = webhook.operation;
+        let name = "Webhook".into();
+        let fields = webhook.context.fields.clone();
         let label = qualified(topic, "duplicated").as_str();
         if ctx.chance(label, topic_of(&fields), webhook.model(ctx).duplicates) {
             let label = qualified(topic, "second_event").as_str();
@@ -163,8 +166,8 @@ impl External {
                     let event = number + SECOND_EVENT_OFFSET;
                     context.fields.set(*EVENT_ID, Scalar::Int(event.into()));
                 }
-                let (callee, name) =
-                    (sent[&number].model(ctx).callee, qualified(operation, "webhook"));
+                let callee = sent[&number].model(ctx).callee;
+                let name = qualified(operation, "webhook");
                 ctx.emit_facts(None, |facts| facts.emit_fields(name, &context.fields));
                 let request = Request::Call(callee.invocation(&context));
                 let call =

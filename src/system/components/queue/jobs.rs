@@ -120,8 +120,8 @@ impl Jobs {
             QueueRecord::Delivered(number, state) | QueueRecord::Moved(number, state) => {
                 let Some(job) = self.detach(number) else { return };
                 let delivery = u16::from(matches!(record, QueueRecord::Delivered(..)));
-                let (deliveries, attempts) =
-                    (job.deliveries.wrapping_add(delivery), job.attempts.saturating_add(delivery));
+                let deliveries = job.deliveries.wrapping_add(delivery);
+                let attempts = job.attempts.saturating_add(delivery);
                 self.reattach(number, Job { state, deliveries, attempts, ..job });
             }
             QueueRecord::Returned(number) => {

@@ -52,7 +52,8 @@ impl Queue {
         let job = self.jobs.get(number).expect("the job was delivered");
         let is_delivered = matches!(job.state, State::Held { .. } | State::Taken);
         assert!(is_delivered, "only a job that a worker has can fail");
-        let (id, deliveries) = (job.event.id, job.attempts);
+        let id = job.event.id;
+        let deliveries = job.attempts;
         let limit = self.model(ctx).settings.dead_letters.map_or(u16::MAX, |policy| policy.after);
         ctx.cancel_timer(Timer::JobDue(number));
         let backoff = if deliveries < limit { backoff } else { Backoff::GiveUp };
@@ -82,12 +83,14 @@ impl Queue {
 
     /// Requeues the jobs of workers that have restarted, closed their connection or timed out.
     pub(super) fn probe_workers(&mut self, ctx: &mut Ctx<'_>) {
-        let (settings, now) = (&self.model(ctx).settings, ctx.now());
-        let (timeout, product) =
-            (settings.connection_timeout, settings.product(model(ctx).version));
+        let settings = &self.model(ctx).settings;
+        let now = ctx.now();
+        let timeout = settings.connection_timeout;
+        let product = settings.product(model(ctx).version);
         for (node, boot) in self.jobs.holders().collect::<Vec<_>>() {
             let Some(connection) = self.connections.get_mut(&node) else { continue };
-            let (probed, since) = (ctx.probe(node), &mut connection.unreachable_since);
+            let probed = ctx.probe(node);
+            let since = &mut connection.unreachable_since;
             // A product's heartbeats come from the process, and not from its kernel.
             let liveness = product.map(|_| ctx.liveness(node));
             let is_silent = probed.is_none() || liveness == Some(Liveness::Paused);

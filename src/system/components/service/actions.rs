@@ -248,7 +248,8 @@ impl Service {
             }
         });
         task.count_outcome(handler, outcome, ctx);
-        let (service, has_failed) = (self.model(ctx), outcome.is_err_and(Reason::is_transient));
+        let service = self.model(ctx);
+        let has_failed = outcome.is_err_and(Reason::is_transient);
         // Without a dead-letter topic, an event that is given up is lost.
         let is_dropped = task.phase == Phase::DeadLetter
             && service.handlers[task.handler].dead_letter.is_empty();
@@ -322,7 +323,8 @@ impl Service {
             }
             _ => {
                 let (route, request) = self.request(task, instruction, ctx);
-                let (model, call) = (model(ctx), self.client.peek_id());
+                let model = model(ctx);
+                let call = self.client.peek_id();
                 ctx.note(|| {
                     let fields = &task.context.fields;
                     let action =

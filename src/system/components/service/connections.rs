@@ -228,7 +228,8 @@ impl Service {
             context,
             pairing,
         };
-        let (connections, database) = (&mut self.connections, sent.database);
+        let connections = &mut self.connections;
+        let database = sent.database;
         let system = model(ctx);
         if is_noted(&statement) {
             ctx.note(|| notes::statement(&statement, sent, system));
@@ -342,7 +343,8 @@ impl Service {
             notes::reply(reply, &session.statement, ctx);
         }
         session.in_flight = None;
-        let (id, is_abandoned) = (session.statement.task, session.is_abandoned);
+        let id = session.statement.task;
+        let is_abandoned = session.is_abandoned;
         if reply.status != Status::Open {
             let timeout = self.model(ctx).statement_timeout;
             self.connections.remove(reply.session, timeout, ctx);
@@ -432,7 +434,8 @@ impl Service {
     }
 
     pub(super) fn resend_statement(&mut self, id: u64, ctx: &mut Ctx<'_>) {
-        let (timeout, now) = (self.model(ctx).statement_timeout, ctx.now());
+        let timeout = self.model(ctx).statement_timeout;
+        let now = ctx.now();
         if self.connections.is_queued(id) {
             return self.time_out_in_pool(id, ctx);
         }

@@ -254,7 +254,9 @@ impl Task {
     }
 
     fn review_debt(&mut self, handler: &Handler, ctx: &mut Ctx<'_>) {
-        let (list, next, now) = (self.list(handler), self.next, ctx.now());
+        let list = self.list(handler);
+        let next = self.next;
+        let now = ctx.now();
         let is_due = |debt: &mut Box<Debt>| !debt.is_final && debt.resume_at <= next;
         let Some(mut debt) = self.obligations.debt.take_if(is_due) else { return };
         let (mut sends, end) = self.forecast(list, debt.origin).owed_sends();
@@ -297,7 +299,8 @@ impl Task {
                 if self.phase != Phase::DeadLetter {
                     context.fields.remove(*VERSION);
                 }
-                let (id, at) = (id_of(&(ctx.me(), serial)), ctx.now());
+                let id = id_of(&(ctx.me(), serial));
+                let at = ctx.now();
                 Event { id, topic, name, context, at, kind: EventKind::Change }
             }
         };
@@ -333,7 +336,8 @@ impl Task {
         handler: &Handler,
     ) -> u64 {
         let list = self.list(handler);
-        let (step, iteration) = (list[self.next].step, intent_of(list, &self.frames, 0, self.next));
+        let step = list[self.next].step;
+        let iteration = intent_of(list, &self.frames, 0, self.next);
         if let Some((scope, value)) = key {
             return id_of(&(scope, value, event.topic, event.name)) ^ iteration;
         }
@@ -445,7 +449,8 @@ impl Task {
         self.obligations.has_committed |= commit.is_some();
         if (commit.is_some() || stores_key) && may_owe_sends(list, self.next) {
             let sends = self.obligations.debt.take().map(|debt| debt.sends).unwrap_or_default();
-            let (origin, resume_at) = (self.next, self.next + 1);
+            let origin = self.next;
+            let resume_at = self.next + 1;
             let debt = Debt { commit, origin, resume_at, sends, is_new: true, is_final: false };
             self.obligations.debt = Some(Box::new(debt));
         } else if let Some(debt) = self.obligations.debt.as_mut().filter(|_| commit.is_some()) {

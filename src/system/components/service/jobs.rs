@@ -68,7 +68,8 @@ impl Service {
     pub(super) fn fetch_jobs(&mut self, ctx: &mut Ctx<'_>) {
         for index in 0..self.fetchers.len() as u16 {
             let count = self.room(index, ctx);
-            let (route, is_stopping) = (self.routes(index, ctx).fetch, self.process.is_stopping());
+            let route = self.routes(index, ctx).fetch;
+            let is_stopping = self.process.is_stopping();
             let fetcher = &mut self.fetchers[usize::from(index)];
             if count > 0 && !is_stopping && !std::mem::replace(&mut fetcher.is_fetching, true) {
                 let request = Request::Fetch(Fetch { count, boot: ctx.boot_nonce() });
@@ -89,7 +90,8 @@ impl Service {
                 }
                 None => self.settle(index, receipt, Progress::Failed, ctx),
                 Some(handler) => {
-                    let (delivery, is_delayed) = (receipt.noted(event.id), wait.is_some());
+                    let delivery = receipt.noted(event.id);
+                    let is_delayed = wait.is_some();
                     ctx.note(|| Work::Fetched { delivery, is_delayed });
                     let origin = Origin::Job(index, receipt, event.id);
                     let mut task = Task::new(handler, event.context.clone(), origin);

@@ -129,8 +129,8 @@ impl Service {
     ) {
         let model = model(ctx);
         if self.program.is_none() {
-            let (name, service) =
-                (&model.nodes[usize::from(ctx.me().0)].0.name, self.model(ctx).name);
+            let name = &model.nodes[usize::from(ctx.me().0)].0.name;
+            let service = self.model(ctx).name;
             let keys = model.tables.iter().map(|(&name, table)| (name, Scalar::Text(table.key)));
             let is_new = self.process.version == Version::New;
             let version = if is_new { r#","version":"New""# } else { "" };
@@ -147,7 +147,8 @@ impl Service {
             );
             self.queue_input("boot", members, "its boot".to_owned());
         }
-        let (handler, fields) = (model.programs[index].handler, fields_json(&context.fields));
+        let handler = model.programs[index].handler;
+        let fields = fields_json(&context.fields);
         let members = format!(r#","task":{id},"handler":"{handler}","fields":{fields}{more}"#);
         self.queue_input("start", members, format!("`{handler}` {context:?}"));
     }
@@ -285,7 +286,8 @@ impl Service {
             let leases = &mut self.task(task).leases;
             leases.retain(|(held, _, grant)| (*held, grant.get(field)) != (service, Some(key)));
         }
-        let (fields, call) = (&decoder.context.fields, self.client.peek_id());
+        let fields = &decoder.context.fields;
+        let call = self.client.peek_id();
         let action = || notes::request(None, (route, &request), fields, decoder.model);
         ctx.note(|| Work::Began { task, slot: slot_of(id), call, action: action() });
         let topic = topic_of(fields);

@@ -90,7 +90,8 @@ impl Service {
     pub(super) fn run_saga(&mut self, row: SagaRow, ctx: &mut Ctx<'_>) {
         let id = row.id;
         if self.sagas.get(&id).is_none_or(|running| running.row.epoch < row.epoch) {
-            let (name, fields) = (definition(&row, ctx).name, &row.context.fields);
+            let name = definition(&row, ctx).name;
+            let fields = &row.context.fields;
             ctx.note(|| Work::Started {
                 task: id,
                 name,
@@ -122,7 +123,8 @@ impl Service {
         let mut invocation = callee.invocation(&row.context);
         let key = planned.forward.0.key.and_then(|field| row.context.fields.get(field));
         invocation.pair = key.or(Some(Scalar::Int((id ^ index as u64) as i64)));
-        let (epoch, topic) = (row.epoch, topic_of(&row.context.fields));
+        let epoch = row.epoch;
+        let topic = topic_of(&row.context.fields);
         let waiter = Waiter::SagaCall(id, epoch, *call);
         let system = model(ctx);
         ctx.note(|| {
@@ -186,7 +188,8 @@ impl Service {
         let (Some(saga), Some(route)) = (self.sagas.get(&id), self.model(ctx).saga_route) else {
             return;
         };
-        let (row, model) = (&saga.row, definition(&saga.row, ctx));
+        let row = &saga.row;
+        let model = definition(&saga.row, ctx);
         let (ops, is_completed) = match model.plan.next(&row.progress) {
             Next::Calls(_) => (&model.no_ops, None),
             Next::Completed => (&model.done, Some(true)),

@@ -133,7 +133,9 @@ impl<E: Clone + PartialEq> Replica<E> {
     fn send_heartbeat<P: Host<E>>(&mut self, group: &Group, ctx: &mut Ctx<'_, P>) {
         let (Some(leader), Some(failover)) = (&self.leader, group.failover) else { return };
         let LeaderState { proposed: in_sync, proposal, .. } = *leader;
-        let (group, term, sent_at) = (group.id, self.term, ctx.now());
+        let group = group.id;
+        let term = self.term;
+        let sent_at = ctx.now();
         ctx.send(
             failover.monitor,
             MonitorMessage::Heartbeat { group, term, sent_at, in_sync, proposal },
@@ -278,7 +280,8 @@ impl<E: Clone + PartialEq> Replica<E> {
 
     fn advance_commit_index(&mut self, group: &Group) {
         let Some(leader) = &self.leader else { return };
-        let (last, followers) = (self.log.last().index, leader.followers.iter());
+        let last = self.log.last().index;
+        let followers = leader.followers.iter();
         let replicated = match group.rule {
             CommitRule::Followers { count, degrade_after } => {
                 let responds =

@@ -165,7 +165,8 @@ impl Monitor {
         else {
             return;
         };
-        let (watched, group) = (&mut self.groups[usize::from(group)], &groups[usize::from(group)]);
+        let watched = &mut self.groups[usize::from(group)];
+        let group = &groups[usize::from(group)];
         let state = watched.state;
         let is_leader = term == state.term && from == state.leader && !state.is_electing;
         match message {
@@ -209,7 +210,8 @@ impl Monitor {
         ctx: &mut Ctx<'_, P>,
     ) {
         let (MonitorTimer::LeaderTimeout(id) | MonitorTimer::ElectionRetry(id)) = timer;
-        let (watched, group) = (&mut self.groups[usize::from(id)], &groups[usize::from(id)]);
+        let watched = &mut self.groups[usize::from(id)];
+        let group = &groups[usize::from(id)];
         match (timer, watched.state.is_electing) {
             (MonitorTimer::LeaderTimeout(_), false) => watched.start_election(group, force, ctx),
             (MonitorTimer::ElectionRetry(_), true) => {

@@ -50,7 +50,8 @@ impl GraphStore {
         settings: &ViewSettings,
         event: &ViewEvent,
     ) -> Option<(Scalar, Scalar)> {
-        let (from, to) = (event.fields.get(settings.key)?, event.fields.get(settings.edge_to?)?);
+        let from = event.fields.get(settings.key)?;
+        let to = event.fields.get(settings.edge_to?)?;
         let is_newer = self.edges.accepts(settings.ordering, (from, to), Rank::by_time(event));
         (is_newer && !self.drops(settings, event, (from, to))).then_some((from, to))
     }
@@ -140,7 +141,8 @@ impl Store for GraphStore {
 
     fn loss(&self, settings: &ViewSettings, event: &ViewEvent) -> Option<String> {
         let key = settings.key;
-        let (from, to) = (event.fields.get(key)?, event.fields.get(settings.edge_to?)?);
+        let from = event.fields.get(key)?;
+        let to = event.fields.get(settings.edge_to?)?;
         self.drops(settings, event, (from, to)).then(|| {
             format!("dropped the edge from {key} {from} to {to}, whose event had not arrived yet")
         })

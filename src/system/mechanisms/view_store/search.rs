@@ -72,7 +72,8 @@ impl SearchIndex {
 
 impl Store for SearchIndex {
     fn accepts(&self, settings: &ViewSettings, event: &ViewEvent) -> bool {
-        let (key, rank) = (event.fields.get(settings.key), Rank::by_version(event));
+        let key = event.fields.get(settings.key);
+        let rank = Rank::by_version(event);
         key.is_some_and(|key| self.documents.accepts(settings.ordering, key, rank))
     }
 

@@ -297,7 +297,8 @@ impl ViewSettings {
 
     /// Returns each setting that can make a result wrong or late, with its consequence.
     pub(crate) fn caveats(&self) -> Vec<String> {
-        let (clustering, refresh) = (self.clustering_field(), self.refresh_interval());
+        let clustering = self.clustering_field();
+        let refresh = self.refresh_interval();
         let ordering = match self.ordering {
             Ordering::Version => None,
             Ordering::VersionWithoutTombstones => {

@@ -112,7 +112,8 @@ fn a_range_scan_loses_rows_whose_clustering_values_collide() {
     let events: Vec<_> =
         (1..).zip(rows).map(|(id, row)| event(id, &format!("account {row}"))).collect();
     let store = r#"WideColumn, cluster_by: "day", sum: "amount""#;
-    let (view, query) = (View::of(store, &events), "account 1 range_start 2 range_end 2");
+    let view = View::of(store, &events);
+    let query = "account 1 range_start 2 range_end 2";
     assert_eq!(view.query(query), "account 1, day 2, amount 4, count 2, total 6");
     assert_eq!(view.query("account 1"), "account 1, day 3, amount 8, count 4, total 15");
     assert_eq!(view.query("account 1 range_start 3 range_end 2"), "not found");
@@ -195,11 +196,12 @@ fn missing_misplaced_and_invalid_settings_are_problems() {
 
 #[test]
 fn the_traversal_of_a_hub_follows_added_and_deleted_edges() {
-    let (mut view, mut edges) =
-        (View::of(r#"Graph, edge_to: "to""#, &[]), BTreeSet::<(u64, u64)>::new());
+    let mut view = View::of(r#"Graph, edge_to: "to""#, &[]);
+    let mut edges = BTreeSet::<(u64, u64)>::new();
     let mut random = NodeRng::new(1);
     for id in 1..600 {
-        let (from, to) = (random.below(3), random.below(60));
+        let from = random.below(3);
+        let to = random.below(60);
         let text = format!("account {from} to {to}");
         if random.below(5) == 0 {
             edges.remove(&(from, to));

@@ -56,7 +56,8 @@ impl Store for WideColumnStore {
 
     fn loss(&self, settings: &ViewSettings, event: &ViewEvent) -> Option<String> {
         let key @ (value, position, _) = primary_key(settings, event)?;
-        let (name, clustering) = (settings.key, settings.clustering_field());
+        let name = settings.key;
+        let clustering = settings.clustering_field();
         (self.rows.contains_key(&key) && self.accepts(settings, event)).then(|| {
             format!("overwrote another row with {name} {value} and {clustering} {position}")
         })

@@ -62,7 +62,8 @@ impl Visibility<'_> {
     /// Explains a cycle, and the reads from which each of its ww edges was inferred.
     pub(super) fn explain_cycle(&self, kind: AnomalyKind, cycle: &[Step]) -> Anomaly {
         assert!(self.log.kind == ObjectKind::RwRegister, "only registers have inferred edges");
-        let (mut steps, mut readers) = (cycle.to_vec(), Vec::new());
+        let mut steps = cycle.to_vec();
+        let mut readers = Vec::new();
         for (index, &(from, to, edge_kind)) in cycle.iter().enumerate() {
             let EdgeKind::WriteWrite(version) = edge_kind else { continue };
             let edge =

@@ -59,8 +59,8 @@ impl RegisterModel {
             }
         };
         let steps: List<Transition> = calls.iter().map(step).collect();
-        let (mut needed, mut writers) =
-            (List::filled(0, values.len()), List::filled(0, values.len()));
+        let mut needed = List::filled(0, values.len());
+        let mut writers = List::filled(0, values.len());
         for step in &steps {
             adjust_count(&mut needed, if step.is_completed { step.requires } else { ANY }, 1);
             adjust_count(&mut writers, step.writes, 1);

@@ -130,7 +130,8 @@ fn longest_read(steps: &[SequenceOp], sequences: &SequenceTrie) -> Option<Longes
 
 fn unique_removals(calls: &[Call], initial: &[Value]) -> Option<Removals> {
     let mut inserted = initial.to_vec();
-    let (mut by_value, mut has_unknown_result) = (Vec::new(), false);
+    let mut by_value = Vec::new();
+    let mut has_unknown_result = false;
     for call in calls {
         match call.action {
             Action::Enqueue(value) | Action::Push(value) => inserted.push(value),
@@ -259,8 +260,8 @@ impl SequentialSpec for SequenceModel<'_> {
         let (Some(removals), SequenceOp::Insert(value)) = (&self.removals, self.steps[call]) else {
             return false;
         };
-        let (mut at, mut is_blocked) =
-            (from, self.is_queue && removals.blocks_future_insert(value));
+        let mut at = from;
+        let mut is_blocked = self.is_queue && removals.blocks_future_insert(value);
         for _ in 0..LOOK_BACK {
             let Some((before, rest)) = self.sequences.popped(at) else { break };
             is_blocked = is_blocked

@@ -155,7 +155,8 @@ mod tests {
         #[test]
         fn sequences_behave_like_vectors(steps in prop::collection::vec(0..6_i64, 0..60)) {
             let mut sequences = SequenceTrie::new();
-            let (mut sequence, mut model) = (EMPTY, Vec::new());
+            let mut sequence = EMPTY;
+            let mut model = Vec::new();
             for step in steps {
                 match step {
                     0 => {

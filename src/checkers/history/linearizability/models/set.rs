@@ -74,7 +74,8 @@ impl SetModel {
         let steps: Vec<SetOp> = calls.iter().map(step).collect();
         let counts = vec![[0; 2]; elements.len()];
         let is_completed = calls.iter().map(|call| call.ended.is_some()).collect();
-        let (needed, writers) = (counts.clone(), counts);
+        let needed = counts.clone();
+        let writers = counts;
         let mut model = Self { subsets, elements, steps, is_completed, initial, needed, writers };
         (0..calls.len()).for_each(|call| model.recount(call, 1));
         model

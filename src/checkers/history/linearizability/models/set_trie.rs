@@ -116,7 +116,8 @@ mod tests {
             steps in prop::collection::vec((any::<bool>(), any::<u32>()), 0..60),
         ) {
             let mut subsets = SetTrie::new(elements as usize);
-            let (mut subset, mut model) = (EMPTY_SET, BTreeSet::new());
+            let mut subset = EMPTY_SET;
+            let mut model = BTreeSet::new();
             for (put, element) in steps {
                 let element = element % elements;
                 if put {

@@ -55,7 +55,8 @@ impl Timeline {
 
     pub(super) fn remove(&mut self, call: u32) {
         for entry in [2 * call, 2 * call + 1] {
-            let (previous, next) = (self.previous[entry as usize], self.next[entry as usize]);
+            let previous = self.previous[entry as usize];
+            let next = self.next[entry as usize];
             self.next[previous as usize] = next;
             self.previous[next as usize] = previous;
         }
@@ -64,7 +65,8 @@ impl Timeline {
     /// Puts back the call that was removed last.
     pub(super) fn restore(&mut self, call: u32) {
         for entry in [2 * call + 1, 2 * call] {
-            let (previous, next) = (self.previous[entry as usize], self.next[entry as usize]);
+            let previous = self.previous[entry as usize];
+            let next = self.next[entry as usize];
             self.next[previous as usize] = entry;
             self.previous[next as usize] = entry;
         }
@@ -73,7 +75,9 @@ impl Timeline {
     /// Assigns each call a bit that no overlapping call shares. Indeterminate calls get dedicated
     /// bits in separate words.
     pub(super) fn assign_bits(&self, calls: &[Call]) -> BitAssignment {
-        let (mut bits, mut free, mut width) = (List::filled(0, calls.len()), List::new(), 0);
+        let mut bits = List::filled(0, calls.len());
+        let mut free = List::new();
+        let mut width = 0;
         let mut indeterminate = List::new();
         let mut at = self.after(self.head());
         while at != self.head() {

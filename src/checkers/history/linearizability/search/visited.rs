@@ -39,8 +39,11 @@ const NONE: u32 = u32::MAX;
 
 impl VisitedSet {
     pub(super) fn new(completed_words: usize, stride: usize) -> Self {
-        let (index, groups) = (InternIndex::default(), InternIndex::default());
-        let (words, last, before) = (List::new(), List::new(), List::new());
+        let index = InternIndex::default();
+        let groups = InternIndex::default();
+        let words = List::new();
+        let last = List::new();
+        let before = List::new();
         Self { completed_words, stride, words, index, groups, last, before }
     }
 
@@ -77,7 +80,8 @@ impl VisitedSet {
     }
 
     fn insert_exact(&mut self, id: u32) -> bool {
-        let (words, stride) = (&self.words, self.stride);
+        let words = &self.words;
+        let stride = self.stride;
         let at = |id| entry(words, stride, id);
         let is_same = |known| at(known) == at(id);
         self.index.find_or_add(hash(at(id)), is_same, |known| hash(at(known))).is_err()
@@ -85,7 +89,9 @@ impl VisitedSet {
 
     /// Adds a configuration to its group unless it is a duplicate or a recent member subsumes it.
     fn insert_unless_subsumed(&mut self, id: u32) -> bool {
-        let (words, stride, last) = (&self.words, self.stride, &self.last);
+        let words = &self.words;
+        let stride = self.stride;
+        let last = &self.last;
         let at = |id| entry(words, stride, id).split_at(self.completed_words);
         let (completed, indeterminate) = at(id);
         let group_key = |group: u32| at(last[group as usize]).0;

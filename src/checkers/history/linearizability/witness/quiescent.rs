@@ -48,7 +48,8 @@ pub(super) fn find_suffix(
     }
     let calls = relevant_calls(history, calls);
     let mut possible = vec![config.initial_value()];
-    let (mut certain, mut points) = ((config.initial_value(), 0), Vec::new());
+    let mut certain = (config.initial_value(), 0);
+    let mut points = Vec::new();
     let mut from = 0;
     while from < calls.len() {
         let to = from + next_quiescent_point(&calls[from..])?;

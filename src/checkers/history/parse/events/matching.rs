@@ -41,7 +41,8 @@ impl<'l> CallMatcher<'l> {
         cas_fail: CasFail,
         encoding: ValueEncoding,
     ) -> Self {
-        let (history, initial) = (History::default(), Value::NOTHING);
+        let history = History::default();
+        let initial = Value::NOTHING;
         Self { log, model, cas_fail, encoding, history, initial, calls: Vec::new() }
     }
 
@@ -56,7 +57,8 @@ impl<'l> CallMatcher<'l> {
         self.calls.push(None);
         self.check_function(event.function)?;
         let (key, value) = self.key_and_value(&event, event.value)?;
-        let (key, action) = (self.intern(&key), self.parse_invocation(event.function, &value)?);
+        let key = self.intern(&key);
+        let action = self.parse_invocation(event.function, &value)?;
         let call =
             Call { process: event.process, key, action, invoked: event.position, ended: None };
         self.calls[event.call] = Some(call);

@@ -21,7 +21,8 @@ pub(super) struct StringTokenizer(Vec<String>);
 impl StringTokenizer {
     /// Collects the tokens of a history with string values.
     pub(super) fn from_history(log: &EventLog) -> Self {
-        let (mut written, mut observed) = (Set::new(), Set::new());
+        let mut written = Set::new();
+        let mut observed = Set::new();
         for event in log.events() {
             let is_invocation = event.kind == EventKind::Invoke;
             let is_read = log.invocation(&event).function == "read";
@@ -64,7 +65,8 @@ impl StringTokenizer {
 
     /// Splits a string into known tokens, if possible.
     fn tokenize<'t>(&self, text: &'t str) -> Option<Vec<&'t str>> {
-        let (mut rest, mut parts) = (text, Vec::new());
+        let mut rest = text;
+        let mut parts = Vec::new();
         while !rest.is_empty() {
             let next = self.0.partition_point(|token| token.as_str() <= rest).checked_sub(1)?;
             let length = self.0[next].len();

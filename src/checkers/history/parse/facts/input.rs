@@ -126,7 +126,8 @@ fn first_unread_fact(files: &[&str], options: &ReadOptions) -> Option<usize> {
                 && find_word(text, name).any(|at| is_field(&text[..at], &text[at + name.len()..]))
         })
     };
-    let (mut offset, mut found) = (0, None);
+    let mut offset = 0;
+    let mut found = None;
     for text in files {
         scan_entries(text, options, |entry| match entry {
             Entry::Unrelated { line, text } | Entry::Invalid { line, text, .. }
@@ -150,8 +151,11 @@ fn read_with(
     let mut map = FieldMap::new(ROLES, options);
     let (mut clock, first_time) = read_times(files, options, &mut map);
     let origin = first_time.filter(|first| *first >= DATES_MIN);
-    let (mut errors, mut skipped) = (Vec::new(), Skipped::default());
-    let (mut offset, mut is_used, mut unread_fact) = (0, false, None);
+    let mut errors = Vec::new();
+    let mut skipped = Skipped::default();
+    let mut offset = 0;
+    let mut is_used = false;
+    let mut unread_fact = None;
     let mut repeated_time = None;
     for text in files {
         let mut read = |record: &Record<'_>| {
@@ -226,7 +230,8 @@ fn read_times(
     options: &ReadOptions,
     map: &mut FieldMap<'_, { ROLES.len() }>,
 ) -> (Clock, Option<Time>) {
-    let (mut clock, mut stamps) = (Clock::new(options), Vec::new());
+    let mut clock = Clock::new(options);
+    let mut stamps = Vec::new();
     for text in files {
         read_records(text, options, |record| {
             let fields = Fields(map.select(record));
@@ -249,8 +254,9 @@ fn unrelated(record: &Record<'_>) -> Result<Relevance, String> {
 
 /// Returns whether a single node wrote the first lines of `text`, and it is no export.
 pub(crate) fn has_one_author(text: &str, options: &ReadOptions) -> bool {
-    let (mut map, mut authors, mut is_export) =
-        (FieldMap::new(ROLES, options), BTreeSet::new(), false);
+    let mut map = FieldMap::new(ROLES, options);
+    let mut authors = BTreeSet::new();
+    let mut is_export = false;
     scan_entries(text, options, |entry| {
         if let Entry::Record(record) = entry {
             let fields = Fields(map.select(record));
@@ -268,7 +274,9 @@ pub(crate) fn has_one_author(text: &str, options: &ReadOptions) -> bool {
 
 /// Returns `None` if `text` is no node log, and otherwise the number of nodes in its header.
 pub(crate) fn sniff(text: &str, options: &ReadOptions) -> Option<usize> {
-    let (mut map, mut count, mut found) = (FieldMap::new(ROLES, options), 0, None);
+    let mut map = FieldMap::new(ROLES, options);
+    let mut count = 0;
+    let mut found = None;
     scan_entries(text, options, |entry| {
         count += 1;
         if let Entry::Record(record) = entry {

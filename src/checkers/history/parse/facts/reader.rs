@@ -300,7 +300,8 @@ impl FactLogBuilder {
             _ => None,
         });
         let healed = faults.next_back().unwrap_or(true);
-        let (end, quiet_at) = (self.end, self.stopped.unwrap_or(self.end));
+        let end = self.end;
+        let quiet_at = self.stopped.unwrap_or(self.end);
         let outcome = self.stopped.map_or(StopReason::Finished, |_| StopReason::LimitReached);
         if self.checks.is_empty() {
             self.checks = infer_checks(&self.signals, !is_export);

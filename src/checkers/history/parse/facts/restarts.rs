@@ -25,7 +25,8 @@ pub(super) type Boots = BTreeSet<(EventId, NodeId)>;
 ///
 /// A node that ever replays a fact or reports its recovery is taken to do so after each boot.
 pub(super) fn ambiguous_boots(signals: &[Signal], explained: &Boots) -> Vec<(NodeId, Signal)> {
-    let (mut has_facts, mut reports) = (BTreeSet::new(), BTreeSet::new());
+    let mut has_facts = BTreeSet::new();
+    let mut reports = BTreeSet::new();
     let mut boots = Vec::new();
     for signal in signals {
         match signal.what {
@@ -50,7 +51,8 @@ pub(super) fn ambiguous_boots(signals: &[Signal], explained: &Boots) -> Vec<(Nod
 /// [`REPLAYS_MAX`] as an error.
 pub(super) fn with_replays(signals: &[Signal], kept: &Boots) -> Result<Vec<Signal>, EventId> {
     let mut known: ByNode<Vec<Fact>> = ByNode::default();
-    let (mut decoder, mut inserted) = (FactDecoder::default(), 0);
+    let mut decoder = FactDecoder::default();
+    let mut inserted = 0;
     let mut all = Vec::with_capacity(signals.len());
     for signal in signals {
         all.push(*signal);

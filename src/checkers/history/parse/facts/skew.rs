@@ -132,7 +132,8 @@ fn cited_events(witness: &Witness) -> BTreeSet<EventId> {
 }
 
 fn clocks(signals: &[Signal]) -> Vec<Option<Clock>> {
-    let (mut clients, mut last_request) = (BTreeMap::new(), None);
+    let mut clients = BTreeMap::new();
+    let mut last_request = None;
     let clock = |signal: &Signal| match (signal.what, last_request) {
         (SignalKind::Invoked(op, client, _), _) => {
             clients.insert(op, client);

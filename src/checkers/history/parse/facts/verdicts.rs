@@ -167,7 +167,8 @@ impl FactLog {
             )
         });
         let Some(last) = last else { return };
-        let (boot, mut signals) = (self.signals[last], self.signals.clone());
+        let boot = self.signals[last];
+        let mut signals = self.signals.clone();
         let position = signals.partition_point(|signal| signal.at <= boot.at);
         signals.insert(position, Signal { what: SignalKind::Healed, ..boot });
         for (result, if_healed) in results.iter_mut().zip(self.run_to_end(checker, &signals)) {
@@ -226,7 +227,8 @@ impl FactLog {
             0 => String::new(),
             count => format!(" (and {})", pluralize(count as u64, "more restart", "more restarts")),
         };
-        let (node, at) = (self.catalog.node(*node), boot.at);
+        let node = self.catalog.node(*node);
+        let at = boot.at;
         Some(format!("{node} restarted at {at}{others} without replaying its earlier facts"))
     }
 }

@@ -33,7 +33,8 @@ impl FileReader<'_> {
     ) -> Result<(Found<'r>, Option<Rival<'r>>), String> {
         let Log { layout, rules, repeats: repeated, .. } = &mut *self.log;
         let (mut found, repeats) = Found::of(record, layout, &mut self.survey, &mut self.path)?;
-        let (position, mut open) = (Position(self.name, record.line), Vec::new());
+        let position = Position(self.name, record.line);
+        let mut open = Vec::new();
         for mut repeat in repeats {
             repeat.first = found.get(repeat.purpose).unwrap_or(repeat.first);
             let Repeat { key, purpose, first, later } = &repeat;
@@ -77,7 +78,8 @@ impl FileReader<'_> {
             (field, parsed.unwrap_or(time))
         };
         let times: Candidates<Time> = times.iter().map(rival_time).collect();
-        let (start, end) = (store.entries.len() - count, store.entries.len());
+        let start = store.entries.len() - count;
+        let end = store.entries.len();
         for (field, name) in &found.names {
             let name = name.unquoted();
             if let Some(event) =

@@ -44,7 +44,8 @@ impl HistoryReport {
         result: &LevelResult,
     ) -> Self {
         let LevelResult { ruling, exercised, note, weakest_violated } = result;
-        let (model, property) = (kind.name(), level.name());
+        let model = kind.name();
+        let property = level.name();
         let finding =
             Finding { model, level: property, property, ruling, exercised: *exercised, note };
         let mut report =
@@ -65,7 +66,8 @@ impl HistoryReport {
     ) -> Self {
         let findings =
             results.iter().map(|InvariantResult { property, ruling, exercised, note }| {
-                let (model, exercised) = (workload.name(), *exercised);
+                let model = workload.name();
+                let exercised = *exercised;
                 Finding { model, level: "invariants", property, ruling, exercised, note }
             });
         let findings: Vec<Finding<'_>> = findings.collect();

@@ -163,7 +163,8 @@ impl HistoryReport {
         log: &EventLog,
         errors: &[LineError],
     ) -> Self {
-        let (subject, mut report) = (subject.into(), Self::usage_error(name, ""));
+        let subject = subject.into();
+        let mut report = Self::usage_error(name, "");
         report.diagnostics.clear();
         for (index, error) in errors.iter().enumerate() {
             let (file, line) = log.file_and_line(error.line);
@@ -171,12 +172,14 @@ impl HistoryReport {
             report.objects.extend(one.objects);
             report.diagnostics += if index < ERRORS_MAX { &one.diagnostics } else { "" };
         }
-        let (diagnostics, detected) = (&mut report.diagnostics, Subject::detect(log));
+        let diagnostics = &mut report.diagnostics;
+        let detected = Subject::detect(log);
         if errors.len() > ERRORS_MAX {
             _ = writeln!(diagnostics, "and {} more", errors.len() - ERRORS_MAX);
         }
         if detected != Ok(subject) && log.calls().next().is_some() {
-            let (model, calls) = (subject.name(), subject.calls());
+            let model = subject.name();
+            let calls = subject.calls();
             _ = writeln!(diagnostics, "this history does not fit the model {model} ({calls})");
             _ = match detected {
                 Ok(other) => {

@@ -89,7 +89,8 @@ pub(super) fn read(text: &str, arguments: &Arguments) -> Result<Measured, String
     let (first, _) = &selected[0];
     let stated_unit = Unit::stated_by(metadata(text, "UNIT", &first.name).unwrap_or(&first.name));
     let Some(unit) = arguments.unit else {
-        let (name, option) = (excerpt(&first.name), Unit::option(stated_unit));
+        let name = excerpt(&first.name);
+        let option = Unit::option(stated_unit);
         return Err(format!("the bounds of `{name}` have no unit; add {option}"));
     };
     let buckets = sum(&selected)?;
@@ -97,7 +98,9 @@ pub(super) fn read(text: &str, arguments: &Arguments) -> Result<Measured, String
     if total <= 0.0 {
         return Err(format!("`{}` has no observations", excerpt(&first.to_string())));
     }
-    let (mut points, mut lower, mut below) = (Vec::new(), Duration::ZERO, 0.0);
+    let mut points = Vec::new();
+    let mut lower = Duration::ZERO;
+    let mut below = 0.0;
     for Bucket { line, bound, count } in buckets {
         if below >= total {
             break;
@@ -155,7 +158,8 @@ fn parse(text: &str) -> Result<Table<Series, Vec<Bucket>>, String> {
         let found = excerpt(content);
         format!("line {line}: expected `NAME_bucket{{le=\"0.5\"}} COUNT`, found `{found}`")
     };
-    let (mut all, mut unbounded) = (Table::<Series, Vec<Bucket>>::new(), Table::new());
+    let mut all = Table::<Series, Vec<Bucket>>::new();
+    let mut unbounded = Table::new();
     for (line, content) in (1..).zip(text.lines()).filter(|(_, content)| is_bucket(content)) {
         let (mut series, rest) = parse_series(content).ok_or_else(|| malformed(line, content))?;
         series.strip_bucket_suffix();
@@ -184,7 +188,8 @@ fn parse(text: &str) -> Result<Table<Series, Vec<Bucket>>, String> {
 /// too.
 fn parse_series(text: &str) -> Option<(Series, &str)> {
     let (name, mut rest) = text.split_once('{').unwrap_or((text, "}"));
-    let (mut name, mut labels) = (name.trim().trim_matches('"'), Vec::new());
+    let mut name = name.trim().trim_matches('"');
+    let mut labels = Vec::new();
     loop {
         rest = rest.trim_start_matches([' ', '\t', ',']);
         if let Some(rest) = rest.strip_prefix('}') {
@@ -207,7 +212,8 @@ fn parse_series(text: &str) -> Option<(Series, &str)> {
 
 /// Splits a text that starts with a quoted string into the string's content and the rest.
 fn split_quoted(text: &str) -> Option<(&str, &str)> {
-    let (quoted, mut is_escaped) = (text.strip_prefix('"')?, false);
+    let quoted = text.strip_prefix('"')?;
+    let mut is_escaped = false;
     let end = quoted.find(|letter| {
         let is_end = letter == '"' && !is_escaped;
         is_escaped = letter == '\\' && !is_escaped;
@@ -256,7 +262,8 @@ fn select(
 fn sum(selected: &[(Series, Vec<Bucket>)]) -> Result<Vec<Bucket>, String> {
     let mut total: Vec<Bucket> = Vec::new();
     for (series, buckets) in selected {
-        let (series, mut buckets) = (excerpt(&series.to_string()), buckets.clone());
+        let series = excerpt(&series.to_string());
+        let mut buckets = buckets.clone();
         buckets.order_by(|one, other| one.bound.total_cmp(&other.bound));
         for (lower, Bucket { line, bound, count }) in buckets.iter().zip(&buckets[1..]) {
             if *bound <= lower.bound {

@@ -43,7 +43,8 @@ pub(super) fn read(text: &str, arguments: &Arguments) -> Result<Measured, String
     let (column, start) = select_column(&rows, arguments.column.as_deref())?;
     let header = start.checked_sub(1).map(|index| &rows[index]);
     let stated_unit = header.and_then(|it| Unit::stated_by(it.cell(column)));
-    let (mut samples, mut empty) = (Vec::new(), 0);
+    let mut samples = Vec::new();
+    let mut empty = 0;
     for row in rows[start..].iter().filter(|row| header.is_none_or(|it| it.cells != row.cells)) {
         let at_line = |error: String| format!("line {}: {error}", row.line);
         check_row(row, header.unwrap_or(&rows[start])).map_err(at_line)?;
@@ -97,9 +98,12 @@ fn is_content(line: &str) -> bool {
 
 /// Splits the text into records as in RFC 4180, without blank lines and comments.
 fn split(text: &str, separator: char) -> Result<Vec<Row>, String> {
-    let (mut rows, mut lines) = (Vec::new(), (1..).zip(text.lines()));
+    let mut rows = Vec::new();
+    let mut lines = (1..).zip(text.lines());
     while let Some((line, mut content)) = lines.find(|(_, content)| is_content(content)) {
-        let (mut cells, mut cell, mut is_quoted) = (Vec::new(), String::new(), false);
+        let mut cells = Vec::new();
+        let mut cell = String::new();
+        let mut is_quoted = false;
         loop {
             let mut letters = content.chars().peekable();
             while let Some(letter) = letters.next() {

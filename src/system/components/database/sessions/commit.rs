@@ -149,7 +149,8 @@ impl Database {
         ctx: &mut Ctx<'_>,
     ) {
         assert!(!session.work.is_failed, "an aborted transaction never commits");
-        let (index, is_forced) = (self.data.last().index + 1, session.work.is_forced);
+        let index = self.data.last().index + 1;
+        let is_forced = session.work.is_forced;
         let sessions = self.sessions();
         let writes = match sessions.engine.prepare(session.txn) {
             Ok(writes) => writes,

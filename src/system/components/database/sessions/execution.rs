@@ -268,7 +268,9 @@ impl Database {
         ctx: &mut Ctx<'_>,
     ) -> Result<(), Stop> {
         let is_serial = self.model(ctx).settings.isolation == Some(Isolation::Serial);
-        let (sessions, txn, progress) = (self.sessions(), session.txn, &mut session.progress);
+        let sessions = self.sessions();
+        let txn = session.txn;
+        let progress = &mut session.progress;
         session.work.has_sql |= matches!(op, Op::Sql(_) | Op::Query(_));
         if let Some(error) = progress.interruption.take() {
             return Err(Stop::Error(error));
@@ -285,7 +287,8 @@ impl Database {
                 return Ok(perform_control(frames, control, next, fields, moment, ctx)?);
             }
             Op::Owe { .. } => {
-                let (op, context) = (op.clone(), progress.context.clone());
+                let op = op.clone();
+                let context = progress.context.clone();
                 session.work.journal.push(JournalEntry::Keyed { op, context, outbox_id: 0 });
                 return Ok(());
             }
@@ -399,7 +402,8 @@ impl Session {
         response: Response,
         status: Status,
     ) -> Shared<Reply> {
-        let (returned, error) = (self.progress.returned.take(), self.progress.error.take());
+        let returned = self.progress.returned.take();
+        let error = self.progress.error.take();
         let sqlstate = error.as_ref().filter(|_| self.work.has_sql).map(|error| error.code);
         let plain = Reply::plain(id, self.request.number, self.request.term, response, status);
         Shared::new(Reply {

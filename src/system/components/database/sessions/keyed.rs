@@ -88,14 +88,16 @@ impl Database {
         session: &mut Session,
         ctx: &mut Ctx<'_>,
     ) -> Result<(), Stop> {
-        let (model, txn) = (model(ctx), session.txn);
+        let model = model(ctx);
+        let txn = session.txn;
         let context = session.progress.context.clone();
         if let Op::Fence { lease, key } = *op {
             let key = (lease, context.fields.get(key).ok_or(Reason::BadField)?);
             self.sessions().engine.lock_key(txn, key, false)?;
         }
         let visible = self.access_row(op, session, model)?;
-        let (term, database) = (self.data.last().term, self.model(ctx).name);
+        let term = self.data.last().term;
+        let database = self.model(ctx).name;
         let commit = Commit { database, position: Position { term, index: 0 } };
         let mut execution = Execution::new(self.data.state(ctx), context.clone(), commit, ctx);
         (execution.visible, execution.changes) =

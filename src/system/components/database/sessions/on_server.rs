@@ -66,7 +66,8 @@ impl Sessions {
     /// Returns whether a transaction waits in a cycle of which the server sees only a part.
     fn is_in_mixed_cycle(&self, start: TxnId) -> bool {
         let Some(server) = &self.server else { return false };
-        let (mut txn, mut kinds) = (start, [false; 2]);
+        let mut txn = start;
+        let mut kinds = [false; 2];
         for _ in 0..self.open.len() {
             let session = self.by_txn.get(&txn).map(|id| &*self.open[id]);
             let Some(&Session { state: State::Waiting(holder), .. }) = session else {
@@ -159,8 +160,9 @@ impl Database {
         session: &mut Session,
         ctx: &mut Ctx<'_>,
     ) -> Result<Outcome, Stop> {
-        let (settings, txn, (node, task)) =
-            (&self.model(ctx).settings, session.txn, session.request.owner);
+        let settings = &self.model(ctx).settings;
+        let txn = session.txn;
+        let (node, task) = session.request.owner;
         self.stop_waiting(txn, ctx);
         let server = self.server();
         if !server.is_connected(txn) {
@@ -171,10 +173,8 @@ impl Database {
                 .unwrap_or(session.request.incarnation);
             server.connect(txn, Owner { node, incarnation, task: task.0 }, moment.entropy);
         }
-        let (fields, remote) = (
-            session.progress.context.fields.clone(),
-            statement.for_server().expect("the statement is for a server"),
-        );
+        let fields = session.progress.context.fields.clone();
+        let remote = statement.for_server().expect("the statement is for a server");
         let messages =
             |is_open: bool| remote.messages(&fields, (!is_open).then(|| isolation(settings)));
         let answer =
@@ -194,11 +194,12 @@ impl Database {
         session: &mut Session,
         ctx: &mut Ctx<'_>,
     ) -> Result<(), Stop> {
-        let (level, txn, now) =
-            (isolation(&self.model(ctx).settings), session.txn, server_time(ctx));
+        let level = isolation(&self.model(ctx).settings);
+        let txn = session.txn;
+        let now = server_time(ctx);
         self.stop_waiting(txn, ctx);
-        let (commit, bytes) =
-            (self.next_commit(ctx), if is_resumed { &[] } else { &request.bytes[..] });
+        let commit = self.next_commit(ctx);
+        let bytes = if is_resumed { &[] } else { &request.bytes[..] };
         let relayed = self.server().relay(txn, bytes, level, (now, moment.entropy));
         let changes = self.server().take_changes(commit, now);
         if !changes.is_empty() {
@@ -260,8 +261,8 @@ impl Database {
 
     /// Continues a session whose wait has timed out, or whose commit has been forced.
     pub(super) fn on_server_timer(&mut self, id: SessionId, ctx: &mut Ctx<'_>) {
-        let (session, now) =
-            (self.sessions().open.remove(&id).expect("the session is open"), server_time(ctx));
+        let session = self.sessions().open.remove(&id).expect("the session is open");
+        let now = server_time(ctx);
         if self.server().is_waiting(session.txn) {
             ctx.cancel_timer(Timer::DeadlockCheck(session.txn.0));
             self.server().with_connection(session.txn, |proxy, connection| {
@@ -274,7 +275,8 @@ impl Database {
 
     /// Ends a wait that has lasted for `deadlock_timeout`, if it is in a deadlock.
     pub(super) fn check_server_wait(&mut self, id: SessionId, ctx: &mut Ctx<'_>) {
-        let (keepalive, sessions) = (self.model(ctx).settings.keepalive, self.sessions());
+        let keepalive = self.model(ctx).settings.keepalive;
+        let sessions = self.sessions();
         let txn = sessions.open[&id].txn;
         let is_victim = sessions.is_in_mixed_cycle(txn);
         let Some(server) = &mut sessions.server else { return };

@@ -36,7 +36,8 @@ impl Database {
             engine.savepoint(*txn, verb, name)?;
         }
         if verb == SavepointVerb::Define {
-            let (journal, provisional) = (work.journal.len(), work.provisional.len());
+            let journal = work.journal.len();
+            let provisional = work.provisional.len();
             work.savepoints.push(Savepoint { journal, provisional, at: ctx.true_time() });
         }
         work.savepoints.truncate(engine.savepoint_count(*txn));

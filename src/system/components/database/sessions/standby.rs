@@ -83,7 +83,8 @@ impl Readers {
 impl Database {
     /// Takes the readers out of the node, with their tables brought up to the entry at `index`.
     fn replay(&mut self, index: u32, ctx: &Ctx<'_>) -> Box<Readers> {
-        let (log, model) = (self.data.replica.log(), model(ctx));
+        let log = self.data.replica.log();
+        let model = model(ctx);
         let kept = self.readers.take().filter(|readers| log.contains(readers.applied));
         let mut readers = kept.unwrap_or_else(|| {
             let schema = model.schemas[self.index].clone().expect("the database has sessions");
@@ -113,7 +114,8 @@ impl Database {
         statement: &Statement,
         ctx: &mut Ctx<'_>,
     ) {
-        let (id, number) = ((from, statement.session), statement.number);
+        let id = (from, statement.session);
+        let number = statement.number;
         let reset = Message::Reset { session: id.1, old_term: None };
         // A client falls back to the primary, and a standby may have been promoted.
         let committed = self.serves_sessions(ctx).then(|| self.data.replica.commit());
@@ -160,7 +162,8 @@ impl Database {
             },
             |reader| reader.txn,
         );
-        let (mut progress, mut refusal) = (Progress::new(statement.context.clone()), None);
+        let mut progress = Progress::new(statement.context.clone());
+        let mut refusal = None;
         for op in statement.ops.iter() {
             let (Op::Sql(sql) | Op::Query(sql)) = op else { continue };
             let environment = Environment { fields: progress.context.fields.clone(), now, entropy };

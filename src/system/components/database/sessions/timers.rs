@@ -46,7 +46,8 @@ impl Database {
     /// Aborts one member of the cycle that a waiting session is in, if there is one.
     fn check_deadlock(&mut self, id: SessionId, ctx: &mut Ctx<'_>) {
         let Sessions { engine, choices, open, by_txn, .. } = self.sessions();
-        let (txn, topic) = (open[&id].txn, open[&id].request.topic);
+        let txn = open[&id].txn;
+        let topic = open[&id].request.topic;
         let Some((victim, error)) =
             choices.offer(topic, ctx, |chooser| engine.detect_deadlock(txn, chooser))
         else {
@@ -75,7 +76,8 @@ impl Database {
 
     /// Resets the sessions of clients that have rebooted, or have not answered for `keepalive`.
     fn probe_clients(&mut self, ctx: &mut Ctx<'_>) {
-        let (keepalive, now) = (self.model(ctx).settings.keepalive, ctx.now());
+        let keepalive = self.model(ctx).settings.keepalive;
+        let now = ctx.now();
         let mut lost = Vec::new();
         for (&id, session) in self.sessions().open.iter_mut().filter(|(_, it)| !it.request.commits)
         {

@@ -73,8 +73,8 @@ impl Execution<'_> {
         // The application's events are deletions only if the transaction has done nothing else.
         let kind = self.result.row_change.filter(|it| *it == EventKind::Change).unwrap_or(kind);
         (self.result.row_change, self.result.is_ordered_by_commit) = (Some(kind), true);
-        let (captures, fields) =
-            (&self.model.schema_tables[&table.name].captures, table.fields(row));
+        let captures = &self.model.schema_tables[&table.name].captures;
+        let fields = table.fields(row);
         let key = (table.name, Scalar::Int(change.id as i64));
         let primary_key = |row: &Row| -> Fields {
             let column =
@@ -94,7 +94,8 @@ impl Execution<'_> {
             }
             _ => self.capture(captures, key, &fields, verb),
         }
-        let (event, fields) = (qualified(table.name, verb), self.with_request(fields));
+        let event = qualified(table.name, verb);
+        let fields = self.with_request(fields);
         self.changes.push(Change::SchemaRow { table: table.name, event, fields, change });
     }
 }

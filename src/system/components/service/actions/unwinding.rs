@@ -27,7 +27,8 @@ impl Service {
         reason: Reason,
         ctx: &mut Ctx<'_>,
     ) -> Flow {
-        let (handler, failed) = (&self.model(ctx).handlers[task.handler], task.next);
+        let handler = &self.model(ctx).handlers[task.handler];
+        let failed = task.next;
         let is_rolling_back = if task.frames.would_leave_transaction() {
             self.roll_back(task, ctx)
         } else {
@@ -37,7 +38,8 @@ impl Service {
             task.unwinding = Some(reason);
             return Flow::Suspended;
         }
-        let (list, frames) = (task.list(handler), task.frames.clone());
+        let list = task.list(handler);
+        let frames = task.frames.clone();
         if reason == Reason::BadField {
             execution_counts::count_bad_field(&list[failed], ctx);
         }

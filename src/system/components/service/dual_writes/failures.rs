@@ -202,7 +202,8 @@ impl Task {
     /// Remembers a write that has not taken place, in case the handler succeeds all the same. After
     /// an earlier commit, the handler is taken to attempt its further writes as a best effort.
     fn note_ignored_failure(&mut self, list: &[Instruction], failure: &Failure<'_>) {
-        let (failed, obligations) = (&list[failure.skipped.start], &self.obligations);
+        let failed = &list[failure.skipped.start];
+        let obligations = &self.obligations;
         let Some(write) = failure.skipped.clone().find(|&index| has_write(&list[index])) else {
             return;
         };
@@ -234,7 +235,8 @@ impl Task {
 
     /// Notes that the current action, a `COMMIT`, has rolled back without an error.
     pub(super) fn lose_transaction(&mut self, list: &[Instruction]) {
-        let (obligations, step) = (&mut self.obligations, list[self.next].step);
+        let obligations = &mut self.obligations;
+        let step = list[self.next].step;
         if list[self.next].kind.is_write() {
             obligations.promises.clear();
         }

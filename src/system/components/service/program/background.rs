@@ -114,7 +114,8 @@ impl Service {
             let InstructionKind::Program(program) = handler.actions[0].kind else {
                 unreachable!("a `Boot` handler is one `Program`")
             };
-            let (id, mut context) = (self.client.next_id(), Context::default());
+            let id = self.client.next_id();
+            let mut context = Context::default();
             context.intent = id_of(&(ctx.me(), id));
             emit(qualified(handler.name, "started"), &context.fields, ctx);
             self.count_start(handler.name, ctx);

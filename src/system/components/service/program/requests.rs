@@ -135,7 +135,8 @@ impl Decoder<'_> {
         effect: &mut Object<'_>,
         also: &[Symbol],
     ) -> Result<Option<Symbol>, String> {
-        let (known, mut null) = (self.program.fields.iter().chain(also), None);
+        let known = self.program.fields.iter().chain(also);
+        let mut null = None;
         let members = Object::parse(effect.raw("fields").unwrap_or("{}"))?;
         if members.members().count() > FIELDS_MAX {
             return Err(format!("`fields` exceeds the limit of {FIELDS_MAX}"));
@@ -190,12 +191,14 @@ impl Decoder<'_> {
     }
 
     fn transaction(&self, ops: Vec<Op>, kind: TransactionKind) -> Request {
-        let (ops, context) = (Shared::new(ops), self.context.clone());
+        let ops = Shared::new(ops);
+        let context = self.context.clone();
         Request::Transaction(Transaction { ops, context, kind, pairing: None })
     }
 
     fn read(&self, effect: &mut Object<'_>) -> Decoded {
-        let (route, (table, select)) = (self.database_route()?, self.row(effect)?);
+        let route = self.database_route()?;
+        let (table, select) = self.row(effect)?;
         let (pick, kind) = match effect.optional("standby")? {
             Some(true) => (Pick::Standby, TransactionKind::StandbyRead),
             _ => (Pick::Leader, TransactionKind::Repeatable),
@@ -212,7 +215,8 @@ impl Decoder<'_> {
 
     /// Converts the array `ops` of a commit.
     pub(super) fn operations(&self, array: &str) -> Result<Vec<Op>, String> {
-        let (items, mut ops) = (json::items(array)?, Vec::new());
+        let items = json::items(array)?;
+        let mut ops = Vec::new();
         if items.len() > OPS_MAX {
             return Err(format!("{} operations exceed the limit of {OPS_MAX}", items.len()));
         }
@@ -270,7 +274,8 @@ impl Decoder<'_> {
 
     /// Takes `topic`, `name` and `fields`.
     fn event(&self, effect: &mut Object<'_>) -> Result<(PublishedEvent, Fields), String> {
-        let (declared, list) = (self.program.publishes.iter(), "the `publishes` of `Program`");
+        let declared = self.program.publishes.iter();
+        let list = "the `publishes` of `Program`";
         let topics = declared.clone().map(|event| (event.topic, event.topic));
         let topic = find(effect, "topic", "topic", topics, list)?;
         let events = declared.filter(|event| event.topic == topic).map(|it| (it.name, *it));
@@ -291,7 +296,8 @@ impl Decoder<'_> {
         &self,
         effect: &mut Object<'_>,
     ) -> Result<((PublishedEvent, Fields), Option<Duration>), String> {
-        let (declared, list) = (self.program.enqueues.iter(), "the `enqueues` of `Program`");
+        let declared = self.program.enqueues.iter();
+        let list = "the `enqueues` of `Program`";
         let queue =
             find(effect, "queue", "queue", declared.clone().map(|it| (it.topic, it.topic)), list)?;
         let jobs = declared.filter(|job| job.topic == queue).map(|it| (it.name, *it));
@@ -337,7 +343,8 @@ impl Decoder<'_> {
         let calls = self.program.calls.iter().map(|callee| (callee.operation, callee));
         let callee = find(effect, "to", "operation", calls, "the `calls` of `Program`")?;
         let key = effect.raw("idempotency_key").map(|text| scalar("idempotency_key", text));
-        let (key, operation) = (key.transpose()?, callee.operation);
+        let key = key.transpose()?;
+        let operation = callee.operation;
         match (&self.model.operation(operation).kind, key) {
             (OperationKind::Handler(..), Some(_)) => {
                 return Err(format!("`{operation}` is a service, and takes no idempotency key"));
@@ -407,7 +414,8 @@ impl Decoder<'_> {
     fn query(&self, effect: &mut Object<'_>) -> Decoded {
         let views = self.model.views.iter().map(|view| (view.name, view));
         let view = find(effect, "view", "view", views, "the system's `views`")?;
-        let (needed, mut fields) = (view.settings.query_fields(), self.context.fields.clone());
+        let needed = view.settings.query_fields();
+        let mut fields = self.context.fields.clone();
         self.overlay(&mut fields, effect, &needed)?;
         if let Some(field) = needed.iter().find(|&&field| fields.get(field).is_none()) {
             return Err(format!("a query of `{}` needs the field `{field}`", view.name));

@@ -63,8 +63,8 @@ impl Service {
         if task != NO_TASK && self.program_of(task).is_none() {
             return Err(format!("no task {task} is running"));
         }
-        let (bytes, place) =
-            (from_hex(effect)?, effect.optional::<String>("place")?.map(|place| sanitize(&place)));
+        let bytes = from_hex(effect)?;
+        let place = effect.optional::<String>("place")?.map(|place| sanitize(&place));
         let socket = self.host().sockets.entry(number).or_default();
         socket.unsent.get_or_insert(Unsent { bytes: Vec::new(), task, place }).bytes.extend(bytes);
         self.flush_socket(number, ctx);
@@ -92,7 +92,8 @@ impl Service {
         let Some(Unsent { bytes, task, place }) = socket.unsent.take_if(|_| is_free) else {
             return;
         };
-        let (content, mut session) = (socket.reader.read(&bytes), socket.session);
+        let content = socket.reader.read(&bytes);
+        let mut session = socket.session;
         if !content.is_bookkeeping() {
             self.mark_step(task, if content.is_commit() { "Commit" } else { "Sql" }, ctx);
         }
@@ -142,11 +143,11 @@ impl Service {
         ctx: &mut Ctx<'_>,
     ) -> bool {
         let Some((number, socket)) = self.socket_of(session) else { return false };
-        let (answer, task) =
-            (reply.and_then(|reply| reply.server.as_deref()), socket.awaited_by.take());
+        let answer = reply.and_then(|reply| reply.server.as_deref());
+        let task = socket.awaited_by.take();
         socket.is_closed = answer.is_none_or(|answer| answer.is_closed);
-        let (data, is_closed) =
-            (to_hex(answer.map_or(&[], |answer| &answer.bytes)), socket.is_closed);
+        let data = to_hex(answer.map_or(&[], |answer| &answer.bytes));
+        let is_closed = socket.is_closed;
         if let Some(task) = task.filter(|task| *task != NO_TASK) {
             self.task(task).has_effects |= answer.is_none_or(|answer| answer.has_committed);
             if answer.is_some_and(|answer| answer.has_committed) {

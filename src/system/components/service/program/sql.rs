@@ -235,7 +235,8 @@ impl Service {
         effect: &mut Object<'_>,
         ctx: &mut Ctx<'_>,
     ) -> Result<(), String> {
-        let (id, handler) = (effect.required("id")?, decoder.program.handler);
+        let id = effect.required("id")?;
+        let handler = decoder.program.handler;
         let number: Option<u64> = match name {
             "sql" => effect.optional("transaction")?,
             _ => Some(effect.required("transaction")?),
@@ -272,15 +273,16 @@ impl Service {
             }
         };
         self.open_request(id, OpenRequest { task, handler, kind })?;
-        let (database, ops) = (decoder.sql_database("COMMIT"), Shared::new(ops));
+        let database = decoder.sql_database("COMMIT");
+        let ops = Shared::new(ops);
         let is_read_only =
             decoder.standby(effect, database, &ops, open.is_some_and(|open| open.on_standby))?;
         let on_standby = is_read_only && 0 < decoder.model.databases[database].settings.standbys;
         let model = StatementModel { database, ops, role, is_repeatable, on_standby };
         let context = decoder.context.with_fields(fields);
         let sent = self.send_in_session(task, &mut session, context, None, &model, ctx);
-        let (session, sessions) =
-            (session.expect("the session is open"), &mut self.host().sessions);
+        let session = session.expect("the session is open");
+        let sessions = &mut self.host().sessions;
         if let (Some(number), Step::InTransaction(_)) = (number, &step) {
             sessions
                 .transactions

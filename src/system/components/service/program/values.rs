@@ -60,7 +60,8 @@ pub(super) fn find<T>(
     known: impl Iterator<Item = (Symbol, T)>,
     list: &str,
 ) -> Result<T, String> {
-    let (name, mut others): (String, _) = (effect.required(member)?, Vec::new());
+    let name: String = effect.required(member)?;
+    let mut others = Vec::new();
     for (known, entry) in known {
         if known.as_str() == name {
             return Ok(entry);
