@@ -258,7 +258,8 @@ impl<'a> Sweep<'a> {
             let report = page(&run, plan, &PageOptions::default());
             let files = [("report.html", Some(&report)), ("scenario.ron", failure.shrunk.as_ref())];
             for (name, text) in files {
-                let (path, Some(text)) = (folder.join(name), text) else { continue };
+                let path = folder.join(name);
+                let Some(text) = text else { continue };
                 failure.details += &match file_io::write(&path, text) {
                     Ok(()) => format!("written   {}\n", path.display()),
                     Err(error) => format!("error: {error}\n"),

@@ -43,7 +43,8 @@ pub(crate) fn find_boundaries<E>(
     let results: Vec<(u64, bool)> = results.iter().map(|(value, fails)| (*value, *fails)).collect();
     let mut boundaries = Vec::new();
     for pair in results.windows(2).filter(|pair| pair[0].1 != pair[1].1) {
-        let ((mut below, fails_below), (mut above, _)) = (pair[0], pair[1]);
+        let (mut below, fails_below) = pair[0];
+        let (mut above, _) = pair[1];
         for _ in 0..STEPS_MAX {
             let Some(middle) = midpoint(below, above) else { break };
             if fails(middle)? == fails_below {

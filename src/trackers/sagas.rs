@@ -48,7 +48,8 @@ pub fn sagas(signals: &[Signal]) -> Table<u64, SagaTimeline> {
     let mut sagas: Table<u64, SagaTimeline> = Table::new();
     let mut seen = Set::new();
     for signal in signals {
-        let (at, SignalKind::Stated(_, fact)) = (signal.at, signal.what) else { continue };
+        let at = signal.at;
+        let SignalKind::Stated(_, fact) = signal.what else { continue };
         let (id, step, effect) = match fact {
             Fact::Planned { saga, .. } => {
                 let new = SagaTimeline { began: at, undoing: None, deeds: Vec::new(), ended: None };

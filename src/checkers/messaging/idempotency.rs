@@ -366,7 +366,8 @@ impl Idempotency {
         let is_known = |key: u64| self.charged_keys.iter().any(|(_, keys)| keys.contains_key(&key));
         let missing = ok().filter(|one| !is_known(one.body.key));
         let violation = missing.min_by_key(|one| (one.signal.at, one.signal.event)).map(|one| {
-            let (Response { op, body, signal, .. }, key) = (one, one.body.key);
+            let Response { op, body, signal, .. } = one;
+            let key = one.body.key;
             let message = format!(
                 "request {op} succeeded at {}, but its charge of {} with idempotency key {key} is \
                  missing at the end of the run",

@@ -106,7 +106,8 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
     properties: &PROPERTIES,
     build: |text, named, catalog| {
         named.decode::<NoSettings>(text)?;
-        let (catalog, reader) = (Arc::clone(catalog), EventReader::new(catalog));
+        let reader = EventReader::new(catalog);
+        let catalog = Arc::clone(catalog);
         Ok(Box::new(RaftSafety { catalog, reader, state: State::default() }))
     },
 };

@@ -76,7 +76,8 @@ impl RuleSet {
 
     /// Creates a selector for all events of a name.
     pub(super) fn selector(&mut self, name: &str, span: Span, group: u32) -> Selector {
-        let (name, name_index) = (intern(name), self.name_index(name));
+        let name = intern(name);
+        let name_index = self.name_index(name);
         let filters = Vec::new();
         let inputs = Vec::new();
         Selector { name, name_index, span, group, filters, condition: None, inputs }

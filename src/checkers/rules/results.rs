@@ -454,7 +454,8 @@ impl Evaluation<'_> {
         within: Option<Duration>,
         faults_end: Option<Time>,
     ) -> Witness {
-        let (events, Obligation { trigger, response, .. }) = (self.events, *obligation);
+        let events = self.events;
+        let Obligation { trigger, response, .. } = *obligation;
         let mut limit =
             within.map_or_else(String::new, |within| format!("; the limit is {within}"));
         if let Some(faults_end) = faults_end.filter(|_| within.is_some()) {

@@ -164,7 +164,8 @@ impl Checker for ApiCompositionChecker {
 
 impl ApiCompositionChecker {
     fn on_page(&mut self, op: OpId, page: &Composed, sent: &Signal) {
-        let (&Composed { wanted, missing, .. }, count) = (page, page.rows.len());
+        let &Composed { wanted, missing, .. } = page;
+        let count = page.rows.len();
         self.tally.check(COMPLETE, count + missing as usize == wanted as usize, sent, &|| {
             let rows = pluralize(wanted.into(), "requested row", "requested rows");
             format!(

@@ -311,11 +311,12 @@ impl<'a, P: Protocol> Ctx<'a, P> {
     /// Atomically and durably replaces the whole log with one equivalent record.
     #[must_use = "pass the record to `apply` to update the state"]
     pub fn checkpoint<R: Clone + Into<P::Record>>(&mut self, record: R) -> Logged<R> {
-        let (record, logged) = (self.store(record.clone().into()), Logged::new(record));
+        let stored = self.store(record.clone().into());
+        let logged = Logged::new(record);
         if self.begin_effect() {
-            self.core.checkpoint(self.me, record);
+            self.core.checkpoint(self.me, stored);
         } else {
-            self.defer(Effect::Checkpoint(record));
+            self.defer(Effect::Checkpoint(stored));
         }
         logged
     }

@@ -23,7 +23,8 @@ const DAY_NANOS: u64 = 50_000_000;
 
 /// Builds the checker event that states how `stored` should change each kind of view.
 pub(super) fn projection_fact(stored: &StoredEvent<TimedEvent>) -> Projects {
-    let (account, TimedEvent { at, event, .. }) = (stored.stream, &stored.event);
+    let account = stored.stream;
+    let TimedEvent { at, event, .. } = &stored.event;
     let cents = expected_change(event);
     let partner = if account.is_multiple_of(2) { account + 1 } else { account - 1 };
     let weekday = (at.as_nanos() % (7 * DAY_NANOS) / DAY_NANOS) as u32;

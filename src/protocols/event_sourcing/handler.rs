@@ -278,7 +278,8 @@ impl EventSourcing {
 /// Rebuilds an account from its snapshot and later events, upcast to the current schema.
 fn replay(loaded: &LoadedAccount, ctx: &mut Ctx<'_>) -> State {
     let LoadedAccount { schema, snapshot, events, .. } = loaded;
-    let (schema, new) = (*schema, State::new(*schema));
+    let schema = *schema;
+    let new = State::new(schema);
     let mut state = snapshot.as_ref().map_or(new, |saved| State { schema, ..saved.clone() });
     let is_field_missing = events.iter().any(|event| event.lacks_fee(schema));
     let default = (!is_field_missing || ctx.step(Step::DefaultOfField)).then_some(0);

@@ -175,7 +175,8 @@ impl Migration {
 
     /// Whether a request has exhausted its retries at the new store while a rollback is possible.
     fn is_new_store_slow(&self, ctx: &Ctx<'_>) -> bool {
-        let (approach, (_, new)) = (ctx.config().approach, self.stage.stores());
+        let approach = ctx.config().approach;
+        let (_, new) = self.stage.stores();
         let is_stuck = |request: &Request| {
             request.ticks_waited > ctx.config().tries
                 && self.remaining_stores(request, approach).first() == Some(&new)

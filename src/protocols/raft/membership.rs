@@ -31,7 +31,8 @@ impl Raft {
     /// Starts the change that the operator wants next.
     pub(super) fn reconfigure(&mut self, ctx: &mut Ctx<'_>) {
         Self::schedule_reconfiguration(ctx);
-        let (Some(node), voters) = (self.next_change(ctx), self.log.voters()) else { return };
+        let Some(node) = self.next_change(ctx) else { return };
+        let voters = self.log.voters();
         if voters.contains(node) {
             self.change_voters(voters.minus(NodeSet::of(node)), ctx);
         } else if let Role::Leader(leader) = &mut self.role

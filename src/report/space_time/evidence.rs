@@ -90,7 +90,8 @@ pub(super) fn find(
     cited: &[usize],
     subject: Option<&Subject<'_>>,
 ) -> Vec<usize> {
-    let (run, Some(&last)) = (notes.run, cited.iter().max()) else { return Vec::new() };
+    let run = notes.run;
+    let Some(&last) = cited.iter().max() else { return Vec::new() };
     let entries = &run.entries;
     let is_about = |index: usize| subject.and_then(|subject| subject.is_in(&entries[index]));
     // Each event comes after its rank.

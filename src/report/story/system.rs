@@ -442,7 +442,8 @@ pub(super) fn fact_event(value: &DecodedValue) -> Option<Event> {
 
 /// Returns whether a cited event has this name, with or without its component, or a fact lists it.
 pub(super) fn is_named(cited: &CitedEvent, name: Symbol) -> bool {
-    let (name, value) = (name.as_str(), EventValue::from(name.as_str()));
+    let name = name.as_str();
+    let value = EventValue::from(name);
     cited.name == name
         || cited.name.split('.').any(|part| part == name)
         || cited.fields.iter().any(|field| field.1 == value)

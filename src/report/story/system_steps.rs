@@ -298,7 +298,8 @@ impl Activity<'_> {
             .rev()
             .filter_map(|version| self.writer(version))
             .find(|writer| *writer != place)?;
-        let (holder, (note, _)) = (&self.executions[previous.0], grant.answer?);
+        let holder = &self.executions[previous.0];
+        let (note, _) = grant.answer?;
         (!self.action(previous).action.reads.is_empty() && note.at < self.end_of(holder)).then(
             || {
                 let holder = self.actor(holder);

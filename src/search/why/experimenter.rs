@@ -220,7 +220,8 @@ impl FailingRun<'_> {
         }
         let sets: Vec<Override> = sets.iter().cloned().chain(observed.removals()).collect();
         let Some(plan) = self.plan_with(&sets) else { return Some(observed) };
-        let (Observation { unfired, design, cost, .. }, again) = (observed, observe(&plan)?);
+        let Observation { unfired, design, cost, .. } = observed;
+        let again = observe(&plan)?;
         Some(Observation { unfired, design, cost: cost + again.cost, ..again })
     }
 }

@@ -153,7 +153,8 @@ impl<'a> Run<'a> {
                 && !table.obstacles.iter().any(|obstacle| obstacle.affects(Use::Read, *index))
         };
         if let Some(index) = (0..values.len()).find(is_missing) {
-            let (table, column) = (table.name, table.column_names()[index]);
+            let column = table.column_names()[index];
+            let table = table.name;
             let message =
                 format!("null value in column \"{column}\" of \"{table}\" violates NOT NULL");
             return Err(Error::new("23502", message).into());
@@ -251,7 +252,8 @@ impl<'a> Run<'a> {
         select: &Select,
         assignments: &Assignments,
     ) -> Step<Option<Row>> {
-        let (Bound { row: old, id, .. }, table) = (self.target_row(write), write.table);
+        let Bound { row: old, id, .. } = self.target_row(write);
+        let table = write.table;
         let row = self.build(table, Some(&old), assignments)?;
         let mode = update_lock(&self.context.tables[table], |column| old[column] != row[column]);
         if !self.lock_rows(select, Locking::writing(mode))? {
@@ -266,7 +268,8 @@ impl<'a> Run<'a> {
 
     /// Updates the locked row in the target's slot.
     fn update(&mut self, write: &Write, assignments: &Assignments) -> Step<Row> {
-        let (Bound { row: old, id, .. }, table) = (self.target_row(write), write.table);
+        let Bound { row: old, id, .. } = self.target_row(write);
+        let table = write.table;
         let row = self.build(table, Some(&old), assignments)?;
         let mode = update_lock(&self.context.tables[table], |column| old[column] != row[column]);
         self.store.lock(self.context.txn, Target::Row(table, id), Locking::writing(mode))?;

@@ -70,7 +70,8 @@ impl Cache {
     }
 
     pub(crate) fn on_request(&mut self, to: ReplyTo, request: CacheRequest, ctx: &mut Ctx<'_>) {
-        let (Named { name, settings, .. }, now) = (&model(ctx).caches[self.index], ctx.now());
+        let Named { name, settings, .. } = &model(ctx).caches[self.index];
+        let now = ctx.now();
         let CacheRequest { command, mut fields } = request;
         let Some(key) = fields.get(settings.key) else {
             return to.send(Response::Refused(Reason::BadField), ctx);

@@ -216,7 +216,8 @@ impl<W: Copy> Client<W> {
     fn extension(&self, id: CallId, ctx: &mut Ctx<'_>) -> Option<Duration> {
         let NumberedRequest { request, attempt } = self.caller.request(id)?;
         let stall = ctx.stall(Connection { call: id.0, attempt: *attempt })?;
-        let (OpenCall { route, node, .. }, model) = (self.open.get(&id)?, model(ctx));
+        let OpenCall { route, node, .. } = self.open.get(&id)?;
+        let model = model(ctx);
         let is_written = match model.nodes[usize::from(ctx.me().0)].1 {
             _ if route.pick == Pick::Any => true,
             Component::Service(service) => model.services[service].statement_timeout.is_some(),

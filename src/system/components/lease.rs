@@ -62,7 +62,8 @@ impl LeaseService {
     }
 
     pub(crate) fn on_request(&mut self, to: ReplyTo, request: LeaseRequest, ctx: &mut Ctx<'_>) {
-        let (Named { name, settings, .. }, now) = (&model(ctx).leases[self.index], ctx.now());
+        let Named { name, settings, .. } = &model(ctx).leases[self.index];
+        let now = ctx.now();
         let LeaseRequest { command, fields } = request;
         let Some(key) = fields.get(settings.key) else {
             return to.send(Response::Refused(Reason::BadField), ctx);

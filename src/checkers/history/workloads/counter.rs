@@ -159,7 +159,8 @@ fn find_out_of_bounds(calls: &[Counted], adds: &[&Counted], initial: i128) -> Op
         by_process.map(|adds| (adds[0].process, (AddSums::new(adds), [0; 4]))).collect_tree();
     calls.iter().enumerate().find_map(|(index, call)| {
         if !call.operation.is_read {
-            let (amount, (_, so_far)) = (call.operation.value, own.get_mut(&call.process)?);
+            let amount = call.operation.value;
+            let (_, so_far) = own.get_mut(&call.process)?;
             let sign = usize::from(amount > 0);
             so_far[sign] += if call.ended.is_some() { amount } else { 0 };
             so_far[2 + sign] += amount;

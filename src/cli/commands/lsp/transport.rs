@@ -38,7 +38,8 @@ pub(super) fn listen() -> (Receiver<Incoming>, JoinHandle<io::Result<()>>) {
 
 pub(super) fn write(message: &Value) -> io::Result<()> {
     use io::Write as _;
-    let (body, mut output) = (message.to_string(), io::stdout().lock());
+    let body = message.to_string();
+    let mut output = io::stdout().lock();
     write!(output, "Content-Length: {}\r\n\r\n{body}", body.len())?;
     output.flush()
 }

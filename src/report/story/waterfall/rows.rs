@@ -32,9 +32,10 @@ use crate::{
 pub(super) fn slowest(activity: &Activity<'_>) -> Option<Owner> {
     let mut periods = Table::<OpId, (Time, Time)>::new();
     for execution in &activity.executions {
-        let (Some(request), (end, _)) = (execution.request(), execution.last_note()) else {
+        let Some(request) = execution.request() else {
             continue;
         };
+        let (end, _) = execution.last_note();
         let period = periods.or_insert_with(request, || (execution.start.at, end));
         period.1 = period.1.max(end);
     }

@@ -386,7 +386,8 @@ impl Service {
 
     fn on_reset(&mut self, from: NodeId, id: u64, old_term: Option<u32>, ctx: &mut Ctx<'_>) {
         let Some(session) = self.connections.sessions.get_mut(&id) else { return };
-        let (database, Some(primary)) = (session.database, session.primary) else { return };
+        let database = session.database;
+        let Some(primary) = session.primary else { return };
         match old_term {
             _ if primary.node != from => {}
             None if session.can_switch_standby() => session.primary = None,

@@ -119,7 +119,8 @@ impl Monitor {
     pub(crate) fn new(groups: &[Group]) -> Self {
         let watch = |group: &Group| {
             let leader = group.members.iter().next().expect("a group has a member");
-            let (group, in_sync) = (group.id, group.members);
+            let in_sync = group.members;
+            let group = group.id;
             let state =
                 MonitorRecord { group, term: 1, leader, is_electing: false, in_sync, proposal: 0 };
             Watched { state, fenced: Table::new(), wiped: NodeSet::default(), has_waited: false }
