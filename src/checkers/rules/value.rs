@@ -169,7 +169,7 @@ impl fmt::Display for FixedPoint {
         if fraction == 0 {
             return Ok(());
         }
-        while fraction % 10 == 0 {
+        while fraction.is_multiple_of(10) {
             (fraction, places) = (fraction / 10, places - 1);
         }
         write!(f, ".{fraction:0places$}")
