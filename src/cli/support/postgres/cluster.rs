@@ -160,6 +160,8 @@ pub(super) struct Cluster {
     /// A function that is not simulated has written this to the log.
     refusal: Option<Failure>,
     links: BTreeMap<Backend, Link>,
+    /// Whether the server has ever accepted a connection.
+    has_listened: bool,
     clock: File,
     /// The process ids of the backends, for the guard.
     backends: File,
@@ -199,6 +201,7 @@ impl Cluster {
             partial_line: Vec::new(),
             refusal: None,
             links: BTreeMap::new(),
+            has_listened: false,
             clock,
             backends,
             time_limit: START_TIME_MAX,
@@ -237,7 +240,16 @@ impl Cluster {
     ) -> Result<(Option<Backend>, Vec<Message>), Failure> {
         let start = Deadline::now();
         loop {
-            if let Ok(socket) = self.open_socket() {
+            let socket = self.open_socket();
+            // The log alone does not show a dead server, because a backend can keep it open.
+            let is_refused = socket.as_ref().is_err_and(|error| {
+                matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::NotFound)
+            });
+            if is_refused && self.has_listened {
+                return Err(self.death());
+            }
+            if let Ok(socket) = socket {
+                self.has_listened = true;
                 let (backend, greeting) = self.greet(socket, parameters)?;
                 if greeting
                     .last()
