@@ -23,7 +23,7 @@ use crate::{
         support::{
             loading::scenario_files,
             overrides::Overrides,
-            panics::catch_panic,
+            panics::{PanicWatch, catch_panic},
             threads::{INTERRUPTED, ThreadPool},
         },
     },
@@ -294,10 +294,11 @@ fn resolve_steps(plan: &Plan, names: &[String]) -> Result<Vec<usize>, String> {
 }
 
 fn run_cases(environment: &Environment<'_>, arguments: &Arguments, cases: &[AblationCase]) -> Code {
+    let panics = PanicWatch::default();
     let mut code = Code::AsExpected;
     let mut objects = Vec::new();
     for (index, case) in cases.iter().enumerate() {
-        let mut ablated = run(arguments, case);
+        let mut ablated = run(arguments, case, &panics);
         if ablated.halt != WorkerStopReason::Done {
             ablated.rows.retain(|row| matches!(row.outcome, StepOutcome::Caught(_)));
             let known = ablated.rows.len();
@@ -342,10 +343,10 @@ fn run_cases(environment: &Environment<'_>, arguments: &Arguments, cases: &[Abla
     if environment.format == Format::Json {
         environment.print(&format!("{}\n", serde_json::Value::from(objects)));
     }
-    code
+    panics.exit_code(environment, code)
 }
 
-fn run(arguments: &Arguments, case: &AblationCase) -> AblationResult {
+fn run(arguments: &Arguments, case: &AblationCase, panics: &PanicWatch) -> AblationResult {
     let cores = || std::thread::available_parallelism().map_or(1, usize::from);
     let count = arguments.jobs.map_or_else(cores, usize::from);
     let order = AblationParams {
@@ -353,7 +354,7 @@ fn run(arguments: &Arguments, case: &AblationCase) -> AblationResult {
         steps: &case.steps,
         start: arguments.start,
         seeds: arguments.n,
-        catch: &|function| catch_panic(function),
+        catch: &panics.catcher(),
     };
     search(&order, &ThreadPool { count, deadline: None, jobs_min: 0, interrupted: &INTERRUPTED })
 }

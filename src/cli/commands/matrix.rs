@@ -25,7 +25,7 @@ use crate::{
             file_io,
             loading::LoadedScenario,
             overrides::Overrides,
-            panics::catch_panic,
+            panics::PanicWatch,
             shell::{set_flags, shell_path},
             threads::is_interrupted,
         },
@@ -42,7 +42,6 @@ use crate::{
             TIME_BOUNDED_PROPERTIES,
         },
         summary::program_flags,
-        verdict::is_internal_panic,
     },
 };
 use serde_json::{Value, json};
@@ -105,6 +104,7 @@ pub(crate) fn matrix(environment: &Environment<'_>, arguments: &Arguments) -> Co
         Err(code) => return code,
     };
     let file = loaded.first().expect("a file path loads one scenario");
+    let panics = PanicWatch::default();
     let order = MatrixParams {
         registry: environment.registry,
         plan: &file.plan,
@@ -112,7 +112,7 @@ pub(crate) fn matrix(environment: &Environment<'_>, arguments: &Arguments) -> Co
         operations: usize::from(arguments.operations),
         returns: if arguments.forever { RestartModes::LaterAndNever } else { RestartModes::Later },
         pairs: arguments.pairs,
-        catch: &|function| catch_panic(function),
+        catch: &panics.catcher(),
     };
     let matrix = matrix::matrix_with_estimate(&order, &mut |runs| {
         if environment.format == Format::Human && arguments.cell.is_none() {
@@ -126,7 +126,7 @@ pub(crate) fn matrix(environment: &Environment<'_>, arguments: &Arguments) -> Co
             cells = plural(cells, "cell")
         ));
     }
-    match matrix {
+    let code = match matrix {
         Ok(matrix) => MatrixReporter { environment, arguments, file, matrix: &matrix }.print(),
         Err(_) if is_interrupted() => Code::Interrupted,
         Err(error @ matrix::MatrixError::Draft(_)) => {
@@ -137,11 +137,12 @@ pub(crate) fn matrix(environment: &Environment<'_>, arguments: &Arguments) -> Co
             environment.eprint(&format!("error: {}: {error}\n", arguments.path.display()));
             Code::NothingToRun
         }
-        Err(ref error @ matrix::MatrixError::Panic(ref panic)) => {
+        Err(error @ matrix::MatrixError::Panic(_)) => {
             environment.eprint(&format!("error: {}: {error}\n", arguments.path.display()));
-            if is_internal_panic(panic) { Code::OurBug } else { Code::NotAsExpected }
+            Code::NotAsExpected
         }
-    }
+    };
+    panics.exit_code(environment, code)
 }
 
 struct MatrixReporter<'a> {

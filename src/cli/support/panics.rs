@@ -23,7 +23,7 @@ use crate::{
 use std::{
     cell::{Cell, RefCell},
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::Once,
+    sync::{Arc, Once, OnceLock},
 };
 
 std::thread_local! {
@@ -42,6 +42,29 @@ pub(crate) fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, String> 
         Err(payload) if payload.is::<RunCancelled>() => CANCELLED_MESSAGE.to_owned(),
         Err(_) => LAST_PANIC.take().unwrap_or_default(),
     })
+}
+
+/// Catches the panics of a search that counts them as findings, and keeps the first that is a bug in
+/// splitbrain instead.
+#[derive(Debug, Default)]
+pub(crate) struct PanicWatch(Arc<OnceLock<String>>);
+
+impl PanicWatch {
+    pub(crate) fn catcher(&self) -> impl Fn(&mut dyn FnMut()) -> Result<(), String> + Sync + use<> {
+        let first = Arc::clone(&self.0);
+        move |function| {
+            catch_panic(function).inspect_err(|panic| {
+                if is_internal_panic(panic) {
+                    first.get_or_init(|| panic.clone());
+                }
+            })
+        }
+    }
+
+    /// Reports the bug in splitbrain if there was one, and otherwise returns `code`.
+    pub(crate) fn exit_code(&self, environment: &Environment<'_>, code: Code) -> Code {
+        self.0.get().map_or(code, |panic| environment.report_internal_error(panic))
+    }
 }
 
 /// Returns a captured run with its panic, if any, among its results.
@@ -79,6 +102,19 @@ fn install_hook() {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_watch_keeps_the_first_panic_of_splitbrain_and_no_failure_of_a_program() {
+        let watch = PanicWatch::default();
+        let catch = watch.catcher();
+        let failure = || Box::new(ProgramFailure(format!("{FAILURE_PREFIX}an exception")));
+        assert!(catch(&mut || std::panic::resume_unwind(failure())).is_err());
+        assert_eq!(watch.0.get(), None);
+
+        assert!(catch(&mut || panic!("the first")).is_err());
+        assert!(catch(&mut || panic!("the second")).is_err());
+        assert!(watch.0.get().unwrap().ends_with("the first"));
+    }
 
     #[test]
     fn each_thread_captures_its_own_panic() {
