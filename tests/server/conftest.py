@@ -12,6 +12,8 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 SPLITBRAIN = os.environ["SPLITBRAIN"]
 POSTGRES = "=".join(filter(None, ["--postgres", os.environ.get("SPLITBRAIN_POSTGRES")]))
+# The soak sets this.
+FIRST_SEED = os.environ.get("SPLITBRAIN_FIRST_SEED", "1")
 
 
 class Simulator:

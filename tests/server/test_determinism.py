@@ -5,9 +5,9 @@ import subprocess
 import sys
 
 import pytest
-from conftest import system
+from conftest import FIRST_SEED, system
 
-SEEDS = int(os.environ.get("SPLITBRAIN_SEEDS", "200"))
+SEEDS = int(os.environ.get("SPLITBRAIN_SEEDS", "40"))
 TABLE = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0);"
 
 
@@ -61,7 +61,8 @@ CASES = {
 
 @pytest.mark.parametrize("name", CASES)
 def test_two_sweeps_have_one_checksum(splitbrain, name):
-    arguments = (splitbrain.write("s.ron", CASES[name]), "-n", SEEDS, "--chaos=aimed")
+    scenario = splitbrain.write("s.ron", CASES[name])
+    arguments = (scenario, "-n", SEEDS, "--start", FIRST_SEED, "--chaos=aimed")
     quiet = splitbrain.sweep(*arguments, "-j", 2)
     with subprocess.Popen([sys.executable, "-c", "while True: pass"]) as load:
         try:

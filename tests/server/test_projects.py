@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from conftest import POSTGRES, ROOT, SPLITBRAIN, violated
+from conftest import FIRST_SEED, POSTGRES, ROOT, SPLITBRAIN, violated
 
 PROJECTS = ROOT / "tests/server/applications"
 
@@ -69,9 +69,10 @@ def test_the_repaired_starter_holds_and_repeats(starter):
         ("    Shipment.o", "        Shipment.o"),
     ]
     edit(starter.folder / "shop/views.py", *repairs)
-    seeds = os.environ.get("SPLITBRAIN_SEEDS", "500")
+    seeds = os.environ.get("SPLITBRAIN_SEEDS", "60")
     one, other = (
-        starter.sweep("shop.ron", "-n", seeds, "-j", jobs, program="sim.py") for jobs in (2, 3)
+        starter.sweep("shop.ron", "-n", seeds, "--start", FIRST_SEED, "-j", jobs, program="sim.py")
+        for jobs in (2, 3)
     )
     assert (one["verdict"], one["failures"]) == ("as_expected", [])
     assert one["counts"]["hashes"] == other["counts"]["hashes"]
