@@ -34,6 +34,9 @@ SECONDS_MAX = 900
 # In the table, `PROGRAM/@proptest` stands for the program's property tests.
 PROPERTY_TESTS = "@proptest"
 
+# A name that starts so is a pytest test in tests/server. It is not a pattern, and pytest checks it.
+SERVER = "server/"
+
 # The process group of each running job, which includes the server that its script started.
 RUNNING: set[int] = set()
 
@@ -46,7 +49,11 @@ class Job:
     seed: int
 
     def command(self) -> str:
-        [arguments] = commands(OPTIMIZED, [self.test])
+        if self.test.startswith(SERVER):
+            program = f"{os.environ.get('CARGO_TARGET_DIR', 'target')}/{OPTIMIZED}/splitbrain"
+            arguments = ["tests/server/check.sh", program, self.test.removeprefix(SERVER)]
+        else:
+            [arguments] = commands(OPTIMIZED, [self.test])
         return f"SPLITBRAIN_AMOUNT=full SPLITBRAIN_FIRST_SEED={self.seed} {shlex.join(arguments)}"
 
 
@@ -90,31 +97,43 @@ def property_test_names() -> set[str]:
     """Returns the names of the functions in `proptest!` blocks."""
     names: set[str] = set()
     for path in [*ROOT.glob("src/**/*.rs"), *ROOT.glob("tests/**/*.rs")]:
-        blocks = re.findall(r"^( *)(?:\w+::)?proptest! \{$(.*?)^\1\}", path.read_text(), re.M | re.S)
+        blocks = re.findall(
+            r"^( *)(?:\w+::)?proptest! \{$(.*?)^\1\}", path.read_text(), re.M | re.S
+        )
         for _, block in blocks:
             names.update(re.findall(r"\bfn (\w+)", block))
     return names
 
 
-def programs() -> list[str]:
-    return sorted({program_of(pattern) for _, *patterns in rows(".ci/soak") for pattern in patterns})
+def patterns() -> list[str]:
+    return [pattern for _, *patterns in rows(".ci/soak") for pattern in patterns]
 
 
-def groups(tests: Sequence[str]) -> dict[str, list[str]]:
+def build_and_list(names: Sequence[str]) -> list[str]:
+    """Builds what these tests or patterns need, and returns all tests of those Rust programs."""
+    programs = sorted({program_of(name) for name in names if not name.startswith(SERVER)})
+    build(programs)
+    if any(name.startswith(SERVER) for name in names):
+        subprocess.run(["cargo", "build", "--locked", "--profile", OPTIMIZED], cwd=ROOT, check=True)
+    return [test for program in programs for test in list_tests(OPTIMIZED, program)]
+
+
+def groups(rust_tests: Sequence[str]) -> dict[str, list[str]]:
     """Returns the tests of each group in the table."""
+    tests = [*rust_tests, *(name for name in patterns() if name.startswith(SERVER))]
     properties = property_test_names()
 
     def matches(test: str, pattern: str) -> bool:
         if pattern == f"{program_of(test)}/{PROPERTY_TESTS}":
             return test.rpartition("::")[2] in properties
-        return fnmatchcase(test, pattern)
+        return test == pattern or fnmatchcase(test, pattern)
 
     found = {}
-    for group, *patterns in rows(".ci/soak"):
-        for pattern in patterns:
+    for group, *members in rows(".ci/soak"):
+        for pattern in members:
             if not any(matches(test, pattern) for test in tests):
                 raise CheckError(f"{pattern} in .ci/soak matches no test; correct or remove it")
-        found[group] = [test for test in tests if any(matches(test, one) for one in patterns)]
+        found[group] = [test for test in tests if any(matches(test, one) for one in members)]
     return found
 
 
@@ -128,7 +147,7 @@ def saved_failures() -> list[Job]:
 def check_failures(tests: Sequence[str]) -> None:
     """Checks that each saved failure names a test, because cargo passes if it finds none."""
     for job in saved_failures():
-        if job.test not in tests:
+        if job.test not in tests and not job.test.startswith(SERVER):
             raise CheckError(f"{FAILURES} names {job.test}, which is not a test; rename it")
 
 
@@ -216,8 +235,7 @@ class Soak:
 
 def soak(minutes: float) -> bool:
     """Runs a soak after its build, and returns whether it passed."""
-    build(programs())
-    tests = [test for program in programs() for test in list_tests(OPTIMIZED, program)]
+    tests = build_and_list(patterns())
     commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT, text=True).strip()
     print(f"A soak of {minutes:g} min, on seeds derived from {commit[:8]}", flush=True)
     state = Soak(commit, groups(tests), 60 * minutes)
@@ -229,10 +247,10 @@ def soak(minutes: float) -> bool:
 def replay() -> bool:
     """Runs the jobs that failed in earlier soaks, and returns whether they pass now."""
     saved = saved_failures()
-    needed = sorted({program_of(job.test) for job in saved})
-    build(needed)
-    check_failures([test for program in needed for test in list_tests(OPTIMIZED, program)])
-    failed = [job for job in saved if subprocess.run(job.command(), shell=True, cwd=ROOT).returncode]
+    check_failures(build_and_list([job.test for job in saved]))
+    failed = [
+        job for job in saved if subprocess.run(job.command(), shell=True, cwd=ROOT).returncode
+    ]
     for job in failed:
         print(f"FAILED {job.command()}")
     print(f"{len(saved) - len(failed)} passed, {len(failed)} failed")

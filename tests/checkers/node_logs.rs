@@ -103,7 +103,8 @@ fn work_in_progress_at_the_end_of_a_truncated_log_is_not_a_violation() {
     assert_eq!(cut.code, 0);
     judge(&format!("{CUT}{ENDED}"), &[]).assert(TERMINATION, "VIOLATED", &[]);
 
-    let saga: Vec<&str> = read_file("book/samples/nodes/saga.jsonl").lines().collect();
+    let saga = read_file("book/samples/nodes/saga.jsonl");
+    let saga: Vec<&str> = saga.lines().collect();
     judge(&saga[..5].join("\n"), &[]).assert("saga.termination", "not exercised", &["never ended"]);
     let delivery = fact_line(1, "a", &json!({"Accepted": 7}));
     judge(&delivery, &[]).assert("delivery.at_least_once", "not exercised", &[]);

@@ -30,7 +30,7 @@ class Selection(unittest.TestCase):
     def test_a_test_file_selects_the_parts_of_its_module(self):
         self.assertEqual(parts("tests/engine/faults.rs"), {"engine"})
         self.assertEqual(parts("tests/checkers/damage/relay.ron"), {"checkers"})
-        self.assertEqual(parts("tests/patterns/system/generator.rs"), {"system", "incidents"})
+        self.assertEqual(parts("tests/search/why/repairs.rs"), {"why", "why-shipped"})
         self.assertEqual(parts("tests/browser.rs"), {"pages", "layout"})
 
     def test_an_unknown_file_needs_every_part_and_is_named(self):

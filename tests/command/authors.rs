@@ -28,11 +28,7 @@ use splitbrain::{
     },
     scenario::registry::Registry,
 };
-use std::{
-    fs,
-    path::Path,
-    process::{Command, Output},
-};
+use std::{fs, path::Path, process::Output};
 
 splitbrain::steps! {
     enum Step {

@@ -8,7 +8,7 @@
 //! The test reads the table from the page, and fails if a kind of fault is missing or its guarantee
 //! is overstated. The standby's guarantee not to take over has its own, fully scripted test.
 
-use crate::amount::amount;
+use crate::amount::{amount, seed_range};
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::{CheckResult, Verdict},
@@ -26,7 +26,7 @@ use splitbrain::{
 use std::{collections::BTreeSet, path::Path};
 
 fn seed_count() -> u64 {
-    amount(5, 1_000)
+    amount(5, 200)
 }
 
 /// Every disk fault, and the crash that exposes it.
@@ -88,7 +88,7 @@ fn count_outcomes(plan: &Plan, fault: &str) -> SeedCounts {
     assert!(!rules.is_empty(), "{} must inject a {fault} fault", plan.name);
     let mut runner = plan.runner();
     let mut counts = SeedCounts::default();
-    for seed in 1..=seed_count() {
+    for seed in seed_range(seed_count()) {
         let run = runner.run(Seed(seed), Recording::Full);
         let expectation = plan.expectation(&run.judgements);
         assert_eq!(

@@ -66,15 +66,16 @@ fn one_bug_has_one_fingerprint_per_property_however_many_values_its_witness_list
 
 #[test]
 fn different_violations_of_one_property_have_distinct_and_stable_fingerprints() {
-    let no_loss = |text| {
-        let found = failures(text, None, 30).into_iter();
+    let no_loss = |name| {
+        let found =
+            failures(&read_file(&format!("scenarios/outbox/{name}.ron")), None, 30).into_iter();
         found.filter(|(one, _)| one.property == "publication.no_loss").collect::<Vec<_>>()
     };
-    let [(unpublished, message)] = &no_loss(&read_file("scenarios/outbox/id_gap.ron"))[..] else {
+    let [(unpublished, message)] = &no_loss("id_gap")[..] else {
         panic!("expected exactly one distinct failure in `id_gap.ron`");
     };
     assert!(message.ends_with("never published"), "{message}");
-    let others = no_loss(&read_file("scenarios/outbox/a_broker_that_loses_its_disk.ron"));
+    let others = no_loss("a_broker_that_loses_its_disk");
     let (unapplied, _) = others
         .iter()
         .find(|(_, message)| message.ends_with("never took effect"))
