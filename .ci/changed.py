@@ -14,6 +14,7 @@ from tables import (
     part_names,
     parts_by_path_prefix,
     parts_by_test_prefix,
+    refuse,
 )
 
 
@@ -35,10 +36,14 @@ def changed_files(base: str) -> list[str]:
 
 
 def default_base() -> str:
-    """Returns where the branch left its upstream, or else HEAD. Without a change, its parent."""
-    fork = git("merge-base", "HEAD", "@{upstream}")
-    base = fork[:8] if fork else "HEAD"
-    return base if changed_files(base) else "HEAD~1"
+    """Returns where the branch left `main`. On `main` itself, see `.ci/run --help`."""
+    head = git("rev-parse", "HEAD")
+    for main in ["origin/main", "main"]:
+        fork = git("merge-base", "HEAD", main)
+        if fork and fork != head:
+            return fork[:8]
+    has_edits = git("status", "--porcelain", "--untracked-files=no")
+    return "HEAD" if has_edits else "HEAD~1"
 
 
 def parts_of_test_file(path: str) -> set[str] | None:
@@ -104,13 +109,10 @@ def check_table() -> None:
     """Checks that every file has a rule, every rule a file, and every part a rule."""
     files = (git("ls-files") or "").splitlines()
     table = parts_by_path_prefix()
-    selectable: set[str] = set()
-    for path in files:
-        parts = parts_of_file(path)
-        if parts is None:
-            raise CheckError(f"no row of .ci/changes covers {path}; add its folder")
-        selectable |= parts
-    for prefix in set(table) - {longest_prefix(path, table) for path in files}:
-        raise CheckError(f"{prefix} in .ci/changes covers no file; correct or remove it")
-    for part in set(part_names()) - selectable:
-        raise CheckError(f"no change selects the part {part}; add it to a row of .ci/changes")
+    needed = {path: parts_of_file(path) for path in files}
+    uncovered = [path for path, parts in needed.items() if parts is None]
+    refuse(uncovered, "no row of .ci/changes covers these files; add their folders")
+    unused = set(table) - {longest_prefix(path, table) for path in files}
+    refuse(unused, "these prefixes in .ci/changes cover no file; correct or remove them")
+    selectable = {part for parts in needed.values() for part in parts or ()}
+    refuse(set(part_names()) - selectable, "no change selects these parts; add them to .ci/changes")

@@ -4,13 +4,12 @@ import math
 import os
 import subprocess
 import sys
-from collections import Counter
 from collections.abc import Sequence
 
 import changed
 import rust_tests
 import soak
-from tables import ROOT, CheckError, part_names, parts_by_test_prefix
+from tables import ROOT, CheckError, part_names, parts_by_test_prefix, refuse
 
 
 def run_tests(profile: str, tests: Sequence[str]) -> bool:
@@ -29,6 +28,16 @@ def run_part(part: str) -> bool:
     return run_tests(rust_tests.OPTIMIZED, rust_tests.tests_of_part(part))
 
 
+def run_prefix(prefix: str) -> bool:
+    """Runs the tests whose names start with `prefix`, whichever part they are in."""
+    program = rust_tests.program_of(prefix)
+    listed = rust_tests.list_tests(rust_tests.OPTIMIZED, program)
+    tests = [test for test in listed if test.startswith(prefix)]
+    if not tests:
+        raise CheckError(f"no test starts with {prefix}; correct it in .ci/run")
+    return run_tests(rust_tests.OPTIMIZED, tests)
+
+
 def run_interpreted() -> bool:
     """Runs the quick tests that `cargo test` skips only because they need an interpreter."""
     tests = rust_tests.ignored_because("dev", "command", "needs")
@@ -42,9 +51,8 @@ def check_tables() -> bool:
     programs = rust_tests.all_programs()
     tests = [test for program in programs for test in rust_tests.list_tests("dev", program)]
     parts = parts_by_test_prefix()
-    used = Counter(rust_tests.prefix_of(test, list(parts)) for test in tests)
-    for prefix in set(parts) - set(used):
-        raise CheckError(f"{prefix} in .ci/parts selects no test; correct or remove it")
+    used = {rust_tests.prefix_of(test, list(parts)) for test in tests}
+    refuse(set(parts) - used, "these prefixes in .ci/parts select no test; correct or remove them")
     changed.check_table()
     soaked = sum(map(len, soak.groups(tests).values()))
     soak.check_failures(tests)
@@ -59,6 +67,10 @@ def print_plan(base: str) -> bool:
 
 
 def print_selection(base: str) -> bool:
+    if ".." in base:
+        raise CheckError(
+            "--changed tests the working tree, so name one commit; --plan takes a range"
+        )
     print(" ".join(changed.select(changed.changed_files(base))))
     return True
 
@@ -82,6 +94,8 @@ def dispatch(command: str, arguments: Sequence[str]) -> bool:
             return build(parts)
         case "part", [part]:
             return run_part(part)
+        case "prefix", [prefix]:
+            return run_prefix(prefix)
         case "interpreted", []:
             return run_interpreted()
         case "check", []:
@@ -90,6 +104,8 @@ def dispatch(command: str, arguments: Sequence[str]) -> bool:
             return print_selection(arguments[0] if arguments else changed.default_base())
         case "plan", [] | [_]:
             return print_plan(arguments[0] if arguments else changed.default_base())
+        case "minutes", [text]:
+            return minutes(text) > 0
         case "soak", [text]:
             return soak.soak(minutes(text))
         case "replay", []:

@@ -4,6 +4,7 @@ The groups of the table take turns, so that each gets the same time. A test's se
 the commit, the test and how often it has run, so a soak of one commit can be repeated.
 """
 
+import contextlib
 import hashlib
 import itertools
 import os
@@ -15,7 +16,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
@@ -37,6 +38,9 @@ PROPERTY_TESTS = "@proptest"
 # A name that starts so is a pytest test in tests/server. It is not a pattern, and pytest checks it.
 SERVER = "server/"
 
+# What cargo and pytest print if a test fails, and not if its build or its installation does.
+TEST_FAILED = re.compile(r"^error: test failed|^\d+ failed", re.MULTILINE)
+
 # The process group of each running job, which includes the server that its script started.
 RUNNING: set[int] = set()
 
@@ -57,8 +61,13 @@ class Job:
         return f"SPLITBRAIN_AMOUNT=full SPLITBRAIN_FIRST_SEED={self.seed} {shlex.join(arguments)}"
 
 
+def signal_group(process_group: int, number: int) -> None:
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(process_group, number)
+
+
 def run_job(job: Job) -> str | None:
-    """Returns the output of a job that fails, or None if it passes."""
+    """Returns the output of a test that fails, or None if it passes."""
     with subprocess.Popen(
         job.command(),
         shell=True,
@@ -74,10 +83,16 @@ def run_job(job: Job) -> str | None:
         try:
             output, _ = process.communicate(timeout=SECONDS_MAX)
         except subprocess.TimeoutExpired:
-            os.killpg(process.pid, signal.SIGTERM)
-            return f"{process.communicate()[0]}\nThe test did not end within {SECONDS_MAX} s."
+            # SIGTERM lets a script stop its server.
+            signal_group(process.pid, signal.SIGTERM)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.communicate(timeout=10)
+            signal_group(process.pid, signal.SIGKILL)
+            return f"The test did not end within {SECONDS_MAX} s."
         finally:
             RUNNING.discard(process.pid)
+    if process.returncode and not TEST_FAILED.search(output):
+        raise CheckError(f"this command failed outside its test: {job.command()}\n{output}")
     return output if process.returncode else None
 
 
@@ -170,13 +185,14 @@ class Soak:
         self.running = Counter[str]()
         self.finished: dict[str, list[Job]] = {group: [] for group in tests}
         self.failures: list[Job] = []
+        self.is_stopped = False
         self.lock = threading.Lock()
 
     def next_job(self) -> tuple[str, Job] | None:
-        """Returns a job of the group that has had the least time. A test that failed rests."""
+        """Returns a job of the group that has had the least time. A failed test is not repeated."""
         failed = {job.test for job in self.failures}
         left = [group for group, tests in self.tests.items() if not failed.issuperset(tests)]
-        if not left or time.monotonic() >= self.deadline:
+        if self.is_stopped or not left or time.monotonic() >= self.deadline:
             return None
         group = min(left, key=lambda group: (self.running[group], self.seconds[group]))
         self.running[group] += 1
@@ -192,8 +208,8 @@ class Soak:
             start = time.monotonic()
             output = run_job(job)
             with self.lock:
-                # Ctrl-C sets the deadline to zero, and the jobs that it stops have not failed.
-                if self.deadline:
+                # A job that Ctrl-C or an error has stopped did not fail.
+                if not self.is_stopped:
                     self.record(group, job, time.monotonic() - start, output)
 
     def record(self, group: str, job: Job, seconds: float, output: str | None) -> None:
@@ -210,12 +226,12 @@ class Soak:
     def run(self, workers: int) -> None:
         with ThreadPoolExecutor(workers) as pool:
             try:
-                for worker in [pool.submit(self.work) for _ in range(workers)]:
+                for worker in as_completed(pool.submit(self.work) for _ in range(workers)):
                     worker.result()
             finally:
-                self.deadline = 0
+                self.is_stopped = True
                 for process_group in list(RUNNING):
-                    os.killpg(process_group, signal.SIGTERM)
+                    signal_group(process_group, signal.SIGTERM)
 
     def summary(self) -> str:
         lines = []
@@ -241,6 +257,8 @@ def soak(minutes: float) -> bool:
     state = Soak(commit, groups(tests), 60 * minutes)
     state.run(os.cpu_count() or 1)
     print(f"\n{state.summary()}")
+    if not any(state.finished.values()):
+        raise CheckError("no test started in that time; give more minutes")
     return not state.failures
 
 

@@ -60,5 +60,11 @@ def parts_by_path_prefix() -> dict[str, list[str]]:
     return table
 
 
+def refuse(names: Iterable[str], problem: str) -> None:
+    """Raises an error that lists these names, unless there are none."""
+    if listed := sorted(names):
+        raise CheckError("\n  ".join([f"{problem}:", *listed]))
+
+
 def longest_prefix(name: str, prefixes: Iterable[str]) -> str | None:
     return max((prefix for prefix in prefixes if name.startswith(prefix)), key=len, default=None)

@@ -80,8 +80,18 @@ class Diff(unittest.TestCase):
         self.git("mv", "first", "moved")
         self.assertEqual(self.default_files(), ["first", "moved", "new é", "second"])
 
-    def test_a_branch_is_compared_with_its_upstream(self):
-        self.git("checkout", "--track", "-b", "work", "main")
+    def test_a_stray_file_does_not_hide_the_last_commit(self):
+        (self.root / "stray").write_text("")
+        self.assertEqual(self.default_files(), ["second", "stray"])
+
+    def test_commits_that_the_remote_main_lacks_count(self):
+        self.git("update-ref", "refs/remotes/origin/main", "HEAD")
+        self.commit("third")
+        self.commit("fourth")
+        self.assertEqual(self.default_files(), ["fourth", "third"])
+
+    def test_a_branch_is_compared_with_main(self):
+        self.git("checkout", "-b", "work")
         self.commit("third")
         self.commit("fourth")
         self.assertEqual(self.default_files(), ["fourth", "third"])

@@ -9,6 +9,7 @@ from pathlib import Path
 from unittest import mock
 
 import soak
+from tables import CheckError
 
 TESTS = [f"patterns/swarm::test_{number}" for number in range(8)]
 
@@ -75,7 +76,12 @@ class Jobs(unittest.TestCase):
 
     def test_the_exit_code_decides(self):
         self.assertIsNone(self.run_command("echo fine"))
-        self.assertEqual(self.run_command("echo broken >&2; exit 1"), "broken\n")
+        for line in ["error: test failed, to rerun pass `--lib`", "1 failed in 2.31s"]:
+            self.assertEqual(self.run_command(f"echo '{line}' >&2; exit 1"), f"{line}\n")
+
+    def test_a_failed_build_is_an_error_and_no_failure_of_a_seed(self):
+        with self.assertRaisesRegex(CheckError, "outside its test(.|\n)*could not compile"):
+            self.run_command("echo 'error: could not compile'; exit 101")
 
     def test_a_job_that_does_not_end_is_stopped_with_its_children(self):
         with mock.patch.object(soak, "SECONDS_MAX", 0.1):

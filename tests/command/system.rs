@@ -80,7 +80,7 @@ fn a_sweep_finds_the_bug_in_the_starter_system_and_an_idempotency_key_fixes_it()
         r#"Call(to: "psp.charge", idempotency_key: "order_id")"#,
     );
     fs::write(home.join("shop.ron"), fixed).unwrap();
-    let seeds = amount(30, 500);
+    let seeds = amount(30, 2_000);
     let held = call(&home, 0, &format!("sweep shop.ron -n {seeds}"));
     assert!(!held.contains("not exercised") && !held.contains("no effect"), "{held}");
     assert_contains(&call(&home, 2, "new system shop.ron"), &["shop.ron already exists"]);

@@ -25,7 +25,7 @@ use splitbrain::{
         registry::Registry,
     },
 };
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fmt, fs};
 
 /// The number of seeds to run for a swarm.
 pub(crate) fn swarm_seeds() -> u64 {
@@ -36,6 +36,13 @@ pub(crate) fn swarm_seeds() -> u64 {
 /// each property and most faults are exercised.
 pub(crate) fn checks_rates() -> bool {
     amount(false, has_fixed_seeds())
+}
+
+/// Asserts that the seeds reached a case often enough. Other seeds than the fixed ones can miss such a
+/// bound by chance, so they are not checked.
+#[track_caller]
+pub(crate) fn assert_reach(is_reached: bool, message: fmt::Arguments<'_>) {
+    assert!(is_reached || !has_fixed_seeds(), "{message}");
 }
 
 /// A step is considered unnecessary if omitting it causes no violation in this many seeds.
@@ -138,10 +145,12 @@ impl Coverage {
         assert_eq!(self.exercised.len(), properties, "{:?}", self.exercised);
         let seeds_above = if checks_rates() { seeds_above } else { 0 };
         let enough = self.exercised.values().all(|seeds| *seeds > seeds_above);
-        assert!(
+        assert_reach(
             enough,
-            "every property must be exercised in more than {seeds_above} seeds: {:?}",
-            self.exercised
+            format_args!(
+                "every property must be exercised in more than {seeds_above} seeds: {:?}",
+                self.exercised
+            ),
         );
         self
     }
@@ -155,10 +164,12 @@ impl Coverage {
             true => self.effective.values().all(|seeds| *seeds > seeds_above),
             false => 2 * self.effective.values().filter(|seeds| **seeds > 0).count() > rules,
         };
-        assert!(
+        assert_reach(
             enough,
-            "every fault rule must have an effect in more than {seeds_above} seeds: {:?}",
-            self.effective
+            format_args!(
+                "every fault rule must have an effect in more than {seeds_above} seeds: {:?}",
+                self.effective
+            ),
         );
         self
     }
@@ -169,9 +180,11 @@ impl Coverage {
         let Self { cut_handlers, during_force, .. } = self;
         println!("{cut_handlers} crashes between two effects, {during_force} during a force");
         let handlers_above = if checks_rates() { handlers_above } else { 0 };
-        assert!(
+        assert_reach(
             *cut_handlers > handlers_above,
-            "expected over {handlers_above} crashes inside a handler, got {cut_handlers}"
+            format_args!(
+                "expected over {handlers_above} crashes inside a handler, got {cut_handlers}"
+            ),
         );
         assert!(
             !checks_rates() || *during_force > forces_above,

@@ -9,7 +9,7 @@
 //! may occur at a hundred.
 
 use crate::amount::amount;
-use crate::pattern::{check_seeds, plan};
+use crate::pattern::{assert_reach, check_seeds, plan};
 use splitbrain::{engine::sim::runner::ProtocolFactory, scenario::registry::Registry};
 
 fn seed_count() -> u64 {
@@ -53,7 +53,7 @@ fn every_protocol_passes_its_checks_without_faults_at_any_request_rate() {
                 &plan(&format!("{}_at_{rate}", protocol.name()), &text, &[]),
                 seed_count(),
             );
-            assert!(coverage.exercised["progress"] > 0, "{text}");
+            assert_reach(coverage.exercised["progress"] > 0, format_args!("{text}"));
         }
     }
 }

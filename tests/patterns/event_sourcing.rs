@@ -7,7 +7,7 @@
 //!   small_account.ron, small_partitions.ron ──explore──▶ exhausted, golden counts
 //! ```
 
-use crate::pattern::{Pattern, check_seeds, scenario, swarm_seeds};
+use crate::pattern::{Pattern, assert_reach, check_seeds, scenario, swarm_seeds};
 use splitbrain::{
     base::ids::Seed,
     engine::events::operations::OpOutcome,
@@ -67,7 +67,7 @@ fn each_repaired_event_sourcing_incident_passes_its_checks() {
     ] {
         let coverage =
             check_seeds(&scenario(&format!("incidents/{incident}_repaired"), &[]), seeds / 5);
-        assert_eq!(coverage.exercised[property], seeds / 5, "{incident}");
+        assert_reach(coverage.exercised[property] == seeds / 5, format_args!("{incident}"));
     }
 }
 

@@ -6,7 +6,7 @@
 //!   incidents × seeds ──▶ the expected violation, and none with the repair
 //! ```
 
-use crate::pattern::{Pattern, check_seeds, swarm_seeds, violates};
+use crate::pattern::{Pattern, assert_reach, check_seeds, swarm_seeds, violates};
 use splitbrain::base::ids::Seed;
 
 const REPLICAS: Pattern = Pattern { folder: "primary_replica", protocol: "PrimaryReplica" };
@@ -75,7 +75,10 @@ fn each_replication_incident_fails_without_its_repair_and_passes_with_it() {
         assert!(violates(property, &broken.judge(Seed(1)).1), "{name}");
         let repaired = [repair, &[("expect", "Holds")]].concat();
         let coverage = check_seeds(&REPLICAS.scenario(name, &repaired), seeds / 5);
-        assert!(coverage.exercised[property] > seeds / 20, "{name}: {:?}", coverage.exercised);
+        assert_reach(
+            coverage.exercised[property] > seeds / 20,
+            format_args!("{name}: {:?}", coverage.exercised),
+        );
     }
 }
 

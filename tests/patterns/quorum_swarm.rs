@@ -8,7 +8,7 @@
 //! Each omitted step has a control run: the same seeds must hold with the step kept. A step is
 //! checked in a scenario in which nothing else masks its omission, as anti-entropy would.
 
-use crate::pattern::{Pattern, check_seeds, swarm_seeds, violates};
+use crate::pattern::{Pattern, assert_reach, check_seeds, swarm_seeds, violates};
 use splitbrain::{base::ids::Seed, checkers::Verdict, engine::observe::trace::Recording};
 
 const QUORUM: Pattern = Pattern { folder: "quorum", protocol: "Quorum" };
@@ -29,7 +29,10 @@ fn an_abd_register_with_deletes_stays_linearizable() {
     let overrides = [("workload", rows), ("checks", "[Linearizable, Sessions, Staleness(k: 1)]")];
     let coverage = check_seeds(&QUORUM.scenario("swarm", &overrides), seeds / 5);
     for property in ["linearizable", "sessions.read_your_writes", "staleness.versions"] {
-        assert!(coverage.exercised[property] > seeds / 6, "{property}: {:?}", coverage.exercised);
+        assert_reach(
+            coverage.exercised[property] > seeds / 6,
+            format_args!("{property}: {:?}", coverage.exercised),
+        );
     }
 }
 
@@ -38,7 +41,8 @@ fn an_abd_register_with_deletes_stays_linearizable() {
 fn a_deleted_row_stays_deleted_when_repair_comes_before_its_tombstone_expires() {
     let seeds = swarm_seeds();
     let plan = crate::pattern::scenario("incidents/a_deleted_row_returns_repaired", &[]);
-    assert_eq!(check_seeds(&plan, seeds / 5).exercised["stays_deleted"], seeds / 5);
+    let exercised = check_seeds(&plan, seeds / 5).exercised;
+    assert_reach(exercised["stays_deleted"] == seeds / 5, format_args!("{exercised:?}"));
 }
 
 #[test]

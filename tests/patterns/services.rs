@@ -6,7 +6,7 @@
 //! ```
 
 use crate::amount::amount;
-use crate::pattern::{Pattern, check_seeds, swarm_seeds, text};
+use crate::pattern::{Pattern, assert_reach, check_seeds, swarm_seeds, text};
 use splitbrain::{
     base::ids::Seed,
     engine::events::operations::OpOutcome,
@@ -77,7 +77,10 @@ fn every_data_copy_meets_its_staleness_bound_after_faults_end() {
                 ("run", r#"(for: "4s")"#),
             ];
             let held = check_seeds(&SERVICES.scenario("swarm_copies", &overrides), seeds / 10);
-            assert!(held.exercised["staleness.time"] > seeds / 20, "{:?}", held.exercised);
+            assert_reach(
+                held.exercised["staleness.time"] > seeds / 20,
+                format_args!("{:?}", held.exercised),
+            );
         }
     }
 }

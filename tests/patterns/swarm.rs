@@ -9,6 +9,7 @@
 //! as required only if the property that it names is violated; another failure is not enough.
 
 use crate::amount::{amount, seed_range};
+use crate::pattern::assert_reach;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::{CheckResult, Verdict},
@@ -81,9 +82,18 @@ fn every_guarantee_of_two_phase_commit_holds_and_is_exercised() {
     println!("{seed_count} seeds hold; exercised {exercised:?}; effective {effective:?}");
     println!("{cut_handlers} crashes between two effects, {during_force} during a force");
     assert_eq!(exercised.len(), 9);
-    assert!(exercised.values().all(|seeds| *seeds > seed_count / 20), "{exercised:?}");
-    assert!(effective.values().all(|seeds| *seeds > seed_count / 20), "{effective:?}");
-    assert!(cut_handlers > seed_count && during_force > seed_count / 10);
+    assert_reach(
+        exercised.values().all(|seeds| *seeds > seed_count / 20),
+        format_args!("{exercised:?}"),
+    );
+    assert_reach(
+        effective.values().all(|seeds| *seeds > seed_count / 20),
+        format_args!("{effective:?}"),
+    );
+    assert_reach(
+        cut_handlers > seed_count && during_force > seed_count / 10,
+        format_args!("too few crashes inside a handler or a force"),
+    );
 }
 
 #[test]

@@ -9,6 +9,7 @@
 //! is overstated. The standby's guarantee not to take over has its own, fully scripted test.
 
 use crate::amount::{amount, seed_range};
+use crate::pattern::assert_reach;
 use splitbrain::{
     base::{ids::Seed, text::source::EditedText},
     checkers::{CheckResult, Verdict},
@@ -124,7 +125,7 @@ fn each_disk_fault_is_survived_detected_or_undetected_as_documented() {
         let plan = plan(scenario);
         let counts = count_outcomes(&plan, fault);
         println!("{fault:12} {outcome:20} {scenario}: {counts:?} of {seeds} seeds");
-        assert!(counts.effective > seeds / 5, "{fault}: {counts:?}");
+        assert_reach(counts.effective > seeds / 5, format_args!("{fault}: {counts:?}"));
         match outcome.as_str() {
             "survived" => {
                 assert_eq!((counts.refused, counts.lost), (0, 0), "{fault}");
@@ -132,7 +133,10 @@ fn each_disk_fault_is_survived_detected_or_undetected_as_documented() {
             }
             "detected" => {
                 assert_eq!(counts.lost, 0, "{fault}");
-                assert!(counts.refused > counts.effective / 5, "{fault}: {counts:?}");
+                assert_reach(
+                    counts.refused > counts.effective / 5,
+                    format_args!("{fault}: {counts:?}"),
+                );
             }
             "undetected" => assert_eq!(counts.lost, counts.effective, "{fault}"),
             other => panic!("{fault}: unknown outcome {other}"),

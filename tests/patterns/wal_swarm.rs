@@ -10,7 +10,7 @@
 //!
 //! Each omitted step has a control run: the same seeds must hold with the step kept.
 
-use crate::amount::amount;
+use crate::amount::{amount, seed_range};
 use crate::pattern::{Pattern, check_seeds, is_violated, plan, text, violates};
 use splitbrain::{
     base::ids::{NodeId, Seed},
@@ -70,7 +70,7 @@ fn faults_without_corruption_are_survived_and_no_node_refuses_to_serve() {
     let plan = filtered_swarm(|id| !is_corruption_fault(id), "[Recovery, Linearizable, Progress]");
     check_seeds(&plan, seeds).assert_effective(6, seeds / 10);
     let mut runner = plan.runner();
-    for seed in 1..=seeds / 10 {
+    for seed in seed_range(seeds / 10) {
         assert_eq!(count_refusals(&runner.run(Seed(seed), Recording::Full)), 0, "{seed}");
     }
 }

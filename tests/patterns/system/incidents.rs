@@ -6,8 +6,8 @@
 //!   checkout.ron ──▶ holds ──one small change──▶ violates each safety rule
 //! ```
 
-use crate::amount::{amount, has_fixed_seeds};
-use crate::pattern::{self, check_seeds, scenario, violates};
+use crate::amount::amount;
+use crate::pattern::{self, assert_reach, check_seeds, scenario, violates};
 use splitbrain::{
     base::{ids::Seed, text::source::SyntaxTree},
     checkers::{CheckResult, Verdict},
@@ -351,7 +351,7 @@ fn assert_holds(plan: &Plan, seeds: u64) {
     let exercised = check_seeds(plan, seeds).exercised;
     assert!(!exercised.is_empty(), "{} must check at least one property", plan.name);
     let is_enough = exercised.values().all(|count| *count > seeds / 2);
-    assert!(is_enough || !has_fixed_seeds(), "{}: {exercised:?}", plan.name);
+    assert_reach(is_enough, format_args!("{}: {exercised:?}", plan.name));
 }
 
 #[test]

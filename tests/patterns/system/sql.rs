@@ -15,13 +15,13 @@ mod savepoints;
 
 use crate::{
     amount::amount,
-    pattern::{check_seeds, plan, scenario, text, violates},
+    pattern::{assert_reach, check_seeds, plan, scenario, text, violates},
 };
 use splitbrain::{base::ids::Seed, scenario::plan::Plan};
 use std::fs;
 
 fn many_seeds() -> u64 {
-    amount(2, 30)
+    amount(2, 100)
 }
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/patterns/system/sql");
@@ -96,7 +96,7 @@ fn a_row_lock_or_repeatable_read_prevents_redeeming_a_voucher_twice() {
 const ISOLATION: &str = "protocol.databases.db.isolation";
 const SHORT: (&str, &str) = ("workload[0][0].until", r#""60ms""#);
 fn few_seeds() -> u64 {
-    amount(1, 10)
+    amount(1, 20)
 }
 
 #[test]
@@ -148,7 +148,10 @@ fn the_postgresql_preset_with_serial_isolation_equals_its_explicit_settings() {
 fn assert_ledger_holds(faults: &str) {
     let coverage = check_seeds(&load("ledger", &[("faults", faults)]), many_seeds());
     coverage.assert_exercised(10, many_seeds() / 2);
-    assert!(coverage.effective.values().all(|seeds| *seeds > 0), "{:?}", coverage.effective);
+    assert_reach(
+        coverage.effective.values().all(|seeds| *seeds > 0),
+        format_args!("{:?}", coverage.effective),
+    );
 }
 
 #[test]
