@@ -114,10 +114,21 @@ mod tests {
         assert_eq!(assets.files_in(&root), [("a.ron", "embedded")]);
 
         fs::create_dir_all(root.join("folder/new")).unwrap();
-        fs::create_dir_all(root.join("folder/__pycache__")).unwrap();
-        for name in ["a.ron", "new/b.ron", "a.ron~", ".a.ron.swp", "code.rs", "__pycache__/c.pyc"] {
+        for name in ["a.ron", "new/b.ron", "a.ron~", ".a.ron.swp", "code.rs"] {
             fs::write(root.join("folder").join(name), "edited").unwrap();
         }
         assert_eq!(assets.files_in(&root), [("a.ron", "edited"), ("new/b.ron", "edited")]);
+    }
+
+    #[test]
+    fn bytecode_and_reports_beside_the_python_sdk_are_no_assets() {
+        let root = Path::new(env!("OUT_DIR")).join("python_assets");
+        let folder = root.join("sdk/python/templates");
+        fs::create_dir_all(folder.join("__pycache__")).unwrap();
+        fs::write(folder.join("__pycache__/node.pyc"), [0xff]).unwrap();
+        fs::write(folder.join("report.html"), "").unwrap();
+        fs::write(folder.join("node.py"), "pass").unwrap();
+        let assets = Assets::new(("sdk/python/templates", &[]));
+        assert_eq!(assets.files_in(&root), [("node.py", "pass")]);
     }
 }

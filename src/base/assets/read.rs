@@ -3,19 +3,28 @@
 //! `build.rs` uses this file too, so embedded and live assets have the same names and order.
 
 use std::{
+    ffi::OsStr,
     fs, io,
     path::{Path, PathBuf},
 };
 
+/// The files of the Python SDK and of its templates.
+const PYTHON_EXTENSIONS: [&str; 5] = ["md", "py", "ron", "txt", "typed"];
+
 /// Returns the relative path, with `/`, and the text of each file below `folder`, sorted by path.
 ///
-/// Rust sources, hidden files, editors' backups, Python's bytecode, and the book's pictures and
-/// generated pages are left out.
+/// Rust sources, hidden files, editors' backups, and the book's pictures and generated pages are left
+/// out.
 pub(super) fn files_below(folder: &Path) -> io::Result<Vec<(String, String)>> {
     let mut paths = Vec::new();
     gather(folder, &mut paths)?;
     if folder.ends_with("book/src") {
         paths.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
+    }
+    // Running a template in place leaves reports and recordings beside it.
+    if folder.parent().is_some_and(|parent| parent.ends_with("sdk/python")) {
+        let is_source = |extension: &OsStr| PYTHON_EXTENSIONS.iter().any(|own| *own == extension);
+        paths.retain(|path| path.extension().is_some_and(is_source));
     }
     paths.sort();
     let mut files = Vec::new();
@@ -36,7 +45,7 @@ fn gather(folder: &Path, paths: &mut Vec<PathBuf>) -> io::Result<()> {
         let path = entry.path();
         let name = entry.file_name();
         let name = name.to_string_lossy();
-        if name.starts_with('.') || name.ends_with('~') || name == "__pycache__" {
+        if name.starts_with('.') || name.ends_with('~') {
             continue;
         }
         if path.is_dir() {
