@@ -99,7 +99,7 @@ pub fn charges(text: &str) -> Result<FactLog, Vec<LineError>> {
     charges_of(&EventLog::of(text))
 }
 
-/// Like [`charges`], for a history that has been read.
+/// Like [`charges()`], for a history that has been read.
 pub(crate) fn charges_of(log: &EventLog) -> Result<FactLog, Vec<LineError>> {
     let facts = charges::read(log)?.finish()?;
     Ok(FactLog { checks: vec!["Idempotency".to_owned()], clients_only: true, ..facts })
