@@ -32,6 +32,9 @@ use faults::has_fault;
 use stages::{STAGES, Stage};
 use trial::Trial;
 
+/// The number of combinations for each stage at the full amount. They must draw every fault and choice.
+const TRIALS_FULL: usize = 200;
+
 /// Runs random scenarios for one protocol and workload, and asserts that none violates a property
 /// that the protocol guarantees under the scenario's faults.
 fn check_guarantees(stage: &Stage) {
@@ -39,7 +42,7 @@ fn check_guarantees(stage: &Stage) {
     let mut exercised: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     let mut failures = Vec::new();
     let mut reruns = 0;
-    let trials = amount(4, 100);
+    let trials = amount(4, TRIALS_FULL);
     for trial in Trial::all(stage).take(trials) {
         let outcome = trial.run(amount(2, 10));
         reruns += outcome.reruns;

@@ -6,7 +6,7 @@
 //!
 //! The choices are listed from the schemas, independently of the code that draws them.
 
-use super::{STAGES, faults::words, trial::Trial};
+use super::{STAGES, TRIALS_FULL, faults::words, trial::Trial};
 use splitbrain::{
     base::settings::{Described as _, SettingsSchema},
     scenario::{
@@ -100,7 +100,7 @@ fn random_configurations_cover_every_fault_and_setting_of_every_protocol() {
         let (name, mut drawn, mut sizes) = (protocol.name(), BTreeSet::new(), BTreeSet::new());
         collect_identifier_pairs(&protocol.default_settings(), &mut drawn);
         for stage in STAGES.iter().filter(|stage| stage.protocol == name) {
-            for Trial { plan } in Trial::all(stage).take(200) {
+            for Trial { plan } in Trial::all(stage).take(TRIALS_FULL) {
                 collect_identifier_pairs(&plan.text, &mut drawn);
                 sizes.insert(plan.catalog.nodes.len());
             }
