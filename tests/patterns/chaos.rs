@@ -92,7 +92,10 @@ fn chaos_finds_no_violation_in_a_correct_protocol() {
 #[test]
 fn a_backlog_that_outlasts_the_quiet_tail_drains_in_a_longer_one() {
     let plan = load_with_chaos("saga_choreography/swarm", &[]);
-    let results = rerun_with_doubled_quiet_tail(&plan, 9109);
+    let seed = 9109;
+    assert!(plan.runner().judge(Seed(seed)).1.iter().any(is_violated));
+
+    let results = rerun_with_doubled_quiet_tail(&plan, seed);
     assert_eq!(results.into_iter().find(is_violated), None);
 }
 

@@ -26,9 +26,10 @@ const DATA_SYNC: Pattern = Pattern { folder: "data_sync", protocol: "DataSync" }
 #[test]
 fn replicas_converge_to_the_owner_with_every_sync_method() {
     let seeds = swarm_seeds();
-    let first_seeds = seeds / amount(1, 4);
-    let coverage = check_seeds(&DATA_SYNC.scenario("swarm", &[]), first_seeds);
-    coverage.assert_exercised(4, first_seeds * 9 / 10).assert_effective(7, first_seeds / 20);
+    // This swarm is slow, so the full amount runs a quarter of the usual seeds.
+    let runs = seeds / amount(1, 4);
+    let coverage = check_seeds(&DATA_SYNC.scenario("swarm", &[]), runs);
+    coverage.assert_exercised(4, runs * 9 / 10).assert_effective(7, runs / 20);
     let queues = [("protocol.way", "Queue"), ("protocol.repair_every", "\"50ms\"")];
     check_seeds(&DATA_SYNC.scenario("swarm", &queues), seeds / 20);
     for way in ["swarm_capture", "swarm_polling", "swarm_batch"] {
