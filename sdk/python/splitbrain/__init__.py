@@ -10,6 +10,16 @@ keeps nodes apart, `wire` talks to splitbrain, and `runtime` joins these. `clock
 `guards`, `logs` and `debugger` adapt the standard library, by means of `patching`.
 """
 
+import sys
+
+# Older versions must be able to parse this file, and cannot parse the others.
+if sys.version_info < (3, 10):  # noqa: UP036
+    raise ImportError(
+        "splitbrain needs Python 3.10 or newer, and this is Python "
+        + sys.version.split()[0]
+        + ": name a newer interpreter in `--program`"
+    )
+
 from .isolation import isolate
 from .loop import Timeout
 from .node import Log, Node, Redirect, Refused, main, on_message, on_record, on_request
