@@ -6,12 +6,9 @@ sockets are checked in Python's sockets, and in the `connect` functions of the d
 
 from __future__ import annotations
 
-import ctypes
-import errno
 import os
 import signal
 import socket
-import struct
 import sys
 from collections.abc import Mapping
 from types import ModuleType
@@ -19,12 +16,8 @@ from typing import Any
 
 from .. import guards, isolation, patching
 from ..isolation import Sandbox
-from . import database
-
-#: The value of `AUDIT_ARCH` and the number of the system call `socket`, for each machine.
-_MACHINES = {"x86_64": (0xC000003E, 41), "aarch64": (0xC00000B7, 198)}
-_IO_URING_SETUP, _X32_CALLS = 425, 0x40000000
-_PR_SET_SECCOMP, _PR_SET_NO_NEW_PRIVS, _SECCOMP_MODE_FILTER = 22, 38, 2
+from . import database, seccomp
+from .processes import Identity
 
 _PROCESS_EVENTS = {"os.exec", "os.fork", "os.forkpty", "os.posix_spawn", "os.system"}
 _LOOKUP_EVENTS = {f"socket.get{name}" for name in ("addrinfo", "hostbyaddr", "hostbyname")}
@@ -36,42 +29,6 @@ _EVENTS = {
     *_LOOKUP_EVENTS,
     *_ADDRESS_EVENTS,
 }
-
-
-class Identity:
-    """What the process believes itself to be."""
-
-    host, pid = "splitbrain", 99
-
-
-def _deny_network() -> None:
-    """Installs a seccomp filter, which needs no privileges and cannot be removed."""
-    if os.uname().machine not in _MACHINES:
-        raise OSError(f"splitbrain.app supports {' and '.join(_MACHINES)}")
-    architecture, socket_call = _MACHINES[os.uname().machine]
-    load, if_equal, if_at_least, leave = 0x20, 0x15, 0x35, 0x06
-    # Each instruction has its code, the instructions to skip if true and if false, and an operand.
-    program = [
-        (load, 0, 0, 4),
-        (if_equal, 0, 7, architecture),
-        (load, 0, 0, 0),
-        (if_at_least, 5, 0, _X32_CALLS),
-        (if_equal, 4, 0, _IO_URING_SETUP),
-        (if_equal, 0, 2, socket_call),
-        (load, 0, 0, 16),
-        (if_equal, 0, 1, socket.AF_UNIX),
-        (leave, 0, 0, 0x7FFF0000),
-        (leave, 0, 0, 0x00050000 | errno.EACCES),
-    ]
-    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in program))
-    header = ctypes.create_string_buffer(struct.pack("HP", len(program), ctypes.addressof(code)))
-    prctl = ctypes.CDLL(None, use_errno=True).prctl
-    prctl.argtypes = [ctypes.c_int, *[ctypes.c_ulong] * 4]
-    if prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) or prctl(
-        _PR_SET_SECCOMP, _SECCOMP_MODE_FILTER, ctypes.addressof(header), 0, 0
-    ):
-        reason = os.strerror(ctypes.get_errno())
-        raise OSError(f"splitbrain.app needs seccomp to keep the application offline: {reason}")
 
 
 def _refuse_address(address: object) -> None:
@@ -156,11 +113,10 @@ def _refuse_alarm(*arguments: Any) -> Any:
 
 
 def install() -> None:
-    _deny_network()
+    seccomp.deny_network()
     sys.addaudithook(_audit)
     isolation.on_import("psycopg", _guard_psycopg)
     isolation.on_import("psycopg2", _guard_psycopg2)
-    patching.redirect(os.getpid, lambda: Identity.pid)
     patching.redirect(socket.gethostname, lambda: Identity.host)
     patching.redirect(socket.getfqdn, lambda name="": name or Identity.host)
     patching.redirect(socket.gethostbyname, _look_up)

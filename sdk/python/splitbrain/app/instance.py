@@ -16,7 +16,7 @@ from typing import Any
 
 from .. import isolation, runtime
 from ..isolation import Sandbox
-from . import containment, database, places
+from . import database, models, places, processes
 from .handlers import REGISTRY, Context, reason_of
 from .scheduler import ORIGIN, SCHEDULER, Blocked, Worker
 
@@ -34,7 +34,8 @@ _BLOCKED = (
 class Instance:
     def __init__(self, boot: dict[str, Any], folder: str) -> None:
         self.name: str = boot["name"]
-        containment.Identity.host, containment.Identity.pid = self.name, 100 + boot["incarnation"]
+        models.select(boot)
+        processes.boot(boot)
         Sandbox.current = self._sandbox = Sandbox(None, boot["seed"])
         self._sandbox.clock_offset, self._sandbox.effects.is_open = boot["clock_offset"], True
         self._listener = database.Listener(folder, self._sandbox.effects)

@@ -34,6 +34,7 @@ class Real:
 
     allocate_lock: patching.Function = _thread.allocate_lock
     get_ident: patching.Function = _thread.get_ident
+    get_native_id: patching.Function = _thread.get_native_id
     start_thread: patching.Function = _thread.start_new_thread
 
 
@@ -160,7 +161,7 @@ class Scheduler:
         return sys._current_frames().get(self.current.real_ident if self.current else 0)
 
     def _run_thread(self, worker: Worker) -> None:
-        worker.real_ident, worker.native_id = Real.get_ident(), _thread.get_native_id()
+        worker.real_ident, worker.native_id = Real.get_ident(), Real.get_native_id()
         ORIGIN.set(worker.origin)
         try:
             worker.body()

@@ -21,7 +21,7 @@ from typing import Any, NoReturn
 
 from .. import clocks, debugger, entropy, isolation, runtime, wire
 from ..isolation import Sandbox
-from . import containment, database, threads
+from . import containment, database, processes, threads
 from .handlers import REGISTRY
 from .instance import Instance
 from .scheduler import SCHEDULER
@@ -39,7 +39,7 @@ def prepare() -> None:
     signal.signal(signal.SIGTERM, _report_hang)
     isolation.install_for_one_node()
     Sandbox.current.now = IMPORT_TIME
-    for module in (containment, database, threads, clocks, entropy, debugger):
+    for module in (containment, processes, database, threads, clocks, entropy, debugger):
         module.install()
 
 
@@ -85,7 +85,7 @@ class _Fork:
         pid, self._pid = self._pid, None
         if pid is None:
             return None
-        os.kill(pid, signal.SIGKILL)
+        processes.Real.kill(pid, signal.SIGKILL)
         self.close()
         return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
 

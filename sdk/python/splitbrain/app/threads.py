@@ -10,13 +10,13 @@ import functools
 import queue
 import select
 import selectors
-import signal
 import threading
 import time
 from typing import Any
 
 from .. import patching
 from .handlers import reason_of
+from .processes import Identity
 from .scheduler import SCHEDULER, Real, Worker, deadline_after, has_passed
 
 #: The virtual time of `sleep(0)`, so that a loop around it lets time pass.
@@ -102,6 +102,10 @@ def _start_function(function: patching.Function, args: Any, options: Any = None)
     return SCHEDULER.spawn(functools.partial(function, *args, **(options or {}))).ident
 
 
+def _native_id() -> int:
+    return Identity.pid + (SCHEDULER.current.ident if SCHEDULER.current else 0)
+
+
 def _sleep(seconds: float, /) -> None:
     if seconds < 0:
         raise ValueError("sleep length must be non-negative")
@@ -131,22 +135,6 @@ def _install_select() -> None:
             vars(module).pop(name, None)
 
 
-def _install_signals() -> None:
-    """Accepts handlers from any thread. No signal is ever delivered to them."""
-    handlers: dict[int, Any] = {}
-
-    def replace(number: int, handler: Any) -> Any:
-        previous, handlers[number] = handlers.get(number, signal.SIG_DFL), handler
-        return previous
-
-    vars(signal).update(
-        signal=replace,
-        getsignal=lambda number: handlers.get(number, signal.SIG_DFL),
-        set_wakeup_fd=lambda *_arguments, **_options: -1,
-        siginterrupt=lambda _number, _flag: None,
-    )
-
-
 def install() -> None:
     real_lock = threading.Lock
     Real.allocate_lock = patching.redirect(_thread.allocate_lock, Lock)
@@ -163,4 +151,4 @@ def install() -> None:
         setattr(threading.Thread, name, method)
     patching.redirect(time.sleep, _sleep)
     _install_select()
-    _install_signals()
+    Real.get_native_id = patching.redirect(_thread.get_native_id, _native_id)
