@@ -18,17 +18,19 @@ import sys
 import traceback
 import warnings
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from types import FrameType
 from typing import Any, Protocol
 
-from . import clocks, combinators, debugger, entropy, guards, isolation, logs, loop, wire
+from . import clocks, combinators, debugger, entropy, guards, isolation, logs, loop, sources, wire
 from .isolation import Sandbox
 
 #: The folders whose frames are left out of tracebacks.
 INTERNAL = (os.path.dirname(__file__) + os.sep, os.path.dirname(asyncio.__file__) + os.sep)
 #: The maximum number of frames, and of characters, in a traceback.
 FRAMES_MAX, TRACEBACK_MAX = 40, 20_000
+#: The maximum number of the project's frames that a traceback keeps beyond `FRAMES_MAX`.
+OWN_FRAMES_MAX = 5
 #: The maximum number of items, and of nested levels, that are shown of a node's field.
 ITEMS_MAX, DEPTH_MAX = 100, 5
 
@@ -230,7 +232,9 @@ def serve(
 def _users_frames(stack: traceback.StackSummary) -> list[traceback.FrameSummary]:
     frames = [frame for frame in stack if not frame.filename.startswith(INTERNAL)]
     frames = [frame for frame in frames if not frame.filename.startswith("<frozen importlib")]
-    return frames[-FRAMES_MAX:]
+    # A deep stack of libraries must not hide the project's line that has called them.
+    own = [frame for frame in frames[:-FRAMES_MAX] if sources.is_project(frame.filename)]
+    return [*own[-OWN_FRAMES_MAX:], *frames[-FRAMES_MAX:]]
 
 
 def _relative(text: str) -> str:
@@ -252,8 +256,17 @@ def _failure(error: BaseException) -> dict[str, Any]:
     message = f"{type(error).__name__}: {report}".removesuffix(": ").splitlines()[0][:200]
     if report.stack:
         message += f" (in {report.stack[-1].name})"
-    text = _relative("".join(report.format()))[:TRACEBACK_MAX]
-    return {"do": "fail", "message": message, "traceback": text}
+    return {"do": "fail", "message": message, "traceback": _shorten(report.format())}
+
+
+def _shorten(parts: Iterable[str]) -> str:
+    """Joins a traceback. If it is too long, its end stays, which has the last exception."""
+    limit = TRACEBACK_MAX // 4
+    text = _relative("".join(one if len(one) <= limit else f"{one[:limit]}...\n" for one in parts))
+    if len(text) <= TRACEBACK_MAX:
+        return text
+    head = text[:limit] + "\n...\n"
+    return head + text[len(head) - TRACEBACK_MAX :]
 
 
 def _refusal_failure(refusal: isolation.Refusal) -> dict[str, Any]:

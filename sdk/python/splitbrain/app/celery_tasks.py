@@ -14,7 +14,7 @@ from datetime import datetime, timezone
 from importlib import import_module
 from typing import Any
 
-from .. import guards
+from .. import guards, sources
 from ..service import Conflict, OutcomeUnknown, Refused
 from .handlers import REGISTRY, Context, context
 
@@ -33,6 +33,7 @@ _TEXT_MAX = 64
 def configure(path: str, default_queue: str) -> None:
     module, _, name = path.partition(":")
     celery = getattr(import_module(module), name or "app")
+    sources.claim(module)
     celery.send_task = functools.partial(_send, celery, default_queue)
     REGISTRY.before_forks.append(functools.partial(_register, celery))
 

@@ -9,6 +9,7 @@ import itertools
 import os
 import select
 import socket
+import struct
 from collections.abc import Callable
 from types import ModuleType
 from typing import Any
@@ -25,6 +26,8 @@ DRIVERS = ("psycopg", "psycopg2", "asyncpg")
 
 #: The most bytes that one reply to splitbrain carries. The rest follows the next event.
 BYTES_PER_EVENT_MAX = 300_000
+#: The length and the code with which a cancel request starts.
+CANCEL_REQUEST = struct.pack("!II", 16, 80877102)
 _TERMINATE = b"X\0\0\0\4"
 _real_poll = select.poll
 
@@ -35,10 +38,15 @@ class _Connection:
         self.unsent = bytearray()
         #: Whether the server has closed it.
         self.is_closed = False
+        #: Whether it carries a cancel request, or None before its first bytes.
+        self.is_cancel: bool | None = None
 
 
 class Listener:
     """The server's end of the connections of one instance."""
+
+    #: The number of connections that the server or a fault has ended or refused since the boot.
+    losses = 0
 
     def __init__(self, folder: str, effects: Effects) -> None:
         os.dup2(os.open(folder, os.O_RDONLY | os.O_DIRECTORY), FOLDER)
@@ -59,6 +67,8 @@ class Listener:
         if connection is not None:
             connection.unsent += bytes.fromhex(event["data"])
             connection.is_closed = event["closed"]
+            if connection.is_closed and not connection.is_cancel:
+                Listener.losses += 1
 
     def transfer(self, describe_sender: Callable[[], dict[str, Any]]) -> None:
         """Passes answers to the drivers, and what they have written to splitbrain."""
@@ -96,6 +106,8 @@ class Listener:
             self._close(connection)
             return
         self.budget -= len(data)
+        if connection.is_cancel is None:
+            connection.is_cancel = data.startswith(CANCEL_REQUEST)
         effect = {"do": "database_send", "connection": connection.number, "data": data.hex()}
         self._effects.add({**effect, **describe_sender()})
 

@@ -8,7 +8,7 @@ from importlib import import_module
 from types import ModuleType
 from typing import Any
 
-from .. import isolation
+from .. import isolation, sources
 from . import database
 from .handlers import REGISTRY
 
@@ -53,6 +53,7 @@ def configure(module: str, overrides: dict[str, Any]) -> None:
     settings = import_module("django.conf").settings
     # The test client names this host.
     settings.ALLOWED_HOSTS = [*settings.ALLOWED_HOSTS, "testserver"]
+    sources.claim(module)
     for name, value in overrides.items():
         setattr(settings, name, value)
     settings.DATABASES.setdefault("default", {})

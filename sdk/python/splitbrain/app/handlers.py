@@ -3,21 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from datetime import timedelta
 from typing import Any, Protocol
 
 from .. import guards, service, sql
-from ..service import Conflict, Fields, OutcomeUnknown, Refused, Value
+from ..service import Fields, Value
 from ..sql import SqlValue
 from .scheduler import DELAY_MAX, ORIGIN
-
-#: The names of the exception classes that a fault or a conflict raises, in drivers and mappers.
-_CONFLICTS = {"SerializationFailure", "DeadlockDetected", "TransactionRollbackError"}
-_OUTAGES = {
-    *("OperationalError", "InterfaceError", "ConnectionError", "TimeoutError"),
-    *("PostgresConnectionError", "QueryCanceledError", "LockNotAvailableError"),
-}
 
 
 @dataclasses.dataclass
@@ -103,28 +96,3 @@ def context() -> Context:
     if found is None:
         guards.refuse("`app.context()` works only in a handler, and in the threads that it starts")
     return found
-
-
-def _causes(error: BaseException | None) -> Iterator[BaseException]:
-    """Yields an exception and its causes. One that merely occurs in an `except` block has none."""
-    seen = set()
-    while error is not None and id(error) not in seen:
-        seen.add(id(error))
-        yield error
-        error = error.__cause__
-
-
-def reason_of(error: BaseException) -> str | None:
-    """Returns the reason with which a handler fails, or None if the exception is a bug."""
-    reason = None
-    for cause in _causes(error):
-        names = {base.__name__ for base in type(cause).__mro__}
-        if isinstance(cause, Refused):
-            return cause.reason
-        if isinstance(cause, OutcomeUnknown):
-            return "timeout"
-        if isinstance(cause, Conflict) or names & _CONFLICTS:
-            return "conflict"
-        if names & _OUTAGES:
-            reason = "unavailable"
-    return reason

@@ -16,8 +16,9 @@ from typing import Any
 
 from .. import isolation, runtime
 from ..isolation import Sandbox
-from . import database, models, places, processes
-from .handlers import REGISTRY, Context, reason_of
+from . import database, failures, models, places, processes
+from .errors import reason_of
+from .handlers import REGISTRY, Context
 from .scheduler import ORIGIN, SCHEDULER, Blocked, Worker
 
 #: The cycle collector runs only after this many events, so that finalizers run at repeatable times.
@@ -65,7 +66,7 @@ class Instance:
         if sandbox.refusal is not None:
             failure = runtime._refusal_failure(sandbox.refusal)
         elif SCHEDULER.error is not None:
-            failure = runtime._failure(SCHEDULER.error)
+            failure = failures.describe(SCHEDULER.error)
         return sandbox.effects.take(failure)
 
     def add(self, effect: dict[str, Any]) -> None:
@@ -128,12 +129,13 @@ class Instance:
         ORIGIN.set(context)
         while True:
             result, reason = None, None
+            losses_before = database.Listener.losses
             try:
                 result = self._call(context, start)
             except SystemExit as request:
                 raise RuntimeError(f"the application exits with {request.code!r}") from request
             except Exception as error:
-                reason = reason_of(error) if start["on"] == "start" else None
+                reason = reason_of(error, losses_before) if start["on"] == "start" else None
                 if reason is None:
                     raise
                 print("".join(traceback.format_exception_only(error)), end="")

@@ -9,6 +9,8 @@ from collections.abc import Iterable, Iterator
 from types import FrameType
 from typing import Any
 
+from .. import sources
+
 #: The packages that only carry statements.
 _CARRIERS = {
     *sys.stdlib_module_names,
@@ -35,11 +37,17 @@ def awaiters(task: Any) -> Iterable[FrameType]:
 
 
 def innermost(frames: Iterable[FrameType]) -> str | None:
-    """Returns a place such as `shop/views.py:12`."""
+    """Returns a place such as `shop/views.py:12`. That of an installed package also names the
+    project's innermost line: `oscar/apps/basket/models.py:12 from shop/views.py:9`."""
+    library = None
     for frame in frames:
-        if frame.f_globals.get("__name__", "").partition(".")[0] not in _CARRIERS:
-            return f"{_short_path(frame.f_code.co_filename)}:{frame.f_lineno}"
-    return None
+        if frame.f_globals.get("__name__", "").partition(".")[0] in _CARRIERS:
+            continue
+        place = f"{_short_path(frame.f_code.co_filename)}:{frame.f_lineno}"
+        if sources.is_project(frame.f_code.co_filename):
+            return f"{library} from {place}" if library else place
+        library = library or place
+    return library
 
 
 @functools.cache

@@ -6,18 +6,22 @@ Events, conditions, queues, executors and asyncio are built on these, so they ne
 from __future__ import annotations
 
 import _thread
+import contextvars
 import functools
 import queue
 import select
 import selectors
+import sys
 import threading
 import time
 from typing import Any
 
 from .. import patching
-from .handlers import reason_of
+from .database import Listener
+from .errors import reason_of
+from .models import Models
 from .processes import Identity
-from .scheduler import SCHEDULER, Real, Worker, deadline_after, has_passed
+from .scheduler import ORIGIN, SCHEDULER, Real, Worker, deadline_after, has_passed
 
 #: The virtual time of `sleep(0)`, so that a loop around it lets time pass.
 YIELD_SECONDS = 0.0001
@@ -62,20 +66,51 @@ class Lock:
         self._is_locked = False
 
 
+def _in_own_context(thread: Any) -> patching.Function:
+    """Returns a function that runs a thread in the context that Python 3.14 gives it."""
+    context = getattr(thread, "_context", None) if sys.version_info >= (3, 14) else None
+    if context is None and getattr(sys.flags, "thread_inherit_context", False):
+        context = contextvars.copy_context()
+
+    def run_for(origin: object) -> None:
+        ORIGIN.set(origin)
+        thread.run()
+
+    def run() -> None:
+        if Models.since_4 and context is not None:
+            context.run(run_for, ORIGIN.get())
+        else:
+            thread.run()
+
+    return run
+
+
+def _call_excepthook(thread: threading.Thread, error: Exception) -> None:
+    if Models.since_4 and threading.excepthook is not threading.__excepthook__:
+        arguments = (type(error), error, error.__traceback__, thread)
+        threading.excepthook(threading.ExceptHookArgs(arguments))
+
+
 def _start(thread: Any) -> None:
     if thread._started.is_set():
         raise RuntimeError("threads can only be started once")
     active, has_ended = vars(threading)["_active"], threading.Event()
 
+    run = _in_own_context(thread)
+
     def body() -> None:
         active[thread._ident] = thread
+        losses_before = Listener.losses
         try:
-            thread.run()
+            run()
         except SystemExit:
             pass
         except Exception as error:
+            if getattr(thread, "is_execution", False):
+                raise
+            _call_excepthook(thread, error)
             # As in a real process, a fault ends only this thread. A bug fails the seed.
-            if getattr(thread, "is_execution", False) or reason_of(error) is None:
+            if reason_of(error, losses_before) is None:
                 raise
             print(f"{thread.name} has ended: {error!r}")
         finally:
