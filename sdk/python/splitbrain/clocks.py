@@ -12,11 +12,18 @@ from . import isolation, patching
 from .isolation import Sandbox
 
 
+class Reads:
+    #: Called before each read of a clock. It may let time pass.
+    observe: Callable[[], None] = staticmethod(lambda: None)
+
+
 def _wall_ns() -> int:
+    Reads.observe()
     return Sandbox.current.now
 
 
 def _uptime_ns() -> int:
+    Reads.observe()
     return Sandbox.current.uptime
 
 
@@ -62,7 +69,7 @@ def _patch_datetime(module: ModuleType) -> None:
     date, datetime, utc = module.date, module.datetime, module.timezone.utc
 
     def now(cls: Any, tz: Any = None) -> Any:
-        seconds, nanoseconds = divmod(Sandbox.current.now, 10**9)
+        seconds, nanoseconds = divmod(_wall_ns(), 10**9)
         return cls.fromtimestamp(seconds + nanoseconds // 1000 / 1e6, tz)
 
     def utcnow(cls: Any) -> Any:

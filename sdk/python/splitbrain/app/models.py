@@ -7,7 +7,7 @@ from typing import Any
 
 
 class Models:
-    #: Whether the run has version 4 or later. The import serves every version, so it is false there.
+    #: Whether the run has version 4 or later. It is false during the import, which serves all.
     since_4 = False
 
 

@@ -58,6 +58,8 @@ class Worker:
         #: The place at which it is parked.
         self.frame: FrameType | None = None
         self.has_returned = False
+        #: What `polling` has seen since the thread last parked.
+        self.streak: Any = None
 
 
 class Scheduler:
@@ -96,6 +98,7 @@ class Scheduler:
     def park(self, deadline: int | None, test: Callable[[], bool] | None = None) -> None:
         """Suspends the calling thread until `wake`, the deadline, or a successful test."""
         worker = self.caller()
+        worker.streak = None
         if deadline is not None:
             self._deadlines[worker] = deadline
         if test is not None:
@@ -167,6 +170,7 @@ class Scheduler:
             worker.body()
         except BaseException as error:
             self.error = self.error or error
+        worker.streak = None
         del worker.body
         worker.has_returned = True
         self._baton.release()

@@ -14,9 +14,11 @@ import selectors
 import sys
 import threading
 import time
+from collections.abc import Callable
 from typing import Any
 
-from .. import patching
+from .. import clocks, patching
+from . import polling
 from .database import Listener
 from .errors import reason_of
 from .models import Models
@@ -36,6 +38,8 @@ class Lock:
 
     def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
         if self._is_locked:
+            if not blocking or timeout == 0:
+                polling.count()
             deadline = deadline_after(timeout if timeout >= 0 else None)
             while self._is_locked:
                 if not blocking or has_passed(deadline):
@@ -58,6 +62,8 @@ class Lock:
         return self._is_locked
 
     __enter__ = acquire
+    # Otherwise `Condition` would test its own lock with `acquire`, which counts as a poll.
+    _is_owned = locked
 
     def __exit__(self, *_error: object) -> None:
         self.release()
@@ -157,6 +163,8 @@ def _install_select() -> None:
             except (OSError, ValueError):
                 return True
 
+        if timeout is not None and timeout <= 0:
+            polling.count(polling.SYSTEM_CALL)
         deadline = deadline_after(timeout)
         while not any(ready := poll(readers, writers, errors, 0)) and not has_passed(deadline):
             SCHEDULER.park(deadline, is_ready)
@@ -168,6 +176,20 @@ def _install_select() -> None:
     for module, names in ((select, "poll epoll"), (selectors, "PollSelector EpollSelector")):
         for name in names.split():
             vars(module).pop(name, None)
+
+
+def _count_polls(kind: type, name: str, would_wait: Callable[[Any], bool]) -> None:
+    """Counts the calls of a method that fail at once. The thread must yield before the method
+    takes its mutex, or no other thread could end the wait."""
+    method = getattr(kind, name)
+
+    @functools.wraps(method)
+    def call(self: Any, *arguments: Any, **options: Any) -> Any:
+        if would_wait(self):
+            polling.count()
+        return method(self, *arguments, **options)
+
+    setattr(kind, name, call)
 
 
 def install() -> None:
@@ -186,4 +208,10 @@ def install() -> None:
         setattr(threading.Thread, name, method)
     patching.redirect(time.sleep, _sleep)
     _install_select()
+    clocks.Reads.observe = polling.count
+    _count_polls(queue.Queue, "get", lambda one: not one._qsize())
+    _count_polls(queue.Queue, "put", lambda one: 0 < one.maxsize <= one._qsize())
+    _count_polls(queue.Queue, "empty", lambda one: not one._qsize())
+    _count_polls(threading.Semaphore, "acquire", lambda one: one._value == 0)
+    _count_polls(threading.Event, "is_set", lambda one: not one._flag)
     Real.get_native_id = patching.redirect(_thread.get_native_id, _native_id)
