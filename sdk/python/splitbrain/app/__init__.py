@@ -16,7 +16,8 @@
 
 Under splitbrain, importing this package makes time, randomness and threads virtual, and cuts the
 process off from the network. `server` forks an `instance` for each boot, `scheduler` runs its
-threads one at a time, and `database` carries the bytes of its drivers.
+threads one at a time, and `database` carries the bytes of its drivers. `processes`, `files` and
+`addresses` hide the machine, and `errors` and `background` tell bugs from outages.
 """
 
 from __future__ import annotations

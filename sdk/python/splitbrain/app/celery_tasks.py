@@ -22,7 +22,7 @@ from .handlers import REGISTRY, Context, context
 _ACCEPTED = {
     *("countdown", "eta", "queue", "retries", "task_id", "task_type", "result_cls"),
     *("compression", "headers", "ignore_result", "origin", "parent_id", "reply_to", "root_id"),
-    *("serializer", "shadow", "stamped_headers", "stamps", "argsrepr", "kwargsrepr"),
+    *("serializer", "shadow", "stamped_headers", "stamps", "argsrepr", "kwargsrepr", "producer"),
 }
 #: The fields of a job that the simulator or this module sets.
 _RESERVED = {"arguments", "task_id", "retries", "request", "version", "attempt", "reason"}

@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 import os
+import threading
 from contextvars import ContextVar
 from importlib import import_module
+from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from .. import isolation, sources
-from . import database
-from .handlers import REGISTRY
+from .. import isolation, sources, wire
+from . import database, files
+from .handlers import REGISTRY, Context
+from .models import Models
 
 _ENGINE = "django.db.backends.postgresql"
 #: The options that say where the server is, or how to log in.
 _ADDRESS_OPTIONS = ("host", "port", "service", "passfile", "ssl", "assume_role")
+
+#: The persistent connections of each thread that a threaded server would have idle.
+_idle: list[list[Any]] = []
 
 
 def _redirect(alias: dict[str, Any]) -> None:
@@ -54,6 +60,8 @@ def configure(module: str, overrides: dict[str, Any]) -> None:
     # The test client names this host.
     settings.ALLOWED_HOSTS = [*settings.ALLOWED_HOSTS, "testserver"]
     sources.claim(module)
+    if wire.WIRE is not None:
+        _replace_media(settings)
     for name, value in overrides.items():
         setattr(settings, name, value)
     settings.DATABASES.setdefault("default", {})
@@ -63,8 +71,43 @@ def configure(module: str, overrides: dict[str, Any]) -> None:
     isolation.on_import("django.test.client", _separate_clients)
     import_module("django").setup()
     REGISTRY.before_forks.append(_warm_up)
-    # Each execution has a thread, and therefore connections, of its own.
-    REGISTRY.after_each.append(import_module("django.db").connections.close_all)
+    REGISTRY.before_each.append(_take_connections)
+    REGISTRY.after_each.append(_return_connections)
+
+
+def _replace_media(settings: Any) -> None:
+    original = settings.MEDIA_ROOT
+    files.Original.media = os.path.abspath(original)
+    settings.MEDIA_ROOT = files.MEDIA if isinstance(original, str) else Path(files.MEDIA)
+
+
+def _take_connections(context: Context) -> None:
+    """Each execution has a new thread, so it takes over the connections of an idle one."""
+    if context._is_served and _idle:
+        database_module = import_module("django.db")
+        for connection in _idle.pop():
+            connection._thread_ident = threading.get_ident()
+            database_module.connections[connection.alias] = connection
+        database_module.close_old_connections()
+
+
+def _return_connections(context: Context) -> None:
+    connections = import_module("django.db").connections
+    if not (Models.since_4 and context._is_served):
+        connections.close_all()
+        return
+
+    kept = []
+    for alias in connections:
+        if hasattr(connections._connections, alias):
+            connection = connections[alias]
+            if connection.settings_dict["CONN_MAX_AGE"] == 0:
+                connection.close()
+            else:
+                connection.close_if_unusable_or_obsolete()
+                kept.append(connection)
+    if kept:
+        _idle.append(kept)
 
 
 def _warm_up() -> None:

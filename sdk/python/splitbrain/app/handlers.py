@@ -19,9 +19,10 @@ class Registry:
     handlers: dict[str, Callable[[Context], Any]] = dataclasses.field(default_factory=dict)
     #: The handlers of jobs, in whichever service.
     jobs: dict[str, Callable[[Context], Any]] = dataclasses.field(default_factory=dict)
-    #: The functions to call once before the first fork, and in its thread after each execution.
+    #: The functions to call once before the first fork, and in its thread around each execution.
     before_forks: list[Callable[[], None]] = dataclasses.field(default_factory=list)
-    after_each: list[Callable[[], None]] = dataclasses.field(default_factory=list)
+    before_each: list[Callable[[Context], None]] = dataclasses.field(default_factory=list)
+    after_each: list[Callable[[Context], None]] = dataclasses.field(default_factory=list)
 
 
 REGISTRY = Registry()
@@ -47,6 +48,8 @@ class Context:
         #: The name of this instance, such as `web2`.
         self.instance = host.name
         self._host, self._start = host, start
+        #: Whether a server would run it in one of its threads: it is no `Boot` handler or set-up.
+        self._is_served = start["on"] == "start" and not start.get("boot")
 
     def call(
         self, to: str, /, *, idempotency_key: Value | None = None, **fields: SqlValue

@@ -16,9 +16,10 @@ from typing import Any
 
 from .. import isolation, runtime
 from ..isolation import Sandbox
-from . import database, failures, models, places, processes
+from . import addresses, background, database, failures, models, places, processes
 from .errors import reason_of
 from .handlers import REGISTRY, Context
+from .models import Models
 from .scheduler import ORIGIN, SCHEDULER, Blocked, Worker
 
 #: The cycle collector runs only after this many events, so that finalizers run at repeatable times.
@@ -32,11 +33,17 @@ _BLOCKED = (
 )
 
 
+def _collect() -> None:
+    addresses.release()
+    gc.collect()
+
+
 class Instance:
-    def __init__(self, boot: dict[str, Any], folder: str) -> None:
+    def __init__(self, boot: dict[str, Any], folder: str, after_setup: Callable[[], None]) -> None:
         self.name: str = boot["name"]
         models.select(boot)
         processes.boot(boot)
+        addresses.boot(boot["seed"])
         Sandbox.current = self._sandbox = Sandbox(None, boot["seed"])
         self._sandbox.clock_offset, self._sandbox.effects.is_open = boot["clock_offset"], True
         self._listener = database.Listener(folder, self._sandbox.effects)
@@ -47,6 +54,10 @@ class Instance:
         #: The uptime at which the simulator's one timer fires.
         self._timer: int | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._after_setup = after_setup
+        self.watcher = background.Watcher()
+        if Models.since_4:
+            self.watcher.install()
         self._follow_callbacks()
 
     def answer(self, event: dict[str, Any]) -> str:
@@ -57,6 +68,9 @@ class Instance:
         try:
             self._dispatch(event)
             SCHEDULER.run(self._after_thread)
+            if self.watcher.needs_review():
+                SCHEDULER.spawn(self.watcher.review)
+                SCHEDULER.run(self._after_thread)
             self._set_timer()
         except Blocked as blocked:
             if blocked.frame is not None:
@@ -95,7 +109,7 @@ class Instance:
             vars(thread).update(run=execute, is_execution=True)
             thread.start()
         if next(self._events) % EVENTS_PER_COLLECTION == 0:
-            SCHEDULER.spawn(gc.collect)
+            SCHEDULER.spawn(_collect)
 
     def _set_timer(self) -> None:
         """A timer that fires too early is harmless, and most waits end before their timeout."""
@@ -121,16 +135,22 @@ class Instance:
             task, context = getattr(handle._callback, "__self__", None), handle._context
             run(handle)
             is_task = isinstance(task, asyncio.Task)
+            if is_task and Models.since_4:
+                self.watcher.notice(task, context.get(ORIGIN))
             self._transfer(context.get(ORIGIN), lambda: places.awaiters(task) if is_task else ())
 
         handle_type._run = run_and_transfer
 
     def _execute(self, context: Context, start: dict[str, Any]) -> None:
         ORIGIN.set(context)
+        if context._is_served:
+            self.watcher.begin(context)
         while True:
             result, reason = None, None
             losses_before = database.Listener.losses
             try:
+                for prepare in REGISTRY.before_each:
+                    prepare(context)
                 result = self._call(context, start)
             except SystemExit as request:
                 raise RuntimeError(f"the application exits with {request.code!r}") from request
@@ -141,10 +161,13 @@ class Instance:
                 print("".join(traceback.format_exception_only(error)), end="")
             finally:
                 for clean_up in REGISTRY.after_each:
-                    clean_up()
+                    clean_up(context)
             if reason is None or not start.get("boot"):
                 break
             time.sleep(RESTART_SECONDS)
+        self.watcher.end(context)
+        if start["on"] == "setup":
+            self._after_setup()
         self.add(context._effect("end", result if type(result) is dict else {}, reason=reason))
 
     def _call(self, context: Context, start: dict[str, Any]) -> Any:

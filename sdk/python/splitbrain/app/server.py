@@ -21,7 +21,7 @@ from typing import Any, NoReturn
 
 from .. import clocks, debugger, entropy, isolation, runtime, wire
 from ..isolation import Sandbox
-from . import containment, database, processes, threads
+from . import addresses, cancellation, containment, database, files, processes, threads
 from .handlers import REGISTRY
 from .instance import Instance
 from .scheduler import SCHEDULER
@@ -32,15 +32,32 @@ IMPORT_TIME = 1_767_225_600 * 10**9
 _REMOVER = 'trap "" HUP INT TERM; cat >/dev/null; rm -rf -- "$1"'
 
 
+#: The file, beside an instance's socket, with the warnings to give when the instance ends.
+_WARNINGS = "warnings"
+
+
+class _Workspace:
+    """This process's private folder."""
+
+    folder: str
+    remover: subprocess.Popen[bytes]
+    store: files.Store
+
+
 def prepare() -> None:
     """Takes over the process. It must come before the application's import."""
     for name in filter(sys.modules.__contains__, database.DRIVERS):
         raise ImportError(f"import splitbrain.app before {name}, and before your application")
+    _Workspace.folder = tempfile.mkdtemp(prefix="splitbrain-")
+    _Workspace.remover = _start_remover(_Workspace.folder)
+    _Workspace.store = files.Store(_Workspace.folder)
     signal.signal(signal.SIGTERM, _report_hang)
     isolation.install_for_one_node()
     Sandbox.current.now = IMPORT_TIME
     for module in (containment, processes, database, threads, clocks, entropy, debugger):
         module.install()
+    cancellation.install()
+    addresses.install()
 
 
 def _report_hang(number: int, frame: FrameType | None) -> None:
@@ -58,12 +75,15 @@ class _Fork:
         with contextlib.suppress(FileNotFoundError):
             os.unlink(os.path.join(folder, os.path.basename(database.SOCKET)))
         os.makedirs(folder, exist_ok=True)
+        self.run: int | None = boot.get("run")
+        self._warnings = os.path.join(folder, _WARNINGS)
+        run_files = _Workspace.store.run(self.run)
         ours, theirs = socket.socketpair()
         self._pid: int | None = os.fork()
         if self._pid == 0:
             for other in (ours, *inherited):
                 other.close()
-            _run_instance(boot, folder, theirs)
+            _run_instance(boot, folder, run_files, theirs)
         theirs.close()
         self._lines = ours.makefile("rwb")
         ours.close()
@@ -87,19 +107,36 @@ class _Fork:
             return None
         processes.Real.kill(pid, signal.SIGKILL)
         self.close()
-        return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+        status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+        with contextlib.suppress(FileNotFoundError), open(self._warnings) as lines:
+            os.unlink(self._warnings)
+            for line in lines:
+                wire.warn(line.rstrip("\n"))
+        return status
 
 
-def _run_instance(boot: dict[str, Any], folder: str, channel: socket.socket) -> NoReturn:
+def _leave_warnings(warnings: list[str]) -> None:
+    """A fork is killed without notice, so the fork server gives its last warnings."""
+    with open(f"{database.HOST}/{_WARNINGS}", "w") as file:
+        file.writelines(f"{one}\n" for one in warnings)
+
+
+def _run_instance(
+    boot: dict[str, Any], folder: str, run_files: files.Run, channel: socket.socket
+) -> NoReturn:
     try:
         gc.disable()
-        instance, printed = Instance(boot, folder), runtime.Printed()
+        instance, printed = Instance(boot, folder, _Workspace.store.publish), runtime.Printed()
+        run_files.enter(boot["seed"])
         for stream in (sys.stdout, sys.stderr):
             vars(stream)["write"] = printed.write  # A log handler may hold the stream.
+        warnings: list[str] = []
         for line in channel.makefile("rb"):
-            channel.sendall(
-                instance.answer(wire.decode(line.decode())).encode(errors="replace") + b"\n"
-            )
+            reply = instance.answer(wire.decode(line.decode()))
+            if warnings != instance.watcher.warnings():
+                warnings = instance.watcher.warnings()
+                _leave_warnings(warnings)
+            channel.sendall(reply.encode(errors="replace") + b"\n")
     except BaseException:
         os.write(2, traceback.format_exc().encode(errors="replace"))
     os._exit(0)
@@ -133,8 +170,7 @@ def _start_remover(folder: str) -> subprocess.Popen[bytes]:
 
 
 def serve(connection: wire.Wire) -> NoReturn:
-    folder, forks = tempfile.mkdtemp(prefix="splitbrain-"), dict[int, _Fork]()
-    remover = _start_remover(folder)
+    folder, forks = _Workspace.folder, dict[int, _Fork]()
     for event in connection:
         kind, number = event["on"], event.get("node", 0)
         if kind == "hello":
@@ -143,10 +179,12 @@ def serve(connection: wire.Wire) -> NoReturn:
         if kind == "boot":
             if number in forks:
                 forks.pop(number).kill()
+            _Workspace.store.keep_only([event.get("run"), *(one.run for one in forks.values())])
             forks[number] = _Fork(event, f"{folder}/{number}", [connection, *forks.values()])
         connection.send("{}" if kind == "inspect" else forks[number].exchange(event))
     for fork in forks.values():
         fork.kill()
-    remover.communicate()
+    _Workspace.store.keep_only([])
+    _Workspace.remover.communicate()
     # The application's threads have never started here, so its exit handlers would wait for ever.
     os._exit(0)
