@@ -16,10 +16,10 @@ PROJECTS = ROOT / "tests/server/applications"
 def test_oscar_oversells_and_loses_a_count(splitbrain):
     scenario, program = PROJECTS / "oscar.ron", PROJECTS / "oscar_sim.py"
     output = " ".join(splitbrain("run", scenario, program=program).split())
-    assert re.search(r"SELECT … FROM partner_stockrecord [^\[]*\[oscar/\S+\.py:\d+\]", output), (
-        output
-    )
-    assert re.search(r"UPDATE partner_stockrecord [^\[]*\[oscar/\S+\.py:\d+\]", output), output
+    assert re.search(
+        r"SELECT … FROM partner_stockrecord [^\[]*\[oscar/\S+\.py:\d+ from ", output
+    ), output
+    assert re.search(r"UPDATE partner_stockrecord [^\[]*\[oscar/\S+\.py:\d+ from ", output), output
     assert len(program.read_text().splitlines()) <= 25
 
 

@@ -85,7 +85,12 @@ def test_a_recording_of_a_python_service_replays(released):
 @pytest.mark.parametrize(
     ("recording", "program"), [("shop.run", "sim.py"), ("tasks.run", "tasks.py")]
 )
-def test_a_recording_of_an_application_reproduces(released, recording, program):
+@pytest.mark.parametrize("sdk", ["released", "repository"])
+def test_a_recording_of_an_application_reproduces(released, packages, recording, program, sdk):
+    if sdk == "repository":
+        shutil.rmtree(released.folder / "splitbrain")
+        released.environment["PYTHONPATH"] = f"{ROOT / 'sdk/python'}:{packages}"
+
     saved = read_json(released.folder / recording)
     now = record_again(released, saved, program)
 
