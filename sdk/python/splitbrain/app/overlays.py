@@ -10,6 +10,7 @@ from __future__ import annotations
 import ctypes
 import os
 import re
+import stat
 from collections.abc import Iterable
 
 _CLONE_NEWNS, _CLONE_NEWUSER = 0x20000, 0x10000000
@@ -65,17 +66,27 @@ def is_within(path: str, folder: str) -> bool:
 
 
 def coverable(folders: Iterable[str]) -> list[str]:
-    """Returns the outermost folders that have no mount inside, which an overlay would hide."""
+    """Returns the folders under which an overlay changes nothing else, outer ones first."""
     with open("/proc/self/mountinfo", errors="surrogateescape") as lines:
         escaped = [line.split(" ")[4] for line in lines]
     mounts = {re.sub(r"\\(\d{3})", lambda code: chr(int(code[1], 8)), one) for one in escaped}
 
-    chosen: list[str] = []
-    for folder in sorted({os.path.realpath(one) for one in folders if os.path.isdir(one)}):
-        has_mounts = any(is_within(one, folder) for one in mounts - {folder})
-        if not has_mounts and not any(is_within(folder, one) for one in chosen):
-            chosen.append(folder)
-    return chosen
+    existing = {os.path.realpath(one) for one in folders if os.path.isdir(one)}
+    foreign = {one for one in existing if not _can_copy_files_of(one)}
+    # An overlay would hide the mounts inside its folder.
+    return sorted(
+        folder
+        for folder in existing - foreign
+        if not any(is_within(one, folder) for one in (mounts | foreign) - {folder})
+    )
+
+
+def _can_copy_files_of(folder: str) -> bool:
+    """A user namespace can copy only the files of its one user and group. The owner of a folder
+    indicates that of its files, unless it is shared like `/tmp`."""
+    status = os.stat(folder)
+    is_own = (status.st_uid, status.st_gid) == (os.geteuid(), os.getegid())
+    return is_own or os.geteuid() == 0 or bool(status.st_mode & stat.S_ISVTX)
 
 
 def mount(folder: str, storage: str) -> str | None:
