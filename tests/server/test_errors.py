@@ -1,7 +1,9 @@
 """An exception fails only its request if a fault or a timeout explains it, and otherwise the seed."""
 
+import sys
+
 import pytest
-from test_applications import program, scenario
+from test_applications import CELERY, celery_scenario, program, scenario
 
 TOP = """
 import asyncio, concurrent.futures, threading, time, asyncpg, psycopg, psycopg2
@@ -174,6 +176,29 @@ def test_a_thread_calls_the_excepthook(splitbrain):
     run(splitbrain, work)
 
 
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="`Thread(context=)` needs Python 3.14")
+def test_a_thread_runs_in_its_given_context(splitbrain):
+    work = """
+        variable, context, seen = contextvars.ContextVar("v"), contextvars.Context(), []
+        context.run(variable.set, 5)
+        thread = threading.Thread(target=lambda: seen.extend([variable.get(), app.context()]), context=context)
+        thread.start()
+        thread.join()
+        assert seen == [5, ctx]"""
+    run(splitbrain, work, top="import contextvars")
+
+
+def test_a_celery_task_raises_an_outage_on_purpose(splitbrain):
+    top = CELERY.replace("raise self.retry(countdown=2)", "raise ConnectionError")
+    top += "app.celery('__main__:queue', queue='jobs')"
+    written = program(splitbrain, "count.delay(ctx.fields['order'], {})", top=top)
+    output = splitbrain(
+        "run", splitbrain.write("s.ron", celery_scenario()), program=written, code=1
+    )
+    assert "VIOLATED" in output
+    assert "the program failed" not in output
+
+
 HOLDERS = """
 tasks = set()
 class Service:
@@ -191,6 +216,9 @@ LOST = {
     "callback": "asyncio.get_running_loop().call_soon({}.pop, 'missing')",
     "executor": "pool.submit({}.pop, 'missing')",
     "kept_executor": "tasks.add(pool.submit({}.pop, 'missing'))",
+    "kept_gather": "tasks.add(asyncio.gather(bug()))",
+    "kept_in_executor": "tasks.add(asyncio.get_running_loop().run_in_executor(None, {}.pop, 'missing'))",
+    "executor_callback": "pool.submit(int).add_done_callback(lambda _: {}['missing'])",
     "threadsafe": "asyncio.run_coroutine_threadsafe(bug(), asyncio.get_running_loop())",
 }
 

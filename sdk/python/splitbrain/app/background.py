@@ -10,12 +10,13 @@ import asyncio
 import concurrent.futures
 import dataclasses
 import gc
+import os
 import traceback
 import weakref
 from typing import Any
 
 from .. import sources
-from . import holders, places
+from . import holders
 from .errors import reason_of
 from .handlers import Context
 from .scheduler import ORIGIN, SCHEDULER
@@ -71,9 +72,17 @@ class Watcher:
 
     def notice(self, future: Any, origin: Context | None) -> None:
         """Takes a future that may have just ended."""
-        if _is_unread(future) and _is_bug(future._exception):
+        if not _is_unread(future) or any(one.future() is future for one in self._suspects):
+            return
+        if _is_bug(future._exception):
             self._suspects.append(_Suspect(weakref.ref(future), origin, _warning(future)))
             self._is_review_due = True
+
+    def after_callback(self, handle: Any, origin: Context | None) -> None:
+        """Takes a callback of asyncio. It may be a task's step, or have ended its argument."""
+        for one in (getattr(handle._callback, "__self__", None), *(handle._args or ())):
+            if issubclass(type(one), asyncio.Future):
+                self.notice(one, origin)
 
     def needs_review(self) -> bool:
         """Returns whether to run `review`. Call it when all threads are parked."""
@@ -90,12 +99,15 @@ class Watcher:
 
     def warnings(self) -> list[str]:
         """Returns what to warn of if the instance ends now."""
+        if SCHEDULER.error is not None:
+            return []
         abandoned = {one.warning for one in self._suspects if one.origin not in self._running}
         return sorted(abandoned | self._warnings)
 
     def _report(self, future: Any, origin: Context | None) -> None:
         # Code that has caught the first error of a batch need not look at the others.
-        if (origin, type(future._exception)) in self._retrieved:
+        is_of_executor = isinstance(future, concurrent.futures.Future)
+        if is_of_executor and (origin, type(future._exception)) in self._retrieved:
             self._warnings.add(_warning(future))
         else:
             _fail(future._exception)
@@ -109,11 +121,17 @@ class Watcher:
             if details.keys() & {"future", "handle", "task"} and _is_bug(details.get("exception")):
                 _fail(details["exception"])
 
+        def set_and_notice(future: Any, exception: BaseException) -> None:
+            asyncio.Future.set_exception(future, exception)
+            self.notice(future, ORIGIN.get())
+
         loop_type.call_exception_handler = report_and_check
+        # `gather` retrieves the exception of a task, and passes it to this future.
+        vars(asyncio.tasks)["_GatheringFuture"].set_exception = set_and_notice
 
     def _watch_executors(self) -> None:
         future_type: Any = concurrent.futures.Future
-        set_exception = future_type.set_exception
+        set_exception, add_callback = future_type.set_exception, future_type.add_done_callback
 
         def set_and_notice(future: Any, exception: BaseException | None) -> None:
             vars(future).setdefault("_log_traceback", True)
@@ -124,6 +142,18 @@ class Watcher:
         def finalize(future: Any) -> None:
             if _is_unread(future) and _is_bug(future._exception):
                 self._report(future, future._origin)
+
+        def add_checked_callback(future: Any, fn: Any) -> None:
+            def call(done: Any) -> None:
+                try:
+                    fn(done)
+                except Exception as error:
+                    # The callback of `wrap_future` fails if its loop has closed, which is harmless.
+                    if getattr(fn, "__module__", None) != "asyncio.futures" and _is_bug(error):
+                        _fail(error)
+                    raise
+
+            add_callback(future, call)
 
         def reading(method: Any) -> Any:
             def call(future: Any, *arguments: Any, **options: Any) -> Any:
@@ -139,6 +169,7 @@ class Watcher:
             return call
 
         future_type.set_exception, future_type.__del__ = set_and_notice, finalize
+        future_type.add_done_callback = add_checked_callback
         for name in ("cancel", "exception", "result"):
             setattr(future_type, name, reading(getattr(future_type, name)))
 
@@ -150,6 +181,6 @@ def _warning(future: Any) -> str:
     code = own[-1] if own else frames[-1].f_code
     return (
         f"background work died of {type(error).__name__} in {code.co_name} "
-        f"({places._short_path(code.co_filename)}), and no code had retrieved the exception when "
+        f"({os.path.basename(code.co_filename)}), and no code had retrieved the exception when "
         "its instance ended: await the task, or call its `result()`, to see the traceback"
     )

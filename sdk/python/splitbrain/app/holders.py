@@ -25,10 +25,12 @@ _CONTAINERS = (deque, dict, list, set)
 
 def are_write_only(reference: weakref.ref[Any]) -> bool:
     """Returns whether every reference to a future is under a name that the project never reads."""
-    future, probe = reference(), object()
+    # Versions of Python count a local variable differently, but an item of a list alike.
+    items = [reference(), object()]
+    references = sys.getrefcount(items[0]) - sys.getrefcount(items[1])
+    future = items[0]
     if future is None:
         return False
-    references = sys.getrefcount(future) - sys.getrefcount(probe)
 
     modules = [one for one in list(sys.modules.values()) if _is_project_module(one)]
     holders = [(name, value) for name, value in _variables(modules) if _count(future, value)]

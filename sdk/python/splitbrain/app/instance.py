@@ -135,8 +135,8 @@ class Instance:
             task, context = getattr(handle._callback, "__self__", None), handle._context
             run(handle)
             is_task = isinstance(task, asyncio.Task)
-            if is_task and Models.since_4:
-                self.watcher.notice(task, context.get(ORIGIN))
+            if Models.since_4:
+                self.watcher.after_callback(handle, context.get(ORIGIN))
             self._transfer(context.get(ORIGIN), lambda: places.awaiters(task) if is_task else ())
 
         handle_type._run = run_and_transfer
