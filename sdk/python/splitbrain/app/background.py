@@ -36,8 +36,8 @@ def _is_unread(future: Any) -> bool:
     return bool(getattr(future, "_log_traceback", False))
 
 
-def _fail(error: BaseException) -> None:
-    SCHEDULER.error = SCHEDULER.error or error
+def _fail(error: BaseException, origin: Context | None = None) -> None:
+    SCHEDULER.fail(error, origin or ORIGIN.get())
 
 
 def _is_bug(error: BaseException | None) -> bool:
@@ -110,7 +110,7 @@ class Watcher:
         if is_of_executor and (origin, type(future._exception)) in self._retrieved:
             self._warnings.add(_warning(future))
         else:
-            _fail(future._exception)
+            _fail(future._exception, origin)
 
     def _watch_loops(self) -> None:
         loop_type: Any = asyncio.BaseEventLoop

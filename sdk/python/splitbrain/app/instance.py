@@ -80,7 +80,7 @@ class Instance:
         if sandbox.refusal is not None:
             failure = runtime._refusal_failure(sandbox.refusal)
         elif SCHEDULER.error is not None:
-            failure = failures.describe(SCHEDULER.error)
+            failure = failures.describe(SCHEDULER.error, SCHEDULER.error_origin)
         return sandbox.effects.take(failure)
 
     def add(self, effect: dict[str, Any]) -> None:

@@ -43,7 +43,7 @@ def innermost(frames: Iterable[FrameType]) -> str | None:
     for frame in frames:
         if frame.f_globals.get("__name__", "").partition(".")[0] in _CARRIERS:
             continue
-        place = f"{_short_path(frame.f_code.co_filename)}:{frame.f_lineno}"
+        place = f"{short_path(frame.f_code.co_filename)}:{frame.f_lineno}"
         if sources.is_project(frame.f_code.co_filename):
             return f"{library} from {place}" if library else place
         library = library or place
@@ -51,7 +51,7 @@ def innermost(frames: Iterable[FrameType]) -> str | None:
 
 
 @functools.cache
-def _short_path(path: str) -> str:
+def short_path(path: str) -> str:
     """Returns a path from the current folder, or for an installed package from its own."""
     for marker in ("site-packages", "dist-packages"):
         if f"/{marker}/" in path:

@@ -67,6 +67,8 @@ class Scheduler:
         self.current: Worker | None = None
         #: The first exception that a thread has not caught.
         self.error: BaseException | None = None
+        #: The execution that this thread worked for.
+        self.error_origin: Any = None
         self._ready: deque[Worker] = deque()
         #: The uptime at which each parked thread wakes, and the tests that wake it sooner.
         self._deadlines: dict[Worker, int] = {}
@@ -113,6 +115,10 @@ class Scheduler:
             self._deadlines.pop(worker, None)
             self._tests.pop(worker, None)
             self._ready.append(worker)
+
+    def fail(self, error: BaseException, origin: Any) -> None:
+        if self.error is None:
+            self.error, self.error_origin = error, origin
 
     def next_deadline(self) -> int | None:
         return min(self._deadlines.values(), default=None)
@@ -169,7 +175,7 @@ class Scheduler:
         try:
             worker.body()
         except BaseException as error:
-            self.error = self.error or error
+            self.fail(error, ORIGIN.get())
         worker.streak = None
         del worker.body
         worker.has_returned = True
