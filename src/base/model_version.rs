@@ -18,7 +18,9 @@ impl ModelVersion {
     pub(crate) const UNSTATED: Self = Self(1);
     /// Corrects where the databases, calls and presets of `System` differed from the products.
     pub(crate) const V3: Self = Self(3);
-    pub(crate) const CURRENT: Self = Self::V3;
+    /// Corrects where applications and a real server behaved differently than outside the simulator.
+    pub(crate) const V4: Self = Self(4);
+    pub(crate) const CURRENT: Self = Self::V4;
 }
 
 impl Default for ModelVersion {

@@ -17,15 +17,18 @@ mod instance;
 pub(crate) mod json;
 mod setup;
 
-pub(crate) use child::with_fresh_child;
+pub(crate) use child::{begin_run, run_number, with_fresh_child};
 pub(crate) use instance::{Call, Instance};
 pub(crate) use setup::Setup;
 
 use crate::{
-    base::text::{
-        diagnostic::{Code, Diagnostic},
-        sanitize::sanitize_lines,
-        source::Span,
+    base::{
+        model_version::ModelVersion,
+        text::{
+            diagnostic::{Code, Diagnostic},
+            sanitize::sanitize_lines,
+            source::Span,
+        },
     },
     engine::api::{
         declarations::LoadContext,
@@ -41,6 +44,12 @@ const VERSION: u32 = 1;
 /// Fails the current seed on behalf of the user's program. The first line identifies the failure.
 pub(crate) fn fail_seed(text: &str) -> ! {
     std::panic::resume_unwind(Box::new(ProgramFailure(format!("{FAILURE_PREFIX}{text}"))))
+}
+
+/// Returns the members that only an application's `boot` has, each preceded by a comma.
+pub(crate) fn application_boot(version: ModelVersion, run: u64) -> String {
+    let models = (ModelVersion::V4 <= version).then(|| format!(r#","models":{version}"#));
+    format!(r#","run":{run}{}"#, models.unwrap_or_default())
 }
 
 /// The user's program, as one protocol uses it.

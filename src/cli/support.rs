@@ -19,8 +19,12 @@ pub(super) mod postgres;
 pub(super) mod program;
 pub(super) mod schema_files;
 pub(super) mod shell;
+#[cfg(unix)]
+mod stopwatch;
 mod stray;
 pub(super) mod summary;
+#[cfg(unix)]
+mod temporary_folder;
 pub(super) mod threads;
 pub(super) mod unoptimized;
 pub(super) mod walk;

@@ -12,7 +12,7 @@
 use super::{
     screen::CostTotals,
     spans::simulated_until,
-    story::{Faults, Story, step_lines},
+    story::{Faults, Story, can_explain, step_lines},
 };
 use crate::{
     checkers::CheckResult,
@@ -47,7 +47,7 @@ pub(crate) fn accounted_run<'a>(
     let mut object =
         RunJson { account: Some(account), ..run_json(run, scenario, verdict, expected) };
     for (check, result) in object.checks.iter_mut().zip(&run.judgements) {
-        if let Some(witness) = check.witness.as_mut().filter(|_| !run.has_panicked()) {
+        if let Some(witness) = check.witness.as_mut().filter(|_| can_explain(run)) {
             let story = Story::about(run, result, Faults::Nearby);
             witness.story = story.map(|story| step_lines(&story.steps));
         }

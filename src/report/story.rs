@@ -14,6 +14,7 @@
 
 mod activity;
 mod deliveries;
+mod exception;
 mod executions;
 mod exposure;
 mod facts;
@@ -198,6 +199,12 @@ pub(crate) fn record(plan: &Plan, seed: Seed, events: Option<u64>) -> Option<Run
     Some(runner.run(seed, Recording::Full)).filter(|run| run.counters.events < STORY_EVENTS_MAX)
 }
 
+/// Returns whether the steps of a run can explain its failure. Those of a panic cannot, unless a
+/// program's handler has raised an exception.
+pub(crate) fn can_explain(run: &Run) -> bool {
+    !run.has_panicked() || exception::raised(run).is_some()
+}
+
 /// Returns the handlers of the slice of a system's violation, and the roles of its nodes.
 pub(crate) fn involved(run: &Run, property: &str) -> (Vec<Symbol>, Vec<&'static str>) {
     let result = run.judgements.iter().find(|result| result.property == property);
@@ -258,8 +265,12 @@ impl Story {
     /// Returns `None` unless the result is a violation.
     pub(crate) fn about(run: &Run, result: &CheckResult, faults: Faults<'_>) -> Option<Self> {
         let Verdict::Violated(witness) = &result.verdict else { return None };
-        let mut subject = match run.catalog.architecture() {
-            Some(_) => system::subject(run, result.property, witness),
+        let raised = exception::raised(run);
+        let mut subject = match raised {
+            Some(note) => exception::subject(run, note),
+            None if run.catalog.architecture().is_some() => {
+                system::subject(run, result.property, witness)
+            }
             None => facts::subject(run, result.property, witness),
         };
         subject.candidates.extend(faults::candidates(run, &subject, faults));

@@ -167,6 +167,7 @@ impl<'p> Worker<'p> {
             }
             Err(panic) => {
                 self.record_faults(stats);
+                self.tally.add(&self.primary.simulation().counters().tally);
                 vec![(Fingerprint::of_panic(panic, &self.plan.catalog), one_line(panic))]
             }
         };

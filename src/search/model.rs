@@ -19,7 +19,10 @@ use crate::{
 
 /// Returns whether a finding needs all seeds. The runs have already reported the defects.
 fn withholds_passes(finding: &ModelFinding<'_>) -> bool {
-    matches!(finding.kind, FindingKind::NeverWorked | FindingKind::NeverDelivered)
+    matches!(
+        finding.kind,
+        FindingKind::NeverWorked | FindingKind::NeverDelivered | FindingKind::NeverEnded
+    )
 }
 
 /// Leaves each property that no seed violated unknown, if a part of the model never worked. The

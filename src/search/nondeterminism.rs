@@ -25,7 +25,7 @@ use crate::{
 
 /// The usual reasons that a program behaves differently in two runs of one seed.
 pub(super) const LIKELY_CAUSES: &str = "likely causes: state in a library that outlives a \
-    run, the order of a set of objects, files, process ids, or real entropy, clocks, threads or \
+    run, the order of a set of objects, an address such as `id(x)`, files, process ids, or real entropy, clocks, threads or \
     sockets (in Python, those of an extension module)";
 
 const SQL_CAUSES: &str = "likely causes: the real clock, as in 'now'::timestamptz or in SQL that a routine \
@@ -33,6 +33,8 @@ const SQL_CAUSES: &str = "likely causes: the real clock, as in 'now'::timestampt
 
 /// The maximum number of characters shown of an event's text.
 const TEXT_MAX: usize = 160;
+/// The number of characters shown before and after the start of a difference.
+const CONTEXT: usize = 30;
 
 /// Runs a seed of a scenario with a program twice, and describes the first difference, if any.
 pub(crate) fn find(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<String> {
@@ -45,7 +47,10 @@ pub(crate) fn find(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<Stri
     };
     let one = record()?;
     let other = with_fresh_child(record)?;
-    if let Some(statement) = differing_statement(&one.run, &other.run) {
+    let requests = differing_requests(&one.run, &other.run);
+    if let Some([Executed { sql: statement, .. }, _]) =
+        requests.filter(|[one, other]| one.request == other.request)
+    {
         return Some(format!(
             "the SQL is not deterministic: two runs get different results from `{statement}`; {SQL_CAUSES}"
         ));
@@ -55,10 +60,17 @@ pub(crate) fn find(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<Stri
     let same = entries.iter().zip(others).take_while(|(one, other)| one.word == other.word).count();
     let difference = if same < entries.len().max(others.len()) {
         let [first, second] = [entries, others].map(|entries| describe(plan, entries.get(same)));
-        format!(
-            "two runs first differ at event #{}: {first} in one, {second} in the other",
-            same + 1
-        )
+        let texts = [entries, others].map(|entries| entries.get(same).map_or("", |it| &*it.text));
+        // A trace abbreviates statements, and a description clips the trace's text.
+        let texts = requests.map_or(texts, |requests| requests.map(|request| request.whole));
+        let event = format!("two runs first differ at event #{}", same + 1);
+        match around_difference(texts).filter(|_| first == second) {
+            Some([one, other]) => {
+                format!("{event}, {first}: it has `{one}` in one, `{other}` in the other")
+            }
+            None if first == second => format!("{event}, {first}, in bytes that are not shown"),
+            None => format!("{event}: {first} in one, {second} in the other"),
+        }
     } else if let Some(difference) = differing_report(plan, &one.run, &other.run) {
         difference
     } else if one.fingerprints() != other.fingerprints() {
@@ -72,17 +84,35 @@ pub(crate) fn find(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<Stri
     })
 }
 
-/// Returns the first request to a server that got another answer, if all before it were the same.
-fn differing_statement<'a>(one: &'a Run, other: &'a Run) -> Option<&'a str> {
+/// A request to a server, with the digests of its bytes and of its answer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Executed<'a> {
+    sql: &'a str,
+    whole: &'a str,
+    request: u64,
+    answer: u64,
+}
+
+/// Returns the first requests to a server that differ, or that get different answers.
+fn differing_requests<'a>(one: &'a Run, other: &'a Run) -> Option<[Executed<'a>; 2]> {
     let [ones, others] = [one, other].map(|run| {
-        run.counters.work.iter().filter_map(|note| match &note.work {
-            Work::Executed { sql, digests } => Some((sql.as_str(), *digests)),
+        run.counters.work.iter().filter_map(|note| match note.work {
+            Work::Executed { ref sql, ref whole, digests: [request, answer] } => {
+                Some(Executed { sql, whole, request, answer })
+            }
             _ => None,
         })
     });
-    let ((sql, [request, _]), (_, [other_request, _])) =
-        ones.zip(others).find(|(one, other)| one != other)?;
-    (request == other_request).then_some(sql)
+    ones.zip(others).find(|(one, other)| one != other).map(Into::into)
+}
+
+/// Returns the part of each text around their first difference, if they have one.
+fn around_difference(texts: [&str; 2]) -> Option<[String; 2]> {
+    let [one, other] = texts;
+    let same = one.chars().zip(other.chars()).take_while(|(one, other)| one == other).count();
+    let excerpt =
+        |text: &str| text.chars().skip(same.saturating_sub(CONTEXT)).take(2 * CONTEXT).collect();
+    (one != other).then(|| texts.map(excerpt))
 }
 
 fn differing_report(plan: &Plan, one: &Run, other: &Run) -> Option<String> {

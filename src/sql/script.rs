@@ -162,6 +162,12 @@ impl<'a> Iterator for Script<'a> {
     }
 }
 
+/// Returns the lexemes of each statement of a query.
+pub(super) fn statements(text: &str) -> impl Iterator<Item = Vec<Lexeme<'_>>> {
+    let mut script = Script::new(text);
+    std::iter::from_fn(move || Some(script.read_lexemes()).filter(|lexemes| !lexemes.is_empty()))
+}
+
 /// Returns whether a script stores rows with `COPY` or `INSERT`.
 pub(crate) fn has_rows(text: &str) -> bool {
     Script::new(text)

@@ -8,26 +8,33 @@
 //! `cli` implements the three traits, and owns the processes and sockets. Everything here is a
 //! function of the server's answers.
 
+mod answer;
+mod autocommit;
+mod binary;
 mod catalog;
 mod changes;
 mod connection;
 mod display;
+mod dump;
 mod proxy;
 mod rewrite;
 mod statement;
+mod timeouts;
 mod usage;
 mod values;
 pub(crate) mod wire;
 
 pub(crate) use self::{
+    answer::Answer,
     catalog::{DATABASE, START, SchemaCache, ServerSchema, TemplateBuilder, problem_of},
-    changes::RowIds,
-    connection::Answer,
+    changes::{Commits, RowIds, SchemaChange},
     display::{ClientRequest, RequestReader, equalities},
+    dump::ScriptSource,
     proxy::{Client, ConnectionId, Proxy, QueryResult},
     statement::{Describer, ServerQuery, ServerStatement},
 };
 
+use crate::base::model_version::ModelVersion;
 use std::{fmt::Debug, panic::RefUnwindSafe, sync::Arc};
 
 /// The installed PostgreSQL.
@@ -36,7 +43,7 @@ pub(crate) trait Server: Debug + Send + Sync + RefUnwindSafe {
     fn version(&self) -> &str;
 
     /// Returns an empty database, to be filled and sealed.
-    fn create(&self) -> Result<Box<dyn Database>, Failure>;
+    fn create(&self, version: ModelVersion) -> Result<Box<dyn Database>, Failure>;
 
     /// The schemas that this command has loaded.
     fn schemas(&self) -> &SchemaCache;
@@ -66,6 +73,15 @@ pub(crate) enum Role {
     Observer,
 }
 
+/// What a stopped backend waits for.
+#[derive(Clone, Debug)]
+pub(crate) enum Wait {
+    /// `context` lists the routines that it is in, innermost first, as the server logs them.
+    Lock { context: String },
+    /// A `DEFERRABLE` transaction waits until no serializable writer could conflict with it.
+    Snapshot,
+}
+
 /// One database. Dropping it ends its connections.
 pub(crate) trait Database {
     /// Returns the backend, unless the server rejects the parameters, and the server's messages.
@@ -78,12 +94,20 @@ pub(crate) trait Database {
     /// Sets the time of the next statement and of its transaction, in microseconds since the Unix epoch.
     fn set_clock(&mut self, statement: i64, transaction: i64) -> Result<(), Failure>;
 
+    /// Tells SQL the process id by which clients know each backend.
+    fn set_process_ids(&mut self, ids: &[(u32, Backend)]) -> Result<(), Failure>;
+
     /// Queues bytes, which `receive` transmits.
     fn send(&mut self, backend: Backend, bytes: &[u8]);
 
-    /// Lets a backend run until its next message. Returns `None` if it waits for a lock instead; it is
-    /// then stopped until the next call, even if it is granted the lock.
+    /// Lets a backend run until its next message. Returns `None` if it waits instead; it is then
+    /// stopped until the next call, even if it is granted its lock.
     fn receive(&mut self, backend: Backend) -> Result<Option<wire::Message>, Failure>;
+
+    fn wait_of(&self, backend: Backend) -> Option<&Wait>;
+
+    /// Creates a role that cannot log in, and makes the owner a member of it.
+    fn add_role(&mut self, name: &str) -> Result<(), Failure>;
 
     /// Makes a waiting backend's statement fail when it continues.
     fn cancel(&mut self, backend: Backend);
@@ -130,6 +154,10 @@ impl Failure {
             message,
             "use now() or clock_timestamp(), which show virtual time",
         )
+    }
+
+    pub(crate) fn unsupported(what: &str, help: &str) -> Self {
+        Self::new(FailureKind::Unsupported, format!("{what} is not simulated"), help)
     }
 
     fn during(mut self, statement: &str) -> Self {

@@ -80,7 +80,7 @@ def test_two_sweeps_have_one_checksum(splitbrain, name):
         "UPDATE t SET at = 'today'",
         "UPDATE t SET at = timeofday()::timestamptz",
         "UPDATE t SET at = concat('no', 'w')::timestamptz",
-        "UPDATE t SET id = pg_backend_pid()",
+        "UPDATE t SET id = txid_current()",
     ],
 )
 @pytest.mark.parametrize("command", [("run",), ("sweep", "-n", 3)], ids=["run", "sweep"])

@@ -31,12 +31,15 @@ def test_a_shipped_scenario_has_the_same_verdict(splitbrain, path):
     "path", sorted(ROOT.glob("tests/server/scenarios/*.ron")), ids=lambda path: path.stem
 )
 def test_a_difference_from_the_built_in_database(splitbrain, path):
-    assert "races inside one are missed" in splitbrain("sweep", path, "-n", 5, "--verbose")
+    output = splitbrain("sweep", path, "-n", 5, "--verbose")
+    assert "races inside one are missed" not in output
 
 
 def test_the_job_queue_fails_and_its_repair_holds(splitbrain):
     splitbrain("sweep", JOB_QUEUE / "job_queue.ron", "-n", 5)
-    assert splitbrain("run", JOB_QUEUE / "job_queue.ron").count("ran SELECT claim_job") == 2
+    output = splitbrain("run", JOB_QUEUE / "job_queue.ron")
+    assert output.count("ran SELECT claim_job") == 2
+    assert "A routine runs as one step" in output
     splitbrain("sweep", JOB_QUEUE / "job_queue_repaired.ron", "-n", 40, "--chaos=aimed")
     assert "`--postgres`" in splitbrain("check", JOB_QUEUE / "job_queue.ron", server=False, code=2)
 

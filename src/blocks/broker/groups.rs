@@ -7,9 +7,9 @@
 //!   died with several events in flight ──▶ suspects ──▶ serve them one at a time
 //! ```
 //!
-//! A consumer is presumed to have died when it rejoins or its session times out. Any event in
-//! flight may have crashed it, so each is retried alone. Blaming the first event of each partition
-//! would dead-letter the neighbours of a poison event.
+//! A consumer is presumed to have died when it rejoins on a new connection or its session times out.
+//! Any event in flight may have crashed it, so each is retried alone. Blaming the first event of each
+//! partition would dead-letter the neighbours of a poison event.
 //!
 //! Group state is volatile. Partitions are assigned round-robin, so no assignment is stored.
 //! Commits need no fencing token: they are monotonic, and a consumer that has lost a partition has
@@ -46,6 +46,9 @@ struct DeliveredBatch {
     end_max: Offset,
     /// Whether the consumer has since polled without having processed the batch.
     polled: bool,
+    /// The consumer's connection at the time of sending, if it is known.
+    #[serde(skip_serializing)]
+    connection: Option<u16>,
 }
 
 /// A consumer: its group and its node.
@@ -97,7 +100,7 @@ impl<E: Clone> Broker<E> {
         }
         ctx.set_timer(config.settings.session_timeout, Timer::Session(group, from));
         self.groups.entry_or_default(group).members.insert(from);
-        if membership == MembershipStatus::Joins {
+        if membership == MembershipStatus::Joins && !self.is_late_join((group, from), ctx) {
             self.on_consumer_died((group, from), config, ctx);
         }
         let is_assignment_current = done
@@ -116,6 +119,15 @@ impl<E: Clone> Broker<E> {
             let partitions = self.assigned_partitions((group, from), config).collect();
             ctx.send(from, Message::Assigned { group, partitions });
         }
+    }
+
+    /// Returns whether a request to join comes from the same process that has the batches in flight.
+    /// A starting consumer repeats its request, and a copy can arrive after its first batch.
+    fn is_late_join<P: Host<E>>(&self, (group, node): GroupMember, ctx: &mut Ctx<'_, P>) -> bool {
+        let batches = self.groups.get(&group).into_iter().flat_map(|it| it.delivered.values());
+        let mut own = batches.filter(|batch| batch.consumer == Some(node));
+        let connection = ctx.connection_to(node);
+        connection.is_some() && own.all(|batch| batch.connection == connection)
     }
 
     /// Returns whether the consumer is already waiting at the end of the log, the common case.
@@ -220,7 +232,13 @@ impl<E: Clone> Broker<E> {
             group_state.delivered.get(&partition).map_or(first, |delivered| delivered.end_max);
         self.redelivered += end.min(previous_end_max).0.saturating_sub(first.0);
         let end_max = end.max(previous_end_max);
-        let delivered = DeliveredBatch { consumer: Some(to), end, end_max, polled: false };
+        let delivered = DeliveredBatch {
+            consumer: Some(to),
+            end,
+            end_max,
+            polled: false,
+            connection: ctx.connection_to(to),
+        };
         group_state.delivered.insert(partition, delivered);
         ctx.send(
             to,

@@ -182,11 +182,9 @@ impl Settings {
         matches!(self.dead_letters, DeadLetters::After(_))
     }
 
-    /// Returns whether a single consumer crash could exhaust an event's delivery attempts and
-    /// dead-letter it. The broker counts each delayed join request as another consumer crash.
+    /// Returns whether a few crashes of a consumer could exhaust an event's delivery attempts.
     pub(crate) fn dead_letters_early(&self) -> bool {
         matches!(self.dead_letters, DeadLetters::After(..5))
-            || self.poll_interval < Duration::from_millis(10)
     }
 
     /// Returns the settings that have no effect given the other values.

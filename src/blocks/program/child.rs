@@ -16,6 +16,17 @@ use std::{
 
 std::thread_local! {
     static CURRENT: RefCell<Option<Rc<Child>>> = const { RefCell::new(None) };
+    static RUN_NUMBER: Cell<u64> = const { Cell::new(1) };
+}
+
+/// Gives the instances that this thread boots from now on another `run_number`.
+pub(crate) fn begin_run() {
+    RUN_NUMBER.set(RUN_NUMBER.get() + 1);
+}
+
+/// Tells a child which of its instances belong to one run. It is no part of that run.
+pub(crate) fn run_number() -> u64 {
+    RUN_NUMBER.get()
 }
 
 /// A child process that has answered the greeting.

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     base::text::sanitize::sanitize_lines,
     blocks::prelude::*,
-    engine::{api::program::ExchangeError, sim::cancel::RunCancelled},
+    engine::{api::program::ExchangeError, observe::work::Work, sim::cancel::RunCancelled},
 };
 use serde::{Serialize, Serializer};
 use std::{cell::RefCell, fmt, panic::resume_unwind, rc::Rc};
@@ -99,7 +99,14 @@ impl Instance {
                 let performed = Object::parse(text).and_then(|mut effect| {
                     let mut failure = None;
                     match effect.required::<String>("do")?.as_str() {
-                        "fail" => failure = Some(failure_text(&mut effect, &printed)?),
+                        "fail" => {
+                            let text = failure_text(&mut effect, &printed)?;
+                            let task = effect.optional("task")?;
+                            let place = effect.optional("place")?;
+                            let message = || text.lines().next().unwrap_or_default().to_owned();
+                            ctx.note(|| Work::Raised { task, message: message(), place });
+                            failure = Some(text);
+                        }
                         "print" => {
                             let text: String = effect.required("text")?;
                             text.lines().for_each(|line| ctx.print(event, line));

@@ -23,6 +23,8 @@ pub(crate) enum FindingKind {
     NeverWorked,
     /// Likewise, but in a single run a fault may explain it.
     NeverDelivered,
+    /// Likewise, but a single run may just be too short, and gets a warning.
+    NeverEnded,
     Warning,
 }
 
@@ -141,6 +143,10 @@ impl StatementCounts {
 }
 
 impl HandlerCounts {
+    fn has_ended(&self) -> bool {
+        self.succeeded > 0 || !self.refused.is_empty() || !self.failed.is_empty()
+    }
+
     fn finding(&self) -> Option<ModelFinding<'_>> {
         let subject = &self.subject;
         let name = &self.subject.name;
@@ -168,6 +174,11 @@ impl HandlerCounts {
             }
             // Such a handler may run for ever.
             TriggerKind::Boot => return None,
+            TriggerKind::Request | TriggerKind::Job if self.started > 0 && !self.has_ended() => (
+                FindingKind::NeverEnded,
+                format!("{name} started {} and never ended", plural(self.started, "time")),
+                "look for a wait that nothing ends, or lengthen `run.for`",
+            ),
             _ if has_arrived && self.succeeded == 0 => {
                 let outcome = match self.outcomes().first() {
                     Some((outcome, count)) => {

@@ -75,6 +75,8 @@ situations! {
     GeneratedKeyReused,
     /// A consumer had a backlog, and was too slow for a full batch within `max_poll_interval`.
     SlowBacklog,
+    /// A statement on a server updated or deleted several rows, beside another session.
+    WroteSeveralRows,
     /// It answered a request whose connection had waited for the network.
     Stalled,
 }

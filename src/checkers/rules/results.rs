@@ -220,6 +220,10 @@ impl Evaluation<'_> {
             Kind::Always => run.after_each_commit(),
             _ => run.at_end(ending.at),
         };
+        let found = found.and_then(|witness| match (witness, run.server_doubt()) {
+            (None, Some(doubt)) => Err(doubt),
+            (witness, _) => Ok(witness),
+        });
         let witness = found.map_err(|reason| *failure = Some(reason)).ok().flatten();
         let commits = run.commit_count();
         let selected = state.selected.len() as u64;

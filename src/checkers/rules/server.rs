@@ -6,7 +6,10 @@
 //!
 //! The verdict is the server's. The rows that a witness cites come from the row events.
 
-use super::{ENTRY, PREFIX, query::QueryRun};
+use super::{
+    ENTRY, PREFIX,
+    query::{QueryRun, Source},
+};
 use crate::{
     base::{
         symbol::Symbol,
@@ -53,6 +56,14 @@ impl QueryRun<'_> {
         let mut numbers = values.as_slice();
         let row: Row = std::iter::from_fn(|| Value::decode(&mut numbers)).collect();
         Ok((vec![row; *count as usize], commit.as_ref()))
+    }
+
+    /// Returns why the row events of a server may be incomplete for a rule that runs on them.
+    pub(super) fn server_doubt(&self) -> Option<String> {
+        let mut answers = self.commits.server_answers.iter();
+        let answer = answers.find(|answer| answer.rule.as_str() == self.rule.property)?;
+        let reads_table = self.query.sources.iter().any(|it| matches!(it, Source::Table { .. }));
+        answer.error.filter(|_| reads_table).map(|reason| reason.to_string())
     }
 
     /// Returns the violation that the server has found, or why it could not check the rule.

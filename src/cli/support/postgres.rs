@@ -14,10 +14,11 @@ mod cluster;
 #[cfg(unix)]
 mod database;
 #[cfg(unix)]
-mod folder;
+mod log;
 
 use super::threads::INTERRUPTED;
 use crate::{
+    base::model_version::ModelVersion,
     cli::prelude::*,
     search::summary::shell_quote,
     sql::server::{Database, Failure, FailureKind, SchemaCache, Server},
@@ -57,7 +58,7 @@ impl PostgresArguments {
         #[cfg(unix)]
         return Ok(Some(Postgres {
             installation: binaries::Installation::find(folder.as_deref())?,
-            base: OnceLock::new(),
+            bases: Default::default(),
             schemas: SchemaCache::default(),
             failure: OnceLock::new(),
         }));
@@ -74,9 +75,9 @@ impl PostgresArguments {
 pub(crate) struct Postgres {
     #[cfg(unix)]
     installation: binaries::Installation,
-    /// The empty cluster that all others are copied from.
+    /// The empty clusters that all others are copied from, before and from version 4 of the models.
     #[cfg(unix)]
-    base: OnceLock<Result<database::Image, Failure>>,
+    bases: [OnceLock<Result<database::Image, Failure>>; 2],
     schemas: SchemaCache,
     failure: OnceLock<Failure>,
 }
@@ -91,7 +92,7 @@ impl Postgres {
     pub(crate) fn finish(&self) -> Option<(String, Code)> {
         self.schemas.clear();
         #[cfg(unix)]
-        if let Some(Ok(base)) = self.base.get() {
+        for base in self.bases.iter().filter_map(OnceLock::get).flatten() {
             base.remove_all();
         }
         let Failure { kind, message, help, statement } = self.failure.get()?;
@@ -111,14 +112,15 @@ impl Server for Postgres {
         unreachable!("only Unix finds a server")
     }
 
-    fn create(&self) -> Result<Box<dyn Database>, Failure> {
+    fn create(&self, version: ModelVersion) -> Result<Box<dyn Database>, Failure> {
         #[cfg(unix)]
         {
-            let base = self.base.get_or_init(|| database::Image::initialize(&self.installation));
+            let base = self.bases[usize::from(ModelVersion::V4 <= version)]
+                .get_or_init(|| database::Image::initialize(&self.installation, version));
             base.as_ref().map_err(Clone::clone)?.fill()
         }
         #[cfg(not(unix))]
-        unreachable!("only Unix finds a server")
+        unreachable!("only Unix finds a server, for version {version} or any other")
     }
 
     fn schemas(&self) -> &SchemaCache {

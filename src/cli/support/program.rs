@@ -9,6 +9,8 @@
 
 #[cfg(unix)]
 mod child;
+#[cfg(unix)]
+mod time_limit;
 
 use super::threads::INTERRUPTED;
 use crate::{
@@ -21,7 +23,6 @@ use std::{
     sync::{Arc, OnceLock, atomic::Ordering},
 };
 
-const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 /// The timeout under a debugger: a year, which no session reaches.
 const TIMEOUT_DEBUGGING: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -38,7 +39,8 @@ pub(crate) struct ProgramArguments {
           help_heading = "Your own code")]
     program: Option<CommandLine>,
 
-    /// The wall-clock time that the program may take for one event; defaults to 5s.
+    /// The wall-clock time that the program may take for one event; by default it has 5s, without
+    /// the time for which it waits for a processor.
     #[arg(long, global = true, value_name = "DURATION", value_parser = parse_timeout,
           help_heading = "Your own code")]
     program_timeout: Option<Duration>,
@@ -57,8 +59,8 @@ impl ProgramArguments {
         Some(ProgramLauncher {
             command: self.program?,
             timeout: match is_debugging() {
-                true => TIMEOUT_DEBUGGING,
-                false => self.program_timeout.unwrap_or(TIMEOUT_DEFAULT),
+                true => Some(TIMEOUT_DEBUGGING),
+                false => self.program_timeout,
             },
             folder: None,
             abort_message: OnceLock::new(),
@@ -140,7 +142,8 @@ pub(crate) enum HostFailure {
 #[derive(Debug)]
 pub(crate) struct ProgramLauncher {
     command: CommandLine,
-    timeout: Duration,
+    /// The wall-clock limit on a reply, if the user has set one.
+    timeout: Option<Duration>,
     /// The children's working directory. With one, a failure of the program does not stop the command.
     folder: Option<PathBuf>,
     abort_message: OnceLock<String>,

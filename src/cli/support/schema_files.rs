@@ -4,7 +4,7 @@
 //! that has the scenario, and otherwise the scenario's own folder.
 
 use crate::{
-    base::text::{diagnostic::Diagnostic, source::EditedText},
+    base::text::{diagnostic::Diagnostic, encoding::decode_bytes, source::EditedText},
     cli::prelude::*,
     scenario::schema_files::{self, EmbeddedFile},
     sql::has_rows,
@@ -40,10 +40,11 @@ pub(crate) fn read(scenario: &Path, name: &str) -> Result<String, String> {
             "`{name}` is larger than {limit} MB\ndump it with `--schema-only`, and list a few rows beside it"
         ));
     }
-    let text = String::from_utf8(std::fs::read(path).map_err(failed)?)
-        .ok()
-        .filter(|text| !text.contains('\0'));
-    let text = text.ok_or_else(|| {
+    let bytes = std::fs::read(path).map_err(failed)?;
+    let is_text = |text: &String| !text.contains('\0');
+    // UTF-8 keeps its line ends, which can be part of a value.
+    let text = String::from_utf8(bytes.clone()).ok().filter(is_text);
+    let text = text.or_else(|| decode_bytes(bytes).ok().filter(is_text)).ok_or_else(|| {
         format!("`{name}` is not text in UTF-8\ndump it with `--format=plain --encoding=UTF8`")
     })?;
     let text = text.strip_prefix('\u{feff}').unwrap_or(&text);

@@ -9,7 +9,10 @@
 //! lower layer can name a program, so no file can start one.
 
 use super::context::Ctx;
-use crate::engine::{events::named::PRINT_EVENT, prelude::*, sim::node::PAUSED};
+use crate::{
+    base::model_version::ModelVersion,
+    engine::{events::named::PRINT_EVENT, prelude::*, sim::node::PAUSED},
+};
 use std::fmt::Debug;
 
 /// The start of the message of a run that a user's program ended.
@@ -114,6 +117,14 @@ impl<P: Protocol> Ctx<'_, P> {
         let is_reachable = !is_cut(me, node) && !is_cut(node, me);
         let runtime = core.runtime(node);
         (is_reachable && !runtime.is_down()).then_some(runtime.incarnation)
+    }
+
+    /// Identifies the connection to a node, which ends with its process. Returns `None` if the node is
+    /// unreachable, in the model checker, and before version 4 of the models.
+    pub(crate) fn connection_to(&mut self, node: NodeId) -> Option<u16> {
+        let core = self.core();
+        let is_known = core.capture.is_none() && ModelVersion::V4 <= core.setup.script.version;
+        self.probe(node).filter(|_| is_known)
     }
 
     /// Returns the state of a node's process. The model checker treats every node as running.

@@ -1,7 +1,7 @@
 //! Notes about the work of a system's handlers, like the spans of a tracing tool.
 //!
 //! ```text
-//!   Started ──▶ Reached ──▶ Began ──▶ Retried │ Blocked ──▶ Answered, Returned ──▶ … ──▶ Ended
+//!   Started ──▶ Reached ──▶ Began ──▶ Retried │ Blocked ──▶ Answered │ Replied ──▶ … ──▶ Ended
 //!   Fetched ──▶ Runs ──▶ Requeued      one delivery of a job
 //!   Remark, Polled      a decision of any protocol's node that no fact reports
 //! ```
@@ -107,16 +107,26 @@ pub(crate) enum Work {
         slot: usize,
         answer: Answer,
     },
-    /// The values of an answer. A SQL statement has its first row and its number of rows.
+    /// The values of an answer.
     Returned {
         task: u64,
         slot: usize,
         fields: Fields,
-        rows: Option<u64>,
     },
-    /// The task's last statement has ended a transaction, and its session continues.
-    TransactionEnded {
-        task: u64,
+    /// The answer to the latest statement of a session, of which a task can have several.
+    Replied {
+        call: u64,
+        answer: Answer,
+        /// Its first row and its number of rows.
+        returned: Option<(Fields, u64)>,
+        /// Whether it has ended a transaction, and its session continues.
+        ends_transaction: bool,
+    },
+    /// A program has failed the run. `place` is the line of the user's own code.
+    Raised {
+        task: Option<u64>,
+        message: String,
+        place: Option<String>,
     },
     /// The task is about to end with the reason of a `Refuse`, which is an answer and no failure.
     Refused {
@@ -129,6 +139,8 @@ pub(crate) enum Work {
     /// Another process has served a request. The digests are those of the request and of its answer.
     Executed {
         sql: String,
+        /// The same, without abbreviations.
+        whole: String,
         digests: [u64; 2],
     },
     /// A predicate in the past tense, and the key that it concerns. Stories fold equal texts.

@@ -80,10 +80,10 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| config.way.has_broker() && config.broker.dead_letters_early(),
             Exception {
                 breaks: &["copy.complete", "copy.converges"],
-                settings: "broker: (dead_letters: After(4) or fewer, or poll_interval: less than 10ms)",
+                settings: "broker: (dead_letters: After(4) or fewer)",
                 faults: &[],
-                why: "The broker counts a delayed poll from a starting replica as a failed \
-                      delivery, and dead-letters the event after a few of them.",
+                why: "The broker counts each crash of a replica as a failed delivery, and dead-letters \
+                      the event after a few. Before version 4, it also counts a delayed poll.",
                 shown: ViolationEvidence::By(&["data_sync/a_late_poll_loses_a_row@1"]),
             },
         ),

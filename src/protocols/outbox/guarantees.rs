@@ -180,10 +180,10 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| config.broker.dead_letters_early(),
             Exception {
                 breaks: &["publication.no_loss"],
-                settings: "broker: (dead_letters: After(4) or fewer, or poll_interval: less than 10ms)",
+                settings: "broker: (dead_letters: After(4) or fewer)",
                 faults: &[],
-                why: "The broker counts a delayed poll from a starting consumer as a failed \
-                      delivery, and dead-letters the event after a few of them.",
+                why: "The broker counts each crash of a consumer as a failed delivery, and dead-letters \
+                      the event after a few. Before version 4, it also counts a delayed poll.",
                 shown: ViolationEvidence::By(&["outbox/a_late_poll_counts_as_a_death@1"]),
             },
         ),

@@ -228,7 +228,18 @@ pub(super) fn of(run: &Run) -> Vec<Execution<'_>> {
                 let Some(&(index, action)) = calls.get(&call) else { continue };
                 add_remote_note(&mut executions[index].actions[..=action], &note.work);
             }
+            // The first answer counts. A later one is that of a rollback.
+            Work::Replied { call, ref answer, ref returned, ends_transaction } => {
+                let Some(&(index, action)) = calls.get(&(node, call)) else { continue };
+                let statement = &mut executions[index].actions[action];
+                if statement.answer.is_none() {
+                    statement.answer = Some((note, answer));
+                    statement.returned = returned.as_ref().map(|(row, count)| (row, Some(*count)));
+                    statement.ends_transaction = ends_transaction;
+                }
+            }
             Work::Deadlocked(_)
+            | Work::Raised { .. }
             | Work::Fetched { .. }
             | Work::Requeued { .. }
             | Work::Executed { .. }
@@ -239,7 +250,6 @@ pub(super) fn of(run: &Run) -> Vec<Execution<'_>> {
             | Work::Runs { task, .. }
             | Work::Acknowledged { task }
             | Work::Refused { task }
-            | Work::TransactionEnded { task }
             | Work::Plans { task, .. }
             | Work::Began { task, .. }
             | Work::Answered { task, .. }
@@ -341,20 +351,15 @@ fn advance<'a>(execution: &mut Execution<'a>, note: &'a WorkNote, code: &actions
             });
             execution.planned = None;
         }
-        // The first answer is the most detailed. Later ones are those of a rollback or a wrapper.
+        // The first answer is the most detailed. Later ones are those of a wrapper.
         Work::Answered { slot, ref answer, .. } => {
             if let Some(open) = execution.actions.iter_mut().rfind(|it| it.slot == slot) {
                 open.answer.get_or_insert((note, answer));
             }
         }
-        Work::Returned { slot, ref fields, rows, .. } => {
+        Work::Returned { slot, ref fields, .. } => {
             if let Some(open) = execution.actions.iter_mut().rfind(|action| action.slot == slot) {
-                open.returned.get_or_insert((fields, rows));
-            }
-        }
-        Work::TransactionEnded { .. } => {
-            if let Some(last) = execution.actions.last_mut() {
-                last.ends_transaction = true;
+                open.returned.get_or_insert((fields, None));
             }
         }
         Work::Ended { failure, .. } => execution.end = Some((note, failure)),

@@ -17,6 +17,11 @@ fn make_opaque(run: &mut Run) {
         .work
         .retain(|note| !matches!(note.work, Work::Reached { .. } | Work::Returned { .. }));
     for note in &mut run.counters.work {
+        if let Work::Replied { returned, .. } = &mut note.work {
+            *returned = None;
+        }
+    }
+    for note in &mut run.counters.work {
         match &mut note.work {
             Work::Began { action, .. } => {
                 (action.reads, action.writes) = (Vec::new(), Vec::new());

@@ -152,7 +152,7 @@ pub(super) fn after_run(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
             FindingKind::NeverWorked | FindingKind::NeverDelivered => {
                 mark_unexercised(result, reason.clone());
             }
-            FindingKind::Warning => {}
+            FindingKind::NeverEnded | FindingKind::Warning => {}
         }
     }
 }
@@ -179,5 +179,5 @@ pub(super) fn of_run(
         warning.label("in this run").help(finding.help())
     };
     let findings = coverage.findings();
-    findings.iter().filter(|finding| finding.kind == FindingKind::Warning).map(warning).collect()
+    findings.iter().filter(|finding| FindingKind::NeverEnded <= finding.kind).map(warning).collect()
 }

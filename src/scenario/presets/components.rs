@@ -119,6 +119,10 @@ impl Component<'_> {
         self.plan.version() < ModelVersion::V3
     }
 
+    fn is_before_v4(self) -> bool {
+        self.plan.version() < ModelVersion::V4
+    }
+
     /// Returns the database that it reads, if it is a connector.
     fn database(self) -> Option<Self> {
         let text: &str = &self.plan.text;

@@ -6,21 +6,16 @@
 
 use super::{
     Answer, Failure, FailureKind, Proxy, Server, Template,
-    proxy::ConnectionId,
+    proxy::{has_lasting_setting, mentions_listen},
     rewrite::Rewritten,
     statement::Descriptions,
     usage::Names,
     values::decode_record,
-    wire::{Message, request, response},
+    wire::response,
 };
 use crate::{
-    base::digest::digest,
-    sql::{
-        Problem, RUN_START, Row, Schema, Table,
-        lexer::Lexer,
-        prelude::*,
-        script::{Script, ScriptStatement},
-    },
+    base::{digest::digest, model_version::ModelVersion},
+    sql::{Problem, RUN_START, Row, Schema, Table, lexer::Lexer, prelude::*},
 };
 use std::{
     collections::BTreeMap,
@@ -44,7 +39,12 @@ const OWN_SCHEMAS: &str =
 pub(crate) struct ServerSchema {
     pub(super) server: Arc<dyn Server>,
     pub(super) template: Arc<dyn Template>,
+    pub(super) version: ModelVersion,
     pub(super) names: Names,
+    may_listen_in_routines: bool,
+    reuses_backends: bool,
+    /// Whether the user has defined a routine whose statements each take a snapshot.
+    pub(crate) has_routines: bool,
     /// The types of each table's columns.
     pub(super) types: Vec<Vec<u32>>,
     /// The rows of each table, with their hidden ids.
@@ -57,7 +57,11 @@ pub(crate) struct ServerSchema {
 impl ServerSchema {
     /// Returns a copy of the template.
     pub(crate) fn open(&self) -> Result<Proxy, Failure> {
-        Ok(Proxy::new(self.template.copy()?))
+        let mut proxy = Proxy::new(self.template.copy()?, self.version);
+        proxy.holds_commits = true;
+        proxy.may_listen_in_routines = self.may_listen_in_routines;
+        proxy.reuses_backends = self.reuses_backends;
+        Ok(proxy)
     }
 
     pub(crate) fn server(&self) -> &dyn Server {
@@ -105,84 +109,19 @@ pub(crate) struct TemplateBuilder {
     server: Arc<dyn Server>,
     pub(crate) proxy: Proxy,
     pub(crate) warnings: Vec<Problem>,
+    /// Whether a statement of a dump has been skipped, so that others may miss its object.
+    pub(super) has_skipped: bool,
 }
 
 impl TemplateBuilder {
-    pub(crate) fn new(server: Arc<dyn Server>) -> Result<Self, Failure> {
-        Ok(Self { proxy: Proxy::new(server.create()?), server, warnings: Vec::new() })
-    }
-
-    /// Runs a part of a text in a session of its own, up to its first error.
-    pub(crate) fn run_script(&mut self, text: &str, part: Range<usize>) -> Result<(), Problem> {
-        let moved = |problem: Problem| Problem {
-            range: problem.range.start + part.start..problem.range.end + part.start,
-            ..problem
-        };
-        let whole = |failure| moved(problem_of(failure, 0..0));
-        let text = &text[part.clone()];
-        let id = self.proxy.open(part.start as u64).map_err(whole)?;
-        let mut script = Script::new(text);
-        let mut warnings = Vec::new();
-        for statement in script.by_ref() {
-            self.run_statement(id, text, &statement, &mut warnings).map_err(moved)?;
-        }
-        self.warnings.extend(script.warnings.into_iter().chain(warnings).map(moved));
-        if self.proxy.is_in_transaction(id) {
-            let end = text.trim_end().len();
-            return Err(moved(Problem::new(
-                end..end,
-                "the script leaves a transaction open",
-                "add COMMIT",
-            )));
-        }
-        self.proxy.close(id).and_then(|()| self.proxy.close_spare()).map_err(whole)
-    }
-
-    fn run_statement(
-        &mut self,
-        id: ConnectionId,
-        text: &str,
-        statement: &ScriptStatement<'_>,
-        warnings: &mut Vec<Problem>,
-    ) -> Result<(), Problem> {
-        let sql = &text[statement.range.clone()];
-        let start = statement.range.start;
-        let first = statement.lexemes[0].range();
-        let renamed = statement
-            .owner_of_setting("DATABASE")
-            .map(|name| (name.start - start..name.end - start, DATABASE.to_owned()));
-        let rewritten = Rewritten::new(sql, renamed.into_iter().collect());
-        if let Some(Range { start: from, end }) = rewritten.clock_literal.clone() {
-            warnings
-                .push(problem_of(Failure::real_clock(&sql[from..end]), start + from..start + end));
-        }
-        let mut run = |messages: &[Message]| {
-            let answer = self.proxy.request(id, messages, START);
-            let waits = || {
-                Problem::new(
-                    first.clone(),
-                    "the statement waits for a lock",
-                    "end the other transaction",
-                )
-            };
-            answer.map_err(|failure| problem_of(failure, first.clone()))?.ok_or_else(waits)
-        };
-        let mut answer = run(&[Message::query(&rewritten.text)])?;
-        if answer.find(response::COPY_IN).is_some() {
-            let rows = statement.rows.clone().map_or("", |rows| &text[rows]);
-            answer = run(&[
-                Message::new(request::COPY_DATA).bytes(rows.as_bytes()),
-                Message::new(request::COPY_DONE),
-            ])?;
-        }
-        let Some(mut problem) = rejection(&answer, sql, &rewritten) else { return Ok(()) };
-        problem.range = start + problem.range.start..start + problem.range.end;
-        Err(problem)
+    pub(crate) fn new(server: Arc<dyn Server>, version: ModelVersion) -> Result<Self, Failure> {
+        let proxy = Proxy::new(server.create(version)?, version);
+        Ok(Self { server, proxy, warnings: Vec::new(), has_skipped: false })
     }
 
     /// Reads the tables, and makes them report their changes.
     pub(crate) fn finish(self) -> Result<Loaded, Failure> {
-        let Self { server, mut proxy, warnings } = self;
+        let Self { server, mut proxy, warnings, .. } = self;
         proxy.close_all()?;
         let mut names = Names::default();
         let mut tables = Vec::new();
@@ -217,10 +156,27 @@ impl TemplateBuilder {
         for [name, source] in rows(&mut proxy, &sql)? {
             *names.definitions.entry(name).or_default() += &format!("{source}\n;");
         }
-        let template = proxy.into_database().seal()?;
-        let descriptions = Descriptions::default();
-        let remote =
-            ServerSchema { server, template, names, types, seed_rows, seed_ids, descriptions };
+        let sql = format!(
+            "SELECT proname FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
+             WHERE {OWN_SCHEMAS} AND provolatile = 'v' AND pg_has_role(proowner, 'USAGE') LIMIT 1"
+        );
+        let has_routines = !proxy.own_query(&sql)?.is_empty();
+        let version = proxy.version;
+        let remote = ServerSchema {
+            server,
+            template: proxy.database.seal()?,
+            version,
+            may_listen_in_routines: ModelVersion::V4 <= version
+                && names.definitions.values().any(|source| mentions_listen(source)),
+            reuses_backends: version < ModelVersion::V4
+                || !names.definitions.values().any(|source| has_lasting_setting(source)),
+            has_routines,
+            names,
+            types,
+            seed_rows,
+            seed_ids,
+            descriptions: Descriptions::default(),
+        };
         Ok((Arc::new(Schema::on_server(tables, remote)), warnings))
     }
 }

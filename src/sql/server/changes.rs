@@ -17,6 +17,27 @@ use std::collections::BTreeMap;
 /// The command id orders the reports of a transaction. A sequence would change `lastval()`.
 const TAKE_CHANGES: &str = "SELECT * FROM splitbrain.changes ORDER BY transaction, cmin::text::int8; DELETE FROM splitbrain.changes";
 
+/// The extent to which DDL has made the row triggers incomplete.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SchemaChange {
+    #[default]
+    None,
+    /// There may be a relation without triggers, such as a new table or a refreshed view.
+    Added,
+    /// A table with triggers has been altered or dropped, which can change its rows too.
+    Altered,
+}
+
+/// What the commits since some point have done.
+#[derive(Default)]
+pub(crate) struct Commits {
+    pub(crate) changes: Vec<RowChange>,
+    /// The tables that any but the last commit has changed.
+    pub(crate) changed_earlier: Vec<usize>,
+    /// Whether they may also have changed rows that no trigger reports.
+    pub(crate) may_have_more: bool,
+}
+
 /// The ids of the rows that a run has changed, by their table and their digest.
 #[derive(Default)]
 pub(crate) struct RowIds {
@@ -32,15 +53,14 @@ impl RowIds {
             .or_insert_with(|| schema.seed_ids.get(&key).cloned().unwrap_or_default())
     }
 
-    /// Returns the changes of the commits since the last call, and the tables that any but the last
-    /// of these commits has changed.
+    /// Returns the commits since the last call.
     pub(crate) fn take_changes(
         &mut self,
         proxy: &mut Proxy,
         schema: &ServerSchema,
-    ) -> Result<(Vec<RowChange>, Vec<usize>), Failure> {
+    ) -> Result<Commits, Failure> {
         if !std::mem::take(&mut proxy.may_have_changes) {
-            return Ok(Default::default());
+            return Ok(Commits::default());
         }
         let decode = |report: &Vec<Option<String>>| {
             let table: usize = report[0].as_deref()?.parse().ok()?;
@@ -76,6 +96,7 @@ impl RowIds {
             }
             is_stuck = changes.len() == count;
         }
-        Ok((changes, changed_earlier))
+        let may_have_more = proxy.schema_change() != SchemaChange::None;
+        Ok(Commits { changes, changed_earlier, may_have_more })
     }
 }

@@ -4,96 +4,28 @@
 //!   Parse Bind Execute Sync ──▶ expected: P B E S ──each last answer──▶ one less ──none left──▶ Answer
 //! ```
 //!
-//! Answers are scrubbed of process ids and transaction ids, which differ between runs.
+//! A driver's request goes to the server in steps, because the answer to one statement decides what
+//! happens to the next message: it may start a `COPY`, or leave a write to commit. Answers are
+//! scrubbed of process ids and transaction ids, which differ between runs.
 
 use super::{
-    Backend, Parameters,
-    rewrite::{PREFIX, Rewritten},
-    values,
-    wire::{self, Message, request, response},
+    Answer, Backend, Parameters, SchemaChange,
+    autocommit::{Wrapper, needs_wrapper},
+    rewrite::PREFIX,
+    timeouts::TimeoutTracker,
+    wire::{Message, request, response},
 };
 use crate::{
-    base::{digest::digest, symbol::intern, time::Duration},
-    sql::{DEADLOCK, Error, Outcome, Row, prelude::*},
+    base::{digest::digest, model_version::ModelVersion},
+    sql::DEADLOCK,
 };
 use std::collections::VecDeque;
 
-/// The SQLSTATE of the notice with which the row trigger reports a write.
+/// The SQLSTATEs of the notices that report a changed row, a command of DDL and a new timeout.
 const WRITE_NOTICE: &str = "SB000";
+const SCHEMA_NOTICE: &str = "SB001";
+const TIMEOUT_NOTICE: &str = "SB002";
 const CANCELLED: &str = "57014";
-
-/// The server's answers to one request.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Answer {
-    pub(super) messages: Vec<Message>,
-    /// A digest of the messages, and of the rows that the request wrote.
-    pub(crate) digest: u64,
-    /// The latest SQL that the connection has run.
-    pub(crate) statement: String,
-}
-
-impl Answer {
-    pub(crate) fn bytes(&self) -> Vec<u8> {
-        wire::encode(&self.messages)
-    }
-
-    pub(super) fn find(&self, kind: u8) -> Option<&Message> {
-        self.messages.iter().find(|message| message.kind == kind)
-    }
-
-    pub(crate) fn error(&self) -> Option<Error> {
-        let message = self.find(response::ERROR)?;
-        let field = |code| message.field(code).unwrap_or_default();
-        Some(Error::new(intern(&field(b'C')), field(b'M')))
-    }
-
-    /// Returns the rows that have no description, or whose values are all needed as text.
-    pub(super) fn texts(&self) -> Vec<Vec<Option<String>>> {
-        let text =
-            |value: Option<&[u8]>| value.map(|bytes| String::from_utf8_lossy(bytes).into_owned());
-        let rows = self.messages.iter().filter(|message| message.kind == response::ROW);
-        rows.map(|row| row.reader().values().into_iter().map(text).collect()).collect()
-    }
-
-    /// Returns the result of the last statement, with at most `rows_max` rows. A result in binary
-    /// format has only its count.
-    pub(crate) fn outcome(&self, rows_max: usize) -> Result<Outcome, Error> {
-        self.error().map_or(Ok(()), Err)?;
-        let mut outcome = Outcome::default();
-        let mut columns = Vec::new();
-        let mut rows = Vec::<Row>::new();
-        for message in &self.messages {
-            match message.kind {
-                response::ROW_DESCRIPTION => columns = message.columns(),
-                response::ROW if rows.len() < rows_max => {
-                    let value = |(column, value): (&wire::Column, Option<&[u8]>)| {
-                        let text = value.filter(|_| !column.is_binary).map(String::from_utf8_lossy);
-                        values::decode(column.oid, text.as_deref())
-                    };
-                    rows.push(columns.iter().zip(message.reader().values()).map(value).collect());
-                }
-                response::COMPLETE => {
-                    let tag = message.reader().text();
-                    let count = tag.rsplit(' ').next().and_then(|count| count.parse().ok());
-                    let names = columns.drain(..).map(|column| Symbol::new(&column.name)).collect();
-                    let count = count.unwrap_or(rows.len() as u64);
-                    let rows = std::mem::take(&mut rows);
-                    outcome = Outcome { rows, count, columns: Some(names), ..Outcome::default() };
-                }
-                _ => {}
-            }
-        }
-        Ok(outcome)
-    }
-}
-
-/// The timeouts that a connection has set.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Timeouts {
-    pub(super) lock: Option<Duration>,
-    pub(super) statement: Option<Duration>,
-    pub(super) idle_in_transaction: Option<Duration>,
-}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Mode {
@@ -105,19 +37,49 @@ pub(super) enum Mode {
     Copying,
 }
 
+/// How a connection sends a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pace {
+    AtOnce,
+    InSteps,
+    /// It also holds the commit of a write outside a transaction.
+    HoldingCommits,
+}
+
+/// What a connection does once the server has answered all that it can.
+pub(super) enum Step {
+    Send(Vec<u8>),
+    /// The next step commits.
+    Hold,
+    Done,
+}
+
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about the connection")]
 pub(super) struct Connection {
     pub(super) backend: Backend,
     pub(super) parameters: Parameters,
     pub(super) greeting: Vec<Message>,
+    version: ModelVersion,
+    pub(super) pace: Pace,
+    /// The rest of the client's request.
+    unsent: VecDeque<Message>,
+    /// The time at which the backend last began to run.
+    pub(super) resumed_at: i64,
+    /// The time from which `statement_timeout` counts.
+    pub(super) statement_began_at: i64,
     /// The types of the requests without their last answer. `FLUSH` stands for our own `Sync`.
     expected: VecDeque<u8>,
     mode: Mode,
+    wrapper: Wrapper,
+    /// Whether its latest step was to hold a commit.
+    pub(super) is_held: bool,
     /// The rows of a `COPY`. The server gets them at once, so that it never runs beside another backend.
     copied: Vec<u8>,
     answer: Answer,
     /// `I`, `T` or `E`: idle, in a transaction, or in a failed one.
-    pub(super) status: u8,
+    status: u8,
+    /// Whether a `BEGIN` is in effect. Within a pipeline, `status` does not show that yet.
+    is_in_block: bool,
     /// The times of the request and of its transaction, in microseconds since the Unix epoch.
     pub(super) sent_at: i64,
     pub(super) began_at: Option<i64>,
@@ -125,9 +87,12 @@ pub(super) struct Connection {
     pub(super) has_written: bool,
     /// Whether a transaction that wrote has ended since the proxy last looked.
     pub(super) has_ended_writes: bool,
+    /// Whether a `COMMIT` has completed since the proxy last looked.
+    pub(super) has_committed: bool,
+    pub(super) schema_change: SchemaChange,
     pub(super) listens: bool,
     pub(super) notifications: Vec<Message>,
-    pub(super) timeouts: Timeouts,
+    pub(super) timeouts: TimeoutTracker,
     pub(super) may_have_timeouts: bool,
     /// The error that replaces that of a cancellation.
     pub(super) timed_out: Option<Message>,
@@ -136,25 +101,40 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(backend: Backend, parameters: Parameters, greeting: Vec<Message>) -> Self {
+    pub(super) fn new(
+        backend: Backend,
+        parameters: Parameters,
+        greeting: Vec<Message>,
+        version: ModelVersion,
+    ) -> Self {
         Self {
             backend,
             // Its parameters and the settings of the database can have some.
             may_have_timeouts: true,
             parameters,
             greeting,
+            version,
+            pace: Pace::AtOnce,
+            unsent: VecDeque::new(),
+            resumed_at: 0,
+            statement_began_at: 0,
             expected: VecDeque::new(),
             mode: Mode::Normal,
+            wrapper: Wrapper::None,
+            is_held: false,
             copied: Vec::new(),
             answer: Answer::default(),
             status: b'I',
+            is_in_block: false,
             sent_at: 0,
             began_at: None,
             has_written: false,
             has_ended_writes: false,
+            has_committed: false,
+            schema_change: SchemaChange::None,
             listens: false,
             notifications: Vec::new(),
-            timeouts: Timeouts::default(),
+            timeouts: TimeoutTracker::default(),
             timed_out: None,
             deadlocked_with: None,
         }
@@ -174,38 +154,114 @@ impl Connection {
         self.began_at.is_none() && self.mode == Mode::Normal
     }
 
+    /// Returns whether the client has opened a transaction.
+    pub(super) fn is_in_transaction(&self) -> bool {
+        self.status != b'I' && self.wrapper == Wrapper::None
+    }
+
     /// Returns whether its latest answer left it ready for a statement of our own.
     pub(super) fn is_ready(&self) -> bool {
         self.status != b'E'
             && self.answer.messages.last().is_some_and(|last| last.kind == response::READY)
     }
 
-    /// Rewrites the SQL in a client's message. Returns a literal that reads the real clock, and its SQL.
-    pub(super) fn rewrite(message: &mut Message) -> Option<(String, String)> {
-        let mut reader = message.reader();
-        let name = match message.kind {
-            request::QUERY => Vec::new(),
-            request::PARSE => [reader.terminated(), &[0]].concat(),
-            _ => return None,
+    /// Makes a `COPY` that waits for its rows fail at their end.
+    pub(super) fn cancel_copy(&mut self) {
+        if self.mode == Mode::Copying {
+            self.timed_out =
+                Some(Message::error(CANCELLED, "canceling statement due to user request"));
+        }
+    }
+
+    /// Accepts a request, which `next_step` passes on.
+    pub(super) fn submit(&mut self, messages: &[Message]) {
+        assert!(
+            self.is_answered() && self.unsent.is_empty() && !self.is_held,
+            "a connection has one request at a time"
+        );
+        self.unsent.extend(messages.iter().cloned());
+    }
+
+    pub(super) fn next_step(&mut self) -> Step {
+        assert!(self.is_answered(), "a step follows the answers to the previous one");
+        if !std::mem::take(&mut self.is_held) && self.is_about_to_commit() {
+            self.is_held = true;
+            return Step::Hold;
+        }
+
+        if self.wrapper == Wrapper::Open {
+            self.wrapper = Wrapper::Closing;
+            let ending = if self.status == b'E' { "ROLLBACK" } else { "COMMIT" };
+            return Step::Send(self.own_query(ending));
+        }
+
+        let Some(first) = self.unsent.front() else { return Step::Done };
+        if self.mode != Mode::Copying {
+            self.timeouts.on_step();
+        }
+        let is_wrapped = self.pace == Pace::HoldingCommits
+            && first.kind == request::QUERY
+            && self.is_idle()
+            && needs_wrapper(&first.reader().text());
+        let mut bytes = Vec::new();
+        if is_wrapped {
+            self.wrapper = Wrapper::Opening;
+            bytes = self.own_query("BEGIN");
+        }
+        let messages: Vec<Message> = self.unsent.drain(..self.step_length()).collect();
+        bytes.extend(self.encode(&messages));
+        Step::Send(bytes)
+    }
+
+    /// Returns whether the next step would commit a write that no `BEGIN` of the client precedes.
+    fn is_about_to_commit(&self) -> bool {
+        let is_synchronizing = self.mode == Mode::Normal
+            && !self.is_in_block
+            && self.unsent.front().is_some_and(|next| next.kind == request::SYNC);
+        let is_closing = self.wrapper == Wrapper::Open && self.status != b'E';
+        self.pace == Pace::HoldingCommits && self.has_written && (is_synchronizing || is_closing)
+    }
+
+    /// Returns the number of the unsent messages that go to the server together.
+    fn step_length(&self) -> usize {
+        use request::*;
+        let ends_step = |message: &Message| match self.mode {
+            Mode::Copying => matches!(message.kind, COPY_DONE | COPY_FAIL),
+            _ => matches!(message.kind, QUERY | EXECUTE | CALL | SYNC),
         };
-        let text = str::from_utf8(reader.terminated()).ok()?;
-        let rewritten = Rewritten::new(text, Vec::new());
-        let literal =
-            rewritten.clock_literal.map(|range| (text[range].to_owned(), text.to_owned()));
-        *message = Message::new(message.kind).bytes(&name).text(&rewritten.text).bytes(reader.0);
-        literal
+        match self.unsent.iter().position(ends_step).filter(|_| self.pace != Pace::AtOnce) {
+            None => self.unsent.len(),
+            // After an error, the server skips a query too.
+            Some(last @ 1..) if matches!(self.unsent[last].kind, QUERY | CALL) => last,
+            Some(last) => {
+                let is_synchronized = self.unsent[last].kind == EXECUTE
+                    && self.unsent.get(last + 1).is_some_and(|next| next.kind == SYNC);
+                // Within a transaction, a `Sync` commits nothing.
+                last + 1 + usize::from(is_synchronized && self.is_in_block)
+            }
+        }
+    }
+
+    fn own_query(&mut self, sql: &str) -> Vec<u8> {
+        self.expected.push_back(request::QUERY);
+        let mut bytes = Vec::new();
+        Message::query(sql).write(&mut bytes);
+        bytes
     }
 
     /// Notes the answers that messages will get, and returns the bytes for the server.
-    pub(super) fn submit(&mut self, messages: &[Message], now: i64) -> Vec<u8> {
+    fn encode(&mut self, messages: &[Message]) -> Vec<u8> {
         use request::*;
-        assert!(self.is_answered(), "a connection has one request at a time");
         let mut bytes = Vec::new();
         for message in messages {
             match (self.mode, message.kind) {
                 (Mode::Copying, COPY_DONE | COPY_FAIL) => {
                     self.mode = Mode::Normal;
                     bytes.append(&mut self.copied);
+                    if self.timed_out.is_some() {
+                        Message::new(COPY_FAIL).text("").write(&mut bytes);
+                        continue;
+                    }
                 }
                 (Mode::Copying, COPY_DATA) => {
                     message.write(&mut self.copied);
@@ -224,8 +280,9 @@ impl Connection {
             message.write(&mut bytes);
         }
         if !bytes.is_empty() {
-            self.sent_at = now;
-            self.began_at.get_or_insert(now);
+            self.sent_at = self.resumed_at;
+            self.statement_began_at = self.resumed_at;
+            self.began_at.get_or_insert(self.resumed_at);
         }
         if self.expected.back().is_some_and(|last| ![QUERY, SYNC].contains(last)) {
             Message::new(FLUSH).write(&mut bytes);
@@ -235,17 +292,27 @@ impl Connection {
 
     fn note_statement(&mut self, message: &Message) {
         let mut reader = message.reader();
-        if message.kind == request::PARSE {
-            reader.terminated();
-        }
-        if matches!(message.kind, request::QUERY | request::PARSE) {
-            let text = reader.text();
-            self.may_have_timeouts |=
-                text.contains(PREFIX) || text.to_ascii_lowercase().contains("set_config");
-            // The end of a transaction of our own says less than its statement.
-            if text != "ROLLBACK" {
-                self.answer.statement = text;
+        let name = match message.kind {
+            request::QUERY => None,
+            request::PARSE => Some(reader.terminated()),
+            request::BIND => {
+                reader.terminated();
+                return self.timeouts.on_bind(reader.terminated());
             }
+            _ => return,
+        };
+        let text = reader.text();
+        self.may_have_timeouts |=
+            text.contains(PREFIX) || text.to_ascii_lowercase().contains("set_config");
+        if self.may_have_timeouts && ModelVersion::V4 <= self.version {
+            match name {
+                Some(name) => self.timeouts.on_parse(name, &text),
+                None => self.timeouts.on_query(&text),
+            }
+        }
+        // The end of a transaction of our own says less than its statement.
+        if text != "ROLLBACK" {
+            self.answer.statement = text;
         }
     }
 
@@ -257,49 +324,129 @@ impl Connection {
         let pending =
             *self.expected.front().expect("a response is read only for a pending request");
         match kind {
-            response::NOTICE if message.field(b'C').is_some_and(|code| code == WRITE_NOTICE) => {
-                self.has_written = true;
-                self.record(&message.field(b'M'));
-                return false;
-            }
-            response::NOTIFICATION => scrub_sender(&mut message),
-            response::COMPLETE => {
-                self.listens |= message.body == b"LISTEN\0";
-                self.has_ended_writes |= message.body == b"COMMIT\0" && self.has_written;
+            response::NOTICE if self.take_own_notice(&message) => return false,
+            response::COMPLETE => self.on_complete(&message.reader().text()),
+            response::ROW_DESCRIPTION if ModelVersion::V4 <= self.version => {
+                restore_setting_name(&mut message)
             }
             response::COPY_IN => {
                 // The server ignores a `Sync` during a `COPY`.
                 self.mode = Mode::Copying;
                 self.expected.truncate(1);
             }
-            response::READY => {
-                self.status = message.body.first().copied().unwrap_or(b'I');
-                if self.status == b'I' {
-                    self.has_ended_writes |= std::mem::take(&mut self.has_written);
-                    self.began_at = (self.expected.len() > 1).then_some(self.sent_at);
-                }
-            }
+            response::READY => self.on_ready(message.body.first().copied().unwrap_or(b'I')),
             response::ERROR => {
                 message = self.scrub_error(message);
-                let is_skipped =
-                    |next: &u8| ![request::QUERY, request::CALL, request::SYNC].contains(next);
-                let skipped = self.expected.iter().take_while(|next| is_skipped(next)).count();
-                self.expected.drain(..skipped);
-                if self.expected.is_empty() {
-                    (self.mode, needs_sync) = (Mode::Skipping, true);
-                    self.expected.push_back(request::FLUSH);
-                }
+                needs_sync = self.on_error();
             }
             _ => {}
         }
         if is_last_answer(pending, kind) {
             self.expected.pop_front();
         }
-        if pending != request::FLUSH || kind != response::READY {
-            self.record(&message);
+        let is_own = pending == request::FLUSH && kind == response::READY;
+        if !self.follow_wrapper(kind) && !is_own {
+            // The id of a table that the run creates depends on the runs before it.
+            match kind == response::ROW_DESCRIPTION && ModelVersion::V4 <= self.version {
+                true => self.record(&message.columns()),
+                false => self.record(&message),
+            }
             self.answer.messages.push(message);
         }
         needs_sync
+    }
+
+    /// Returns false if the notice is for the client.
+    fn take_own_notice(&mut self, notice: &Message) -> bool {
+        let text = notice.field(b'M');
+        match notice.field(b'C').as_deref() {
+            Some(WRITE_NOTICE) => {
+                self.has_written = true;
+                // The notice ends its statement, whose completion the server still buffers.
+                if self.timeouts.has_later_statements() {
+                    self.statement_began_at = self.resumed_at;
+                }
+                self.record(&text);
+            }
+            Some(SCHEMA_NOTICE) => {
+                let is_altered = text.is_some_and(|text| text == "altered");
+                let change = if is_altered { SchemaChange::Altered } else { SchemaChange::Added };
+                self.schema_change = self.schema_change.max(change);
+            }
+            Some(TIMEOUT_NOTICE) => {
+                self.may_have_timeouts = true;
+                self.timeouts.on_notice(notice);
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    fn on_complete(&mut self, tag: &str) {
+        self.listens |= tag == "LISTEN";
+        self.has_committed |= tag == "COMMIT" && self.wrapper == Wrapper::None;
+        self.has_ended_writes |= tag == "COMMIT" && self.has_written;
+        match tag {
+            "BEGIN" | "START TRANSACTION" => self.is_in_block = true,
+            "COMMIT" | "ROLLBACK" => self.is_in_block = false,
+            _ => {}
+        }
+        if ModelVersion::V4 <= self.version {
+            self.statement_began_at = self.resumed_at;
+            if self.wrapper != Wrapper::Opening {
+                self.timeouts.on_complete();
+            }
+            // A table that the run has created has no trigger to report this.
+            let is_write =
+                ["INSERT", "UPDATE", "DELETE", "MERGE"].iter().any(|it| tag.starts_with(it));
+            self.has_written |= is_write && !tag.ends_with(" 0");
+        }
+    }
+
+    fn on_ready(&mut self, status: u8) {
+        self.status = status;
+        self.timed_out = None;
+        self.is_in_block = status != b'I';
+        if status == b'I' {
+            self.has_ended_writes |= std::mem::take(&mut self.has_written);
+            self.began_at = (self.expected.len() > 1).then_some(self.sent_at);
+        }
+    }
+
+    /// Drops the requests that the server skips. Returns whether it needs a `Sync`.
+    fn on_error(&mut self) -> bool {
+        let is_skipped = |next: &u8| ![request::QUERY, request::CALL, request::SYNC].contains(next);
+        let skipped = self.expected.iter().take_while(|next| is_skipped(next)).count();
+        self.expected.drain(..skipped);
+        if !self.expected.is_empty() {
+            return false;
+        }
+        self.mode = Mode::Skipping;
+        self.expected.push_back(request::FLUSH);
+        true
+    }
+
+    /// Follows the transaction around a query. Returns whether the client must not see this answer.
+    fn follow_wrapper(&mut self, kind: u8) -> bool {
+        match (self.wrapper, kind) {
+            (Wrapper::Opening | Wrapper::Closing, response::COMPLETE) => return true,
+            (Wrapper::Opening, response::READY) => self.wrapper = Wrapper::Running,
+            (Wrapper::Running, response::READY) => self.wrapper = Wrapper::Open,
+            (Wrapper::Closing, response::READY) => {
+                self.wrapper = Wrapper::None;
+                return false;
+            }
+            (Wrapper::Closing, response::ERROR) => {
+                // The server commits before it completes the last statement of a query.
+                let messages = &mut self.answer.messages;
+                if let Some(last) = messages.iter().rposition(|it| it.kind == response::COMPLETE) {
+                    messages.remove(last);
+                }
+                return false;
+            }
+            _ => return false,
+        }
+        true
     }
 
     fn record(&mut self, part: &impl serde::Serialize) {
@@ -330,9 +477,12 @@ impl Connection {
     }
 }
 
-/// Replaces the process id of a notification's sender.
-pub(super) fn scrub_sender(notification: &mut Message) {
-    notification.body.iter_mut().take(4).for_each(|byte| *byte = 0);
+/// Gives the column of a `SHOW` the name that the client has asked for.
+fn restore_setting_name(description: &mut Message) {
+    const NAME_START: usize = 2;
+    if description.body.get(NAME_START..).is_some_and(|name| name.starts_with(PREFIX.as_bytes())) {
+        description.body.drain(NAME_START..NAME_START + PREFIX.len());
+    }
 }
 
 fn is_last_answer(request: u8, answer: u8) -> bool {

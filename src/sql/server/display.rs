@@ -7,8 +7,9 @@
 //! Mappers quote and qualify every name and list every column, so the text is shortened for a reader.
 
 use super::{
-    values::{BOOL, INT2, INT4, INT8},
-    wire::{Message, request, take_frame},
+    binary,
+    values::{BOOL, FLOAT4, FLOAT8, INT2, INT4, INT8, NUMERIC},
+    wire::{Column, Message, request, response, take_frame},
 };
 use crate::{
     base::fields::Fields,
@@ -18,7 +19,10 @@ use crate::{
         prelude::*,
     },
 };
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+};
 
 const LINE_CHARS_MAX: usize = 400;
 const REQUEST_CHARS_MAX: usize = 200;
@@ -31,6 +35,8 @@ const COLUMNS_MAX: usize = 4;
 pub(crate) struct ClientRequest {
     /// Each statement, with its parameters.
     statements: Vec<(String, Vec<String>)>,
+    /// The columns of its only statement, if an earlier answer has described them.
+    pub(super) columns: Vec<Column>,
 }
 
 impl ClientRequest {
@@ -87,6 +93,12 @@ impl ClientRequest {
         equalities(&with_values(sql, values), schema)
     }
 
+    pub(crate) fn whole_text(&self) -> String {
+        let texts: Vec<String> =
+            self.statements.iter().map(|(sql, values)| with_values(sql, values)).collect();
+        texts.join("; ")
+    }
+
     pub(crate) fn text(&self) -> String {
         let texts: Vec<String> =
             self.statements.iter().map(|(sql, values)| shortened(sql, values)).collect();
@@ -94,19 +106,28 @@ impl ClientRequest {
     }
 }
 
-/// Follows the bytes that one connection sends.
+#[derive(Clone, Default)]
+struct Prepared {
+    sql: String,
+    parameter_types: Vec<u32>,
+    columns: Vec<Column>,
+}
+
+/// Follows the bytes that one connection sends, and the descriptions that it gets.
 #[derive(Clone, Default)]
 pub(crate) struct RequestReader {
     has_started: bool,
     unread: Vec<u8>,
-    /// The SQL and the parameter types of each prepared statement.
-    prepared: BTreeMap<Vec<u8>, (String, Vec<u32>)>,
+    prepared: BTreeMap<Vec<u8>, Prepared>,
+    /// The names of the statements that the latest request wants described.
+    described: VecDeque<Vec<u8>>,
 }
 
 impl RequestReader {
     pub(crate) fn read(&mut self, bytes: &[u8]) -> ClientRequest {
         let unread = [&self.unread[..], bytes].concat();
         let mut statements = Vec::new();
+        let mut columns = Vec::new();
         let mut rest = &unread[..];
         while !self.has_started
             && let Some(frame) = take_frame(&mut rest)
@@ -121,41 +142,93 @@ impl RequestReader {
                 request::PARSE => {
                     let name = reader.terminated().to_vec();
                     let sql = reader.text();
-                    let types = (0..reader.short()).map(|_| reader.int().cast_unsigned()).collect();
-                    self.prepared.insert(name, (sql, types));
+                    let parameter_types =
+                        (0..reader.short()).map(|_| reader.int().cast_unsigned()).collect();
+                    self.prepared
+                        .insert(name, Prepared { sql, parameter_types, columns: Vec::new() });
+                }
+                request::DESCRIBE if reader.take(1) == b"S" => {
+                    self.described.push_back(reader.terminated().to_vec())
                 }
                 request::BIND => {
                     reader.terminated();
-                    let Some((sql, types)) = self.prepared.get(reader.terminated()) else {
+                    let Some(prepared) = self.prepared.get(reader.terminated()) else {
                         continue;
                     };
-                    let formats: Vec<usize> = (0..reader.short()).map(|_| reader.short()).collect();
+                    let formats = reader.formats();
                     let values = reader.values().into_iter().enumerate().map(|(index, value)| {
-                        let is_binary = formats.get(index).or(formats.first()) == Some(&1);
-                        literal(value, is_binary, types.get(index).copied())
-                            .unwrap_or(format!("${}", index + 1))
+                        literal(
+                            value,
+                            formats.is_binary(index),
+                            prepared.parameter_types.get(index).copied(),
+                        )
+                        .unwrap_or(format!("${}", index + 1))
                     });
-                    statements.push((sql.clone(), values.collect()));
+                    statements.push((prepared.sql.clone(), values.collect()));
+
+                    let formats = reader.formats();
+                    columns.clone_from(&prepared.columns);
+                    for (index, column) in columns.iter_mut().enumerate() {
+                        column.is_binary = formats.is_binary(index);
+                    }
                 }
                 _ => {}
             }
         }
         self.unread = rest.to_vec();
-        ClientRequest { statements }
+        columns.retain(|_| statements.len() == 1);
+        ClientRequest { statements, columns }
+    }
+
+    /// Returns the length of the next request in these bytes. A `Sync` ends one, because the server
+    /// sends its answers there, even if a later statement waits.
+    pub(crate) fn request_length(&self, bytes: &[u8]) -> usize {
+        let all = [&self.unread[..], bytes].concat();
+        let mut rest = &all[..];
+        while self.has_started
+            && let Some(message) = Message::take(&mut rest)
+        {
+            if message.kind == request::SYNC {
+                return bytes.len() - rest.len();
+            }
+        }
+        bytes.len()
+    }
+
+    /// Learns the types of parameters and columns from the answer to the latest request.
+    pub(crate) fn read_answer(&mut self, mut bytes: &[u8]) {
+        let mut names = std::mem::take(&mut self.described);
+        while !names.is_empty()
+            && let Some(message) = Message::take(&mut bytes)
+        {
+            if message.kind != response::PARAMETER_DESCRIPTION {
+                continue;
+            }
+            let Some(prepared) = names.pop_front().and_then(|name| self.prepared.get_mut(&name))
+            else {
+                continue;
+            };
+            let mut reader = message.reader();
+            prepared.parameter_types =
+                (0..reader.short()).map(|_| reader.int().cast_unsigned()).collect();
+            let rows =
+                Message::take(&mut bytes).filter(|next| next.kind == response::ROW_DESCRIPTION);
+            prepared.columns = rows.map(|description| description.columns()).unwrap_or_default();
+        }
     }
 }
 
 /// Returns a parameter as SQL, unless it is binary and its type is unusual or unknown.
 fn literal(value: Option<&[u8]>, is_binary: bool, oid: Option<u32>) -> Option<String> {
     let Some(bytes) = value else { return Some("NULL".to_owned()) };
-    Some(match (is_binary, oid, bytes) {
-        (false, ..) => format!("'{}'", String::from_utf8_lossy(bytes).replace('\'', "''")),
-        (_, Some(BOOL), [byte]) => (*byte != 0).to_string(),
-        (_, Some(INT2 | INT4 | INT8), [first, rest @ ..]) => rest
-            .iter()
-            .fold(i64::from(first.cast_signed()), |number, byte| number << 8 | i64::from(*byte))
-            .to_string(),
-        _ => return None,
+    let text = if is_binary {
+        binary::text(oid?, bytes)?
+    } else {
+        String::from_utf8_lossy(bytes).into_owned()
+    };
+    Some(match oid {
+        Some(BOOL | INT2 | INT4 | INT8 | FLOAT4 | FLOAT8 | NUMERIC) if is_binary => text,
+        _ => format!("'{}'", text.replace('\'', "''")),
     })
 }
 

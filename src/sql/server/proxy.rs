@@ -2,23 +2,34 @@
 //!
 //! ```text
 //!   request ──▶ the answer
-//!           └─▶ waits: the backend is stopped ──its lock is granted──▶ next_ready ──▶ resume
+//!           ├─▶ waits: the backend is stopped ──its lock is granted──▶ next_ready ──▶ resume
+//!           └─▶ a driver's write outside a transaction: its commit is held ─────────▶ resume
 //! ```
 //!
 //! Statements really block, so the server's own rechecks and deadlock detection apply. The server
 //! finds a deadlock at once; the proxy holds its outcome back until the host's timer has passed.
 
 mod clients;
+mod notifications;
 mod timeouts;
 
 pub(crate) use clients::Client;
+pub(super) use notifications::mentions_listen;
 
 use super::{
-    Backend, Database, Failure, FailureKind, Parameters, Role,
-    connection::{Answer, Connection, scrub_sender},
+    Answer, Backend, Database, Failure, FailureKind, Parameters, Role, SchemaChange,
+    connection::{Connection, Step},
+    rewrite::PREFIX,
+    timeouts::Timeouts,
     wire::{self, Message, request, response},
 };
-use crate::sql::{Error, Outcome};
+use crate::{
+    base::model_version::ModelVersion,
+    sql::{
+        Error, Outcome,
+        lexer::{Kind, Lexeme, Lexer},
+    },
+};
 use std::collections::BTreeMap;
 
 /// Nothing else runs beside our own queries, so any wait would last for ever. A policy that still
@@ -38,37 +49,61 @@ struct Waiter {
     blockers: Vec<ConnectionId>,
     /// The victim of the deadlock that it seems to be waiting in.
     held_by: Option<ConnectionId>,
+    /// Those that apply to this wait.
+    timeouts: Timeouts,
+    is_cancelled: bool,
+}
+
+/// How far a backend has got with its request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Answered,
+    Waiting,
+    /// Its commit is held.
+    Held,
 }
 
 pub(crate) struct Proxy {
-    database: Box<dyn Database>,
+    pub(super) database: Box<dyn Database>,
+    pub(super) version: ModelVersion,
+    /// False for a set-up, beside which nothing runs.
+    pub(super) holds_commits: bool,
     /// The connection for our own queries.
     control: Option<Backend>,
     connections: BTreeMap<ConnectionId, Connection>,
     /// Backends that clients have left. Starting one costs more than a short run.
     spare: Vec<Connection>,
+    /// False once SQL may have changed a setting in a way that `DISCARD ALL` does not undo.
+    pub(super) reuses_backends: bool,
     /// In the order in which they began to wait.
     waiters: Vec<Waiter>,
     connections_opened: u32,
+    /// The latest connection of each backend.
+    latest_users: BTreeMap<Backend, ConnectionId>,
+    /// Whether a connection may listen although none of its statements was a `LISTEN`.
+    pub(super) may_listen_in_routines: bool,
+    schema_change: SchemaChange,
     /// Whether a transaction with writes has ended since the changes were last read.
     pub(super) may_have_changes: bool,
 }
 
 impl Proxy {
-    pub(crate) fn new(database: Box<dyn Database>) -> Self {
+    pub(crate) fn new(database: Box<dyn Database>, version: ModelVersion) -> Self {
         Self {
             database,
+            version,
+            holds_commits: false,
             control: None,
             connections: BTreeMap::new(),
             spare: Vec::new(),
+            reuses_backends: true,
             waiters: Vec::new(),
             connections_opened: 0,
+            latest_users: BTreeMap::new(),
+            may_listen_in_routines: false,
+            schema_change: SchemaChange::None,
             may_have_changes: false,
         }
-    }
-
-    pub(super) fn into_database(self) -> Box<dyn Database> {
-        self.database
     }
 
     fn connection(&mut self, id: ConnectionId) -> &mut Connection {
@@ -100,9 +135,16 @@ impl Proxy {
         for key in shown.iter_mut().filter(|message| message.kind == response::BACKEND_KEY) {
             *key = Message::new(response::BACKEND_KEY).int(id.0.cast_signed()).int(0);
         }
-        self.connections.insert(id, Connection::new(backend, parameters, greeting));
+        self.connections.insert(id, Connection::new(backend, parameters, greeting, self.version));
+        self.latest_users.insert(backend, id);
+        self.publish_process_ids()?;
         self.read_timeouts(id)?;
         Ok((Some(id), shown))
+    }
+
+    fn publish_process_ids(&mut self) -> Result<(), Failure> {
+        let ids: Vec<_> = self.connections.iter().map(|(id, it)| (id.0, it.backend)).collect();
+        self.database.set_process_ids(&ids)
     }
 
     pub(crate) fn open(&mut self, entropy: u64) -> Result<ConnectionId, Failure> {
@@ -115,7 +157,8 @@ impl Proxy {
         let connection = self.connections.remove(&id).expect("the connection is open");
         self.waiters.retain(|waiter| waiter.id != id);
         self.end_deadlock(id);
-        if connection.is_idle() {
+        self.publish_process_ids()?;
+        if connection.is_idle() && self.reuses_backends {
             self.exchange(connection.backend, &[Message::query("DISCARD ALL")])?;
             self.spare.push(connection);
         } else {
@@ -141,7 +184,7 @@ impl Proxy {
         Ok(())
     }
 
-    /// Sends messages at the time `now`. Returns `None` if the backend waits for a lock.
+    /// Sends messages at the time `now`. Returns `None` if the backend waits, or if its commit is held.
     pub(crate) fn request(
         &mut self,
         id: ConnectionId,
@@ -149,47 +192,90 @@ impl Proxy {
         now: i64,
     ) -> Result<Option<Answer>, Failure> {
         assert!(!self.is_waiting(id), "a waiting connection sends nothing");
-        let connection = self.connection(id);
-        let bytes = connection.submit(messages, now);
-        let backend = connection.backend;
-        self.database.send(backend, &bytes);
-        self.resume(id)
+        if ModelVersion::V4 <= self.version
+            && messages.iter().filter_map(Message::sql).any(|sql| has_lasting_setting(&sql))
+        {
+            self.reuses_backends = false;
+            self.close_spare()?;
+        }
+        self.connection(id).submit(messages);
+        self.resume(id, now)
     }
 
-    /// Continues a request that `next_ready` has named, or that has timed out.
-    pub(crate) fn resume(&mut self, id: ConnectionId) -> Result<Option<Answer>, Failure> {
+    /// Continues a request that `next_ready` has named, that has timed out, or whose commit is held.
+    pub(crate) fn resume(&mut self, id: ConnectionId, now: i64) -> Result<Option<Answer>, Failure> {
+        self.connection(id).resumed_at = now;
         self.waiters.retain(|waiter| waiter.id != id);
-        let is_answered =
+        let progress =
             self.run(id).map_err(|failure| failure.during(self.connections[&id].statement()))?;
         let connection = self.connection(id);
         let has_ended_writes = std::mem::take(&mut connection.has_ended_writes);
         let opponent = connection.deadlocked_with.take();
-        self.may_have_changes |= has_ended_writes;
-        if !is_answered || opponent.is_some() {
+        let has_committed = std::mem::take(&mut connection.has_committed);
+        let schema_change = connection.schema_change;
+        let is_in_transaction = connection.is_in_transaction();
+        self.schema_change = self.schema_change.max(schema_change);
+        self.may_have_changes |=
+            has_ended_writes || self.schema_change != SchemaChange::None && !is_in_transaction;
+        if has_committed && ModelVersion::V4 <= self.version {
+            self.read_notifications(Some(id))?;
+        }
+        if progress == Progress::Waiting || opponent.is_some() {
             let blockers = opponent.and_then(|backend| self.id_of(backend)).into_iter().collect();
             let victim = opponent.map(|_| id);
-            self.waiters.push(Waiter { id, blockers, held_by: victim });
+            let timeouts = self.timeouts_of_wait(id)?;
+            self.waiters.push(Waiter {
+                id,
+                blockers,
+                held_by: victim,
+                timeouts,
+                is_cancelled: false,
+            });
             self.find_blockers(victim)?;
             return Ok(None);
+        }
+        if progress == Progress::Held {
+            return self.find_blockers(None).map(|()| None);
         }
         if self.connection(id).is_ready() {
             self.read_timeouts(id)?;
         }
         if self.connection(id).is_idle() {
-            self.read_notifications()?;
+            self.read_notifications(None)?;
         }
         self.find_blockers(None)?;
         Ok(Some(self.connection(id).take_answer()))
     }
 
-    /// Lets a backend run. Returns false if it waits for a lock.
-    fn run(&mut self, id: ConnectionId) -> Result<bool, Failure> {
-        let connection = self.connections.get_mut(&id).expect("the connection is open");
-        let Connection { backend, sent_at, began_at, .. } = *connection;
+    /// Lets a backend run, up to the end of its request at most.
+    fn run(&mut self, id: ConnectionId) -> Result<Progress, Failure> {
+        let backend = self.connection(id).backend;
+        loop {
+            if !self.connection(id).is_answered() && !self.read_answers(id)? {
+                return Ok(Progress::Waiting);
+            }
+            // The victim of a deadlock continues only once the host has let it see its error.
+            if self.connection(id).deadlocked_with.is_some() {
+                return Ok(Progress::Answered);
+            }
+            match self.connection(id).next_step() {
+                Step::Send(bytes) => self.database.send(backend, &bytes),
+                Step::Hold => return Ok(Progress::Held),
+                Step::Done => return Ok(Progress::Answered),
+            }
+        }
+    }
+
+    /// Reads the answers to a step. Returns false if the backend waits.
+    fn read_answers(&mut self, id: ConnectionId) -> Result<bool, Failure> {
+        let Connection { backend, sent_at, began_at, .. } = *self.connection(id);
         self.database.set_clock(sent_at, began_at.unwrap_or(sent_at))?;
-        while !connection.is_answered() {
-            let Some(message) = self.database.receive(backend)? else { return Ok(false) };
-            if connection.receive(message) {
+        while !self.connection(id).is_answered() {
+            let Some(mut message) = self.database.receive(backend)? else { return Ok(false) };
+            if message.kind == response::NOTIFICATION {
+                self.name_sender(&mut message);
+            }
+            if self.connection(id).receive(message) {
                 self.database.send(backend, &wire::encode(&[Message::new(request::SYNC)]));
             }
         }
@@ -212,8 +298,10 @@ impl Proxy {
         if pids.is_empty() {
             return Ok(());
         }
+        let prefix = if ModelVersion::V4 <= self.version { "real_" } else { "" };
         let sql = format!(
-            "SELECT w, unnest(pg_blocking_pids(w)) FROM unnest('{{{}}}'::int[]) w",
+            "SELECT w, unnest({prefix}pg_blocking_pids(w) || pg_safe_snapshot_blocking_pids(w))
+             FROM unnest('{{{}}}'::int[]) w",
             pids.join(",")
         );
         let rows = self.own_query(&sql)?;
@@ -243,11 +331,13 @@ impl Proxy {
         self.waiters.iter().find(|waiter| waiter.id == id)?.blockers.first().copied()
     }
 
-    /// Returns the longest-waiting connection whose lock has been granted.
+    /// Returns the longest-waiting connection whose lock has been granted, or that is cancelled.
     pub(crate) fn next_ready(&self) -> Option<ConnectionId> {
         self.waiters
             .iter()
-            .find(|waiter| waiter.blockers.is_empty() && waiter.held_by.is_none())
+            .find(|waiter| {
+                waiter.is_cancelled || waiter.blockers.is_empty() && waiter.held_by.is_none()
+            })
             .map(|waiter| waiter.id)
     }
 
@@ -263,28 +353,37 @@ impl Proxy {
     }
 
     pub(crate) fn is_in_transaction(&self, id: ConnectionId) -> bool {
-        self.connections[&id].status != b'I'
+        self.connections[&id].is_in_transaction()
     }
 
-    pub(crate) fn has_notifications(&self, id: ConnectionId) -> bool {
-        !self.connections[&id].notifications.is_empty()
+    pub(crate) fn is_commit_held(&self, id: ConnectionId) -> bool {
+        self.connections[&id].is_held
     }
 
-    /// Makes each idle listener hand over its notifications now, instead of in real time.
-    fn read_notifications(&mut self) -> Result<(), Failure> {
-        let listeners = self
-            .connections
-            .iter()
-            .filter(|(_, connection)| connection.listens && connection.is_idle());
-        for (id, backend) in
-            listeners.map(|(id, connection)| (*id, connection.backend)).collect::<Vec<_>>()
-        {
-            let mut messages = self.exchange(backend, &[Message::new(request::SYNC)])?.messages;
-            messages.retain(|message| message.kind == response::NOTIFICATION);
-            messages.iter_mut().for_each(scrub_sender);
-            self.connection(id).notifications.append(&mut messages);
+    pub(crate) fn schema_change(&self) -> SchemaChange {
+        self.schema_change
+    }
+
+    /// Ends a connection's wait or its `COPY` with 57014. Any other statement has ended before a request to cancel
+    /// it can arrive, because it takes no time.
+    fn cancel(&mut self, id: ConnectionId) {
+        if let Some(connection) = self.connections.get_mut(&id) {
+            connection.cancel_copy();
         }
-        Ok(())
+        let Some(waiter) = self.waiters.iter_mut().find(|waiter| waiter.id == id) else { return };
+        waiter.is_cancelled = true;
+        self.interrupt(id);
+    }
+
+    /// Makes a waiting statement fail when it is resumed. Returns false if it has failed already.
+    fn interrupt(&mut self, id: ConnectionId) -> bool {
+        self.end_deadlock(id);
+        let connection = &self.connections[&id];
+        let is_running = !connection.is_answered();
+        if is_running {
+            self.database.cancel(connection.backend);
+        }
+        is_running
     }
 
     /// Sends messages of our own, which end with a query or a `Sync`, and reads all their answers.
@@ -336,6 +435,26 @@ impl Proxy {
         self.own_query("ROLLBACK")?;
         Ok(answer.outcome(1))
     }
+}
+
+/// Returns whether SQL may define a custom setting, or change the settings of later connections.
+pub(super) fn has_lasting_setting(sql: &str) -> bool {
+    let lexemes: Vec<Lexeme<'_>> = Lexer::new(sql).collect();
+    let is_lasting = |rest: &[Lexeme<'_>]| match rest {
+        [call, _, name, comma, ..] if call.is("set_config") => {
+            name.kind != Kind::String || !comma.is(",") || name.text.contains('.')
+        }
+        [alter, object, ..] if alter.is("ALTER") => object.is_any(&["ROLE", "USER", "DATABASE"]),
+        [set, name, dot, ..] if set.is_any(&["SET", "LOCAL", "SESSION"]) => {
+            dot.is(".") && !name.is(PREFIX.trim_end_matches('.'))
+                || name.kind == Kind::QuotedName && name.text.contains('.')
+        }
+        [verb, body, ..] if verb.is_any(&["DO", "EXECUTE"]) => {
+            body.text.to_ascii_lowercase().contains("set")
+        }
+        _ => false,
+    };
+    (0..lexemes.len()).any(|start| is_lasting(&lexemes[start..]))
 }
 
 fn refused(greeting: &[Message]) -> Failure {

@@ -7,7 +7,11 @@
 //!
 //! The bodies of routines are rewritten too, and the strings from which they may build SQL.
 
-use crate::sql::lexer::{Kind, Lexeme, Lexer};
+use super::timeouts::shown_duration;
+use crate::{
+    base::model_version::ModelVersion,
+    sql::lexer::{Kind, Lexeme, Lexer},
+};
 use std::ops::Range;
 
 const CLOCK_KEYWORDS: [&str; 5] =
@@ -24,6 +28,8 @@ pub(super) const PREFIX: &str = "splitbrain.";
 /// The strings that the server converts to a time by its own clock.
 const CLOCK_LITERALS: [&str; 4] = ["now", "today", "tomorrow", "yesterday"];
 const TIME_TYPES: [&str; 6] = ["timestamp", "timestamptz", "date", "time", "timetz", "zone"];
+/// Follows each statement of a routine that sets a timeout.
+const REPORT_TIMEOUT: &str = " CALL splitbrain.report_lock_timeout();";
 /// The depth to which routines within routines are rewritten.
 const NESTING_MAX: usize = 8;
 
@@ -34,14 +40,15 @@ pub(super) type Edit = (Range<usize>, String);
 pub(super) struct Rewritten {
     pub(super) text: String,
     edits: Vec<Edit>,
+    version: ModelVersion,
     /// The first string that is cast to a time by the real clock.
     pub(super) clock_literal: Option<Range<usize>>,
 }
 
 impl Rewritten {
     /// `edits` are the caller's own, and concern other lexemes.
-    pub(super) fn new(text: &str, edits: Vec<Edit>) -> Self {
-        let mut rewritten = Self { edits, ..Self::default() };
+    pub(super) fn new(text: &str, edits: Vec<Edit>, version: ModelVersion) -> Self {
+        let mut rewritten = Self { edits, version, ..Self::default() };
         rewritten.scan(text, 0, 0);
         rewritten.edits.sort_unstable_by_key(|(range, _)| range.start);
         let mut copied = 0;
@@ -53,10 +60,12 @@ impl Rewritten {
         rewritten
     }
 
-    fn scan(&mut self, text: &str, base: usize, depth: usize) {
+    /// Returns whether the last statement sets a timeout.
+    fn scan(&mut self, text: &str, base: usize, depth: usize) -> bool {
         let lexemes: Vec<Lexeme<'_>> = Lexer::new(text).collect();
         let mut is_update = false;
         let mut is_routine = false;
+        let mut sets_timeout = false;
         let mut verb = "";
         for (index, lexeme) in lexemes.iter().enumerate() {
             let before = &lexemes[..index];
@@ -74,11 +83,30 @@ impl Rewritten {
                 let call = if after.first().is_some_and(|next| next.is("(")) { "" } else { "()" };
                 let name = lexeme.text.to_ascii_lowercase();
                 self.edits.push((start..end, format!("pg_catalog.\"{name}\"{call}")));
-            } else if lexeme.is_any(&TIMEOUTS) {
-                if follows(&["LOCAL", "SESSION", "RESET", "SHOW"])
-                    || follows(&["SET"]) && !is_update
-                {
+            } else if lexeme.is_any(&TIMEOUTS)
+                || lexeme.kind == Kind::QuotedName && is_timeout(lexeme.inside().1)
+            {
+                let is_set =
+                    follows(&["LOCAL", "SESSION", "RESET"]) || follows(&["SET"]) && !is_update;
+                if is_set || follows(&["SHOW"]) {
                     self.edits.push((start..start, PREFIX.to_owned()));
+                }
+                sets_timeout |= is_set;
+                // Within a string, new quotes could end that string.
+                if let [_, value, rest @ ..] = after
+                    && is_set
+                    && depth == 0
+                    && rest.first().is_none_or(|next| next.is(";"))
+                    && let Some(shown) = shown_duration(value.text.trim_matches('\''), self.version)
+                {
+                    self.edits.push((value.range(), format!("'{shown}'")));
+                }
+            } else if lexeme.is(";") {
+                if std::mem::take(&mut sets_timeout)
+                    && 0 < depth
+                    && ModelVersion::V4 <= self.version
+                {
+                    self.edits.push((start..end, format!(";{REPORT_TIMEOUT}")));
                 }
             } else if lexeme.kind == Kind::String {
                 let (offset, inside) = lexeme.inside();
@@ -94,10 +122,11 @@ impl Rewritten {
                     && (is_routine && follows(&["AS", "DO", "plpgsql"])
                         || 0 < depth && may_be_sql(inside, verb))
                 {
-                    self.scan(inside, base + offset, depth + 1);
+                    sets_timeout |= self.scan(inside, base + offset, depth + 1);
                 }
             }
         }
+        sets_timeout
     }
 
     /// Converts the position in a server's error, which counts characters from 1, to an offset in the
@@ -149,7 +178,7 @@ mod tests {
     use super::*;
 
     fn rewritten(text: &str) -> String {
-        Rewritten::new(text, Vec::new()).text
+        Rewritten::new(text, Vec::new(), ModelVersion::CURRENT).text
     }
 
     #[test]
@@ -172,22 +201,31 @@ mod tests {
             rewritten(
                 "UPDATE t SET lock_timeout = 1; SET lock_timeout = 1; SELECT current_setting('lock_timeout')"
             ),
-            "UPDATE t SET lock_timeout = 1; SET splitbrain.lock_timeout = 1; \
+            "UPDATE t SET lock_timeout = 1; SET splitbrain.lock_timeout = '1ms'; \
              SELECT current_setting('splitbrain.lock_timeout')"
+        );
+    }
+
+    #[test]
+    fn a_routine_reports_the_timeouts_that_it_sets() {
+        assert_eq!(
+            rewritten(r#"DO $$ BEGIN EXECUTE 'SET "lock_timeout" = ' || n; LOCK t; END $$"#),
+            r#"DO $$ BEGIN EXECUTE 'SET splitbrain."lock_timeout" = ' || n; CALL splitbrain.report_lock_timeout(); LOCK t; END $$"#
         );
     }
 
     #[test]
     fn a_position_after_an_edit_maps_back_to_the_original_text() {
         let text = "SELECT 'é', current_date, oops";
-        let rewritten = Rewritten::new(text, Vec::new());
+        let rewritten = Rewritten::new(text, Vec::new(), ModelVersion::CURRENT);
         let position = rewritten.text.chars().count() - 3;
         assert_eq!(&text[rewritten.original_offset(position)..], "oops");
     }
 
     #[test]
     fn only_a_literal_that_is_cast_to_a_time_reads_the_real_clock() {
-        let reads = |text| Rewritten::new(text, Vec::new()).clock_literal.is_some();
+        let reads =
+            |text| Rewritten::new(text, Vec::new(), ModelVersion::CURRENT).clock_literal.is_some();
         assert!(reads("SELECT 'now'::timestamptz") && reads("SELECT date 'Today'"));
         assert!(!reads("SELECT 'now'") && !reads("SELECT 'now'::text"));
     }

@@ -159,7 +159,7 @@ impl<'a> Draft<'a> {
     }
 
     fn remote(&self, description: Option<&Description>, schema: &ServerSchema) -> ServerStatement {
-        let rewritten = Rewritten::new(self.text, self.edits.clone());
+        let rewritten = Rewritten::new(self.text, self.edits.clone(), schema.version);
         let literal = rewritten.clock_literal.or_else(|| description?.clock_literal.clone());
         let needed =
             |index: usize| description.map_or(UNSPECIFIED, |description| description.types[index]);
@@ -317,7 +317,7 @@ impl Describer {
                 Message::new(request::SYNC),
             ])
         };
-        let rewritten = Rewritten::new(draft.text, draft.edits.clone());
+        let rewritten = Rewritten::new(draft.text, draft.edits.clone(), schema.version);
         let (types, answer) =
             find_types(draft.parameters.len(), &mut |types| parse(&rewritten.text, types))?;
         if let Some(problem) = rejection(&answer, draft.text, &rewritten) {
@@ -331,7 +331,10 @@ impl Describer {
         let mut clock_literal = None;
         for lexeme in draft.lexemes.iter().filter(|lexeme| is_clock_literal(lexeme)) {
             let edits = [&draft.edits[..], &[(lexeme.range(), "'not a time'".to_owned())]].concat();
-            if has_code(&parse(&Rewritten::new(draft.text, edits).text, &types)?, &[INVALID_TIME]) {
+            if has_code(
+                &parse(&Rewritten::new(draft.text, edits, schema.version).text, &types)?,
+                &[INVALID_TIME],
+            ) {
                 clock_literal = Some(lexeme.range());
             }
         }

@@ -28,6 +28,12 @@ pub(super) mod request {
     pub(in crate::sql) const COPY_DONE: u8 = b'c';
     pub(in crate::sql) const COPY_FAIL: u8 = b'f';
     pub(in crate::sql) const TERMINATE: u8 = b'X';
+
+    /// All that a client may send after its startup.
+    pub(in crate::sql) const ALL: [u8; 13] = [
+        QUERY, PARSE, BIND, DESCRIBE, EXECUTE, CLOSE, SYNC, FLUSH, CALL, COPY_DATA, COPY_DONE,
+        COPY_FAIL, TERMINATE,
+    ];
 }
 
 /// The types of a server's messages.
@@ -38,8 +44,10 @@ pub(crate) mod response {
     pub(in crate::sql) const NOTICE: u8 = b'N';
     pub(in crate::sql) const NOTIFICATION: u8 = b'A';
     pub(in crate::sql) const ROW_DESCRIPTION: u8 = b'T';
-    pub(in crate::sql) const ROW: u8 = b'D';
+    pub(crate) const ROW: u8 = b'D';
     pub(in crate::sql) const COMPLETE: u8 = b'C';
+    pub(in crate::sql) const SUSPENDED: u8 = b's';
+    pub(in crate::sql) const PARAMETER_DESCRIPTION: u8 = b't';
     pub(in crate::sql) const COPY_IN: u8 = b'G';
 }
 
@@ -112,6 +120,36 @@ impl Message {
         Reader(&self.body)
     }
 
+    /// Returns the SQL of a `Query` or a `Parse`.
+    pub(super) fn sql(&self) -> Option<String> {
+        let mut reader = self.reader();
+        if self.kind == request::PARSE {
+            reader.terminated();
+        }
+        matches!(self.kind, request::QUERY | request::PARSE).then(|| reader.text())
+    }
+
+    /// Returns the messages that run a statement without a `Sync`, and keep a client's unnamed one.
+    pub(super) fn execute_aside(sql: &str) -> [Self; 5] {
+        const NAME: &str = "splitbrain";
+        [
+            Self::new(request::PARSE).text(NAME).text(sql).short(0),
+            Self::new(request::BIND).text(NAME).text(NAME).short(0).short(0).short(0),
+            Self::new(request::EXECUTE).text(NAME).int(0),
+            Self::new(request::CLOSE).bytes(b"P").text(NAME),
+            Self::new(request::CLOSE).bytes(b"S").text(NAME),
+        ]
+    }
+
+    /// Returns an error in which one field has another value.
+    pub(super) fn with_field(&self, code: u8, value: &str) -> Self {
+        let replaced = [&[code], value.as_bytes()].concat();
+        let fields = self.body.split(|byte| *byte == 0);
+        let fields: Vec<&[u8]> =
+            fields.map(|it| if it.first() == Some(&code) { &replaced[..] } else { it }).collect();
+        Self { kind: self.kind, body: fields.join(&0) }
+    }
+
     /// Returns a field of an error or a notice, such as `C` for the SQLSTATE.
     pub(crate) fn field(&self, code: u8) -> Option<String> {
         let field =
@@ -140,10 +178,20 @@ impl Message {
     }
 }
 
+#[derive(Clone, Debug, serde::Serialize)]
 pub(super) struct Column {
     pub(super) name: String,
     pub(super) oid: u32,
     pub(super) is_binary: bool,
+}
+
+/// A single format applies to all values, and none means text.
+pub(super) struct Formats(Vec<usize>);
+
+impl Formats {
+    pub(super) fn is_binary(&self, index: usize) -> bool {
+        self.0.get(index).or(self.0.first()) == Some(&1)
+    }
 }
 
 pub(crate) struct Reader<'a>(pub(super) &'a [u8]);
@@ -174,8 +222,13 @@ impl<'a> Reader<'a> {
         String::from_utf8_lossy(self.terminated()).into_owned()
     }
 
+    /// Takes a list of format codes of a `Bind`.
+    pub(super) fn formats(&mut self) -> Formats {
+        Formats((0..self.short()).map(|_| self.short()).collect())
+    }
+
     /// Takes the values of a row or of a `Bind`. NULL is `None`.
-    pub(super) fn values(&mut self) -> Vec<Option<&'a [u8]>> {
+    pub(crate) fn values(&mut self) -> Vec<Option<&'a [u8]>> {
         (0..self.short())
             .map(|_| usize::try_from(self.int()).ok().map(|length| self.take(length)))
             .collect()
@@ -203,16 +256,24 @@ pub(crate) fn startup(parameters: &[(String, String)]) -> Vec<u8> {
 pub(super) enum Startup {
     Connect(Parameters),
     Encryption,
-    Cancel,
+    /// Ends the statement of a connection, if the key is the one that its greeting had.
+    Cancel {
+        process: i32,
+        key: i32,
+    },
+    /// Has the major version of the protocol.
+    Unknown(i32),
 }
 
 impl Startup {
     pub(super) fn read(frame: &[u8]) -> Self {
         const SPECIAL: i32 = 1234 << 16;
         let mut reader = Reader(frame);
-        match reader.int().wrapping_sub(SPECIAL) {
-            5678 => Self::Cancel,
+        let code = reader.int();
+        match code.wrapping_sub(SPECIAL) {
+            5678 => Self::Cancel { process: reader.int(), key: reader.int() },
             5679 | 5680 => Self::Encryption,
+            _ if code >> 16 != PROTOCOL_VERSION >> 16 => Self::Unknown(code >> 16),
             _ => {
                 let pair =
                     || Some((reader.text(), reader.text())).filter(|(name, _)| !name.is_empty());

@@ -8,9 +8,12 @@
 
 use super::program::Greeting;
 use crate::{
-    base::text::diagnostic::{Code, Diagnostic},
+    base::{
+        model_version::ModelVersion,
+        text::diagnostic::{Code, Diagnostic},
+    },
     blocks::program::{
-        Setup,
+        Setup, application_boot,
         json::{Object, from_hex, to_hex},
     },
     blueprint::server::ServerRequest,
@@ -100,7 +103,11 @@ impl<'a> Application<'a> {
     }
 
     /// Runs the program's set-up on the database that becomes the template.
-    pub(super) fn set_up(&self, proxy: &mut Proxy) -> Result<(), Diagnostic> {
+    pub(super) fn set_up(
+        &self,
+        proxy: &mut Proxy,
+        version: ModelVersion,
+    ) -> Result<(), Diagnostic> {
         if !self.has_setup {
             return Ok(());
         }
@@ -112,10 +119,16 @@ impl<'a> Application<'a> {
             now: 0,
             has_ended: false,
         };
-        Setup::start(&self.greeting.link).and_then(|setup| driver.run(&setup)).map_err(|reason| {
-            let (message, details) = reason.split_once('\n').unwrap_or((&reason, ""));
-            error(self.greeting, &format!("the application's set-up failed: {message}"), details)
-        })
+        Setup::start(&self.greeting.link).and_then(|setup| driver.run(&setup, version)).map_err(
+            |reason| {
+                let (message, details) = reason.split_once('\n').unwrap_or((&reason, ""));
+                error(
+                    self.greeting,
+                    &format!("the application's set-up failed: {message}"),
+                    details,
+                )
+            },
+        )
     }
 }
 
@@ -136,9 +149,10 @@ fn describe(Failure { message, help, statement, .. }: Failure) -> String {
 }
 
 impl Driver<'_> {
-    fn run(&mut self, setup: &Setup) -> Result<(), String> {
+    fn run(&mut self, setup: &Setup, version: ModelVersion) -> Result<(), String> {
+        let more = application_boot(version, 0);
         let boot = format!(
-            r#","name":"setup","role":"setup","incarnation":0,"seed":0,"keys":{{}},"clock_offset":{RUN_START}"#
+            r#","name":"setup","role":"setup","incarnation":0,"seed":0,"keys":{{}},"clock_offset":{RUN_START}{more}"#
         );
         self.inputs.extend([("boot", boot), ("setup", r#","task":1"#.to_owned())]);
         for _ in 0..TIMERS_MAX {

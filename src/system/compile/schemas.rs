@@ -14,7 +14,7 @@ use crate::{
     blueprint::server::{RuleText, ServerAnswer, ServerRequest, ServerRule},
     sql::{
         Problem, Schema,
-        server::{TemplateBuilder, problem_of},
+        server::{ScriptSource, TemplateBuilder, problem_of},
     },
     system::{
         model::{SchemaTable, values::id_of},
@@ -31,6 +31,8 @@ struct Source<'a> {
     text: String,
     /// The range of each part, and the position of its string.
     parts: Vec<(Range<usize>, Span)>,
+    /// The number of the first parts, which come from files.
+    file_count: usize,
     database: Place<'a>,
 }
 
@@ -60,7 +62,8 @@ impl Source<'_> {
 
 impl<'a> Compiler<'a> {
     fn source(&mut self, settings: &DatabaseSettings, place: Place<'a>) -> Source<'a> {
-        let mut source = Source { text: String::new(), parts: Vec::new(), database: place };
+        let mut source =
+            Source { text: String::new(), parts: Vec::new(), file_count: 0, database: place };
         for (index, &name) in settings.schema_files.iter().enumerate() {
             match self.settings.files.get(name) {
                 Some(sql) => source.add(sql, self.root.field("files").entry(name).extent()),
@@ -71,6 +74,7 @@ impl<'a> Compiler<'a> {
                 ),
             }
         }
+        source.file_count = source.parts.len();
         if let Some(sql) = &settings.schema {
             source.add(sql, place.field("schema").extent());
         }
@@ -175,12 +179,21 @@ impl<'a> Compiler<'a> {
         let application = self.application.as_ref().filter(|_| is_applications);
         let parts: Vec<&str> =
             source.parts.iter().map(|(part, _)| &source.text[part.clone()]).collect();
-        request.server.schemas().get_or_load(id_of(&(parts, is_applications)), || {
-            let mut builder = TemplateBuilder::new(Arc::clone(&request.server)).map_err(failed)?;
-            for (part, _) in &source.parts {
-                builder.run_script(&source.text, part.clone()).map_err(error)?;
+        let version = self.model.version;
+        let key = id_of(&(parts, source.file_count, is_applications, version));
+        request.server.schemas().get_or_load(key, || {
+            let mut builder =
+                TemplateBuilder::new(Arc::clone(&request.server), version).map_err(failed)?;
+            for (index, (part, _)) in source.parts.iter().enumerate() {
+                let origin = if index < source.file_count {
+                    ScriptSource::File
+                } else {
+                    ScriptSource::Scenario
+                };
+                builder.run_script(&source.text, part.clone(), origin).map_err(error)?;
             }
-            application.map_or(Ok(()), |application| application.set_up(&mut builder.proxy))?;
+            application
+                .map_or(Ok(()), |application| application.set_up(&mut builder.proxy, version))?;
             builder.finish().map_err(failed)
         })
     }

@@ -14,8 +14,9 @@ from collections.abc import Callable
 from types import ModuleType
 from typing import Any
 
-from .. import isolation
+from .. import guards, isolation, patching
 from ..wire import Effects
+from .models import Models
 
 #: A descriptor that each instance points at a folder of its own. So the settings, which are read
 #: before the fork, lead to the instance's socket.
@@ -127,6 +128,21 @@ def _make_psycopg2_wait(module: ModuleType) -> None:
             select.select(*((waited, []) if state == states.POLL_READ else ([], waited)), [])
 
     states.set_wait_callback(wait)
+    for name in ("copy_expert", "copy_from", "copy_to"):
+        _refuse_blocking(states.cursor, name, "COPY")
+    _refuse_blocking(states.connection, "lobject", "large objects")
+
+
+def _refuse_blocking(kind: type, name: str, feature: str) -> None:
+    """With a wait callback, psycopg2 raises an error that the application could take for its own."""
+    method = getattr(kind, name)
+
+    def call(*arguments: Any, **options: Any) -> Any:
+        if Models.since_4:
+            guards.refuse(f"psycopg2 cannot use {feature} in a simulation: use psycopg 3 or asyncpg")
+        return method(*arguments, **options)
+
+    patching.set_attribute(kind, name, call)
 
 
 def install() -> None:

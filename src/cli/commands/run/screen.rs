@@ -12,7 +12,7 @@ use crate::{
     manual::preset::{footer, omissions_footer},
     report::{
         screen::{SummaryContext, brief_screen, verbose_screen, verdict_text},
-        story::{Key, Story, follow, step_lines},
+        story::{Key, Story, can_explain, follow, step_lines},
         timeline::{TimelineOptions, complete_timeline},
     },
     scenario::{accounting::Account, plan::ExpectationResult, presets, run::Run},
@@ -53,7 +53,7 @@ impl ScenarioRunner<'_> {
         let mut context =
             SummaryContext { expected, reproduce: self.next_command(run, met), reports };
         let address = self.address();
-        match Story::of(run).filter(|_| !run.has_panicked()) {
+        match Story::of(run).filter(|_| can_explain(run)) {
             Some(story) if !self.arguments.verbose => {
                 // The page links to the charts beside it.
                 let is_chart = |path: &String| {

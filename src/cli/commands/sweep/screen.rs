@@ -7,17 +7,23 @@
 //! A sweep of several scenarios tells only the stories of unexpected failures.
 
 use crate::{
-    cli::{Format, prelude::*, support::panics::catch_panic},
+    cli::{
+        Format,
+        prelude::*,
+        support::panics::{catch_panic, displayed},
+    },
     engine::observe::outline::NO_TEXT,
     report::{
+        panic::without_traceback,
         screen::story_text,
-        story::{Story, record},
+        story::{Story, can_explain, record},
     },
     scenario::accounting::Account,
     search::{
+        shrink::CapturedRun,
         summary::{self, Detail},
         sweep::{SweepResult, SweepStopReason},
-        verdict::{illustrating_seed, panic_or_nondeterminism},
+        verdict::{SweepVerdict, illustrating_seed, panic_or_nondeterminism},
     },
 };
 
@@ -58,12 +64,20 @@ impl Screen<'_> {
         let plan = self.plan?;
         let tally = &swept.tally;
         let is_wanted = self.is_only_scenario || !head.unexpected(tally).is_empty();
-        let is_repeatable = panic_or_nondeterminism(head, tally).is_none()
-            && swept.ending != SweepStopReason::Interrupted;
+        let finding = panic_or_nondeterminism(head, tally).map(|(verdict, _)| verdict);
+        let has_raised =
+            matches!(finding, Some(SweepVerdict::NotAsExpected(_))) && plan.catalog.runs_program;
+        let is_repeatable =
+            (finding.is_none() || has_raised) && swept.ending != SweepStopReason::Interrupted;
         let seed = Seed(illustrating_seed(head, tally).filter(|_| is_wanted && is_repeatable)?);
         let outline = || plan.runner().run_outlined(seed, NO_TEXT);
-        let run = catch_panic(|| record(plan, seed, None).unwrap_or_else(outline)).ok()?;
-        let story = story_text(&Story::of(&run)?);
+        let run = match has_raised {
+            true => {
+                without_traceback(&displayed(CapturedRun::of(plan, seed, &|run| catch_panic(run))))
+            }
+            false => catch_panic(|| record(plan, seed, None).unwrap_or_else(outline)).ok()?,
+        };
+        let story = story_text(&Story::of(&run).filter(|_| can_explain(&run))?);
         Some(format!("seed {seed}\n{story}\n"))
     }
 }

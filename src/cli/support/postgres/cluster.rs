@@ -10,13 +10,17 @@
 
 use super::{
     binaries::Installation,
-    folder::{ClusterFolder, TemporaryFolder},
+    log::{Log, LogEvent},
 };
 use crate::{
-    cli::support::threads::{Deadline, wait_until},
+    cli::support::{
+        stopwatch::{Processes, Stopwatch, state_of},
+        temporary_folder::{Subfolder, TemporaryFolder},
+        threads::{Deadline, wait_until},
+    },
     engine::sim::cancel::unwind_if_cancelled,
     sql::server::{
-        Backend, Failure, FailureKind,
+        Backend, Failure, FailureKind, Wait,
         wire::{self, Message, response},
     },
 };
@@ -55,7 +59,7 @@ const SETTINGS: &str = "listen_addresses= unix_socket_directories=. max_connecti
     autovacuum=off jit=off max_worker_processes=0 max_parallel_workers=0 max_parallel_workers_per_gather=0 \
     max_parallel_maintenance_workers=0 synchronize_seqscans=off timezone=UTC \
     deadlock_timeout=1ms log_lock_waits=on log_min_messages=log log_min_error_statement=panic \
-    log_error_verbosity=terse log_line_prefix= log_checkpoints=off \
+    log_line_prefix= log_checkpoints=off \
     splitbrain.lock_timeout=0 splitbrain.statement_timeout=0 splitbrain.transaction_timeout=0 \
     splitbrain.idle_in_transaction_session_timeout=0 splitbrain.idle_session_timeout=0";
 
@@ -68,6 +72,17 @@ const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 /// The SQLSTATE of a server that does not accept connections yet.
 const STARTING: &str = "57P03";
+/// The SQLSTATEs of a full disk, a lack of memory, too large a temporary file and an I/O error.
+const MACHINE_ERRORS: [&str; 5] = ["53000", "53100", "53200", "53400", "58030"];
+const PROTOCOL_VIOLATION: &str = "08P01";
+
+pub(super) enum Received {
+    Message(Message),
+    /// The backend waits for a lock, and has been stopped.
+    Stopped,
+    /// The backend has slept for a while, for a reason that the log does not show.
+    Nothing,
+}
 
 /// The socket of a backend.
 #[derive(Debug)]
@@ -78,17 +93,17 @@ struct Link {
     /// The number of received bytes that have been returned as messages.
     taken: usize,
     state: LinkState,
-    /// The time at which the backend began to run, and the bytes that it has sent since.
-    running_since: Deadline,
+    /// The time for which the backend has run, and the bytes that it has sent meanwhile.
+    stopwatch: Stopwatch,
     answer_bytes: usize,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 enum LinkState {
     Running,
     /// The log says that it waits for a lock.
-    Waiting,
-    Stopped,
+    Waiting(Wait),
+    Stopped(Wait),
 }
 
 impl Link {
@@ -123,21 +138,19 @@ pub(super) fn start_failure(error: impl std::fmt::Display) -> Failure {
     failure(format!("PostgreSQL did not start: {error}"))
 }
 
+fn overwrite(file: &File, text: &str) -> io::Result<()> {
+    file.write_all_at(text.as_bytes(), 0)?;
+    file.set_len(text.len() as u64)
+}
+
 fn signal(backend: Backend, signal: Signal) {
     _ = Pid::from_raw(backend.0).map(|pid| kill_process(pid, signal));
 }
 
 /// Waits until a backend is in one of these states of Linux. Other systems get a short pause.
 fn await_state(backend: Backend, states: &[char]) {
-    let state = || {
-        std::fs::read_to_string(format!("/proc/{}/stat", backend.0))
-            .ok()?
-            .rsplit_once(") ")?
-            .1
-            .chars()
-            .next()
-    };
-    let is_there = || state().is_none_or(|state| state == 'Z' || states.contains(&state));
+    let is_there =
+        || state_of(backend.0).is_none_or(|state| state == 'Z' || states.contains(&state));
     if !cfg!(target_os = "linux") {
         wait_until(Duration::from_millis(2), || false);
     } else if !(0..20).any(|_| {
@@ -153,26 +166,25 @@ fn await_state(backend: Backend, states: &[char]) {
 #[derive(Debug)]
 pub(super) struct Cluster {
     guard: Child,
-    log: UnixStream,
-    /// The end of the log: its last line, and the start of the next.
-    last_line: String,
-    partial_line: Vec<u8>,
+    log: Log,
     /// A function that is not simulated has written this to the log.
     refusal: Option<Failure>,
     links: BTreeMap<Backend, Link>,
     /// Whether the server has ever accepted a connection.
     has_listened: bool,
     clock: File,
+    /// The virtual and the real process id of each connection, for SQL.
+    connections: File,
     /// The process ids of the backends, for the guard.
     backends: File,
     /// The time that one request may take.
     pub(super) time_limit: Duration,
-    folder: Option<ClusterFolder>,
+    folder: Option<Subfolder>,
 }
 
 impl Cluster {
     pub(super) fn start(
-        folder: ClusterFolder,
+        folder: Subfolder,
         installation: &Installation,
         parent: &TemporaryFolder,
     ) -> io::Result<Self> {
@@ -181,6 +193,7 @@ impl Cluster {
             file.set_permissions(Permissions::from_mode(0o644)).map(|()| file)
         };
         let clock = readable("clock")?;
+        let connections = readable("connections")?;
         let backends = readable("backends")?;
         let (log, theirs) = UnixStream::pair()?;
         log.set_nonblocking(true)?;
@@ -196,13 +209,12 @@ impl Cluster {
             .stderr(OwnedFd::from(theirs));
         Ok(Self {
             guard: command.spawn()?,
-            log,
-            last_line: String::new(),
-            partial_line: Vec::new(),
+            log: Log::new(log),
             refusal: None,
             links: BTreeMap::new(),
             has_listened: false,
             clock,
+            connections,
             backends,
             time_limit: START_TIME_MAX,
             folder: Some(folder),
@@ -210,7 +222,7 @@ impl Cluster {
     }
 
     /// Shuts the server down cleanly, and returns its files.
-    pub(super) fn into_folder(mut self) -> ClusterFolder {
+    pub(super) fn into_folder(mut self) -> Subfolder {
         self.close_all(None);
         _ = self.guard.stdin.as_mut().map(|input| input.write_all(b"INT\n"));
         _ = self.guard.wait();
@@ -221,6 +233,14 @@ impl Cluster {
         let written =
             self.clock.write_all_at(format!("{statement:020} {transaction:020}").as_bytes(), 0);
         written.map_err(|error| failure(format!("failed to set the clock of PostgreSQL: {error}")))
+    }
+
+    pub(super) fn set_process_ids(&self, ids: &[(u32, Backend)]) -> Result<(), Failure> {
+        let pairs: Vec<String> =
+            ids.iter().map(|(id, backend)| format!("{id}:{}", backend.0)).collect();
+        overwrite(&self.connections, &pairs.join(" ")).map_err(|error| {
+            failure(format!("failed to list the connections of PostgreSQL: {error}"))
+        })
     }
 
     fn open_socket(&self) -> io::Result<UnixStream> {
@@ -276,14 +296,13 @@ impl Cluster {
         socket.set_nonblocking(true).map_err(start_failure)?;
         let unsent = wire::startup(parameters);
         let received = Vec::new();
-        let running_since = Deadline::now();
         let link = Link {
             socket,
             unsent,
             received,
             taken: 0,
             state: LinkState::Running,
-            running_since,
+            stopwatch: Stopwatch::start(),
             answer_bytes: 0,
         };
         self.links.insert(UNKNOWN, link);
@@ -292,7 +311,9 @@ impl Cluster {
             .last()
             .is_none_or(|last| ![response::READY, response::ERROR].contains(&last.kind))
         {
-            greeting.extend(self.receive(UNKNOWN)?);
+            if let Received::Message(message) = self.receive(UNKNOWN)? {
+                greeting.push(message);
+            }
         }
         let link = self.links.remove(&UNKNOWN).expect("the link was added above");
         let key = greeting.iter().find(|message| message.kind == response::BACKEND_KEY);
@@ -305,10 +326,7 @@ impl Cluster {
 
     fn list_backends(&self) {
         let list: String = self.links.keys().map(|backend| format!("{}\n", backend.0)).collect();
-        _ = self
-            .backends
-            .write_all_at(list.as_bytes(), 0)
-            .and_then(|()| self.backends.set_len(list.len() as u64));
+        _ = overwrite(&self.backends, &list);
     }
 
     fn link(&mut self, backend: Backend) -> &mut Link {
@@ -318,17 +336,19 @@ impl Cluster {
     pub(super) fn send(&mut self, backend: Backend, bytes: &[u8]) {
         let link = self.link(backend);
         link.unsent.extend_from_slice(bytes);
-        (link.running_since, link.answer_bytes) = (Deadline::now(), 0);
+        link.stopwatch = Stopwatch::start();
+        link.answer_bytes = 0;
     }
 
-    /// Returns a backend's next message, or stops it and returns `None` if it waits for a lock.
-    pub(super) fn receive(&mut self, backend: Backend) -> Result<Option<Message>, Failure> {
+    /// Lets a backend run until its next message, or until it waits.
+    pub(super) fn receive(&mut self, backend: Backend) -> Result<Received, Failure> {
         let link = self.link(backend);
         if let Some(message) = link.take() {
-            return Ok(Some(message));
+            return check_error(message);
         }
-        if link.state == LinkState::Stopped {
-            (link.state, link.running_since) = (LinkState::Running, Deadline::now());
+        if let LinkState::Stopped(_) = link.state {
+            link.state = LinkState::Running;
+            link.stopwatch = Stopwatch::start();
             signal(backend, Signal::CONT);
         }
         loop {
@@ -338,72 +358,72 @@ impl Cluster {
             self.refusal.take().map_or(Ok(()), Err)?;
             let time_limit = self.time_limit;
             let link = self.link(backend);
-            if link.state == LinkState::Waiting {
+            if let LinkState::Waiting(_) = link.state {
                 link.transfer();
             }
-            check_limits(link, time_limit)?;
+            check_limits(link, backend, time_limit)?;
             if let Some(message) = link.take() {
-                return Ok(Some(message));
+                return check_error(message);
             }
             if !is_open {
                 return Err(self.death());
             }
-            if link.state == LinkState::Waiting {
-                self.stop(backend);
-                return Ok(None);
+            if let LinkState::Waiting(wait) = &link.state {
+                let wait = wait.clone();
+                self.stop(backend, wait);
+                return Ok(Received::Stopped);
             }
             unwind_if_cancelled();
-            self.await_input(backend);
+            if !self.await_input(backend) && state_of(backend.0).is_none_or(|state| state == 'S') {
+                return Ok(Received::Nothing);
+            }
         }
     }
 
-    fn await_input(&self, backend: Backend) {
+    /// Returns false if nothing has arrived within `POLL_INTERVAL`.
+    fn await_input(&self, backend: Backend) -> bool {
         let link = &self.links[&backend];
         let wanted =
             if link.unsent.is_empty() { PollFlags::IN } else { PollFlags::IN | PollFlags::OUT };
-        _ = poll(
-            &mut [PollFd::new(&link.socket, wanted), PollFd::new(&self.log, PollFlags::IN)],
+        let ready = poll(
+            &mut [PollFd::new(&link.socket, wanted), PollFd::new(&self.log.stream, PollFlags::IN)],
             Some(&POLL_INTERVAL),
         );
+        ready != Ok(0)
     }
 
     /// Stops a backend once it sleeps, when it holds none of the server's internal locks.
-    fn stop(&mut self, backend: Backend) {
+    pub(super) fn stop(&mut self, backend: Backend, wait: Wait) {
         await_state(backend, &['S']);
         signal(backend, Signal::STOP);
         await_state(backend, &['T']);
         self.read_log();
-        self.link(backend).state = LinkState::Stopped;
+        let link = self.link(backend);
+        // The log may have gained the context of the wait.
+        link.state = match std::mem::replace(&mut link.state, LinkState::Running) {
+            LinkState::Waiting(logged) => LinkState::Stopped(logged),
+            _ => LinkState::Stopped(wait),
+        };
+    }
+
+    pub(super) fn wait_of(&self, backend: Backend) -> Option<&Wait> {
+        match &self.links.get(&backend)?.state {
+            LinkState::Stopped(wait) => Some(wait),
+            _ => None,
+        }
     }
 
     /// Reads the new lines of the log. Returns false once all of the server's processes have ended.
     fn read_log(&mut self) -> bool {
-        let is_open = self.log.read_to_end(&mut self.partial_line).is_err();
-        let Some(end) = self.partial_line.iter().rposition(|byte| *byte == b'\n') else {
-            return is_open;
-        };
-        let lines: Vec<u8> = self.partial_line.drain(..=end).collect();
-        for line in String::from_utf8_lossy(&lines).lines() {
-            let text = line.strip_prefix("LOG:  ").unwrap_or(line);
-            let waiter = text
-                .strip_prefix("process ")
-                .and_then(|rest| rest.split_once(" still waiting for "));
-            if let Some(link) =
-                waiter.and_then(|(pid, _)| self.links.get_mut(&Backend(pid.parse().ok()?)))
-            {
-                link.state = LinkState::Waiting;
-            } else if let Some(function) = text.strip_prefix("splitbrain reads the clock: ") {
-                self.refusal = Some(Failure::real_clock(function));
-            } else if let Some(function) = text.strip_prefix("splitbrain sleeps: ") {
-                let help =
-                    "a statement takes no virtual time; wait in the handler, as with `Compute`";
-                self.refusal = Some(Failure::new(
-                    FailureKind::Unsupported,
-                    format!("{function} is not simulated"),
-                    help,
-                ));
-            } else if !self.last_line.starts_with("FATAL") || line.starts_with("FATAL") {
-                line.clone_into(&mut self.last_line);
+        let (events, is_open) = self.log.read();
+        for event in events {
+            match event {
+                LogEvent::Waiting(backend, wait) => {
+                    if let Some(link) = self.links.get_mut(&backend) {
+                        link.state = LinkState::Waiting(wait);
+                    }
+                }
+                LogEvent::Refused(failure) => self.refusal = Some(failure),
             }
         }
         is_open
@@ -413,7 +433,7 @@ impl Cluster {
         wait_until(Duration::from_millis(100), || !self.read_log());
         failure(format!(
             "the PostgreSQL server has ended unexpectedly; its log says: {:.300}",
-            self.last_line
+            self.log.last_line
         ))
     }
 
@@ -443,7 +463,7 @@ impl Cluster {
             self.list_backends();
         }
         self.read_log();
-        self.last_line.clear();
+        self.log.last_line.clear();
         have_ended
     }
 
@@ -455,8 +475,30 @@ impl Cluster {
     }
 }
 
-fn check_limits(link: &Link, time_limit: Duration) -> Result<(), Failure> {
-    let (message, help) = if time_limit < link.running_since.elapsed() {
+/// Fails for an error that the machine or the client's bytes have caused, instead of the statement.
+fn check_error(message: Message) -> Result<Received, Failure> {
+    if message.kind != response::ERROR {
+        return Ok(Received::Message(message));
+    }
+    let field = |code| message.field(code).unwrap_or_default();
+    let code = field(b'C');
+    let is_raised_by_routine = field(b'R') == "exec_stmt_raise";
+    if MACHINE_ERRORS.contains(&code.as_str()) && !is_raised_by_routine {
+        return Err(failure(format!("PostgreSQL lacks resources: {} ({code})", field(b'M'))));
+    }
+    if code == PROTOCOL_VIOLATION && field(b'V') == "FATAL" {
+        let message = format!("a client broke PostgreSQL's protocol: {}", field(b'M'));
+        return Err(Failure::new(
+            FailureKind::Unsupported,
+            message,
+            "look for two threads that share a connection",
+        ));
+    }
+    Ok(Received::Message(message))
+}
+
+fn check_limits(link: &mut Link, backend: Backend, time_limit: Duration) -> Result<(), Failure> {
+    let (message, help) = if link.stopwatch.exceeds(time_limit, Processes::One(backend.0)) {
         let message = format!("a statement did not finish within {} s", time_limit.as_secs());
         (message, "look for an endless loop or recursion, or use fewer rows")
     } else if ANSWER_BYTES_MAX < link.answer_bytes {

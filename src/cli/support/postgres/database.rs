@@ -12,12 +12,15 @@
 
 use super::{
     binaries::Installation,
-    cluster::{Cluster, failure, start_failure},
-    folder::{ClusterFolder, TemporaryFolder},
+    cluster::{Cluster, Received, failure, start_failure},
 };
-use crate::sql::server::{
-    self, Backend, DATABASE, Failure, Parameters, Role,
-    wire::{Message, response},
+use crate::{
+    base::model_version::ModelVersion,
+    cli::support::temporary_folder::{Subfolder, TemporaryFolder},
+    sql::server::{
+        self, Backend, DATABASE, Failure, Parameters, Role, Wait,
+        wire::{Message, response},
+    },
 };
 use std::{
     process::Command,
@@ -28,6 +31,9 @@ use std::{
 const SUPERUSER: &str = "splitbrain";
 const STATEMENT_TIME_MAX: Duration = Duration::from_secs(10);
 const SCHEMA_STATEMENT_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// The locales that know the cases of all letters, of which each system has at least one.
+const CHARACTER_TYPES: [&str; 2] = ["C.UTF-8", "en_US.UTF-8"];
 
 /// Makes `template1` the scenario's database. Each database that is left out makes copies faster.
 const PREPARATION: [&str; 7] = [
@@ -73,10 +79,25 @@ impl Site {
             None => start_failure(format!("{program}: {error}")),
         })?;
         let errors = String::from_utf8_lossy(&output.stderr);
-        output.status.success().then_some(()).ok_or_else(|| start_failure(errors.trim()))
+        if output.status.success() {
+            return Ok(());
+        }
+        let mut failure = start_failure(errors.trim());
+        if errors.contains("could not look up effective user ID") {
+            let help = "PostgreSQL needs a user with a name: add this user id to /etc/passwd, or run as root";
+            help.clone_into(&mut failure.help);
+        }
+        Err(failure)
     }
 
-    fn start(&self, folder: ClusterFolder) -> Result<Administered, Failure> {
+    fn run_initdb(&self, files: &Subfolder, character_type: &str) -> Result<(), Failure> {
+        let mut command = self.installation.command(self.installation.folder.join("initdb"));
+        command.args(["--no-sync", "--wal-segsize=1", "--auth=trust", "-U", SUPERUSER]);
+        command.args(["--encoding=UTF8", "--locale=C", "--lc-ctype", character_type]);
+        self.run(command.arg(files.data()))
+    }
+
+    fn start(&self, folder: Subfolder) -> Result<Administered, Failure> {
         let mut cluster =
             Cluster::start(folder, &self.installation, &self.folder).map_err(start_failure)?;
         let administrator = connect_as_superuser(&mut cluster, "postgres")?;
@@ -95,15 +116,25 @@ fn login(user: &str, database: &str) -> Parameters {
     vec![("user".to_owned(), user.to_owned()), ("database".to_owned(), database.to_owned())]
 }
 
-fn execute(cluster: &mut Cluster, backend: Backend, statements: &[&str]) -> Result<(), Failure> {
+/// Returns the first value of the last row, if any.
+fn execute(
+    cluster: &mut Cluster,
+    backend: Backend,
+    statements: &[&str],
+) -> Result<Option<String>, Failure> {
+    let mut value = None;
     for sql in statements {
         let mut bytes = Vec::new();
         Message::query(sql).write(&mut bytes);
         cluster.send(backend, &bytes);
         loop {
             match cluster.receive(backend)? {
-                Some(message) if message.kind == response::READY => break,
-                Some(message) if message.kind == response::ERROR => {
+                Received::Message(message) if message.kind == response::READY => break,
+                Received::Message(row) if row.kind == response::ROW => {
+                    value = row.reader().values()[0]
+                        .map(|text| String::from_utf8_lossy(text).into_owned());
+                }
+                Received::Message(message) if message.kind == response::ERROR => {
                     let reason = message.field(b'M').unwrap_or_default();
                     return Err(failure(format!(
                         "failed to prepare a database of PostgreSQL: {reason}"
@@ -113,7 +144,7 @@ fn execute(cluster: &mut Cluster, backend: Backend, statements: &[&str]) -> Resu
             }
         }
     }
-    Ok(())
+    Ok(value)
 }
 
 /// A cluster with a superuser's connection to another database than the scenario's.
@@ -126,7 +157,32 @@ struct Administered {
 impl Administered {
     fn execute(&mut self, statements: &[&str]) -> Result<(), Failure> {
         self.cluster.time_limit = SCHEMA_STATEMENT_TIME_MAX;
-        execute(&mut self.cluster, self.administrator, statements)
+        execute(&mut self.cluster, self.administrator, statements).map(drop)
+    }
+
+    /// Returns a backend's next message, or `None` if it waits for another transaction.
+    fn receive(&mut self, backend: Backend) -> Result<Option<Message>, Failure> {
+        loop {
+            match self.cluster.receive(backend)? {
+                Received::Message(message) => return Ok(Some(message)),
+                Received::Stopped => return Ok(None),
+                Received::Nothing => {}
+            }
+
+            // The server logs only the waits for locks.
+            let sql = format!("SELECT wait_event FROM pg_stat_get_activity({})", backend.0);
+            match execute(&mut self.cluster, self.administrator, &[&sql])?.as_deref() {
+                Some("SafeSnapshot") => {
+                    self.cluster.stop(backend, Wait::Snapshot);
+                    return Ok(None);
+                }
+                Some("BufferPin") => {
+                    let what = "a VACUUM that waits for another transaction's cursor";
+                    return Err(Failure::unsupported(what, "close the cursor first"));
+                }
+                _ => {}
+            }
+        }
     }
 }
 
@@ -137,41 +193,39 @@ type Idle = Arc<Mutex<Vec<Administered>>>;
 #[derive(Debug)]
 pub(super) struct Image {
     idle: Idle,
-    files: ClusterFolder,
+    files: Subfolder,
     site: Arc<Site>,
 }
 
 impl Image {
     /// Creates the empty cluster.
-    pub(super) fn initialize(installation: &Installation) -> Result<Self, Failure> {
-        let folder = TemporaryFolder::create(installation).map_err(start_failure)?;
-        let files = folder.add_cluster(installation).map_err(start_failure)?;
+    pub(super) fn initialize(
+        installation: &Installation,
+        version: ModelVersion,
+    ) -> Result<Self, Failure> {
+        let folder = TemporaryFolder::create(installation.account).map_err(start_failure)?;
+        let files = folder.add_subfolder().map_err(start_failure)?;
         let site = Arc::new(Site { installation: installation.clone(), folder });
-        let options = [
-            "--no-sync",
-            "--wal-segsize=1",
-            "--locale=C",
-            "--encoding=UTF8",
-            "--auth=trust",
-            "-U",
-            SUPERUSER,
-        ];
-        site.run(
-            installation
-                .command(installation.folder.join("initdb"))
-                .args(options)
-                .arg(files.data()),
-        )?;
+        if version < ModelVersion::V4 {
+            site.run_initdb(&files, "C")?;
+        } else {
+            let [usual, other] = CHARACTER_TYPES;
+            site.run_initdb(&files, usual)
+                .or_else(|first| site.run_initdb(&files, other).map_err(|_| first))?;
+        }
         let mut server = site.start(files)?;
         server.execute(&PREPARATION)?;
         let backend = connect_as_superuser(&mut server.cluster, DATABASE)?;
         execute(&mut server.cluster, backend, &[include_str!("bootstrap.sql")])?;
+        if ModelVersion::V4 <= version {
+            execute(&mut server.cluster, backend, &[include_str!("corrections.sql")])?;
+        }
         Ok(Self { idle: Idle::default(), files: server.cluster.into_folder(), site })
     }
 
     fn start_copy(&self) -> Result<Administered, Failure> {
         let Site { installation, folder } = &*self.site;
-        let copy = folder.add_cluster(installation).map_err(start_failure)?;
+        let copy = folder.add_subfolder().map_err(start_failure)?;
         self.site.run(
             installation.command("cp").arg("-Rp").arg(self.files.data().join(".")).arg(copy.data()),
         )?;
@@ -212,8 +266,12 @@ struct Database {
 }
 
 impl Database {
+    fn server(&mut self) -> &mut Administered {
+        self.server.as_mut().expect("sealing consumes the database")
+    }
+
     fn cluster(&mut self) -> &mut Cluster {
-        &mut self.server.as_mut().expect("sealing consumes the database").cluster
+        &mut self.server().cluster
     }
 }
 
@@ -235,13 +293,26 @@ impl server::Database for Database {
         self.cluster().set_clock(statement, transaction)
     }
 
+    fn set_process_ids(&mut self, ids: &[(u32, Backend)]) -> Result<(), Failure> {
+        self.cluster().set_process_ids(ids)
+    }
+
     fn send(&mut self, backend: Backend, bytes: &[u8]) {
         self.cluster().send(backend, bytes);
     }
 
     fn receive(&mut self, backend: Backend) -> Result<Option<Message>, Failure> {
         // A cluster that has failed is not used again.
-        self.cluster().receive(backend).inspect_err(|_| self.idle = None)
+        self.server().receive(backend).inspect_err(|_| self.idle = None)
+    }
+
+    fn wait_of(&self, backend: Backend) -> Option<&Wait> {
+        self.server.as_ref()?.cluster.wait_of(backend)
+    }
+
+    fn add_role(&mut self, name: &str) -> Result<(), Failure> {
+        let sql = format!(r#"CREATE ROLE "{}" ROLE {DATABASE}"#, name.replace('"', "\"\""));
+        self.server().execute(&[&sql])
     }
 
     fn cancel(&mut self, backend: Backend) {

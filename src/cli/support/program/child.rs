@@ -17,10 +17,16 @@
 
 #![expect(clippy::disallowed_types, reason = "children are shared with the thread that stops them")]
 
-use super::{HostFailure, ProgramLauncher, interpreter_of, is_debugging};
+use super::{
+    HostFailure, ProgramLauncher, interpreter_of, is_debugging,
+    time_limit::{Phase, Progress, TimeLimit},
+};
 use crate::{
     base::{text::sanitize::sanitize, time},
-    cli::support::threads::{Deadline, wait_until},
+    cli::support::{
+        temporary_folder::{Subfolder, TemporaryFolder},
+        threads::wait_until,
+    },
     engine::{
         api::program::{Connection, ExchangeError},
         sim::cancel::unwind_if_cancelled,
@@ -38,7 +44,7 @@ use std::{
             process::{CommandExt as _, ExitStatusExt as _},
         },
     },
-    path::Path,
+    path::{Path, PathBuf},
     process::{Child, ChildStderr, Command, ExitStatus, Stdio},
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak},
     thread::{self, JoinHandle},
@@ -55,10 +61,6 @@ const WARNING_PREFIX: &[u8] = b"splitbrain warning: ";
 const WARNINGS_MAX: usize = 10;
 /// The amount of surplus output that a message quotes.
 const QUOTED_BYTES_MAX: usize = 200;
-/// The least time that a child has for starting, which may include compiling it.
-const START_TIMEOUT_MIN: time::Duration = time::Duration::from_secs(10);
-/// The least time that an application's set-up has between two statements.
-const SETUP_TIMEOUT_MIN: time::Duration = time::Duration::from_secs(60);
 /// The time that a child has for exiting by itself.
 const EXIT_GRACE: Duration = Duration::from_millis(500);
 /// The interval between checks for a timeout or Ctrl-C.
@@ -79,6 +81,8 @@ pub(super) struct Children {
     /// Describes the first output that was found after a child's last reply.
     leftover: Arc<OnceLock<String>>,
     warnings: Warnings,
+    /// The folder that they share, unless it cannot be created.
+    scratch: OnceLock<Option<(Subfolder, TemporaryFolder)>>,
 }
 
 /// The first warnings in alphabetical order, which does not depend on the order of the runs.
@@ -98,9 +102,10 @@ impl Children {
     pub(super) fn start(&self, launcher: &ProgramLauncher) -> Result<Box<dyn Connection>, String> {
         let words = &launcher.command.words;
         let folder = launcher.folder.as_deref();
-        let started =
-            Process::start(words, folder, Arc::clone(&self.leftover), Arc::clone(&self.warnings));
+        let is_first = self.scratch.get().is_none();
+        let started = Process::start(words, folder, self);
         let (process, streams) = started.map_err(|error| start_error(launcher, &error))?;
+        let group = process.guard.id().cast_signed();
         let process = Arc::new(Mutex::new(process));
         let mut all = lock(&self.processes);
         all.retain(|process| process.strong_count() > 0);
@@ -112,10 +117,21 @@ impl Children {
             writer: streams.input,
             reader: BufReader::new(streams.output),
             timeout,
-            has_started: false,
-            is_patient: false,
+            group,
+            phase: Phase::Start,
+            // Later children start while a search shows its own progress.
+            progress: is_first
+                .then(|| Progress::start("waiting for the program to answer `hello`")),
             host_failure,
         }))
+    }
+
+    fn scratch(&self) -> Option<PathBuf> {
+        let create = || {
+            let folder = TemporaryFolder::create(None).ok()?;
+            Some((folder.add_subfolder().ok()?, folder))
+        };
+        self.scratch.get_or_init(create).as_ref().map(|(subfolder, _)| subfolder.data())
     }
 
     /// Stops the children that threads still hold. Describes any output that a child left unread.
@@ -123,6 +139,7 @@ impl Children {
         for process in lock(&self.processes).drain(..).filter_map(|process| process.upgrade()) {
             lock(&process).stop(EXIT_GRACE);
         }
+        self.scratch.get().into_iter().flatten().for_each(|(_, folder)| folder.remove());
         self.leftover.get()
     }
 
@@ -185,9 +202,10 @@ impl Process {
     fn start(
         words: &[String],
         folder: Option<&Path>,
-        leftover: Arc<OnceLock<String>>,
-        warnings: Warnings,
+        children: &Children,
     ) -> io::Result<(Self, Streams)> {
+        let leftover = Arc::clone(&children.leftover);
+        let warnings = Arc::clone(&children.warnings);
         let (input, stdin) = UnixStream::pair()?;
         let (output, stdout) = UnixStream::pair()?;
         input.set_write_timeout(Some(POLL_INTERVAL))?;
@@ -199,6 +217,7 @@ impl Process {
         command
             .args(&words[1..])
             .envs([("SPLITBRAIN_PROGRAM", "1"), ("PYTHONHASHSEED", "0")])
+            .envs(children.scratch().map(|folder| ("SPLITBRAIN_SCRATCH", folder)))
             .stdin(OwnedFd::from(stdin))
             .stdout(OwnedFd::from(stdout))
             .stderr(Stdio::piped());
@@ -294,9 +313,11 @@ struct ChildConnection {
     process: Arc<Mutex<Process>>,
     writer: UnixStream,
     reader: BufReader<UnixStream>,
-    timeout: time::Duration,
-    has_started: bool,
-    is_patient: bool,
+    timeout: Option<time::Duration>,
+    /// The id of the child's process group.
+    group: i32,
+    phase: Phase,
+    progress: Option<Progress>,
     host_failure: Arc<OnceLock<HostFailure>>,
 }
 
@@ -310,39 +331,41 @@ enum Interruption {
 
 impl Connection for ChildConnection {
     fn set_patient(&mut self, is_patient: bool) {
-        self.is_patient = is_patient;
+        self.phase = if is_patient { Phase::Setup } else { Phase::Run };
+        self.progress = is_patient.then(|| Progress::start("running the application's set-up"));
     }
 
     fn exchange(&mut self, line: &str) -> Result<String, ExchangeError> {
-        let has_started = std::mem::replace(&mut self.has_started, true);
-        let timeout = match has_started {
-            true if self.is_patient => self.timeout.max(SETUP_TIMEOUT_MIN),
-            true => self.timeout,
-            false => self.timeout.max(START_TIMEOUT_MIN),
-        };
-        let deadline = Deadline::now() + Duration::from_nanos(timeout.as_nanos());
+        let has_started = self.phase != Phase::Start;
+        let mut limit = TimeLimit::start(self.phase, self.timeout, self.group);
         lock(&self.process).is_idle = false;
-        let reply = self.write_line(line, deadline).and_then(|()| self.read_line(deadline));
+        let reply = self.write_line(line, &mut limit).and_then(|()| self.read_line(&mut limit));
+        if has_started {
+            self.progress.iter_mut().for_each(Progress::update);
+        } else {
+            self.phase = Phase::Run;
+            self.progress = None;
+        }
         lock(&self.process).is_idle = has_started && reply.is_ok();
         let phase = if has_started { HostFailure::Run } else { HostFailure::Start };
-        reply.map_err(|interruption| self.explain(interruption, timeout, phase))
+        reply.map_err(|interruption| self.explain(interruption, limit.length, phase))
     }
 }
 
 impl ChildConnection {
-    fn write_line(&mut self, line: &str, deadline: Deadline) -> Result<(), Interruption> {
+    fn write_line(&mut self, line: &str, limit: &mut TimeLimit) -> Result<(), Interruption> {
         let line = [line.as_bytes(), b"\n"].concat();
         let mut rest = line.as_slice();
         while !rest.is_empty() {
             match self.writer.write(rest) {
                 Ok(written) => rest = &rest[written..],
-                Err(error) => may_retry(&error, "input", deadline)?,
+                Err(error) => self.may_retry(&error, "input", limit)?,
             }
         }
         Ok(())
     }
 
-    fn read_line(&mut self, deadline: Deadline) -> Result<String, Interruption> {
+    fn read_line(&mut self, limit: &mut TimeLimit) -> Result<String, Interruption> {
         let mut line = Vec::new();
         while line.last() != Some(&b'\n') {
             match self.reader.fill_buf() {
@@ -351,10 +374,10 @@ impl ChildConnection {
                     let length = available.read_until(b'\n', &mut line).unwrap_or_default();
                     self.reader.consume(length);
                     if line.last() != Some(&b'\n') {
-                        keep_waiting(deadline)?;
+                        self.keep_waiting(limit)?;
                     }
                 }
-                Err(error) => may_retry(&error, "output", deadline)?,
+                Err(error) => self.may_retry(&error, "output", limit)?,
             }
             if line.len() > REPLY_BYTES_MAX {
                 let reason =
@@ -409,23 +432,25 @@ impl ChildConnection {
             }
         }
     }
-}
 
-fn may_retry(
-    error: &io::Error,
-    stream: &'static str,
-    deadline: Deadline,
-) -> Result<(), Interruption> {
-    match error.kind() {
-        ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted => {
-            keep_waiting(deadline)
+    fn may_retry(
+        &mut self,
+        error: &io::Error,
+        stream: &'static str,
+        limit: &mut TimeLimit,
+    ) -> Result<(), Interruption> {
+        match error.kind() {
+            ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted => {
+                self.keep_waiting(limit)
+            }
+            _ => Err(Interruption::Closed(stream)),
         }
-        _ => Err(Interruption::Closed(stream)),
     }
-}
 
-/// Fails at the deadline, and unwinds on Ctrl-C or at a sweep's time limit.
-fn keep_waiting(deadline: Deadline) -> Result<(), Interruption> {
-    unwind_if_cancelled();
-    if Deadline::now() < deadline { Ok(()) } else { Err(Interruption::TimedOut) }
+    /// Fails at the limit, and unwinds on Ctrl-C or at a sweep's time limit.
+    fn keep_waiting(&mut self, limit: &mut TimeLimit) -> Result<(), Interruption> {
+        unwind_if_cancelled();
+        self.progress.iter_mut().for_each(Progress::update);
+        if limit.is_exceeded() { Err(Interruption::TimedOut) } else { Ok(()) }
+    }
 }

@@ -4,6 +4,7 @@
 //! that a later version of the models has removed stays listed for the earlier versions.
 
 use super::{Component, Difference, Situation};
+use crate::sql::Schema;
 
 pub(super) const DIFFERENCES: &[Difference] = &[
     Difference {
@@ -110,10 +111,26 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "databases",
-        applies: is_on_server,
+        applies: |database| {
+            is_on_server(database) && !database.is_before_v4() && has_routines(database)
+        },
+        near: &[Situation::Overlapped],
+        product: "PostgreSQL server",
+        text: "A routine runs as one step, so races inside one are missed.",
+    },
+    Difference {
+        section: "databases",
+        applies: |database| is_on_server(database) && database.is_before_v4(),
         near: &[Situation::Overlapped],
         product: "PostgreSQL server",
         text: "One statement runs at a time, so races inside one are missed.",
+    },
+    Difference {
+        section: "databases",
+        applies: |database| is_on_server(database) && !database.is_before_v4(),
+        near: &[Situation::WroteSeveralRows],
+        product: "PostgreSQL server",
+        text: "A statement locks its rows at once; in PostgreSQL, two can interleave.",
     },
     Difference {
         section: "databases",
@@ -124,7 +141,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "databases",
-        applies: is_on_server,
+        applies: |database| is_on_server(database) && database.is_before_v4(),
         near: &[],
         product: "PostgreSQL server",
         text: "A timeout that a routine sets for itself never fires.",
@@ -186,6 +203,17 @@ fn is_serial(database: Component<'_>) -> bool {
 fn is_on_server(database: Component<'_>) -> bool {
     let mut all = database.plan.catalog.tables().iter();
     all.any(|tables| tables.database.as_str() == database.name && tables.server().is_some())
+}
+
+/// Returns whether one statement can run several others, in a function, a trigger or a `DO` block.
+fn has_routines(database: Component<'_>) -> bool {
+    let all = database.plan.catalog.tables().iter();
+    let mut own = all.filter(|tables| tables.database.as_str() == database.name);
+    let services = database.system.field(&database.plan.text, "services");
+    own.any(|tables| {
+        tables.schema.as_deref().and_then(Schema::server).is_some_and(|it| it.has_routines)
+    }) || services
+        .is_some_and(|it| it.text(&database.plan.text).to_ascii_uppercase().contains("DO $"))
 }
 
 fn is_modelled_postgresql(database: Component<'_>) -> bool {

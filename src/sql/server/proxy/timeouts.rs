@@ -5,24 +5,23 @@
 
 use super::{ConnectionId, Proxy};
 use crate::{
-    base::time::Duration,
+    base::{model_version::ModelVersion, time::Duration},
     sql::server::{
-        Failure, FailureKind,
-        connection::Timeouts,
+        Failure, FailureKind, Wait,
         rewrite::{PREFIX, TIMEOUTS},
-        wire::Message,
+        timeouts::{Timeouts, parse_duration},
+        wire::{Message, request},
     },
 };
 
-/// The units of PostgreSQL's durations, in nanoseconds.
-const UNITS: [(&str, u64); 7] = [
-    ("", 1_000_000),
-    ("us", 1_000),
-    ("ms", 1_000_000),
-    ("s", 1_000_000_000),
-    ("min", 60_000_000_000),
-    ("h", 3_600_000_000_000),
-    ("d", 86_400_000_000_000),
+/// The conditions of PL/pgSQL that match either a lock timeout or a cancellation.
+const CONDITIONS: [&str; 6] = [
+    "others",
+    "lock_not_available",
+    "55p03",
+    "object_not_in_prerequisite_state",
+    "query_canceled",
+    "57014",
 ];
 
 impl Proxy {
@@ -34,8 +33,10 @@ impl Proxy {
         }
         let backend = connection.backend;
         let statement = connection.statement().to_owned();
-        let sql = TIMEOUTS.map(|name| format!("SHOW {PREFIX}{name};")).concat();
-        let rows = self.exchange(backend, &[Message::query(&sql)])?.texts();
+        let mut messages =
+            TIMEOUTS.map(|name| Message::execute_aside(&format!("SHOW {PREFIX}{name}"))).concat();
+        messages.push(Message::new(request::SYNC));
+        let rows = self.exchange(backend, &messages)?.texts();
         let mut values = [None; TIMEOUTS.len()];
         for ((value, name), row) in values.iter_mut().zip(TIMEOUTS).zip(rows) {
             let text = row.into_iter().flatten().next().unwrap_or_default();
@@ -50,57 +51,141 @@ impl Proxy {
         let [lock, statement_timeout, idle_in_transaction, others @ ..] = values;
         if let Some((name, _)) = TIMEOUTS[3..].iter().zip(others).find(|(_, value)| value.is_some())
         {
-            let message = format!("the setting `{name}` is not simulated");
-            return Err(
-                Failure::new(FailureKind::Unsupported, message, "set it to 0").during(&statement)
-            );
+            let setting = format!("the setting `{name}`");
+            return Err(Failure::unsupported(&setting, "set it to 0").during(&statement));
         }
         let connection = self.connection(id);
         // Until a statement has run, only its defaults can have any.
         connection.may_have_timeouts = !statement.is_empty() || values.iter().any(Option::is_some);
-        connection.timeouts = Timeouts { lock, statement: statement_timeout, idle_in_transaction };
+        let timeouts = Timeouts { lock, statement: statement_timeout, idle_in_transaction };
+        connection.timeouts.set(timeouts, connection.is_in_transaction());
         Ok(())
+    }
+
+    /// Returns the timeouts of a connection that has begun to wait.
+    pub(super) fn timeouts_of_wait(&mut self, id: ConnectionId) -> Result<Timeouts, Failure> {
+        let connection = &self.connections[&id];
+        if connection.is_answered() {
+            return Ok(connection.timeouts.between_requests());
+        }
+        let ambiguous = || {
+            let what = "a wait in a query whose statements have different timeouts";
+            Failure::unsupported(what, "send them as separate queries")
+                .during(connection.statement())
+        };
+        let timeouts = connection.timeouts.of_waiter().ok_or_else(ambiguous)?;
+        Ok(Timeouts { lock: self.lock_timeout(id, timeouts.lock)?, ..timeouts })
+    }
+
+    /// The `SET` clause of the innermost routine that has one replaces the connection's `own` value.
+    fn lock_timeout(
+        &mut self,
+        id: ConnectionId,
+        own: Option<Duration>,
+    ) -> Result<Option<Duration>, Failure> {
+        let connection = &self.connections[&id];
+        let has_notice = connection.timeouts.has_notice;
+        let Some(Wait::Lock { context }) = self.database.wait_of(connection.backend).cloned()
+        else {
+            return Ok(None);
+        };
+        if self.version < ModelVersion::V4 || !has_notice && !context.contains("function ") {
+            return Ok(own);
+        }
+
+        let clauses = self.own_query(&format!(
+            "SELECT proname, split_part(setting, '=', 2) FROM pg_proc, unnest(proconfig) setting
+             WHERE setting ILIKE '{PREFIX}lock_timeout=%' ORDER BY oid"
+        ))?;
+        let clause_of = |routine: &str| {
+            let row = clauses.iter().find(|row| row[0].as_deref() == Some(routine))?;
+            parse_duration(row[1].as_deref()?)
+        };
+        let clause = context.lines().filter_map(routine_in).find_map(clause_of);
+        if has_notice && clause.is_none() && !clauses.is_empty() {
+            let what = "a wait after a routine with a `SET` clause may have changed `lock_timeout`";
+            let failure = Failure::unsupported(
+                what,
+                "set the timeout in the clause or in the body, but not in both",
+            );
+            return Err(failure.during(self.connections[&id].statement()));
+        }
+        Ok(clause.map_or(own, |length| Some(length).filter(|length| !length.is_zero())))
+    }
+
+    fn waiters_timeouts(&self, id: ConnectionId) -> Timeouts {
+        let waiter = self.waiters.iter().find(|waiter| waiter.id == id);
+        waiter.expect("the connection waits").timeouts
     }
 
     /// Returns the time after which the wait that begins at `now` times out.
     pub(crate) fn wait_limit(&self, id: ConnectionId, now: i64) -> Option<Duration> {
-        let connection = &self.connections[&id];
-        let elapsed = Duration::from_micros((now - connection.sent_at).max(0) as u64);
-        let left = connection
-            .timeouts
-            .statement
-            .map(|limit| limit.checked_sub(elapsed).unwrap_or(Duration::ZERO));
-        left.into_iter().chain(connection.timeouts.lock).min()
+        let Timeouts { lock, statement, .. } = self.waiters_timeouts(id);
+        let elapsed =
+            Duration::from_micros((now - self.connections[&id].statement_began_at).max(0) as u64);
+        let left = statement.map(|limit| limit.checked_sub(elapsed).unwrap_or(Duration::ZERO));
+        left.into_iter().chain(lock).min()
     }
 
     pub(crate) fn idle_limit(&self, id: ConnectionId) -> Option<Duration> {
-        self.connections[&id].timeouts.idle_in_transaction
+        self.connections[&id].timeouts.between_requests().idle_in_transaction
     }
 
     /// Makes a wait end in its timeout when the connection is resumed.
-    pub(crate) fn time_out(&mut self, id: ConnectionId, now: i64) {
-        let left = self.wait_limit(id, now);
-        self.end_deadlock(id);
-        let connection = self.connection(id);
-        if connection.is_answered() {
-            return;
+    pub(crate) fn time_out(&mut self, id: ConnectionId, now: i64) -> Result<(), Failure> {
+        let error = if self.wait_limit(id, now) == self.waiters_timeouts(id).lock {
+            self.check_not_caught(id)?;
+            Message::error("55P03", "canceling statement due to lock timeout")
+        } else {
+            Message::error("57014", "canceling statement due to statement timeout")
+        };
+        if self.interrupt(id) {
+            self.connection(id).timed_out = Some(error);
         }
-        connection.timed_out = Some(match left == connection.timeouts.lock {
-            true => Message::error("55P03", "canceling statement due to lock timeout"),
-            false => Message::error("57014", "canceling statement due to statement timeout"),
-        });
-        let backend = connection.backend;
-        self.database.cancel(backend);
+        Ok(())
+    }
+
+    /// Fails if a routine may catch a lock timeout. The backend gets a cancellation in its place,
+    /// which other handlers catch.
+    fn check_not_caught(&mut self, id: ConnectionId) -> Result<(), Failure> {
+        let connection = &self.connections[&id];
+        let context = match self.database.wait_of(connection.backend) {
+            Some(Wait::Lock { context })
+                if ModelVersion::V4 <= self.version && context.contains("PL/pgSQL") =>
+            {
+                context.clone()
+            }
+            _ => return Ok(()),
+        };
+        let statement = connection.statement().to_owned();
+        let routines =
+            self.own_query("SELECT proname, prosrc FROM pg_proc WHERE prosrc ILIKE '%exception%'")?;
+        let is_running = |row: &&Vec<Option<String>>| {
+            context.lines().any(|line| routine_in(line) == row[0].as_deref())
+        };
+        let sources = routines.iter().filter(is_running).filter_map(|row| row[1].as_deref());
+        let block = context.contains("inline_code_block").then_some(statement.as_str());
+        let catches = |source: &str| {
+            let source = source.to_ascii_lowercase();
+            source.contains("exception")
+                && CONDITIONS.iter().any(|condition| source.contains(condition))
+        };
+        if !sources.chain(block).any(catches) {
+            return Ok(());
+        }
+        let what = "a `lock_timeout` inside a routine that can catch it";
+        Err(Failure::unsupported(what, "use NOWAIT there, or catch the error in the client")
+            .during(&statement))
     }
 }
 
-fn parse_duration(text: &str) -> Option<Duration> {
-    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-    let (_, nanos) = UNITS.into_iter().find(|(name, _)| *name == unit.trim())?;
-    let (whole, fraction) = number.trim().split_once('.').unwrap_or((number.trim(), ""));
-    let digits: u64 = format!("0{whole}{fraction}").parse().ok()?;
-    let nanos =
-        u128::from(digits) * u128::from(nanos) / 10_u128.checked_pow(fraction.len() as u32)?;
-    // The server's own limit is 2^31 milliseconds.
-    (nanos < (1 << 31) * 1_000_000).then(|| Duration::from_nanos(nanos as u64))
+/// Returns the unqualified name in a line of a context, such as `PL/pgSQL function shop.sell(integer)
+/// line 3` or `SQL function "sell" statement 1`.
+fn routine_in(line: &str) -> Option<&str> {
+    let line = line.trim_start();
+    if let Some(rest) = line.strip_prefix("SQL function \"") {
+        return Some(rest.split_once('"')?.0);
+    }
+    let (name, _) = line.strip_prefix("PL/pgSQL function ")?.split_once('(')?;
+    Some(name.rsplit('.').next()?.trim_matches('"'))
 }

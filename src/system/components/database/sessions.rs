@@ -101,10 +101,22 @@ struct Session {
     /// `None` for a connection; otherwise the transaction was one request.
     reply_to: Option<ReplyTo>,
     unreachable_since: Option<Time>,
+    /// Whether an application has closed its connection, whose request has yet to end.
+    is_abandoned: bool,
     request: Request,
     state: State,
     progress: Progress,
     work: Work,
+}
+
+impl Session {
+    /// Returns whether it runs a request of an application. The server notices a closed socket only
+    /// when it answers.
+    fn outlives_client(&self, ctx: &Ctx<'_>) -> bool {
+        matches!(self.request.ops[..], [Op::Wire(_)])
+            && !matches!(self.state, State::Idle(_))
+            && ModelVersion::V4 <= model(ctx).version
+    }
 }
 
 /// The volatile state of a primary with concurrent transactions.
@@ -391,7 +403,16 @@ impl Database {
             let state = State::Waiting(txn);
             let work = Work::default();
             let unreachable_since = None;
-            Box::new(Session { txn, reply_to, unreachable_since, request, state, progress, work })
+            Box::new(Session {
+                txn,
+                reply_to,
+                is_abandoned: false,
+                unreachable_since,
+                request,
+                state,
+                progress,
+                work,
+            })
         };
         self.proceed(id, session, ctx);
     }
@@ -435,9 +456,13 @@ impl Database {
     }
 
     /// Rolls back a session's transaction. As in PostgreSQL, a statement that commits by itself
-    /// runs to its end without its client.
+    /// runs to its end without its client, and so does any request of an application.
     fn close(&mut self, id: SessionId, ctx: &mut Ctx<'_>) {
         let sessions = self.sessions();
+        if let Some(session) = sessions.open.get_mut(&id).filter(|it| it.outlives_client(ctx)) {
+            session.is_abandoned = true;
+            return;
+        }
         if sessions
             .open
             .get(&id)

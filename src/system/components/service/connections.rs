@@ -428,7 +428,12 @@ impl Service {
     }
 
     fn fail_statement(&mut self, session: u64, task: u64, reason: Reason, ctx: &mut Ctx<'_>) {
-        ctx.note(|| Work::Answered { task, slot: 0, answer: notes::failure(reason) });
+        ctx.note(|| Work::Replied {
+            call: session,
+            answer: notes::failure(reason),
+            returned: None,
+            ends_transaction: false,
+        });
         if !self.answer_program(session, Err(reason), ctx) {
             self.resume(task, Response::Failed(reason), ctx);
         }

@@ -284,20 +284,20 @@ pub(super) fn respond(
         Response::Done(context) => context,
         _ => return,
     };
-    ctx.note(|| Work::Returned { task, slot, fields: context.fields.clone(), rows: None });
+    ctx.note(|| Work::Returned { task, slot, fields: context.fields.clone() });
 }
 
 /// Notes the reply to a statement, and the values that it has returned.
 pub(super) fn reply(reply: &Reply, statement: &Statement, ctx: &mut Ctx<'_>) {
-    let task = statement.task;
-    ctx.note(|| Work::Answered { task, slot: 0, answer: statement_answer(reply, statement) });
-    if let Some(returned) = &reply.returned {
-        let rows = Some(returned.count);
-        ctx.note(|| Work::Returned { task, slot: 0, fields: returned.first.clone(), rows });
-    }
-    if reply.server.as_ref().is_some_and(|server| wire::ends_idle(&server.bytes)) {
-        ctx.note(|| Work::TransactionEnded { task });
-    }
+    ctx.note(|| Work::Replied {
+        call: statement.session,
+        answer: statement_answer(reply, statement),
+        returned: reply.returned.as_ref().map(|returned| (returned.first.clone(), returned.count)),
+        ends_transaction: reply
+            .server
+            .as_ref()
+            .is_some_and(|server| wire::ends_idle(&server.bytes)),
+    });
 }
 
 /// Describes a response by the fields that it adds to `before` or changes.

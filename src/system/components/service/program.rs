@@ -21,8 +21,9 @@ use super::{Origin, Service, Waiter, actions::Task, emit, leases::schedule_renew
 use crate::{
     base::run_limit::with_text_steps,
     blocks::program::{
-        Call, Instance,
+        Call, Instance, application_boot,
         json::{Object, quote, unknown},
+        run_number,
     },
     engine::observe::work::Work,
     system::{
@@ -139,8 +140,11 @@ impl Service {
             let offset = (model.has_application || !model.schema_tables.is_empty())
                 .then(|| format!(r#","clock_offset":{offset}"#));
             let offset = offset.unwrap_or_default();
+            let application =
+                model.has_application.then(|| application_boot(model.version, run_number()));
+            let application = application.unwrap_or_default();
             let members = format!(
-                r#","name":"{name}","role":"{service}","incarnation":{},"seed":{},"keys":{}{version}{offset}"#,
+                r#","name":"{name}","role":"{service}","incarnation":{},"seed":{},"keys":{}{version}{offset}{application}"#,
                 ctx.incarnation(),
                 ctx.rng("seed", Topic::NONE).next_u64() >> 32,
                 fields_json(&keys.collect()),

@@ -143,6 +143,8 @@ pub(super) enum Stop {
     Decided(Vec<Change>, Response),
     /// The statement pauses between two of its locks.
     Paused,
+    /// An application's write outside a transaction commits once the log is forced.
+    Forcing,
 }
 
 impl From<Interrupt> for Stop {
@@ -187,6 +189,7 @@ impl Database {
                     continue;
                 }
                 Err(Stop::Waiting(holder)) => return self.wait(id, session, holder, ctx),
+                Err(Stop::Forcing) => return self.force_commit(id, session, ctx),
                 Err(Stop::Paused) => {
                     ctx.set_timer(PAUSE, Timer::ResumeStatement(session.txn.0));
                     session.state = State::Paused;
@@ -249,6 +252,10 @@ impl Database {
             return self.sessions().end(id, &session, reply, ctx);
         }
         session.state = State::Idle(session.reply(id, response, Status::Open));
+        if session.is_abandoned {
+            self.sessions().open.insert(id, session);
+            return self.close(id, ctx);
+        }
         let mut timeout = self.model(ctx).settings.idle_in_transaction_session_timeout;
         if let Some(server) = &self.sessions().server {
             timeout = server.idle_limit(session.txn, timeout);

@@ -5,8 +5,8 @@
 //!   crash:   the server keeps its commits, so the log gets back the entries that were only in memory
 //! ```
 //!
-//! The log then describes the server's rows at all times. A request of an application commits at
-//! once, and its reply waits for the log.
+//! The log then describes the server's rows at all times. An application's write outside a transaction
+//! commits in the same way. Its own `COMMIT` takes effect at once, and the reply waits for the log.
 
 use super::{
     DEADLOCK_TIMEOUT, Session, SessionId, Sessions, State,
@@ -16,6 +16,7 @@ use super::{
     server::{Owner, ServerLink},
 };
 use crate::{
+    blocks::program::begin_run,
     engine::observe::work::Work,
     sql::{
         self, Outcome, Statement, TxnId,
@@ -24,7 +25,9 @@ use crate::{
     system::{
         components::{
             Ctx,
+            counting::reach_at,
             database::{Database, transaction::Execution},
+            model,
         },
         mechanisms::replicated_log::Record,
         model::{
@@ -37,7 +40,7 @@ use crate::{
             op::WireRequest,
             values::id_of,
         },
-        prelude::{Duration, Facts, Fields, Time},
+        prelude::{Duration, Facts, Fields, ModelVersion, Situation, Time},
     },
 };
 
@@ -85,16 +88,20 @@ impl Sessions {
 
 impl Session {
     /// Adds an answer to the reply's digest, and notes it for the comparison of two runs.
+    /// `describe` returns the request with and without abbreviations.
     fn record(
         &mut self,
         answer: &Answer,
         request: u64,
-        describe: impl FnOnce() -> String,
+        describe: impl FnOnce() -> [String; 2],
         ctx: &mut Ctx<'_>,
     ) {
         let reply: &mut ServerReply = self.progress.server.get_or_insert_default();
         reply.digest = id_of(&(reply.digest, answer.digest));
-        ctx.note(|| Work::Executed { sql: describe(), digests: [request, answer.digest] });
+        ctx.note(|| {
+            let [sql, whole] = describe();
+            Work::Executed { sql, whole, digests: [request, answer.digest] }
+        });
     }
 }
 
@@ -126,8 +133,9 @@ impl Database {
         }
     }
 
-    /// Frees the server of the previous run.
+    /// Frees the server of the previous run, and with it the files of its application.
     pub(crate) fn leave_server(&mut self) {
+        begin_run();
         self.sessions.take_if(|sessions| sessions.server.is_some());
     }
 
@@ -148,8 +156,36 @@ impl Database {
         }
     }
 
+    /// Counts a statement that could have deadlocked with another one, had they run at once.
+    fn note_extent(&mut self, answer: &Answer, ctx: &mut Ctx<'_>) {
+        if answer.changes_several_rows()
+            && !self.sessions().open.is_empty()
+            && ModelVersion::V4 <= model(ctx).version
+        {
+            reach_at(ctx.me(), Situation::WroteSeveralRows, ctx);
+        }
+    }
+
     fn waiting(&mut self, txn: TxnId) -> Stop {
-        Stop::Waiting(self.server().blocker(txn).unwrap_or(txn))
+        match self.server().is_commit_held(txn) {
+            true => Stop::Forcing,
+            false => Stop::Waiting(self.server().blocker(txn).unwrap_or(txn)),
+        }
+    }
+
+    /// Forces the log, after which the session commits. Meanwhile, other statements miss its writes.
+    pub(super) fn force_commit(
+        &mut self,
+        id: SessionId,
+        mut session: Box<Session>,
+        ctx: &mut Ctx<'_>,
+    ) {
+        let txn = session.txn;
+        session.state = State::Forcing;
+        session.work.is_forced = true;
+        self.sessions().open.insert(id, session);
+        self.data.replica.sync(ctx);
+        ctx.set_timer(Duration::from_nanos(1), Timer::CommitOnServer(txn.0));
     }
 
     pub(super) fn run_on_server(
@@ -179,10 +215,16 @@ impl Database {
             |is_open: bool| remote.messages(&fields, (!is_open).then(|| isolation(settings)));
         let answer =
             server.request(txn, server_time(ctx), messages).ok_or_else(|| self.waiting(txn))?;
-        session.record(&answer, id_of(&fields), || statement.with_values(&fields), ctx);
+        session.record(
+            &answer,
+            id_of(&fields),
+            || [(); 2].map(|()| statement.with_values(&fields)),
+            ctx,
+        );
         let outcome =
             answer.outcome(if keeps_rows { usize::MAX } else { 1 }).map_err(Stop::Error)?;
         session.work.is_failed = false;
+        self.note_extent(&answer, ctx);
         Ok(outcome)
     }
 
@@ -202,6 +244,7 @@ impl Database {
         let bytes = if is_resumed { &[] } else { &request.bytes[..] };
         let relayed = self.server().relay(txn, bytes, level, (now, moment.entropy));
         let changes = self.server().take_changes(commit, now);
+        let is_forced = std::mem::take(&mut session.work.is_forced);
         if !changes.is_empty() {
             session.progress.server.get_or_insert_default().has_committed = true;
             let mut execution =
@@ -209,14 +252,24 @@ impl Database {
             changes.into_iter().for_each(|change| execution.write_schema_row(self.index, change));
             let (changes, _) = execution.finish();
             note_commit(self.sessions().by_txn[&txn], commit, ctx);
-            self.append(changes, ctx);
+            self.append_paired(changes, None, is_forced, ctx);
         }
         self.sessions().announce_notifications(ctx);
         let (answer, bytes, is_closed) = relayed.ok_or_else(|| self.waiting(txn))?;
-        session.record(&answer, id_of(&request.bytes), || request.to_string(), ctx);
+        session.record(
+            &answer,
+            id_of(&request.bytes),
+            || [request.to_string(), request.content.whole_text()],
+            ctx,
+        );
+        self.note_extent(&answer, ctx);
         let reply = session.progress.server.get_or_insert_default();
         (reply.bytes, reply.is_closed) = (bytes, is_closed);
-        let outcome = answer.outcome(1).map_err(Stop::Error)?;
+        let outcome = match ModelVersion::V4 <= model(ctx).version {
+            true => answer.first_row(&request.content),
+            false => answer.outcome(1),
+        };
+        let outcome = outcome.map_err(Stop::Error)?;
         let mut first = Fields::default();
         let columns = outcome.columns.as_deref().unwrap_or_default();
         ctx.spend_on_texts(|| load_row(&mut first, columns, outcome.rows.first()));
@@ -249,12 +302,7 @@ impl Database {
                 self.wait(id, session, holder, ctx);
             }
             Some(Some(error)) => self.fail_commit(id, session, error, ctx),
-            Some(None) => {
-                (session.state, session.work.is_forced) = (State::Forcing, true);
-                self.sessions().open.insert(id, session);
-                self.data.replica.sync(ctx);
-                ctx.set_timer(Duration::from_nanos(1), Timer::CommitOnServer(txn.0));
-            }
+            Some(None) => self.force_commit(id, session, ctx),
         }
         None
     }
@@ -265,10 +313,8 @@ impl Database {
         let now = server_time(ctx);
         if self.server().is_waiting(session.txn) {
             ctx.cancel_timer(Timer::DeadlockCheck(session.txn.0));
-            self.server().with_connection(session.txn, |proxy, connection| {
-                proxy.time_out(connection, now);
-                Ok(())
-            });
+            self.server()
+                .with_connection(session.txn, |proxy, connection| proxy.time_out(connection, now));
         }
         self.proceed(id, session, ctx);
     }

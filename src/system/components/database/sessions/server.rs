@@ -16,8 +16,8 @@ use crate::{
     sql::{
         self, RowChange, Schema, TxnId, Value,
         server::{
-            Answer, Client, ConnectionId, Failure, FailureKind, Proxy, RowIds, ServerQuery,
-            ServerSchema, wire::Message,
+            Answer, Client, Commits, ConnectionId, Failure, FailureKind, Proxy, RowIds,
+            SchemaChange, ServerQuery, ServerSchema, wire::Message,
         },
     },
     system::{
@@ -33,6 +33,8 @@ use std::sync::Arc;
 const LOCK_NOT_AVAILABLE: &str = "55P03";
 const MISSED_COMMIT: &str = "one request committed several times, and the query ran only after the last of \
                              them; use `Finally`, or send each transaction separately";
+const ALTERED_TABLE: &str = "the run altered or dropped a table, which can change rows without a row event; \
+                             let the rule read only the tables of one database";
 /// The length beyond which a value of a rule's result is reported as a shortened text.
 const VALUE_CHARS_MAX: usize = 200;
 const COLUMNS_MAX: usize = 32;
@@ -86,6 +88,8 @@ pub(super) struct ServerLink {
     pool: Vec<Pooled>,
     row_ids: RowIds,
     rules: Vec<Rule>,
+    /// The rules that run on the row events instead.
+    other_rules: Vec<Symbol>,
     /// After a crash, the index after which the entries of the log are only in memory.
     pub(super) unlogged_after: Option<u32>,
 }
@@ -98,6 +102,10 @@ impl Clone for ServerLink {
 
 fn on_server(schema: &Schema) -> &ServerSchema {
     schema.server().expect("a link has a server")
+}
+
+fn no_rows(rule: Symbol) -> QueryAnswered {
+    QueryAnswered { rule, commit: None, count: 0, values: Vec::new(), error: None }
 }
 
 /// Stops the command after a failure.
@@ -116,16 +124,12 @@ impl ServerLink {
                 is_final: rule.text.is_final,
                 is_due: rule.text.is_final,
                 has_missed_commit: false,
-                answer: QueryAnswered {
-                    rule: rule.text.property,
-                    commit: None,
-                    count: 0,
-                    values: Vec::new(),
-                    error: None,
-                },
+                answer: no_rows(rule.text.property),
             }),
             _ => None,
         });
+        let others =
+            model.server_rules.iter().filter(|it| matches!(it.answer, ServerAnswer::Elsewhere));
         Self {
             schema: model.schemas[database].clone().expect("the database has a schema"),
             proxy: None,
@@ -133,6 +137,7 @@ impl ServerLink {
             pool: Vec::new(),
             row_ids: RowIds::default(),
             rules: rules.collect(),
+            other_rules: others.map(|rule| rule.text.property).collect(),
             unlogged_after: None,
         }
     }
@@ -157,13 +162,29 @@ impl ServerLink {
         self.connection(txn).is_some_and(|(proxy, id)| proxy.is_waiting(id))
     }
 
+    pub(super) fn is_commit_held(&self, txn: TxnId) -> bool {
+        self.connection(txn).is_some_and(|(proxy, id)| proxy.is_commit_held(id))
+    }
+
     pub(super) fn has_written(&self, txn: TxnId) -> bool {
         self.connection(txn).is_some_and(|(proxy, id)| proxy.has_written(id))
     }
 
+    /// Returns whether a driver has notifications or a last error to fetch.
     pub(super) fn has_notifications(&self, txn: TxnId) -> bool {
-        let is_driver = matches!(self.users.get(&txn), Some(User::Driver(_)));
-        is_driver && self.connection(txn).is_some_and(|(proxy, id)| proxy.has_notifications(id))
+        let Some(User::Driver(client)) = self.users.get(&txn) else { return false };
+        client.has_timed_out && !client.is_closed
+            || self.connection(txn).is_some_and(|(proxy, id)| proxy.has_notifications(id))
+    }
+
+    /// Ends the idle transaction of a driver. Returns false for that of a handler.
+    pub(super) fn time_out_driver(&mut self, txn: TxnId) -> bool {
+        let (Some(User::Driver(client)), Some(proxy)) = (self.users.get_mut(&txn), &mut self.proxy)
+        else {
+            return false;
+        };
+        or_abort(&self.schema, client.time_out(proxy));
+        true
     }
 
     /// Returns the latest transaction of a connection.
@@ -235,7 +256,7 @@ impl ServerLink {
         messages: impl FnOnce(bool) -> Result<Vec<Message>, Failure>,
     ) -> Option<Answer> {
         let send = |proxy: &mut Proxy, id| match proxy.is_waiting(id) {
-            true => proxy.resume(id),
+            true => proxy.resume(id, now),
             false => proxy.request(id, &messages(proxy.is_in_transaction(id))?, now),
         };
         self.with_connection(txn, send).expect("the transaction has a connection")
@@ -285,7 +306,7 @@ impl ServerLink {
     /// Returns the rows that have committed since the last call, and checks the rules on them.
     pub(super) fn take_changes(&mut self, commit: Commit, now: i64) -> Vec<RowChange> {
         let Some(proxy) = &mut self.proxy else { return Vec::new() };
-        let (changes, changed_earlier) =
+        let Commits { changes, changed_earlier, may_have_more } =
             or_abort(&self.schema, self.row_ids.take_changes(proxy, on_server(&self.schema)));
         for rule in self
             .rules
@@ -295,7 +316,7 @@ impl ServerLink {
             rule.has_missed_commit |=
                 changed_earlier.iter().any(|table| rule.query.reads().contains(table));
             // The tables that a query reads are only estimated.
-            if !changes.is_empty() {
+            if !changes.is_empty() || may_have_more {
                 (rule.is_due, rule.answer.commit) = (true, Some(commit.into()));
             }
             or_abort(&self.schema, rule.check(proxy, now));
@@ -364,7 +385,17 @@ impl ServerLink {
             }
             facts.emit_custom(answer);
         }
-        (self.rules, self.proxy, self.users, self.pool) = (rules, None, Table::new(), Vec::new());
+        if self.proxy.take().is_some_and(|proxy| proxy.schema_change() == SchemaChange::Altered) {
+            for &rule in &self.other_rules {
+                facts.emit_custom(&QueryAnswered {
+                    error: Some(ALTERED_TABLE.into()),
+                    ..no_rows(rule)
+                });
+            }
+        }
+        self.rules = rules;
+        self.users = Table::new();
+        self.pool.clear();
     }
 }
 

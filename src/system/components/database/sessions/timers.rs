@@ -4,9 +4,10 @@
 
 use super::{DEADLOCK_TIMEOUT, PROBE_INTERVAL, SessionId, Sessions, State};
 use crate::{
+    base::model_version::ModelVersion,
     sql::TxnId,
     system::{
-        components::{Ctx, database::Database},
+        components::{Ctx, database::Database, model},
         model::messages::{Message, Timer},
     },
 };
@@ -29,7 +30,7 @@ impl Database {
         };
         let Some(&id) = sessions.by_txn.get(&TxnId(txn)) else { return };
         match (timer, &sessions.open[&id].state) {
-            (Timer::IdleTimeout(_), State::Idle(_)) => self.reset(id, ctx),
+            (Timer::IdleTimeout(_), State::Idle(_)) => self.end_idle_transaction(id, ctx),
             (Timer::LockTimeout(_), State::Waiting(_))
             | (Timer::CommitOnServer(_), State::Forcing) => {
                 self.on_server_timer(id, ctx);
@@ -65,10 +66,23 @@ impl Database {
         self.proceed(id, session, ctx);
     }
 
+    /// An application's driver gets the server's error, which a reset could not carry.
+    fn end_idle_transaction(&mut self, id: SessionId, ctx: &mut Ctx<'_>) {
+        let sessions = self.sessions();
+        let txn = sessions.open[&id].txn;
+        let server = sessions.server.as_mut().filter(|_| ModelVersion::V4 <= model(ctx).version);
+        if server.is_some_and(|server| server.time_out_driver(txn)) {
+            sessions.announce_notifications(ctx);
+        } else {
+            self.reset(id, ctx);
+        }
+    }
+
     fn reset(&mut self, id: SessionId, ctx: &mut Ctx<'_>) {
         let sessions = self.sessions();
-        if let Some(server) = &mut sessions.server {
-            server.disconnect(sessions.open[&id].txn);
+        let session = &sessions.open[&id];
+        if let Some(server) = sessions.server.as_mut().filter(|_| !session.outlives_client(ctx)) {
+            server.disconnect(session.txn);
         }
         self.close(id, ctx);
         ctx.send(id.0, Message::Reset { session: id.1, old_term: None });
@@ -79,8 +93,8 @@ impl Database {
         let keepalive = self.model(ctx).settings.keepalive;
         let now = ctx.now();
         let mut lost = Vec::new();
-        for (&id, session) in self.sessions().open.iter_mut().filter(|(_, it)| !it.request.commits)
-        {
+        let open = self.sessions().open.iter_mut();
+        for (&id, session) in open.filter(|(_, it)| !it.request.commits && !it.is_abandoned) {
             let is_lost = match ctx.probe(id.0) {
                 Some(boot) => {
                     session.unreachable_since = None;

@@ -8,7 +8,7 @@
 //! A session has one request in flight, so further bytes wait here.
 
 use crate::{
-    base::text::sanitize::sanitize,
+    base::{model_version::ModelVersion, text::sanitize::sanitize},
     blocks::program::json::{Object, from_hex, to_hex},
     sql::server::RequestReader,
     system::{
@@ -43,6 +43,8 @@ pub(super) struct Socket {
     awaited_by: Option<u64>,
     /// Whether the program has been told that the connection is closed.
     is_closed: bool,
+    /// Whether the program has closed it. As with TCP, the bytes that it has sent still arrive.
+    is_closing: bool,
 }
 
 impl Service {
@@ -55,8 +57,7 @@ impl Service {
     ) -> Result<(), String> {
         let number = effect.required("connection")?;
         if name == "database_close" {
-            let session = self.host().sockets.remove(&number).and_then(|socket| socket.session);
-            session.into_iter().for_each(|session| self.close_session(session, ctx));
+            self.close_socket(number, ctx);
             return Ok(());
         }
         let task = effect.optional("task")?.unwrap_or(NO_TASK);
@@ -69,6 +70,16 @@ impl Service {
         socket.unsent.get_or_insert(Unsent { bytes: Vec::new(), task, place }).bytes.extend(bytes);
         self.flush_socket(number, ctx);
         Ok(())
+    }
+
+    fn close_socket(&mut self, number: u64, ctx: &mut Ctx<'_>) {
+        let Some(socket) = self.host().sockets.get_mut(&number) else { return };
+        socket.is_closing = true;
+        if socket.awaited_by.is_none() || model(ctx).version < ModelVersion::V4 {
+            let session = socket.session;
+            self.host().sockets.remove(&number);
+            session.into_iter().for_each(|session| self.close_session(session, ctx));
+        }
     }
 
     fn program_of(&mut self, task: u64) -> Option<usize> {
@@ -89,9 +100,14 @@ impl Service {
     fn flush_socket(&mut self, number: u64, ctx: &mut Ctx<'_>) {
         let socket = self.host().sockets.get_mut(&number).expect("the socket is open");
         let is_free = socket.awaited_by.is_none() && !socket.is_closed;
-        let Some(Unsent { bytes, task, place }) = socket.unsent.take_if(|_| is_free) else {
+        let Some(Unsent { mut bytes, task, place }) = socket.unsent.take_if(|_| is_free) else {
             return;
         };
+        if ModelVersion::V4 <= model(ctx).version {
+            let rest = bytes.split_off(socket.reader.request_length(&bytes));
+            socket.unsent =
+                (!rest.is_empty()).then(|| Unsent { bytes: rest, task, place: place.clone() });
+        }
         let content = socket.reader.read(&bytes);
         let mut session = socket.session;
         if !content.is_bookkeeping() {
@@ -146,8 +162,15 @@ impl Service {
         let answer = reply.and_then(|reply| reply.server.as_deref());
         let task = socket.awaited_by.take();
         socket.is_closed = answer.is_none_or(|answer| answer.is_closed);
-        let data = to_hex(answer.map_or(&[], |answer| &answer.bytes));
+        let bytes = answer.map_or(&[][..], |answer| &answer.bytes);
+        socket.reader.read_answer(bytes);
+        let data = to_hex(bytes);
         let is_closed = socket.is_closed;
+        if socket.is_closing {
+            self.flush_socket(number, ctx);
+            self.close_socket(number, ctx);
+            return true;
+        }
         if let Some(task) = task.filter(|task| *task != NO_TASK) {
             self.task(task).has_effects |= answer.is_none_or(|answer| answer.has_committed);
             if answer.is_some_and(|answer| answer.has_committed) {

@@ -1,4 +1,4 @@
-//! The temporary folder of a command's clusters, which a guard process removes.
+//! A temporary folder of a command, as for its clusters, which a guard process removes.
 //!
 //! ```text
 //!   splitbrain ───────┐
@@ -9,8 +9,7 @@
 
 #![expect(clippy::disallowed_types, reason = "the threads of a sweep share the folder")]
 
-use super::binaries::Installation;
-use crate::cli::support::threads::wait_until;
+use super::threads::wait_until;
 use std::{
     fs::{DirBuilder, Permissions},
     io::{self, PipeWriter},
@@ -35,6 +34,7 @@ const REMOVAL_TIME_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(super) struct TemporaryFolder {
     path: PathBuf,
+    account: Option<(u32, u32)>,
     /// The guard and its pipe, until the folder is removed.
     guard: Mutex<Option<(Child, PipeWriter)>>,
     subfolders: AtomicU32,
@@ -59,10 +59,11 @@ fn create_passable(path: &Path) -> io::Result<()> {
 }
 
 impl TemporaryFolder {
+    /// `account` has the ids of the user and the group that own its subfolders, if not ours.
     #[expect(clippy::disallowed_methods, reason = "other users must not predict the name")]
-    pub(super) fn create(installation: &Installation) -> io::Result<Self> {
+    pub(super) fn create(account: Option<(u32, u32)>) -> io::Result<Self> {
         let name = format!("splitbrain-{:08x}", rand::random::<u32>());
-        let path = parent(installation.account.is_some()).join(name);
+        let path = parent(account.is_some()).join(name);
         let (reader, writer) = io::pipe()?;
         create_passable(&path)
             .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
@@ -70,7 +71,12 @@ impl TemporaryFolder {
         command.args(["-c", GUARD_SCRIPT, "guard"]).arg(&path).process_group(0);
         let guard = command.stdin(reader).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         let guard = guard.inspect_err(|_| _ = std::fs::remove_dir(&path))?;
-        Ok(Self { path, guard: Mutex::new(Some((guard, writer))), subfolders: AtomicU32::new(0) })
+        Ok(Self {
+            path,
+            account,
+            guard: Mutex::new(Some((guard, writer))),
+            subfolders: AtomicU32::new(0),
+        })
     }
 
     /// Returns a standard output that keeps the folder for as long as a process has it.
@@ -79,13 +85,13 @@ impl TemporaryFolder {
         guard.as_ref().ok_or_else(|| io::Error::other("the command has ended"))?.1.try_clone()
     }
 
-    /// Creates the folder of a cluster, with an empty `data` that only the server's user can open.
-    pub(super) fn add_cluster(&self, installation: &Installation) -> io::Result<ClusterFolder> {
+    /// Creates a subfolder, with an empty `data` that only the account's user can open.
+    pub(super) fn add_subfolder(&self) -> io::Result<Subfolder> {
         let path = self.path.join(self.subfolders.fetch_add(1, Ordering::Relaxed).to_string());
         create_passable(&path)?;
-        let folder = ClusterFolder(path);
+        let folder = Subfolder(path);
         DirBuilder::new().mode(0o700).create(folder.data())?;
-        let (user, group) = installation.account.unzip();
+        let (user, group) = self.account.unzip();
         std::os::unix::fs::chown(folder.data(), user, group)?;
         Ok(folder)
     }
@@ -106,17 +112,17 @@ impl Drop for TemporaryFolder {
     }
 }
 
-/// The files of one cluster. Dropping it removes them.
+/// The files of one cluster, or of a program. Dropping it removes them.
 #[derive(Debug)]
-pub(super) struct ClusterFolder(pub(super) PathBuf);
+pub(super) struct Subfolder(pub(super) PathBuf);
 
-impl ClusterFolder {
+impl Subfolder {
     pub(super) fn data(&self) -> PathBuf {
         self.0.join("data")
     }
 }
 
-impl Drop for ClusterFolder {
+impl Drop for Subfolder {
     fn drop(&mut self) {
         _ = std::fs::remove_dir_all(&self.0);
     }
