@@ -38,8 +38,22 @@ SCENARIO = """Scenario(
 )"""
 #: The entry among the observations for the last command as a whole.
 COMMAND = "command"
-SELECTION = os.environ.get("SPLITBRAIN_PROBES", "")
-NAMES = [name for name in PROBES if not name.startswith("refusals-") and re.search(SELECTION, name)]
+COMPARED = [name for name in PROBES if not name.startswith("refusals-")]
+#: The words with which the command must stop.
+REFUSALS = {
+    "refusals-replication-psycopg": "a replication connection",
+    "refusals-unknown_message-socket": "message of the type 'z'",
+    "refusals-old_protocol-socket": "version 2 of PostgreSQL's protocol",
+    "refusals-query_terminate-psycopg2": "pg_terminate_backend",
+    "refusals-query_cancel-psycopg2": "pg_cancel_backend",
+    "refusals-query_idle_session_timeout-psycopg2": "the setting `idle_session_timeout`",
+    "refusals-query_ambiguous_wait-psycopg2": "statements have different timeouts",
+}
+COPY = "refusals-copy-psycopg2"
+
+
+def selected(names):
+    return [name for name in names if re.search(os.environ.get("SPLITBRAIN_PROBES", ""), name)]
 
 
 def binaries():
@@ -123,40 +137,53 @@ def observations_in(folder):
     return dict(map(json.loads, (folder / "observed.jsonl").read_text().splitlines()))
 
 
-def observe(run, folder):
-    """Runs all probes. One that ends its command fails, and a new command runs the rest."""
-    observed = {}
-    while names := [name for name in NAMES if name not in observed]:
-        done = run(prepare(folder, names))
+def observe(run, names, folder):
+    """Runs the probes. One that ends its command fails, and a new command runs the rest."""
+    observed = {COMMAND: {"failure": None}}
+    while remaining := [name for name in selected(names) if name not in observed]:
+        done = run(prepare(folder, remaining))
         observed |= observations_in(folder)
         failure = {"failure": f"exit code {done.returncode}\n{done.stdout}{done.stderr}"}
-        observed[COMMAND] = failure if done.returncode else {"failure": None}
-        if missing := [name for name in names if name not in observed]:
-            # The same failure twice in a row is not that of a probe.
-            is_general = failure in observed.values() and missing == names
+        missing = [name for name in remaining if name not in observed]
+        if missing:
+            # A failure that repeats before any probe has ended is that of the command.
+            is_general = missing == remaining and failure in observed.values()
             observed |= dict.fromkeys(missing if is_general else missing[:1], failure)
+        elif done.returncode:
+            observed[COMMAND] = failure
     return observed
+
+
+def observe_all(folder):
+    """The plain server mostly waits for its timeouts, so the simulations run meanwhile."""
+    jobs = {
+        "outside": (run_outside, COMPARED),
+        "inside": (run_inside, COMPARED),
+        "refused": (run_inside, [*REFUSALS, COPY]),
+    }
+    with ThreadPoolExecutor(2) as pool:
+        futures = {side: pool.submit(observe, *job, folder / side) for side, job in jobs.items()}
+    return {side: future.result() for side, future in futures.items()}
 
 
 @pytest.fixture(scope="module")
 def observed(tmp_path_factory):
-    """Returns the observations outside and inside. The workers of pytest-xdist share them."""
+    """Returns the observations by side and name. The workers of pytest-xdist share them."""
     folder = tmp_path_factory.getbasetemp()
     if "PYTEST_XDIST_WORKER" in os.environ:
         folder = folder.parent
     with open(folder / "comparison.json", "a+") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         if file.seek(0, os.SEEK_END) == 0:
-            with ThreadPoolExecutor() as pool:
-                folders = [folder / "outside", folder / "inside"]
-                json.dump(list(pool.map(observe, [run_outside, run_inside], folders)), file)
+            json.dump(observe_all(folder), file)
         file.seek(0)
         return json.load(file)
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", selected(COMPARED))
 def test_a_probe_sees_the_same(observed, name):
-    outside, inside = (side[name] for side in observed)
+    outside = observed["outside"][name]
+    inside = observed["inside"][name]
     _, _, must_wait = PROBES[name]
     assert not outside["failure"], f"outside: {outside['failure']}"
     assert outside["seen"], "the probe has observed nothing"
@@ -167,28 +194,17 @@ def test_a_probe_sees_the_same(observed, name):
 
 
 def test_the_run_of_the_probes_is_deterministic_and_finds_no_bug(observed):
-    for side in observed:
-        assert not side[COMMAND]["failure"], side[COMMAND]["failure"]
+    for side in ("outside", "inside"):
+        failure = observed[side][COMMAND]["failure"]
+        assert not failure, failure
 
 
-REFUSALS = {
-    "replication-psycopg": "a replication connection",
-    "unknown_message-socket": "message of the type 'z'",
-    "old_protocol-socket": "version 2 of PostgreSQL's protocol",
-    "query_terminate-psycopg2": "pg_terminate_backend",
-    "query_cancel-psycopg2": "pg_cancel_backend",
-    "query_idle_session_timeout-psycopg2": "the setting `idle_session_timeout`",
-    "query_ambiguous_wait-psycopg2": "statements have different timeouts",
-}
+@pytest.mark.parametrize("name", selected(REFUSALS))
+def test_what_is_not_carried_is_refused_by_name(observed, name):
+    failure = " ".join((observed["refused"][name]["failure"] or "").split())
+    assert failure.startswith("exit code 3") and REFUSALS[name] in failure, failure
 
 
-@pytest.mark.parametrize("name", REFUSALS)
-def test_what_is_not_carried_is_refused_by_name(tmp_path, name):
-    simulator = prepare(tmp_path, [f"refusals-{name}"])
-    assert REFUSALS[name] in simulator("run", "s.ron", program=PROGRAM, code=3)
-
-
-def test_psycopg2_says_that_it_cannot_copy_in_a_simulation(tmp_path):
-    simulator = prepare(tmp_path, ["refusals-copy-psycopg2"])
-    output = simulator("run", "s.ron", program=PROGRAM, code=None) + str(observations_in(tmp_path))
-    assert re.search(r"COPY.*(psycopg 3|asyncpg)", output), output
+@pytest.mark.parametrize("name", selected([COPY]))
+def test_psycopg2_names_the_drivers_that_can_copy(observed, name):
+    assert re.search("COPY.*(psycopg 3|asyncpg)", str(observed["refused"][name]))

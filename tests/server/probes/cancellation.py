@@ -1,7 +1,5 @@
 """Each driver's ways to cancel a statement."""
 
-import asyncio
-
 from .harness import BOTH_PROTOCOLS, BUMP, probe
 
 STATES = {"autocommit": "SELECT 1", "in_transaction": "BEGIN; INSERT INTO t VALUES (3)"}
@@ -137,7 +135,7 @@ async def own_timeout(lab, case):
     async with lab.connect_async() as connection:
         await connection.execute(case)
         holder = lab.hold()
-        await lab.wait(await lab.start_task(connection.execute(BUMP, timeout=0.5)))
+        await lab.wait(await lab.start_task(connection.execute(BUMP, timeout=1)))
         await lab.wait(connection.fetchval("SELECT 1"))
         lab.note(connection.is_in_transaction())
         holder.commit()

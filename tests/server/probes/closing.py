@@ -41,7 +41,7 @@ def while_waiting(lab, case):
 
 @probe("psycopg", waits=True)
 def and_timing_out(lab):
-    session, holder = lab.session(lock_timeout="500ms"), lab.hold()
+    session, holder = lab.session(lock_timeout="1s"), lab.hold()
     session.run(MARK)
     call = lab.start_waiting(session.execute, BUMP)
     cut(session)
@@ -55,6 +55,15 @@ def frees_locks(lab):
     leaver, waiter = lab.session(), lab.session()
     leaver.run("BEGIN", "UPDATE t SET n = 10")
     call = lab.start_waiting(waiter.attempt, BUMP)
+    leaver.close()
+    lab.note(call.result())
+
+
+@probe(*ALL, waits=True)
+def frees_advisory_locks(lab):
+    leaver, waiter = lab.session(), lab.session()
+    leaver.run(MARK)
+    call = lab.start_waiting(waiter.attempt, MARK)
     leaver.close()
     lab.note(call.result())
 

@@ -86,6 +86,21 @@ def deadlock(lab):
     lab.note(sorted((session.attempt("COMMIT") for session in (first, second)), key=repr))
 
 
+@probe("psycopg", waits=True)
+def deadlock_caught(lab):
+    sessions = [lab.session(), lab.session()]
+    lock = "PERFORM pg_advisory_xact_lock({})"
+    handler = "EXCEPTION WHEN deadlock_detected THEN RAISE NOTICE 'victim'"
+
+    def cross(key):
+        sessions[key].execute(f"DO $$ BEGIN {lock.format(1 - key)}; {handler}; END $$; COMMIT")
+
+    for key, session in enumerate(sessions):
+        session.execute(f"BEGIN; SELECT pg_advisory_xact_lock({key})")
+    calls = [lab.start_waiting(cross, 0), Background(lambda: lab.outcome(cross, 1))]
+    lab.note([call.result() for call in calls], sorted(one.notices for one in sessions))
+
+
 @probe("psycopg", "psycopg2")
 def misuse(lab):
     connection = lab.session().connection

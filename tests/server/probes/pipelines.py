@@ -1,6 +1,6 @@
 """Several statements in flight. Up to each `Sync`, they share an implicit transaction."""
 
-from psycopg import generators
+from psycopg import generators, pq
 
 from .harness import BUMP, probe
 
@@ -34,9 +34,11 @@ def results(lab, case):
         else:
             server.send_query_params(sql.encode(), [])
 
-    for _ in [*case, SYNC]:
+    syncs = case.count(SYNC) + 1
+    while syncs:
         for one in connection.wait(generators.fetch_many(server)):
             lab.note(one.status, one.command_status, one.ntuples, one.error_field(ord("C")))
+            syncs -= one.status == pq.ExecStatus.PIPELINE_SYNC
     lab.note(server.transaction_status)
 
 

@@ -118,6 +118,15 @@ def send(lab, case):
         lab.note(client.read(count, last))
 
 
+@probe("socket")
+def idle_timeout(lab):
+    client = Client(lab).start()
+    client.socket.sendall(query("SET idle_in_transaction_session_timeout = 150; BEGIN"))
+    client.read(1)
+    for kind, body in client.read(1):
+        lab.note(kind, [field for field in body.split(b"\0") if field[:1] in (b"S", b"C", b"M")])
+
+
 @probe("socket", waits=True)
 def send_while_waiting(lab):
     client, holder = Client(lab).start(), lab.hold()

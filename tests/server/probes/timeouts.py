@@ -147,6 +147,18 @@ def at_the_implicit_commit(lab):
     holder.rollback()
 
 
+@probe("psycopg2", waits=True)
+def restarts_with_each_statement(lab):
+    """Two waits are each shorter than the timeout, and together longer."""
+    session = lab.session(statement_timeout="2s")
+    holders = [lab.hold(), lab.hold("DELETE FROM t WHERE id = 2")]
+    call = lab.start_waiting(session.attempt, f"{BUMP}; UPDATE t SET n = 5 WHERE id = 2")
+    for holder in holders:
+        call.join(1.05)
+        holder.rollback()
+    lab.note(call.result())
+
+
 IDLE_STATES = {
     "open": [IDLE, "BEGIN; INSERT INTO t VALUES (3)"],
     "local": [f"BEGIN; {BUMP}; SET LOCAL idle_in_transaction_session_timeout = 150"],
