@@ -38,7 +38,6 @@ SCENARIO = """Scenario(
 )"""
 #: The entry among the observations for the last command as a whole.
 COMMAND = "command"
-COMPARED = [name for name in PROBES if not name.startswith("refusals-")]
 #: The words with which the command must stop.
 REFUSALS = {
     "refusals-replication-psycopg": "a replication connection",
@@ -48,8 +47,17 @@ REFUSALS = {
     "refusals-query_cancel-psycopg2": "pg_cancel_backend",
     "refusals-query_idle_session_timeout-psycopg2": "the setting `idle_session_timeout`",
     "refusals-query_ambiguous_wait-psycopg2": "statements have different timeouts",
+    "timeouts-expires_same_query_after_a_write-psycopg2": "statements have different timeouts",
+    "timeouts-expires_restored_by_savepoint-psycopg2": "statements have different timeouts",
+    "timeouts-ended_by_savepoint-psycopg2": "statements have different timeouts",
+    "timeouts-ended_by_end_of_a_clause-psycopg2": "a routine with a `SET` clause",
+    "timeouts-expires_caught-psycopg2": "a routine that can catch it",
+    "timeouts-expires_caught_as_others-psycopg2": "a routine that can catch it",
+    "timeouts-expires_statement_caught-psycopg2": "a routine that can catch it",
 }
-COPY = "refusals-copy-psycopg2"
+#: What psycopg2 cannot do while it waits through a callback. These fail the seed.
+BLOCKING = {"refusals-copy-psycopg2": "COPY", "sessions-large_object-psycopg2": "large objects"}
+COMPARED = [name for name in PROBES if name not in REFUSALS | BLOCKING]
 
 
 def selected(names):
@@ -159,7 +167,7 @@ def observe_all(folder):
     jobs = {
         "outside": (run_outside, COMPARED),
         "inside": (run_inside, COMPARED),
-        "refused": (run_inside, [*REFUSALS, COPY]),
+        "refused": (run_inside, [*REFUSALS, *BLOCKING]),
     }
     with ThreadPoolExecutor(2) as pool:
         futures = {side: pool.submit(observe, *job, folder / side) for side, job in jobs.items()}
@@ -205,6 +213,7 @@ def test_what_is_not_carried_is_refused_by_name(observed, name):
     assert failure.startswith("exit code 3") and REFUSALS[name] in failure, failure
 
 
-@pytest.mark.parametrize("name", selected([COPY]))
-def test_psycopg2_names_the_drivers_that_can_copy(observed, name):
-    assert re.search("COPY.*(psycopg 3|asyncpg)", str(observed["refused"][name]))
+@pytest.mark.parametrize("name", selected(BLOCKING))
+def test_psycopg2_names_the_drivers_that_have_a_feature(observed, name):
+    failure = " ".join(observed["refused"][name]["failure"].split())
+    assert f"cannot use {BLOCKING[name]} in a simulation: use psycopg 3" in failure

@@ -300,7 +300,7 @@ impl Proxy {
         }
         let prefix = if ModelVersion::V4 <= self.version { "real_" } else { "" };
         let sql = format!(
-            "SELECT w, unnest({prefix}pg_blocking_pids(w) || pg_safe_snapshot_blocking_pids(w))
+            "SELECT w, unnest({prefix}pg_blocking_pids(w) || {prefix}pg_safe_snapshot_blocking_pids(w))
              FROM unnest('{{{}}}'::int[]) w",
             pids.join(",")
         );

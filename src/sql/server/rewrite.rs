@@ -88,7 +88,10 @@ impl Rewritten {
             {
                 let is_set =
                     follows(&["LOCAL", "SESSION", "RESET"]) || follows(&["SET"]) && !is_update;
-                if is_set || follows(&["SHOW"]) {
+                // Under its own name, an invalid value gets the server's error.
+                let is_invalid =
+                    depth == 0 && ModelVersion::V4 <= self.version && assigns_no_duration(after);
+                if is_set && !is_invalid || follows(&["SHOW"]) {
                     self.edits.push((start..start, PREFIX.to_owned()));
                 }
                 sets_timeout |= is_set;
@@ -151,6 +154,15 @@ fn may_be_sql(text: &str, verb: &str) -> bool {
     };
     verb.eq_ignore_ascii_case("EXECUTE")
         || !verb.eq_ignore_ascii_case("RAISE") && Lexer::new(text).any(is_operator)
+}
+
+/// Returns whether the lexemes after a setting's name give it a negative number or a word.
+fn assigns_no_duration(after: &[Lexeme<'_>]) -> bool {
+    let [sign, value, ..] = after else { return false };
+    let text = if value.kind == Kind::String { value.inside().1 } else { value.text };
+    sign.is_any(&["=", "TO"])
+        && !value.is("DEFAULT")
+        && text.trim_start().starts_with(|letter: char| letter == '-' || letter.is_alphabetic())
 }
 
 pub(super) fn is_timeout(name: &str) -> bool {

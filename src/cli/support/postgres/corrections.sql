@@ -91,6 +91,11 @@ CREATE FUNCTION pg_catalog.pg_blocking_pids(pid int) RETURNS int[] VOLATILE STRI
     RETURN ARRAY(SELECT splitbrain.virtual_pid(blocker)
         FROM splitbrain.connections(), unnest(real_pg_blocking_pids(actual)) blocker
         WHERE virtual = pid ORDER BY 1);
+ALTER FUNCTION pg_catalog.pg_safe_snapshot_blocking_pids RENAME TO real_pg_safe_snapshot_blocking_pids;
+CREATE FUNCTION pg_catalog.pg_safe_snapshot_blocking_pids(pid int) RETURNS int[] VOLATILE STRICT
+    RETURN ARRAY(SELECT splitbrain.virtual_pid(blocker)
+        FROM splitbrain.connections(), unnest(real_pg_safe_snapshot_blocking_pids(actual)) blocker
+        WHERE virtual = pid ORDER BY 1);
 
 -- These views show the virtual values, and none of the simulator's own connections.
 DO $$

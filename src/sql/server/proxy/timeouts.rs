@@ -94,7 +94,9 @@ impl Proxy {
         }
 
         let clauses = self.own_query(&format!(
-            "SELECT proname, split_part(setting, '=', 2) FROM pg_proc, unnest(proconfig) setting
+            "SELECT proname, split_part(setting, '=', 2), prosrc ~* 'report_lock_timeout|set_config',
+                prorettype = 'trigger'::regtype OR EXISTS (SELECT FROM pg_proc WHERE strpos(prosrc, p.proname) > 0)
+             FROM pg_proc p, unnest(proconfig) setting
              WHERE setting ILIKE '{PREFIX}lock_timeout=%' ORDER BY oid"
         ))?;
         let clause_of = |routine: &str| {
@@ -102,7 +104,14 @@ impl Proxy {
             parse_duration(row[1].as_deref()?)
         };
         let clause = context.lines().filter_map(routine_in).find_map(clause_of);
-        if has_notice && clause.is_none() && !clauses.is_empty() {
+        // The end of a routine with a clause undoes what its body has set, and sends no notice.
+        let statement = self.connections[&id].statement().to_ascii_lowercase();
+        let may_have_undone = |row: &Vec<Option<String>>| {
+            let [name, _, sets_in_body, has_callers] =
+                [0, 1, 2, 3].map(|index| row[index].as_deref().unwrap_or_default());
+            sets_in_body == "t" && (has_callers == "t" || statement.contains(name))
+        };
+        if has_notice && clause.is_none() && clauses.iter().any(may_have_undone) {
             let what = "a wait after a routine with a `SET` clause may have changed `lock_timeout`";
             let failure = Failure::unsupported(
                 what,
@@ -134,9 +143,10 @@ impl Proxy {
     /// Makes a wait end in its timeout when the connection is resumed.
     pub(crate) fn time_out(&mut self, id: ConnectionId, now: i64) -> Result<(), Failure> {
         let error = if self.wait_limit(id, now) == self.waiters_timeouts(id).lock {
-            self.check_not_caught(id)?;
+            self.check_not_caught(id, &CONDITIONS)?;
             Message::error("55P03", "canceling statement due to lock timeout")
         } else {
+            self.check_not_caught(id, &["sqlerrm", "message_text"])?;
             Message::error("57014", "canceling statement due to statement timeout")
         };
         if self.interrupt(id) {
@@ -145,9 +155,9 @@ impl Proxy {
         Ok(())
     }
 
-    /// Fails if a routine may catch a lock timeout. The backend gets a cancellation in its place,
-    /// which other handlers catch.
-    fn check_not_caught(&mut self, id: ConnectionId) -> Result<(), Failure> {
+    /// The backend gets a cancellation in place of a timeout. Fails if a running routine could tell
+    /// them apart, because it has a handler and one of these words.
+    fn check_not_caught(&mut self, id: ConnectionId, words: &[&str]) -> Result<(), Failure> {
         let connection = &self.connections[&id];
         let context = match self.database.wait_of(connection.backend) {
             Some(Wait::Lock { context })
@@ -167,13 +177,12 @@ impl Proxy {
         let block = context.contains("inline_code_block").then_some(statement.as_str());
         let catches = |source: &str| {
             let source = source.to_ascii_lowercase();
-            source.contains("exception")
-                && CONDITIONS.iter().any(|condition| source.contains(condition))
+            source.contains("exception") && words.iter().any(|word| source.contains(word))
         };
         if !sources.chain(block).any(catches) {
             return Ok(());
         }
-        let what = "a `lock_timeout` inside a routine that can catch it";
+        let what = "a timeout inside a routine that can catch it";
         Err(Failure::unsupported(what, "use NOWAIT there, or catch the error in the client")
             .during(&statement))
     }
