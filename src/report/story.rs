@@ -274,7 +274,9 @@ impl Story {
             None => facts::subject(run, result.property, witness),
         };
         subject.candidates.extend(faults::candidates(run, &subject, faults));
-        let violation = sanitize(&witness.sentence.replace('\n', " "));
+        // An exception's traceback follows its first line.
+        let summary = witness.sentence.lines().next().filter(|_| raised.is_some());
+        let violation = sanitize(&summary.unwrap_or(&witness.sentence).replace('\n', " "));
         let sentences = setup::of(run, result.property, &subject);
         let property = result.property;
         let keys = subject.keys;

@@ -49,7 +49,7 @@ impl<'h> Bound<'h> {
             }
             None => "all seeds".to_owned(),
             Some(name) if self.seeds == 0 => {
-                return format!("no seed decided {name}, so it has no bound");
+                return format!("too few seeds decided {name}, so it has no bound");
             }
             Some(name) => format!("the seeds that exercise {name}"),
         };

@@ -7,6 +7,7 @@ CLAIM = "INSERT INTO t SELECT {order} + 9, 1 WHERE NOT EXISTS (SELECT FROM t WHE
 CLAIMED_ONCE = '"once": Always(no_rows: "SELECT count(*) FROM t WHERE n = 1 HAVING count(*) > 1")'
 SUCCEEDS = '"runs": Sometimes(event: "web.work.succeeded")'
 AUTOCOMMIT = {
+    "psycopg.sql": f"psycopg.connect(autocommit=True).execute(f'DO $$ BEGIN {CLAIM.format(order='{order}')}; END $$')",
     "psycopg": f"psycopg.connect(autocommit=True).execute('{CLAIM.format(order='%s')}', [order])",
     "psycopg2": f"""connection = psycopg2.connect(app.database_url())
 connection.autocommit = True
@@ -21,7 +22,7 @@ def test_a_statement_outside_a_transaction_races_with_its_twin(splitbrain, drive
     written = program(splitbrain, work, top=f"import {driver}", is_async=driver == "asyncpg")
     splitbrain.write("s.ron", scenario(rules=CLAIMED_ONCE))
     output = splitbrain("sweep", "s.ron", "-n", 10, program=written, code=1)
-    assert output.count("ran INSERT INTO t") >= 2
+    assert output.count("INSERT INTO t") >= 2
     assert "left out" not in output
     splitbrain("sweep", "s.ron", "-n", 10, "--set", "version=3", program=written)
 

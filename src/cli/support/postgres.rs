@@ -14,6 +14,8 @@ mod cluster;
 #[cfg(unix)]
 mod database;
 #[cfg(unix)]
+mod link;
+#[cfg(unix)]
 mod log;
 
 use super::threads::INTERRUPTED;

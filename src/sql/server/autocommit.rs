@@ -36,14 +36,26 @@ pub(super) enum Wrapper {
 }
 
 /// Returns whether a simple query may write, and can run between `BEGIN` and `COMMIT`.
-pub(super) fn needs_wrapper(sql: &str) -> bool {
+pub(super) fn needs_wrapper(sql: &str, may_procedures_commit: bool) -> bool {
     let statements: Vec<_> = statements(sql).collect();
-    let may_write = |statement: &Vec<Lexeme<'_>>| {
+    let is_write = |statement: &Vec<Lexeme<'_>>| {
         statement[0].is_any(&WRITES)
+            || statement[0].is_any(&["CALL", "DO"])
+                && !may_procedures_commit
+                && !may_end_transaction(sql)
+    };
+    let may_write = |statement: &Vec<Lexeme<'_>>| {
+        is_write(statement)
             || statement[0].is_any(&["SELECT", "VALUES", "("]) && may_call_routine(statement)
     };
     statements.iter().any(may_write)
-        && statements.iter().all(|it| it[0].is_any(&WRITES) || it[0].is_any(&COMPANIONS))
+        && statements.iter().all(|it| is_write(it) || it[0].is_any(&COMPANIONS))
+}
+
+/// Returns whether the source of a procedure or a block may commit or roll back.
+pub(super) fn may_end_transaction(source: &str) -> bool {
+    let mut words = source.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+    words.any(|word| word.eq_ignore_ascii_case("COMMIT") || word.eq_ignore_ascii_case("ROLLBACK"))
 }
 
 fn may_call_routine(statement: &[Lexeme<'_>]) -> bool {
@@ -60,18 +72,20 @@ mod tests {
 
     #[test]
     fn writes_are_wrapped_but_not_reads_or_commands_that_control_transactions() {
-        for sql in ["insert into t values (1);", "SELECT claim(1)", "SET x = 1; DELETE FROM t"] {
-            assert!(needs_wrapper(sql), "{sql}");
+        for sql in
+            ["insert into t values (1);", "SELECT claim(1)", "CALL p()", "SET x = 1; DELETE FROM t"]
+        {
+            assert!(needs_wrapper(sql, false), "{sql}");
         }
         for sql in [
             "",
             "SELECT count(*) FROM t WHERE (a IN (1))",
             "SET x = 1",
             "VACUUM t",
-            "CALL p()",
+            "DO $$ BEGIN COMMIT; END $$",
             "UPDATE t SET n = 1; COMMIT",
         ] {
-            assert!(!needs_wrapper(sql), "{sql}");
+            assert!(!needs_wrapper(sql, false), "{sql}");
         }
     }
 }

@@ -6,8 +6,9 @@
 
 use super::{
     Answer, Failure, FailureKind, Proxy, Server, Template,
-    proxy::{has_lasting_setting, mentions_listen},
-    rewrite::Rewritten,
+    autocommit::may_end_transaction,
+    proxy::mentions_listen,
+    rewrite::{Rewritten, has_lasting_setting},
     statement::Descriptions,
     usage::Names,
     values::decode_record,
@@ -42,6 +43,7 @@ pub(crate) struct ServerSchema {
     pub(super) version: ModelVersion,
     pub(super) names: Names,
     may_listen_in_routines: bool,
+    may_procedures_commit: bool,
     reuses_backends: bool,
     /// Whether the user has defined a routine whose statements each take a snapshot.
     pub(crate) has_routines: bool,
@@ -61,6 +63,7 @@ impl ServerSchema {
         proxy.holds_commits = true;
         proxy.may_listen_in_routines = self.may_listen_in_routines;
         proxy.reuses_backends = self.reuses_backends;
+        proxy.may_procedures_commit = self.may_procedures_commit;
         Ok(proxy)
     }
 
@@ -170,6 +173,10 @@ impl TemplateBuilder {
                 && names.definitions.values().any(|source| mentions_listen(source)),
             reuses_backends: version < ModelVersion::V4
                 || !names.definitions.values().any(|source| has_lasting_setting(source)),
+            may_procedures_commit: names
+                .definitions
+                .values()
+                .any(|source| may_end_transaction(source)),
             has_routines,
             names,
             types,

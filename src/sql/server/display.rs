@@ -148,7 +148,7 @@ impl RequestReader {
                         .insert(name, Prepared { sql, parameter_types, columns: Vec::new() });
                 }
                 request::DESCRIBE if reader.take(1) == b"S" => {
-                    self.described.push_back(reader.terminated().to_vec())
+                    self.described.push_back(reader.terminated().to_vec());
                 }
                 request::BIND => {
                     reader.terminated();

@@ -19,16 +19,13 @@ pub(super) use notifications::mentions_listen;
 use super::{
     Answer, Backend, Database, Failure, FailureKind, Parameters, Role, SchemaChange,
     connection::{Connection, Step},
-    rewrite::PREFIX,
+    rewrite::has_lasting_setting,
     timeouts::Timeouts,
     wire::{self, Message, request, response},
 };
 use crate::{
     base::model_version::ModelVersion,
-    sql::{
-        Error, Outcome,
-        lexer::{Kind, Lexeme, Lexer},
-    },
+    sql::{Error, Outcome},
 };
 use std::collections::BTreeMap;
 
@@ -63,6 +60,7 @@ enum Progress {
     Held,
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the run")]
 pub(crate) struct Proxy {
     pub(super) database: Box<dyn Database>,
     pub(super) version: ModelVersion,
@@ -82,6 +80,8 @@ pub(crate) struct Proxy {
     latest_users: BTreeMap<Backend, ConnectionId>,
     /// Whether a connection may listen although none of its statements was a `LISTEN`.
     pub(super) may_listen_in_routines: bool,
+    /// Whether a procedure of the template may end its transaction.
+    pub(super) may_procedures_commit: bool,
     schema_change: SchemaChange,
     /// Whether a transaction with writes has ended since the changes were last read.
     pub(super) may_have_changes: bool,
@@ -101,6 +101,7 @@ impl Proxy {
             connections_opened: 0,
             latest_users: BTreeMap::new(),
             may_listen_in_routines: false,
+            may_procedures_commit: true,
             schema_change: SchemaChange::None,
             may_have_changes: false,
         }
@@ -258,7 +259,9 @@ impl Proxy {
             if self.connection(id).deadlocked_with.is_some() {
                 return Ok(Progress::Answered);
             }
-            match self.connection(id).next_step() {
+            // The run may have created a procedure.
+            let may_commit = self.may_procedures_commit || self.schema_change != SchemaChange::None;
+            match self.connection(id).next_step(may_commit) {
                 Step::Send(bytes) => self.database.send(backend, &bytes),
                 Step::Hold => return Ok(Progress::Held),
                 Step::Done => return Ok(Progress::Answered),
@@ -435,26 +438,6 @@ impl Proxy {
         self.own_query("ROLLBACK")?;
         Ok(answer.outcome(1))
     }
-}
-
-/// Returns whether SQL may define a custom setting, or change the settings of later connections.
-pub(super) fn has_lasting_setting(sql: &str) -> bool {
-    let lexemes: Vec<Lexeme<'_>> = Lexer::new(sql).collect();
-    let is_lasting = |rest: &[Lexeme<'_>]| match rest {
-        [call, _, name, comma, ..] if call.is("set_config") => {
-            name.kind != Kind::String || !comma.is(",") || name.text.contains('.')
-        }
-        [alter, object, ..] if alter.is("ALTER") => object.is_any(&["ROLE", "USER", "DATABASE"]),
-        [set, name, dot, ..] if set.is_any(&["SET", "LOCAL", "SESSION"]) => {
-            dot.is(".") && !name.is(PREFIX.trim_end_matches('.'))
-                || name.kind == Kind::QuotedName && name.text.contains('.')
-        }
-        [verb, body, ..] if verb.is_any(&["DO", "EXECUTE"]) => {
-            body.text.to_ascii_lowercase().contains("set")
-        }
-        _ => false,
-    };
-    (0..lexemes.len()).any(|start| is_lasting(&lexemes[start..]))
 }
 
 fn refused(greeting: &[Message]) -> Failure {

@@ -84,7 +84,9 @@ impl Rewritten {
                 let name = lexeme.text.to_ascii_lowercase();
                 self.edits.push((start..end, format!("pg_catalog.\"{name}\"{call}")));
             } else if lexeme.is_any(&TIMEOUTS)
-                || lexeme.kind == Kind::QuotedName && is_timeout(lexeme.inside().1)
+                || lexeme.kind == Kind::QuotedName
+                    && is_timeout(lexeme.inside().1)
+                    && ModelVersion::V4 <= self.version
             {
                 let is_set =
                     follows(&["LOCAL", "SESSION", "RESET"]) || follows(&["SET"]) && !is_update;
@@ -129,6 +131,15 @@ impl Rewritten {
                 }
             }
         }
+        // The last statement of a body in SQL needs no semicolon.
+        if let Some(last) = lexemes
+            .last()
+            .filter(|_| sets_timeout && depth == 1 && ModelVersion::V4 <= self.version)
+        {
+            let end = base + last.range().end;
+            self.edits.push((end..end, format!(";{REPORT_TIMEOUT}")));
+            return false;
+        }
         sets_timeout
     }
 
@@ -163,6 +174,27 @@ fn assigns_no_duration(after: &[Lexeme<'_>]) -> bool {
     sign.is_any(&["=", "TO"])
         && !value.is("DEFAULT")
         && text.trim_start().starts_with(|letter: char| letter == '-' || letter.is_alphabetic())
+}
+
+/// Returns whether SQL may define a custom setting, or change the settings of later connections.
+pub(super) fn has_lasting_setting(sql: &str) -> bool {
+    let lexemes: Vec<Lexeme<'_>> = Lexer::new(sql).collect();
+    let is_lasting = |rest: &[Lexeme<'_>]| match rest {
+        [call, _, name, comma, ..] if call.is("set_config") => {
+            name.kind != Kind::String || !comma.is(",") || name.text.contains('.')
+        }
+        [update, view, ..] if update.is("UPDATE") && view.is("pg_settings") => true,
+        [alter, object, ..] if alter.is("ALTER") => object.is_any(&["ROLE", "USER", "DATABASE"]),
+        [set, name, dot, ..] if set.is_any(&["SET", "LOCAL", "SESSION"]) => {
+            dot.is(".") && !name.is(PREFIX.trim_end_matches('.'))
+                || name.kind == Kind::QuotedName && name.text.contains('.')
+        }
+        [verb, body, ..] if verb.is_any(&["DO", "EXECUTE"]) => {
+            body.text.to_ascii_lowercase().contains("set")
+        }
+        _ => false,
+    };
+    (0..lexemes.len()).any(|start| is_lasting(&lexemes[start..]))
 }
 
 pub(super) fn is_timeout(name: &str) -> bool {

@@ -78,7 +78,7 @@ impl Assignment {
             name if name == TIMEOUTS[0] => timeouts.lock = value(defaults.lock),
             name if name == TIMEOUTS[1] => timeouts.statement = value(defaults.statement),
             name if name == TIMEOUTS[2] => {
-                timeouts.idle_in_transaction = value(defaults.idle_in_transaction)
+                timeouts.idle_in_transaction = value(defaults.idle_in_transaction);
             }
             _ => {}
         }

@@ -34,6 +34,12 @@ RARE = {
     "same_query_local": [f"BEGIN; {LOCAL}; {BUMP}; COMMIT"],
     "same_query_set_config": [f"{CONFIG}; {BUMP}"],
     "same_query_then_reset": [f"{SET}; {BUMP}; RESET lock_timeout"],
+    "update_of_the_settings": [f"UPDATE pg_settings SET setting = '150' WHERE name = 'lock_timeout'; {BUMP}"],
+    "body_without_a_semicolon": [
+        "CREATE FUNCTION pg_temp.f() RETURNS void LANGUAGE sql AS $$ SET lock_timeout = 150 $$",
+        "SELECT pg_temp.f()",
+        BUMP,
+    ],
     "same_query_after_a_write": [f"INSERT INTO t VALUES (3); {SET}; {BUMP}"],
     "same_statement": [f"{BUMP} AND ({CONFIG}) IS NOT NULL"],
     "table_lock": ["BEGIN", LOCAL, "LOCK t"],

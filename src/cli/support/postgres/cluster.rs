@@ -10,11 +10,12 @@
 
 use super::{
     binaries::Installation,
+    link::{Link, LinkState, check_error, check_limits},
     log::{Log, LogEvent},
 };
 use crate::{
     cli::support::{
-        stopwatch::{Processes, Stopwatch, state_of},
+        stopwatch::{Stopwatch, state_of},
         temporary_folder::{Subfolder, TemporaryFolder},
         threads::{Deadline, wait_until},
     },
@@ -31,7 +32,7 @@ use rustix::{
 use std::{
     collections::BTreeMap,
     fs::{File, Permissions},
-    io::{self, ErrorKind, Read as _, Write as _},
+    io::{self, ErrorKind, Write as _},
     os::{
         fd::{AsRawFd as _, OwnedFd},
         unix::{
@@ -69,64 +70,14 @@ const SOCKET_PATH_MAX: usize = 103;
 const START_TIME_MAX: Duration = Duration::from_secs(30);
 const EXIT_TIME_MAX: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
-const ANSWER_BYTES_MAX: usize = 64 << 20;
 /// The SQLSTATE of a server that does not accept connections yet.
 const STARTING: &str = "57P03";
-/// The SQLSTATEs of a full disk, a lack of memory, too large a temporary file and an I/O error.
-const MACHINE_ERRORS: [&str; 5] = ["53000", "53100", "53200", "53400", "58030"];
-const PROTOCOL_VIOLATION: &str = "08P01";
-
 pub(super) enum Received {
     Message(Message),
     /// The backend waits for a lock, and has been stopped.
     Stopped,
     /// The backend has slept for a while, for a reason that the log does not show.
     Nothing,
-}
-
-/// The socket of a backend.
-#[derive(Debug)]
-struct Link {
-    socket: UnixStream,
-    unsent: Vec<u8>,
-    received: Vec<u8>,
-    /// The number of received bytes that have been returned as messages.
-    taken: usize,
-    state: LinkState,
-    /// The time for which the backend has run, and the bytes that it has sent meanwhile.
-    stopwatch: Stopwatch,
-    answer_bytes: usize,
-}
-
-#[derive(Debug)]
-enum LinkState {
-    Running,
-    /// The log says that it waits for a lock.
-    Waiting(Wait),
-    Stopped(Wait),
-}
-
-impl Link {
-    fn take(&mut self) -> Option<Message> {
-        let mut rest = &self.received[self.taken..];
-        let message = Message::take(&mut rest)?;
-        self.taken = self.received.len() - rest.len();
-        Some(message)
-    }
-
-    /// Writes and reads what the socket allows. Returns false at its end.
-    fn transfer(&mut self) -> bool {
-        if !self.unsent.is_empty() {
-            let written = self.socket.write(&self.unsent).unwrap_or(0);
-            self.unsent.drain(..written);
-        }
-        self.received.drain(..std::mem::take(&mut self.taken));
-        let before = self.received.len();
-        let read = (&self.socket).take(1 << 20).read_to_end(&mut self.received);
-        self.answer_bytes += self.received.len() - before;
-        before < self.received.len()
-            || read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
-    }
 }
 
 pub(super) fn failure(message: String) -> Failure {
@@ -294,18 +245,7 @@ impl Cluster {
     ) -> Result<(Option<Backend>, Vec<Message>), Failure> {
         const UNKNOWN: Backend = Backend(0);
         socket.set_nonblocking(true).map_err(start_failure)?;
-        let unsent = wire::startup(parameters);
-        let received = Vec::new();
-        let link = Link {
-            socket,
-            unsent,
-            received,
-            taken: 0,
-            state: LinkState::Running,
-            stopwatch: Stopwatch::start(),
-            answer_bytes: 0,
-        };
-        self.links.insert(UNKNOWN, link);
+        self.links.insert(UNKNOWN, Link::new(socket, wire::startup(parameters)));
         let mut greeting = Vec::<Message>::new();
         while greeting
             .last()
@@ -473,43 +413,6 @@ impl Cluster {
             self.links.keys().copied().filter(|backend| Some(*backend) != kept).collect();
         self.close(&others)
     }
-}
-
-/// Fails for an error that the machine or the client's bytes have caused, instead of the statement.
-fn check_error(message: Message) -> Result<Received, Failure> {
-    if message.kind != response::ERROR {
-        return Ok(Received::Message(message));
-    }
-    let field = |code| message.field(code).unwrap_or_default();
-    let code = field(b'C');
-    let is_raised_by_routine = field(b'R') == "exec_stmt_raise";
-    if MACHINE_ERRORS.contains(&code.as_str()) && !is_raised_by_routine {
-        return Err(failure(format!("PostgreSQL lacks resources: {} ({code})", field(b'M'))));
-    }
-    if code == PROTOCOL_VIOLATION && field(b'V') == "FATAL" {
-        let message = format!("a client broke PostgreSQL's protocol: {}", field(b'M'));
-        return Err(Failure::new(
-            FailureKind::Unsupported,
-            message,
-            "look for two threads that share a connection",
-        ));
-    }
-    Ok(Received::Message(message))
-}
-
-fn check_limits(link: &mut Link, backend: Backend, time_limit: Duration) -> Result<(), Failure> {
-    let (message, help) = if link.stopwatch.exceeds(time_limit, Processes::One(backend.0)) {
-        let message = format!("a statement did not finish within {} s", time_limit.as_secs());
-        (message, "look for an endless loop or recursion, or use fewer rows")
-    } else if ANSWER_BYTES_MAX < link.answer_bytes {
-        (
-            format!("a statement returned more than {} MB", ANSWER_BYTES_MAX >> 20),
-            "select fewer rows",
-        )
-    } else {
-        return Ok(());
-    };
-    Err(Failure::new(FailureKind::Server, message, help))
 }
 
 impl Drop for Cluster {

@@ -116,3 +116,5 @@ BEGIN
             rtrim(pg_get_viewdef(change.column1::regclass), ';'), change.column4);
     END LOOP;
 END $$;
+CREATE OR REPLACE RULE pg_settings_u AS ON UPDATE TO pg_catalog.pg_settings WHERE new.name = old.name
+    DO SELECT pg_catalog.set_config(old.name, new.setting, false);

@@ -107,6 +107,7 @@ fn execution_rows(activity: &Activity<'_>, index: usize) -> Vec<Row> {
         (Some((_, None)), _) => "succeeded".to_owned(),
         (Some((_, Some(reason))), _) => execution.describe_failure(reason),
         (None, Some(_)) => "cut off by a crash".to_owned(),
+        (None, None) if activity.run.has_panicked() => "running when the run failed".to_owned(),
         (None, None) => "never finished".to_owned(),
     };
     let input = match execution.input {

@@ -92,7 +92,9 @@ impl Client {
             }
         };
         Ok(answer.map(|mut answer| {
-            self.restore_position(&mut answer);
+            if ModelVersion::V4 <= proxy.version {
+                self.restore_position(&mut answer);
+            }
             (answer.bytes(), answer)
         }))
     }
@@ -164,8 +166,9 @@ impl Client {
         let mut parameters = self.defaults.clone();
         for (name, value) in asked {
             if name == "options" {
+                let words = value.split(|letter: char| letter.is_ascii_whitespace());
                 let options: Vec<String> =
-                    value.split(' ').map(|it| rename_timeout(it, version)).collect();
+                    words.map(|word| rename_timeout(word, version)).collect();
                 let options = options.join(" ");
                 match parameters.iter_mut().find(|(known, _)| *known == name) {
                     Some((_, defaults)) => *defaults += &format!(" {options}"),

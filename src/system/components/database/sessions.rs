@@ -12,6 +12,7 @@
 
 mod card;
 mod choices;
+mod closing;
 mod commit;
 mod execution;
 mod keyed;
@@ -107,16 +108,6 @@ struct Session {
     state: State,
     progress: Progress,
     work: Work,
-}
-
-impl Session {
-    /// Returns whether it runs a request of an application. The server notices a closed socket only
-    /// when it answers.
-    fn outlives_client(&self, ctx: &Ctx<'_>) -> bool {
-        matches!(self.request.ops[..], [Op::Wire(_)])
-            && !matches!(self.state, State::Idle(_))
-            && ModelVersion::V4 <= model(ctx).version
-    }
 }
 
 /// The volatile state of a primary with concurrent transactions.
@@ -453,46 +444,6 @@ impl Database {
             return false;
         }
         true
-    }
-
-    /// Rolls back a session's transaction. As in PostgreSQL, a statement that commits by itself
-    /// runs to its end without its client, and so does any request of an application.
-    fn close(&mut self, id: SessionId, ctx: &mut Ctx<'_>) {
-        let sessions = self.sessions();
-        if let Some(session) = sessions.open.get_mut(&id).filter(|it| it.outlives_client(ctx)) {
-            session.is_abandoned = true;
-            return;
-        }
-        if sessions
-            .open
-            .get(&id)
-            .is_none_or(|it| it.request.commits || matches!(it.state, State::Committing(_)))
-        {
-            return;
-        }
-        let txn = sessions.open.remove(&id).expect("the session is open").txn;
-        sessions.engine.rollback(txn);
-        sessions.release(txn, id);
-        sessions.by_txn.remove(&txn);
-        sessions.ended.insert(id, None);
-        ctx.cancel_timer(Timer::DeadlockCheck(txn.0));
-    }
-
-    /// Drops the sessions that a client has closed.
-    fn forget_sessions(&mut self, client: NodeId, oldest: u64, ctx: &mut Ctx<'_>) {
-        let sessions = self.sessions();
-        let known = sessions.oldest.entry_or_default(client);
-        if oldest <= *known {
-            return;
-        }
-        *known = oldest;
-        let closed = (client, 0)..(client, oldest);
-        let open: Vec<SessionId> = sessions.open.range(closed.clone()).map(|(id, _)| *id).collect();
-        open.into_iter().for_each(|id| self.close(id, ctx));
-        let ended = &mut self.sessions().ended;
-        while let Some((&id, _)) = ended.range(closed.clone()).next() {
-            ended.remove(&id);
-        }
     }
 }
 
