@@ -28,8 +28,16 @@ fn withholds_passes(finding: &ModelFinding<'_>) -> bool {
 /// Leaves each property that no seed violated unknown, if a part of the model never worked. The
 /// statistics are those of all shards of a scenario that is meant to hold.
 pub(crate) fn withhold_passes(model: &ModelCoverage, stats: &mut SweepStats) {
-    if model.findings().iter().any(withholds_passes) {
-        for property in stats.properties.values_mut().filter(|property| property.violated == 0) {
+    let mut findings = model.findings();
+    findings.retain(withholds_passes);
+    if findings.is_empty() {
+        return;
+    }
+    // A fault can interrupt every execution. An undecided property then has a better reason.
+    let keeps_reasons = findings.iter().all(|finding| finding.kind == FindingKind::NeverEnded);
+    for property in stats.properties.values_mut() {
+        let keeps_reason = keeps_reasons && property.exercised == 0;
+        if property.violated == 0 && !keeps_reason {
             (property.unknown, property.exercised, property.occasions) = (stats.seeds, 0, 0);
         }
     }

@@ -22,7 +22,9 @@ def test_a_statement_outside_a_transaction_races_with_its_twin(splitbrain, drive
     written = program(splitbrain, work, top=f"import {driver}", is_async=driver == "asyncpg")
     splitbrain.write("s.ron", scenario(rules=CLAIMED_ONCE))
     output = splitbrain("sweep", "s.ron", "-n", 10, program=written, code=1)
-    assert output.count("INSERT INTO t") >= 2
+    # Stories do not show the statements inside a `DO` block.
+    if "DO $$" not in AUTOCOMMIT[driver]:
+        assert output.count("INSERT INTO t") >= 2
     assert "left out" not in output
     splitbrain("sweep", "s.ron", "-n", 10, "--set", "version=3", program=written)
 

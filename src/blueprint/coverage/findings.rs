@@ -177,7 +177,7 @@ impl HandlerCounts {
             TriggerKind::Request | TriggerKind::Job if self.started > 0 && !self.has_ended() => (
                 FindingKind::NeverEnded,
                 format!("{name} started {} and never ended", plural(self.started, "time")),
-                "look for a wait that nothing ends, or lengthen `run.for`",
+                "look for an endless wait or a fault that always hits it, or lengthen `run.for`",
             ),
             _ if has_arrived && self.succeeded == 0 => {
                 let outcome = match self.outcomes().first() {

@@ -1,4 +1,6 @@
 //! The server's answers to one request, and the result that they amount to.
+//!
+//! An application gets the messages as they are. Stories and checks read the outcome from them.
 
 use super::{
     ClientRequest, binary, values,

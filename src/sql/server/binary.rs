@@ -1,4 +1,6 @@
 //! Converts values from the server's binary format to its text format, so that stories can show them.
+//!
+//! The application still receives the binary value, so a missing conversion changes no run.
 
 use super::values::{
     BOOL, FLOAT4, FLOAT8, INT2, INT4, INT8, INTERVAL, JSON, JSONB, NUMERIC, TEXT, TIMESTAMP,

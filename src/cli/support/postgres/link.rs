@@ -1,4 +1,7 @@
 //! The socket of one backend, and the limits on what a statement may take and return.
+//!
+//! An error that the machine causes, such as a full disk, is a failure of the simulation, not an
+//! answer that the application could handle.
 
 use super::cluster::{Received, failure};
 use crate::{

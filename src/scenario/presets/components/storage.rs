@@ -4,7 +4,6 @@
 //! that a later version of the models has removed stays listed for the earlier versions.
 
 use super::{Component, Difference, Situation};
-use crate::sql::Schema;
 
 pub(super) const DIFFERENCES: &[Difference] = &[
     Difference {
@@ -211,7 +210,7 @@ fn has_routines(database: Component<'_>) -> bool {
     let mut own = all.filter(|tables| tables.database.as_str() == database.name);
     let services = database.system.field(&database.plan.text, "services");
     own.any(|tables| {
-        tables.schema.as_deref().and_then(Schema::server).is_some_and(|it| it.has_routines)
+        tables.schema.as_deref().and_then(|it| it.server()).is_some_and(|it| it.has_routines)
     }) || services
         .is_some_and(|it| it.text(&database.plan.text).to_ascii_uppercase().contains("DO $"))
 }

@@ -1,4 +1,6 @@
 //! Delivers notifications in virtual time, with the ids that clients know their connections by.
+//!
+//! The server sends them in real time, so the proxy collects them at points that the run fixes.
 
 use super::{ConnectionId, Proxy};
 use crate::{

@@ -1,4 +1,6 @@
 //! Ends the sessions whose clients have closed them, or are gone.
+//!
+//! Ending a session rolls back its transaction and releases its locks.
 
 use super::{Session, SessionId, State};
 use crate::system::{
