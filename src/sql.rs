@@ -54,6 +54,7 @@ pub(crate) use self::{
     intervals::intervals,
     problem::*,
     run::{IncrementalQuery, RowUpdate},
+    schema::ColumnReference,
     schema::*,
     script::has_rows,
     statement::*,

@@ -197,6 +197,12 @@ impl Code {
         candidates.find(|action| span.end <= self.actions[*action].span.end)
     }
 
+    /// Returns the actions of all versions of a handler, at any depth.
+    pub(crate) fn actions_of(&self, handler: &str) -> impl Iterator<Item = &Action> {
+        let versions = self.handlers.iter().filter(move |own| own.name.as_str() == handler);
+        versions.flat_map(|version| &self.actions[version.actions.clone()])
+    }
+
     pub(crate) fn has_program(&self) -> bool {
         self.actions.iter().any(|action| matches!(action.kind, ActionKind::Program))
     }

@@ -11,6 +11,7 @@ pub(crate) mod architecture;
 pub(crate) mod coverage;
 pub(crate) mod events;
 mod inputs;
+pub(crate) mod schedule;
 pub(crate) mod server;
 pub(crate) mod sql_text;
 pub(crate) mod tables;
@@ -47,6 +48,7 @@ pub(crate) struct Blueprint {
     pub(crate) server_rules: Vec<server::ServerRule>,
     /// The names under `intended`, each with its position.
     pub(crate) intended: Vec<(Symbol, Span)>,
+    pub(crate) race: schedule::RaceOutline,
 }
 
 /// A restore of a database from its backup.

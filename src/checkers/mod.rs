@@ -35,6 +35,7 @@ mod transactions;
 pub mod history;
 
 use messaging::idempotency::CLIENT_VISIBLE_PROPERTIES;
+pub(crate) use services::serial;
 
 // Helpers for checkers defined in other crates.
 pub use support::evidence::{
@@ -390,6 +391,7 @@ pub fn all() -> Vec<CheckEntry> {
         liveness::goodput::ENTRY,
         derived_data::read_models::ENTRY,
         services::end_to_end::ENTRY,
+        services::serial::ENTRY,
         rules::ENTRY,
     ]
 }

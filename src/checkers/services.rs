@@ -6,3 +6,4 @@ pub(super) mod composition;
 pub(super) mod end_to_end;
 pub(super) mod ledgers;
 pub(super) mod ownership;
+pub(crate) mod serial;

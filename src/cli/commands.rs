@@ -17,6 +17,7 @@ pub(super) mod matrix;
 pub(super) mod merge;
 pub(super) mod new;
 pub(super) mod play;
+pub(super) mod race;
 pub(super) mod replay;
 pub(super) mod report;
 pub(super) mod run;

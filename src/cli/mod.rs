@@ -75,7 +75,7 @@ enum FormatOption {
     Json,
     /// One JSON object per line.
     Jsonl,
-    /// Text, plus annotations and a summary for GitHub Actions (run, sweep, merge, judge and check).
+    /// Text, plus annotations and a summary for GitHub Actions (run, sweep, race, merge, judge and check).
     Github,
 }
 
@@ -98,6 +98,8 @@ enum Command {
     Explore(commands::explore::Arguments),
     /// Run many seeds of each scenario; report what fails, how often and in which seed.
     Sweep(Box<commands::sweep::Arguments>),
+    /// Find a system's races without a rule: compare concurrent requests with their serial orders.
+    Race(commands::race::Arguments),
     /// Measure a grid of settings over many seeds, and compare it with formulas.
     Study(commands::study::Arguments),
     /// Merge the shards of a sweep that ran on several machines.
@@ -233,6 +235,7 @@ fn ci_reports(command: &Command) -> Option<CiReports> {
     let junit = match command {
         Command::Run(arguments) => arguments.junit.clone(),
         Command::Sweep(arguments) => arguments.junit.clone(),
+        Command::Race(arguments) => arguments.junit.clone(),
         Command::Merge(arguments) => arguments.junit.clone(),
         Command::Judge(arguments) => arguments.junit.clone(),
         Command::Check(_) => None,
@@ -343,6 +346,7 @@ fn dispatch(
         Command::Run(arguments) => commands::run::run(environment, &arguments),
         Command::Explore(arguments) => commands::explore::explore(environment, &arguments),
         Command::Sweep(arguments) => commands::sweep::sweep(environment, &arguments),
+        Command::Race(arguments) => commands::race::race(environment, &arguments),
         Command::Study(arguments) => commands::study::study(environment, &arguments),
         Command::Merge(arguments) => commands::merge::merge(environment, &arguments),
         Command::Ablate(arguments) => commands::ablate::ablate(environment, &arguments),

@@ -24,6 +24,7 @@ mod groups;
 mod inputs;
 mod key;
 mod races;
+mod schedule;
 mod setup;
 mod slice;
 mod system;
@@ -54,7 +55,7 @@ use crate::{
         symbol::Symbol,
     },
     blueprint::architecture::{Harm, Occasion},
-    checkers::CheckResult,
+    checkers::{CheckResult, Witness, serial},
     engine::observe::trace::Recording,
     report::prelude::*,
 };
@@ -213,9 +214,16 @@ pub(crate) fn involved(run: &Run, property: &str) -> (Vec<Symbol>, Vec<&'static 
     else {
         return Default::default();
     };
-    let Subject { handlers, exposures, occasions, .. } = system::subject(run, property, witness);
+    let Subject { handlers, exposures, occasions, .. } = system_subject(run, property, witness);
     let exposed = exposures.iter().map(|exposure| activity::role_of(run, exposure.node));
     (handlers, exposed.chain(occasions.iter().map(|(role, _)| *role)).collect())
+}
+
+fn system_subject(run: &Run, property: &str, witness: &Witness) -> Subject {
+    match serial::is_property(property) {
+        true => schedule::subject(run, property),
+        false => system::subject(run, property, witness),
+    }
 }
 
 impl Step {
@@ -268,9 +276,7 @@ impl Story {
         let raised = exception::raised(run);
         let mut subject = match raised {
             Some(note) => exception::subject(run, note),
-            None if run.catalog.architecture().is_some() => {
-                system::subject(run, result.property, witness)
-            }
+            None if run.catalog.is_system() => system_subject(run, result.property, witness),
             None => facts::subject(run, result.property, witness),
         };
         subject.candidates.extend(faults::candidates(run, &subject, faults));

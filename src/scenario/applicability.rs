@@ -65,7 +65,7 @@ const EXERCISED_BY: &[(&[&str], &[Protocols])] = &[
     (&["EventStreams", "TimeTravel"], &[&["EventSourcing"]]),
     (&["Ownership", "Composition", "PageSnapshot"], &[&["Services"]]),
     (&["ReadModels"], &[&["Cqrs"]]),
-    (&["EndToEnd"], &[&["System"]]),
+    (&["EndToEnd", "Serial"], &[&["System"]]),
 ];
 
 /// Exceptions to the groups above. The protocol emits only some of the facts that the check needs,

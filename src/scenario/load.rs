@@ -56,7 +56,10 @@ use crate::{
     scenario::prelude::*,
     workload::requests,
 };
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+
+/// A setting's path and its new value, as in `--set`.
+pub(crate) type Override = (String, String);
 
 /// The text of an invalid scenario, and all errors in it.
 #[derive(Clone, Debug)]
@@ -241,6 +244,10 @@ impl Loader<'_> {
             setup.messages_expected = count_fault_free_messages(protocol.as_ref(), &setup);
         }
         setup.weather = latency_model;
+        if let Some(schedule) = catalog.blueprint().and_then(|system| system.race.schedule.clone())
+        {
+            setup.script.schedule = Attachment::new(schedule);
+        }
         Some(Plan {
             name: name.to_owned(),
             title: scenario.title,
@@ -503,7 +510,14 @@ impl Loader<'_> {
             let build = entry.build;
             let node = node.clone();
             let gaps = CheckGaps::default();
-            uses.push(ConfiguredCheck { name, properties, build, node, gaps });
+            uses.push(ConfiguredCheck {
+                name,
+                properties,
+                build,
+                node,
+                gaps,
+                references: OnceLock::new(),
+            });
         }
         uses
     }

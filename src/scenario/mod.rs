@@ -22,6 +22,7 @@ pub mod registry;
 
 pub mod presets;
 
+pub(crate) mod schedules;
 pub mod script;
 
 mod limits;

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     base::{ids::EventId, text::decode::decode_named},
     checkers::{
-        BuildCheck, EndOfRun, PropertyInfo, UnmetObligations,
+        BuildCheck, EndOfRun, PropertyInfo, UnmetObligations, serial,
         support::verdicts::assert_valid_witness,
     },
     engine::{
@@ -33,7 +33,7 @@ use crate::{
 };
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 #[doc(hidden)]
@@ -75,6 +75,8 @@ pub struct ConfiguredCheck {
     pub(super) build: BuildCheck,
     pub(super) node: SyntaxNode,
     pub(super) gaps: CheckGaps,
+    /// The serial runs that `Serial` compares with, once a runner has needed them.
+    pub(super) references: OnceLock<Option<Arc<serial::References>>>,
 }
 
 impl ConfiguredCheck {
@@ -102,8 +104,16 @@ impl Plan {
     /// Creates a runner with a different engine configuration, such as one that skips a protocol
     /// step.
     pub fn runner_of(&self, setup: Arc<RunSetup>) -> Runner<'_> {
-        let simulation = self.configured.simulation(setup.clone());
         let mut checkers = self.checkers();
+        // Another schedule than the scenario's own has other references.
+        let has_own_schedule = setup.schedule().zip(self.setup.schedule());
+        if has_own_schedule.is_some_and(|(one, own)| Arc::ptr_eq(one, own))
+            && let Some(index) = self.checks.iter().position(|it| it.covers(serial::SERIAL))
+        {
+            let references = self.checks[index].references.get_or_init(|| self.references());
+            checkers[index] = serial::checker(&self.catalog, references.clone());
+        }
+        let simulation = self.configured.simulation(setup.clone());
         checkers.extend(accounting::strict_checkers(self));
         let checks = CheckerSet { checkers, signals: None, signals_max: usize::MAX };
         let streams = setup.workload.streams();

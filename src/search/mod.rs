@@ -55,6 +55,7 @@ pub(crate) mod sweep_account;
 pub mod ablate;
 pub(crate) mod boundary;
 pub mod matrix;
+pub(crate) mod race;
 
 pub(crate) mod scale;
 

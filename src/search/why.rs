@@ -38,8 +38,7 @@ pub use script::{Counterfactual, CounterfactualKind, CounterfactualOutcome, coun
 #[deprecated]
 pub use super::compat::why::*;
 
-/// A setting's path and its new value, as in `--set`.
-pub(crate) type Override = (String, String);
+pub(crate) use crate::scenario::load::Override;
 
 /// The percentage of the budget after which the search for causes stops.
 const CAUSES_SHARE: u64 = 25;

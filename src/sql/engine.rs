@@ -153,6 +153,13 @@ impl Engine {
         Self { schema, store }
     }
 
+    /// Skips this many values of each sequence.
+    pub(crate) fn advance_sequences(&mut self, count: u32) {
+        for sequence in (0..self.store.sequences.len()).filter(|_| 0 < count) {
+            self.store.sequences[sequence] += i64::from(count);
+        }
+    }
+
     /// Returns the steps of all statements and writes since the last call.
     pub(crate) fn take_work(&mut self) -> u64 {
         std::mem::take(&mut self.store.work)

@@ -18,7 +18,7 @@ mod rows;
 mod seed;
 mod statements;
 
-pub(crate) use self::references::{Deferral, ForeignKey, ReferentialAction};
+pub(crate) use self::references::{ColumnReference, Deferral, ForeignKey, ReferentialAction};
 use self::{
     objects::{Objects, Obstacle, Use, path},
     reader::{Reader, Skipped},

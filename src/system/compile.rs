@@ -27,6 +27,7 @@ mod outline;
 mod program;
 mod queues;
 mod sagas;
+mod schedule;
 mod schemas;
 mod sessions;
 mod sql;
@@ -135,6 +136,7 @@ pub(super) fn compile(settings: &mut Settings, context: &mut LoadContext<'_>) ->
             let names = (analysis.tables, analysis.user_events);
             let blueprint =
                 blueprint::assemble(outline, (settings, &model), names, context.calls, root);
+            errors.extend(schedule::errors(&blueprint, root));
             model.probes = blueprint::probes(&blueprint.code, &model, context.calls);
             model.declarations.attachment = Attachment::new(blueprint);
             program::connect(&mut model, greeting.as_ref(), context);

@@ -11,6 +11,7 @@ pub(super) mod consumer;
 pub(super) mod counting;
 pub(super) mod database;
 pub(super) mod deploy;
+pub(super) mod director;
 pub(super) mod external;
 pub(super) mod gateway;
 pub(super) mod lease;

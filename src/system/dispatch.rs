@@ -18,8 +18,11 @@ use crate::{
     system::{
         Config, Step, compile,
         components::{
-            Ctx, broker, cache, card::Context, counting, database, external, gateway, lease, model,
-            queue, relay, service, view,
+            Ctx, broker, cache,
+            card::Context,
+            counting, database,
+            director::{self, Backlog},
+            external, gateway, lease, model, queue, relay, service, view,
         },
         mechanisms::replicated_log::{self, Monitor},
         model::{
@@ -147,16 +150,21 @@ impl Protocol for System {
             Self::View(view) => view.on_boot(ctx),
             Self::Queue(queue) => queue.on_boot(ctx),
             Self::External(api) => api.on_boot(ctx),
-            Self::Gateway | Self::Cache(_) | Self::Lease(_) => {}
+            Self::Gateway => director::on_boot(ctx),
+            Self::Cache(_) | Self::Lease(_) => {}
         }
+        self.report_backlog(ctx);
     }
 
     fn on_request(&mut self, op: OpId, _: Operation, ctx: &mut Ctx<'_>) {
-        gateway::forward(op, ctx);
+        match ctx.is_scheduled() {
+            true => director::on_request(op, ctx),
+            false => gateway::forward_to(op, None, ctx),
+        }
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
-        match (self, message) {
+        match (&mut *self, message) {
             (Self::Monitor(monitor), Message::Monitor(message)) => {
                 monitor.on_message(from, message, &model(ctx).monitored, Step::Force, ctx);
             }
@@ -179,6 +187,7 @@ impl Protocol for System {
             (Self::Service(service), message) if message.is_of_session() => {
                 service.on_session_message(from, message, ctx);
             }
+            (Self::Service(service), Message::Cue(cue)) => service.on_cue(cue, ctx),
             (state, Message::Response(attempt, _, response)) => {
                 if !state.is_late(attempt, ctx) {
                     state.on_response(from, attempt.call, response, ctx);
@@ -190,10 +199,12 @@ impl Protocol for System {
                 state.serve(to, request, ctx);
             }
         }
+        self.report_backlog(ctx);
     }
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
-        match (self, timer) {
+        match (&mut *self, timer) {
+            (Self::Gateway, Timer::Direct) => director::on_timer(ctx),
             (Self::Monitor(monitor), Timer::Monitor(timer)) => {
                 monitor.on_timer(timer, &model(ctx).monitored, Step::Force, ctx);
             }
@@ -206,6 +217,7 @@ impl Protocol for System {
             (Self::Queue(queue), timer) => queue.on_timer(timer, ctx),
             _ => unreachable!("a component gets only its own timers"),
         }
+        self.report_backlog(ctx);
     }
 
     fn apply(&mut self, record: Logged<Record>) {
@@ -315,6 +327,29 @@ impl Protocol for System {
 }
 
 impl System {
+    /// Tells the director of a schedule what this node still has to do.
+    #[inline]
+    fn report_backlog(&self, ctx: &mut Ctx<'_>) {
+        if ctx.is_scheduled() {
+            director::report(self.backlog(), ctx);
+        }
+    }
+
+    /// A broker has none, because it answers a consumer's poll as soon as it has an event.
+    #[cold]
+    fn backlog(&self) -> Backlog {
+        let undelivered_if = |has_work| if has_work { Backlog::Undelivered } else { Backlog::None };
+        match self {
+            Self::Service(service) => service.backlog(),
+            Self::Queue(queue) => queue.backlog(),
+            Self::External(api) => api.backlog(),
+            Self::Database(database) => undelivered_if(database.has_changes_to_send()),
+            Self::Relay(relay) => undelivered_if(relay.waiting().is_some()),
+            Self::View(view) => undelivered_if(view.awaits_refresh()),
+            _ => Backlog::None,
+        }
+    }
+
     fn serve(&mut self, to: ReplyTo, request: Request, ctx: &mut Ctx<'_>) {
         match (self, request) {
             (Self::Database(database), request) => database.on_request(to, request, ctx),

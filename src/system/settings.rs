@@ -41,6 +41,7 @@ pub(super) use storage::{
 
 use crate::{
     base::{fields::NameMap, symbol::Symbol},
+    blueprint::schedule::{RaceSettings, Schedule},
     system::mechanisms::view_store::ViewSettings,
 };
 use serde::Deserialize;
@@ -71,6 +72,10 @@ crate::settings! {
         /// The handlers, steps, rules, schemas and restores whose findings are no mistakes, such as a
         /// handler that is meant to refuse every request. Each finding gives the name to write.
         pub(super) intended: Vec<Symbol>,
+        /// What the command `race` ignores and allows.
+        pub(super) race: RaceSettings,
+        /// Makes the run follow one order of its requests. `race --output` writes it.
+        pub(super) schedule: Option<Schedule>,
         /// The text of each file of `schema_files`. splitbrain fills this in, so that shrunk
         /// scenarios and recordings need no other file.
         pub(super) files: NameMap<String>,

@@ -134,6 +134,9 @@ crate::words! {
     /// values. `error` says why it has no verdict. An `Always` has the commit after which it ran last.
     pub(crate) struct QueryAnswered { rule: Symbol, commit: Option<CommitId>, count: u64, values: Vec<i64>, error: Option<Symbol> }
 
+    /// Every actor of the run's schedule has run, and the system is quiet.
+    pub(crate) struct ScheduleEnded {}
+
     /// At the end of the run, a view answers this query with this result.
     pub(crate) struct ViewRow { view: Symbol, query: Fields, result: Fields }
 }
@@ -165,6 +168,7 @@ pub(crate) const FACTS: &[&CustomTypeInfo] = &[
     IntentUndecided::INFO,
     IntentConfirmed::INFO,
     QueryAnswered::INFO,
+    ScheduleEnded::INFO,
 ];
 
 /// Reports a committed change of a row of a SQL table, for query rules.

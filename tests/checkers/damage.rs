@@ -152,8 +152,10 @@ fn assert_all_violated(
 #[test]
 #[ignore = "slow"]
 fn every_property_detects_some_mutation_of_a_passing_run() {
-    // The properties of `Rules` are the user's, and `rules.rs` violates each kind.
-    let fixed = checkers::all().into_iter().filter(|entry| entry.name != "Rules");
+    // The properties of `Rules` are the user's, and `rules.rs` violates each kind. `Serial`
+    // judges by other runs, which only a plan has; `tests/search/race.rs` violates its properties.
+    let fixed =
+        checkers::all().into_iter().filter(|entry| !["Rules", "Serial"].contains(&entry.name));
     let all = fixed.flat_map(|entry| entry.properties);
     let with_unlisted = |name: &str, text: &str| {
         let unlisted = UNLISTED.iter().filter(|(_, host)| *host == name).map(|(check, _)| *check);

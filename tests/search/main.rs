@@ -23,6 +23,7 @@ mod planted;
 mod planted_systems;
 #[path = "../../src/base/property_tests.rs"]
 mod property_tests;
+mod race;
 #[path = "../common/repository.rs"]
 mod repository;
 mod shrink;

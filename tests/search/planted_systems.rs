@@ -7,7 +7,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
-mod generator;
+pub(crate) mod generator;
 
 use crate::{
     amount::{amount, has_fixed_seeds, rng_seed},

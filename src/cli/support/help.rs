@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Write a scenario", &["new", "check", "events", "lsp"]),
     ("Run it", &["run", "play", "study"]),
-    ("Find failures", &["sweep", "matrix", "explore", "ablate", "merge", "judge"]),
+    ("Find failures", &["race", "sweep", "matrix", "explore", "ablate", "merge", "judge"]),
     ("Explain a failure", &["why", "shrink", "report", "replay", "diff"]),
     ("Learn", &["list", "explain", "exercise"]),
     ("Set up", &["completions"]),

@@ -76,6 +76,21 @@ impl Attachment {
         let value: &dyn Any = self.0.as_deref()?;
         value.downcast_ref()
     }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Returns the value for changing it. A missing one is created, and a shared one is copied first.
+    pub(crate) fn get_mut<T: Any + Clone + Default + Send + Sync + RefUnwindSafe>(
+        &mut self,
+    ) -> &mut T {
+        if self.0.as_mut().and_then(Arc::get_mut).is_none() {
+            *self = Self::new(self.get::<T>().cloned().unwrap_or_default());
+        }
+        let value: &mut dyn Any = self.0.as_mut().and_then(Arc::get_mut).expect("it is not shared");
+        value.downcast_mut().expect("an attachment keeps its type")
+    }
 }
 
 impl fmt::Debug for Attachment {

@@ -44,6 +44,8 @@ pub struct Script {
     pub(crate) ignoring_until: Vec<ClientId>,
     /// Bounds the requests of the clients in `ignoring_until`.
     pub(crate) throttle: Option<Throttle>,
+    /// The order of work that the protocol itself enforces, if any.
+    pub(crate) schedule: crate::engine::api::declarations::Attachment,
 }
 
 /// Lets a client send `burst` requests at its own pace, and then one per `interval` at most.

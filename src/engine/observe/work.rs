@@ -128,6 +128,8 @@ pub(crate) enum Work {
         message: String,
         place: Option<String>,
     },
+    /// The task has reached a place at which a schedule can hold it.
+    Passed(HoldPoint),
     /// The task is about to end with the reason of a `Refuse`, which is an answer and no failure.
     Refused {
         task: u64,
@@ -163,6 +165,18 @@ impl Work {
     pub(crate) fn remark_on(key: u32, text: String) -> Self {
         Self::Remark { text, key: Some(Scalar::Int(key.into())) }
     }
+}
+
+/// The start of an execution, or its state after an answer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HoldPoint {
+    pub(crate) task: u64,
+    /// The number of the execution among those of its handler, and that of its answers so far.
+    pub(crate) execution: u32,
+    pub(crate) after: u32,
+    /// Whether the answer reports a committed write.
+    pub(crate) follows_commit: bool,
+    pub(crate) is_held: bool,
 }
 
 /// The transaction of an operation waits for the lock of a key.

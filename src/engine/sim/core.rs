@@ -26,6 +26,7 @@ use super::{
     scheduler::Scheduler,
     setup::ServiceModel,
 };
+use crate::engine::api::declarations::Attachment;
 use crate::{
     base::{debug_text::take_position_names, draws::name_hash},
     engine::{
@@ -70,6 +71,10 @@ pub(crate) struct Core<S: ?Sized = dyn Payloads> {
     pub(crate) cause: EventId,
     /// The reading of an exact wall clock at the start of the run; see `clock.rs`.
     pub(crate) clock_origin: Time,
+    /// The end of the run, which a protocol may bring forward.
+    pub(crate) end: Time,
+    /// See [`Ctx::run_state`](crate::engine::api::context::Ctx::run_state).
+    pub(crate) run_state: Attachment,
     /// Whether sends may take the fast path: no script, recording or capture inspects them.
     is_unobserved: bool,
     /// See [`Protocol::TIMERS_SCANNED_MAX`].
@@ -101,6 +106,8 @@ impl<P: Protocol> Core<PayloadStore<P>> {
         let clients = setup.workload.clients();
         Self {
             scheduler: Scheduler::new(setup.ties),
+            end: setup.end,
+            run_state: Attachment::default(),
             random: RandomSource::new(&catalog, clients),
             runtimes: std::iter::repeat_with(NodeRuntime::new).take(nodes).collect(),
             network: Network::new(nodes as u16, &setup),

@@ -42,7 +42,7 @@ impl<P: Protocol> World<P> {
     pub(super) fn report_final_facts(&mut self) {
         let mut facts = Facts::default();
         for node in (0..self.states.len() as u16).map(NodeId) {
-            self.states[usize::from(node.0)].on_end(&self.config, self.core.setup.end, &mut facts);
+            self.states[usize::from(node.0)].on_end(&self.config, self.core.end, &mut facts);
             if self.core.runtime(node).permanently_down {
                 P::new(&self.config, node).final_facts(&self.config, &mut facts);
             } else if self.core.runtime(node).is_down() {

@@ -28,6 +28,7 @@ use super::{
     setup::HandlerConcurrency,
 };
 use crate::base::run_limit::RunLimit;
+use crate::engine::api::declarations::Attachment;
 use crate::engine::{
     api::{context::Ctx, files::SyncFailureAction},
     events::signal::Signal,
@@ -97,6 +98,8 @@ impl<P: Protocol> World<P> {
     pub fn reset(&mut self, seed: Seed, recording: Recording) {
         self.core.payloads.truncate([0; 3]);
         self.core.reset(seed, recording);
+        self.core.end = self.core.setup.end;
+        self.core.run_state = Attachment::default();
         self.states.iter_mut().for_each(Protocol::on_reset);
         let nodes = self.states.len() as u16;
         self.core.schedule_rules();
@@ -116,7 +119,6 @@ impl<P: Protocol> World<P> {
 
     /// Handles all events up to `until`. Can be called again to continue.
     pub fn run_until(&mut self, until: Time, sink: &mut dyn SignalSink) -> RunSummary {
-        let end = self.core.setup.end;
         let mut instant = self.core.now();
         let mut events_at_instant = 0;
         let is_recording_all = self.trace().is_recording_all();
@@ -137,7 +139,8 @@ impl<P: Protocol> World<P> {
                 cancel::unwind_if_cancelled();
                 self.core.limit_messages_in_flight();
             }
-            let next = self.core.pop_event(end.min(until));
+            let horizon = self.core.end.min(until);
+            let next = self.core.pop_event(horizon);
             let Some(queued) = next else { break StopReason::Finished };
             self.core.observer.counters_mut().events += 1;
             events_at_instant = if self.core.now() == instant { events_at_instant + 1 } else { 0 };
@@ -150,6 +153,7 @@ impl<P: Protocol> World<P> {
         {
             self.core.observer.trace_mut().stop_at(MemoryLimit::RecordedEvents);
         }
+        let end = self.core.end;
         if until >= end {
             self.core.signal_active_outage();
             if P::HAS_FINAL_FACTS {

@@ -1,7 +1,7 @@
 //! Glossary entries for commands that search many seeds, faults or interleavings.
 //!
 //! ```text
-//!   sweep · ablate · matrix · explore · shrink · why · diff · study
+//!   sweep · race · ablate · matrix · explore · shrink · why · diff · study
 //! ```
 //!
 //! The parent module has the entries for a single run.
@@ -73,6 +73,19 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
          often each statement ran, matched rows and waited, and how often each branch was taken. A \
          part that never worked gets a warning, or leaves the verdicts unknown.",
         "handlers  bank.withdraw  1353 refused (insufficient_funds) · 688 succeeded",
+    ),
+    term(
+        &["race", "actors", "tried", "untried", "again", "is held"],
+        "Compares concurrent requests with the same requests one at a time, so it needs no rule. Its \
+         actors are requests and ticks of timers. A schedule holds one execution between two steps \
+         while the others run, or crashes it there. `--budget` decides how many are tried.",
+        "tried     50 schedules (8 with a hold, 2 with a crash, 40 from later states) of 2 actors",
+    ),
+    term(
+        &["masked", "ignored"],
+        "The values that `race` does not compare. It masks those that differ between two serial runs \
+         of the same requests, such as ids and times. The scenario lists the ignored ones.",
+        "masked    orders.id, orders.placed_at",
     ),
     term(
         &["left out"],

@@ -239,6 +239,7 @@ pub(super) fn of(run: &Run) -> Vec<Execution<'_>> {
                 }
             }
             Work::Deadlocked(_)
+            | Work::Passed(_)
             | Work::Raised { .. }
             | Work::Fetched { .. }
             | Work::Requeued { .. }

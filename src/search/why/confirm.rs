@@ -13,7 +13,6 @@
 //! Almost any change moves a rare race out of one seed, so passing seeds are evidence only if the
 //! same seeds fail often enough without the change. N grows until they do, within the budget.
 
-mod behaviour;
 mod other_faults;
 mod serial;
 mod side_effects;
@@ -186,10 +185,15 @@ impl Confirmer {
                 }
             }
         }
-        if confirmation.status == FixStatus::Fixes {
+        // A schedule has neither faults nor free timing to vary.
+        let is_scheduled = plan.setup.schedule().is_some();
+        if confirmation.status == FixStatus::Fixes && is_scheduled {
+            side_effects::try_other_holds(experimenter, changed, &mut confirmation);
+        }
+        if confirmation.status == FixStatus::Fixes && !is_scheduled {
             self.try_other_faults(experimenter, changed, &mut confirmation);
         }
-        if confirmation.status == FixStatus::Fixes {
+        if confirmation.status == FixStatus::Fixes && !is_scheduled {
             self.try_stalls(experimenter, changed, &mut confirmation);
         }
         if let Some(Caveat::RaisesLimit(remark) | Caveat::Changes(remark)) =

@@ -60,6 +60,15 @@ pub(crate) struct ForeignKey {
     pub(crate) lookup: Option<usize>,
 }
 
+/// A foreign key of one column, by its names.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ColumnReference {
+    pub(crate) table: Symbol,
+    pub(crate) column: Symbol,
+    pub(crate) parent: Symbol,
+    pub(crate) parent_column: Symbol,
+}
+
 /// A foreign key as it is written.
 pub(super) struct Reference {
     key: ForeignKey,
@@ -215,6 +224,26 @@ impl ForeignKey {
 }
 
 impl Schema {
+    pub(crate) fn column_references(&self) -> Vec<ColumnReference> {
+        if let Some(server) = self.server() {
+            return server.references.clone();
+        }
+        let named = |key: &ForeignKey| {
+            let (&[column], &[parent_column]) = (&key.columns[..], &key.parent_columns[..]) else {
+                return None;
+            };
+            let table = &self.tables()[key.table];
+            let parent = &self.tables()[key.parent];
+            Some(ColumnReference {
+                table: table.name,
+                column: table.column_names()[column],
+                parent: parent.name,
+                parent_column: parent.column_names()[parent_column],
+            })
+        };
+        self.foreign_keys.iter().filter_map(named).collect()
+    }
+
     /// The foreign keys that are enforced, in the order of their creation.
     pub(crate) fn foreign_keys(&self) -> &[ForeignKey] {
         &self.foreign_keys

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     base::{digest::digest, model_version::ModelVersion},
-    sql::{Problem, RUN_START, Row, Schema, Table, lexer::Lexer, prelude::*},
+    sql::{ColumnReference, Problem, RUN_START, Row, Schema, Table, lexer::Lexer, prelude::*},
 };
 use std::{
     collections::BTreeMap,
@@ -47,6 +47,8 @@ pub(crate) struct ServerSchema {
     reuses_backends: bool,
     /// Whether the user has defined a routine whose statements each take a snapshot.
     pub(crate) has_routines: bool,
+    /// The foreign keys of one column.
+    pub(in crate::sql) references: Vec<ColumnReference>,
     /// The types of each table's columns.
     pub(super) types: Vec<Vec<u32>>,
     /// The rows of each table, with their hidden ids.
@@ -69,6 +71,20 @@ impl ServerSchema {
 
     pub(crate) fn server(&self) -> &dyn Server {
         &*self.server
+    }
+}
+
+impl Proxy {
+    /// Skips this many values of each of the user's sequences that has far more.
+    pub(crate) fn advance_sequences(&mut self, count: u32) -> Result<(), Failure> {
+        if 0 < count {
+            self.own_query(&format!(
+                "SELECT count(nextval(c.oid)) FROM pg_sequence JOIN pg_class c ON c.oid = seqrelid
+                    JOIN pg_namespace n ON n.oid = relnamespace, generate_series(1, {count})
+                 WHERE {OWN_SCHEMAS} AND pg_has_role(relowner, 'USAGE') AND seqmax::numeric - seqmin > 1000"
+            ))?;
+        }
+        Ok(())
     }
 }
 
@@ -132,6 +148,7 @@ impl TemplateBuilder {
         let mut seed_rows = Vec::new();
         let mut seed_ids = BTreeMap::<_, Vec<u64>>::new();
         let mut row_count = 0;
+        let mut sql_names = Vec::new();
         for (index, found) in read_tables(&mut proxy)?.into_iter().enumerate() {
             let mut rows = Vec::new();
             for row in watch(&mut proxy, index, &found, SEED_ROWS_MAX - row_count)? {
@@ -146,10 +163,12 @@ impl TemplateBuilder {
             for name in found.relations {
                 names.tables.entry(name).or_default().push(index);
             }
+            sql_names.push(found.sql);
             tables.push(found.table);
             types.push(found.types);
         }
         names.table_count = tables.len();
+        let references = read_references(&mut proxy, &tables, &sql_names)?;
         let sql = format!(
             "SELECT proname, coalesce(pg_get_function_sqlbody(p.oid), prosrc) FROM pg_proc p
                 JOIN pg_namespace n ON n.oid = pronamespace WHERE {OWN_SCHEMAS}
@@ -178,6 +197,7 @@ impl TemplateBuilder {
                 .values()
                 .any(|source| may_end_transaction(source)),
             has_routines,
+            references,
             names,
             types,
             seed_rows,
@@ -274,6 +294,36 @@ fn read_tables(proxy: &mut Proxy) -> Result<Vec<FoundTable>, Failure> {
         (!columns.is_empty()).then_some(found)
     };
     Ok(rows(proxy, &sql)?.into_iter().filter_map(table).collect())
+}
+
+/// Lists the foreign keys of one column. `sql_names` has the qualified name of each table.
+fn read_references(
+    proxy: &mut Proxy,
+    tables: &[Table],
+    sql_names: &[String],
+) -> Result<Vec<ColumnReference>, Failure> {
+    let end = |relation: &str, key: &str| {
+        format!(
+            "(SELECT format('%I.%I', nspname, relname) FROM pg_class c
+                JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = {relation}),
+             (SELECT attname FROM pg_attribute WHERE attrelid = {relation} AND attnum = {key}[1])"
+        )
+    };
+    let sql = format!(
+        "SELECT {}, {} FROM pg_constraint k WHERE contype = 'f' AND cardinality(conkey) = 1 ORDER BY k.oid",
+        end("conrelid", "conkey"),
+        end("confrelid", "confkey")
+    );
+    let name_of = |sql: &String| Some(tables[sql_names.iter().position(|own| own == sql)?].name);
+    let reference = |[table, column, parent, parent_column]: [String; 4]| {
+        Some(ColumnReference {
+            table: name_of(&table)?,
+            column: Symbol::new(&column),
+            parent: name_of(&parent)?,
+            parent_column: Symbol::new(&parent_column),
+        })
+    };
+    Ok(rows(proxy, &sql)?.into_iter().filter_map(reference).collect())
 }
 
 /// Creates the triggers of a table, which fire before those of the user. Returns its rows.

@@ -2,7 +2,7 @@
 //!
 //! The outline has the handlers and their actions. This adds what only the finished model knows.
 
-use super::{architecture, fault_hints, outline::Outline};
+use super::{architecture, fault_hints, outline::Outline, schedule};
 use crate::{
     base::table::Set,
     blueprint::{
@@ -71,6 +71,7 @@ pub(super) fn assemble(
         calls: calls.to_vec(),
         user_events,
         restores: restores.collect(),
+        race: schedule::outline(settings, model),
         server_rules: model.server_rules.clone(),
         intended: intended
             .map(|(index, name)| (*name, root.field("intended").item(index).span()))

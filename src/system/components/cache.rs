@@ -100,7 +100,7 @@ impl Cache {
             (CacheCommand::Invalidate, _) => {
                 if !settings
                     .loses_invalidations
-                    .is_some_and(|chance| ctx.chance("lost", to.topic, chance))
+                    .is_some_and(|chance| super::director::chance("lost", to.topic, chance, ctx))
                 {
                     self.slots.remove(&key);
                 }

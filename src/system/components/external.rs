@@ -20,11 +20,14 @@ use super::{
     Ctx,
     card::{self, LISTED_MAX, counted, work_cell},
     counting::reach_at,
-    model,
+    director, model,
 };
 use crate::{
     base::text::plural::plural,
-    engine::api::card::{Card, Tone},
+    engine::api::{
+        card::{Card, Tone},
+        context::Delay,
+    },
     system::{
         Step,
         model::{
@@ -216,6 +219,8 @@ impl External {
             return to.send(Response::Failed(Reason::Conflict), ctx);
         }
         let delay = ctx.delay(call.operation.as_str(), to.topic, latency);
+        let (Delay::Exactly(time) | Delay::Between(_, time)) = delay;
+        director::expect_work(time, ctx);
         self.calls += 1;
         self.running.insert(self.calls, (to, call));
         ctx.set_timer(delay, Timer::Compute(self.calls));
@@ -307,7 +312,14 @@ impl External {
             }
             Some(_) if pairing.effects == 0 => Outcome::Skipped,
             None if pairing.is_undone && blocks => Outcome::Refusal(Reason::Undone),
-            _ if ctx.chance(qualified(call.operation, "refused").as_str(), to.topic, refuses) => {
+            _ if director::is_refusing(call.operation, ctx)
+                || director::chance(
+                    qualified(call.operation, "refused").as_str(),
+                    to.topic,
+                    refuses,
+                    ctx,
+                ) =>
+            {
                 Outcome::Refusal(Reason::Refused)
             }
             _ => Outcome::Effect,

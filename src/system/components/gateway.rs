@@ -22,12 +22,15 @@ use crate::{
     vocabulary::{calls::Call, system::Subscribed},
 };
 
-pub(crate) fn forward(op: OpId, ctx: &mut Ctx<'_>) {
+/// Sends a request to the instance with this index, counted cyclically, or else to a random one.
+pub(crate) fn forward_to(op: OpId, index: Option<usize>, ctx: &mut Ctx<'_>) {
     let Some(Call { to, fields }) = ctx.custom_request(op) else {
         return ctx.reply(op, Answer::NotDone);
     };
     let context = fields.with(*REQUEST, Scalar::Int(op.0.into())).into();
-    let instance = any_of(deploy::routable(model(ctx).operation(to).nodes, ctx), op.into(), ctx);
+    let instances = deploy::routable(model(ctx).operation(to).nodes, ctx);
+    let chosen = index.and_then(|index| instances.iter().nth(index % instances.len() as usize));
+    let instance = chosen.unwrap_or_else(|| any_of(instances, op.into(), ctx));
     let call = Invocation { operation: to, context, idempotency_key: None, pair: None };
     // The request of a client that has already timed out belongs to no attempt.
     let number = ctx.awaited_attempt(op).unwrap_or(u16::MAX);

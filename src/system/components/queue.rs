@@ -18,6 +18,7 @@ use super::{
     Ctx,
     card::{self, LISTED_MAX, counted, keyed_cell},
     counting::{count_direct, reach},
+    director::{self, Backlog},
     model,
 };
 use crate::{
@@ -325,7 +326,7 @@ impl Queue {
     fn deliver(&mut self, worker: NodeId, boot: u16, ctx: &mut Ctx<'_>) -> Option<DeliveredJob> {
         let settings = &self.model(ctx).settings;
         let choices = self.jobs.ready().take(16).count();
-        let is_random = settings.order == JobOrder::Any && choices > 1;
+        let is_random = settings.order == JobOrder::Any && choices > 1 && !ctx.is_scheduled();
         let index = if is_random { ctx.choose("job", Topic::NONE, choices as u64) } else { 0 };
         let number = self.jobs.ready().nth(index as usize)?;
         let is_ready = self.jobs.get(number).is_some_and(|job| job.state == State::Ready);
@@ -399,7 +400,7 @@ impl Queue {
             }
             (Progress::Done, State::Held { .. } | State::Taken | State::Ready) => {
                 let label = qualified(*name, "duplicated").as_str();
-                if job.attempts == 1 && ctx.chance(label, topic, settings.duplicates) {
+                if job.attempts == 1 && director::chance(label, topic, settings.duplicates, ctx) {
                     self.report("duplicated", number, ctx);
                     self.note_requeue(number, RequeueCause::Duplicate, ctx);
                     self.log(QueueRecord::Moved(number, State::Ready), ctx);
@@ -429,6 +430,16 @@ impl Queue {
         let name = qualified(self.model(ctx).name, verb);
         let job = self.jobs.get(number).expect("the job exists");
         ctx.emit_facts(None, |facts| facts.emit_fields(name, &job.event.context.fields));
+    }
+
+    /// A job that was acknowledged early is the business of its worker alone.
+    pub(crate) fn backlog(&self) -> Backlog {
+        let of_job = |(_, job): (u32, &jobs::Job)| match job.state {
+            State::Ready | State::Delayed(_) => Backlog::Undelivered,
+            State::Held { .. } => Backlog::Unfinished,
+            State::Taken => Backlog::None,
+        };
+        self.jobs.iter().map(of_job).max().unwrap_or_default()
     }
 
     /// Reports the jobs that a longer run would deliver again.

@@ -16,6 +16,7 @@ mod connections;
 mod dual_writes;
 mod events;
 mod execution_counts;
+mod holds;
 mod jobs;
 mod leases;
 mod notes;
@@ -28,6 +29,7 @@ use super::{
     client::Client,
     consumer::{Consumer, Delivery},
     counting::count_handler,
+    director,
     external::webhook_id,
     model,
 };
@@ -49,6 +51,7 @@ use crate::{
 use actions::Task;
 use connections::Connections;
 use process::Process;
+pub(super) use program::Input as ProgramInput;
 use sagas::RunningSaga;
 use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
@@ -140,6 +143,8 @@ impl Service {
     }
 
     pub(crate) fn on_boot(&mut self, ctx: &mut Ctx<'_>) {
+        let me = ctx.me();
+        director::board(ctx).into_iter().for_each(|board| board.forget(me));
         self.client.on_boot(ctx);
         self.select_version(ctx);
         (0..self.consumers.len() as u16).for_each(|consumer| self.poll(consumer, ctx));
@@ -229,6 +234,7 @@ impl Service {
         match waiter {
             Waiter::Task(id) => self.resume(id, response, ctx),
             Waiter::SagaCall(id, epoch, call) => {
+                director::expect_work(Duration::ZERO, ctx);
                 self.on_saga_response(id, epoch, call, &response, ctx);
             }
             Waiter::SagaProgress(id, epoch) => self.on_progress_stored(id, epoch, &response, ctx),
@@ -262,6 +268,7 @@ impl Service {
             Timer::StartJob(fetcher, receipt) => self.on_job_due(fetcher, receipt, ctx),
             Timer::Terminate => self.terminate(ctx),
             Timer::DrainTimeout => self.on_drain_timeout(ctx),
+            Timer::Crash => return self.crash(ctx),
             Timer::Exit => return self.exit(ctx),
             _ => unreachable!("a service sets no other timer"),
         }
@@ -272,7 +279,7 @@ impl Service {
     fn schedule_tick(&self, handler: u16, ctx: &mut Ctx<'_>) {
         let model = &self.model(ctx).handlers[usize::from(handler)];
         let (&Trigger::Timer { every, until, .. }, true) =
-            (&model.trigger, model.is_in(self.process.version))
+            (&model.trigger, model.is_in(self.process.version) && !ctx.is_scheduled())
         else {
             return;
         };
@@ -284,17 +291,23 @@ impl Service {
     }
 
     fn on_tick(&mut self, handler: u16, ctx: &mut Ctx<'_>) {
-        let Trigger::Timer { every, fields, .. } =
-            &self.model(ctx).handlers[usize::from(handler)].trigger
+        let Trigger::Timer { every, .. } = self.model(ctx).handlers[usize::from(handler)].trigger
         else {
             return;
         };
-        let tick = Scalar::Int(ticks_at(ctx.now(), *every, ctx).0);
-        let fields = Fields::from_iter(fields.0.clone()).with("tick".into(), tick);
+        let tick = ticks_at(ctx.now(), every, ctx).0;
+        self.admit_tick(handler.into(), tick, ctx);
+        self.schedule_tick(handler, ctx);
+    }
+
+    fn admit_tick(&mut self, handler: usize, tick: i64, ctx: &mut Ctx<'_>) {
+        let Trigger::Timer { fields, .. } = &self.model(ctx).handlers[handler].trigger else {
+            unreachable!("only a timer ticks")
+        };
+        let fields = Fields::from_iter(fields.0.clone()).with("tick".into(), Scalar::Int(tick));
         let mut context = Context::from(fields);
         context.intent = id_of(&(ctx.me(), &context.fields));
-        self.admit(Task::new(handler.into(), context, Origin::Timer), ctx);
-        self.schedule_tick(handler, ctx);
+        self.admit(Task::new(handler, context, Origin::Timer), ctx);
     }
 
     pub(crate) fn waiting(&self) -> Option<String> {

@@ -230,6 +230,10 @@ impl View {
         }
     }
 
+    pub(crate) fn awaits_refresh(&self) -> bool {
+        self.is_refresh_scheduled
+    }
+
     pub(crate) fn on_query(&self, to: ReplyTo, fields: &Fields, ctx: &mut Ctx<'_>) {
         let result = self.store.query(&self.settings, fields);
         to.send(

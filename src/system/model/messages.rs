@@ -136,6 +136,7 @@ messages! {
     later_others {
         /// The idle connection of this session has notifications, which its next request gets.
         Notified(u64),
+        Cue(Cue),
     }
 }
 
@@ -165,6 +166,8 @@ debug_text!(Message {
     Self::Waiting { session, holder: None } =>
         "Waiting(for replication, session {})", rpc::id_text(*session);
     Self::Notified(session) => "Notified(session {})", rpc::id_text(*session);
+    Self::Cue(Cue::Resume(task)) => "Cue(resume task {})", rpc::id_text(*task);
+    Self::Cue(Cue::Tick { handler, tick }) => "Cue(tick {tick:?} of {handler:?})";
     Self::Connect => "Connect";
     Self::Connected(_, term) => "Connected(term {term:?})";
     Self::Reset { session, .. } => "Reset(session {})", rpc::id_text(*session);
@@ -193,6 +196,17 @@ impl Message {
             _ => Topic::NONE,
         }
     }
+}
+
+/// An instruction of a schedule's director to a service instance.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Cue {
+    /// The execution with this id begins or continues.
+    Resume(u64),
+    Tick {
+        handler: Symbol,
+        tick: u32,
+    },
 }
 
 /// A call of a service's handler or of an external API.
@@ -364,6 +378,10 @@ pub(crate) enum Timer {
     PollDelayedJobs,
     /// The delay of a job that a worker holds from this queue ends.
     StartJob(u16, queue::Receipt),
+    /// The director of a schedule looks for its next step.
+    Direct,
+    /// An instance crashes, as its schedule says.
+    Crash,
 }
 
 debug_text!(Timer {
@@ -401,6 +419,8 @@ debug_text!(Timer {
     Self::Terminate => "Terminate";
     Self::DrainTimeout => "DrainTimeout";
     Self::Exit => "Exit";
+    Self::Direct => "Direct";
+    Self::Crash => "Crash";
     Self::SyncLog => "SyncLog";
     Self::LockTimeout(txn) => "LockTimeout(transaction {txn:?})";
     Self::ResumeStatement(txn) => "ResumeStatement(transaction {txn:?})";

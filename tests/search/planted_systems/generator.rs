@@ -6,7 +6,7 @@ use splitbrain::base::digest::hash_text;
 use std::cell::Cell;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Bug {
+pub(crate) enum Bug {
     RemovedLock,
     SplitTransaction,
     SendBeforeCommit,
@@ -24,18 +24,18 @@ const BUGS: [Bug; 6] = [
     Bug::LateFill,
 ];
 
-pub(super) struct Planted {
-    pub(super) bug: Bug,
-    pub(super) correct: String,
-    pub(super) broken: String,
+pub(crate) struct Planted {
+    pub(crate) bug: Bug,
+    pub(crate) correct: String,
+    pub(crate) broken: String,
     /// The texts that its story must have, each with the least number of occurrences.
-    pub(super) steps: Vec<(String, usize)>,
+    pub(crate) steps: Vec<(String, usize)>,
     /// Parts of the descriptions of its real repairs.
-    pub(super) repairs: &'static [&'static str],
+    pub(crate) repairs: &'static [&'static str],
     /// The event that each successful `api.act` causes.
-    pub(super) effect: String,
+    pub(crate) effect: String,
     /// The fields of `api.act`.
-    pub(super) fields: &'static str,
+    pub(crate) fields: &'static str,
 }
 
 /// The parts of a scenario that depend on its bug.
@@ -61,7 +61,7 @@ struct Generator {
 }
 
 /// Generates a system from a seed, in a correct version and a version with a planted bug.
-pub(super) fn plant(number: u64) -> Planted {
+pub(crate) fn plant(number: u64) -> Planted {
     let bug = BUGS[(number % 6) as usize];
     let table = ["stock", "seats", "wallets", "quotas"]
         [(hash_text(&format!("table {number}")) % 4) as usize];

@@ -1,56 +1,48 @@
 //! Runs the failing run's requests one at a time, so that a change can be compared with the original
-//! where no race and no fault plays a part.
+//! where no race and no fault plays a part. The schedules and the comparison are those of `race`.
 //!
 //! ```text
-//!   the requests, 1 s apart · one instance · no faults, computation or duplicates
-//!        ├─ no provider refuses ────────────▶ Behaviour
-//!        └─ one operation always refuses ───▶ Behaviour, for each operation that can
+//!   the requests, each alone with its jobs and a tick of each timer
+//!        ├─ no provider refuses ────────────▶ Outcome
+//!        └─ one operation always refuses ───▶ Outcome, for each operation that can
 //! ```
 //!
 //! A repair must change the result of a request that violates the rule even so, and therefore such
 //! requests are left out.
 
-use super::{
-    super::{Experimenter, Override},
-    behaviour::Behaviour,
-};
+use super::super::{Experimenter, Override};
 use crate::{
-    base::text::source::SyntaxKind, blueprint::actions::ActionKind,
-    engine::events::format::DynamicValue, scenario::custom_history::CustomHistory,
+    base::symbol::Symbol,
+    blueprint::{
+        Blueprint,
+        actions::ActionKind,
+        events::EventKind,
+        schedule::{Actor, Schedule},
+    },
+    checkers::serial::{Answer, Comparison, Outcome, Role},
+    engine::events::format::DynamicValue,
+    scenario::{
+        custom_history::CustomHistory,
+        schedules::{self, EVENTS_MAX},
+    },
     search::prelude::*,
 };
+use std::collections::BTreeMap;
 
 const REQUESTS_MAX: usize = 24;
 /// The number of requests that are left out because they violate the rule.
 const DROPPED_MAX: usize = 12;
 const REFUSING_MAX: usize = 3;
-/// In milliseconds. The first request avoids the round times at which timers tick.
-const FIRST_AT: usize = 1_137;
-const GAP: usize = 1_000;
-const TAIL: usize = 10_000;
-/// Long enough for a sender to finish before its job or webhook arrives.
-const DELIVERY_DELAY: &str = "\"100ms\"";
-pub(super) const EVENTS_MAX: u64 = 200_000;
-/// The sections of a scenario that disturb a run, each with its neutral value.
-const CALM: [(&str, &str); 10] = [
-    ("faults", "[]"),
-    ("chaos", "(enabled: false)"),
-    ("script", "()"),
-    ("network", "()"),
-    ("disk", "()"),
-    ("clocks", "()"),
-    ("service", "[]"),
-    ("weather", "None"),
-    ("clients", "()"),
-    ("swarm", "()"),
-];
+/// The time that passes before the timers' last ticks, and after them.
+const TAIL: Duration = Duration::from_secs(5);
+const FINAL_ROUNDS: usize = 4;
 
-/// How the external providers answer.
+/// How long providers and computations take.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Providers<'a> {
-    /// At once. The operation with this path refuses every call.
-    Prompt(Option<&'a str>),
-    /// With their own latency.
+enum Pace {
+    /// No time, so that no timeout plays a part.
+    Prompt,
+    /// Providers have their own latency.
     Slow,
 }
 
@@ -58,41 +50,52 @@ enum Providers<'a> {
 #[derive(Default)]
 pub(super) struct SerialRuns {
     runs: Vec<SerialRun>,
-    /// Whether there is a run without refusals, and one for each operation that can refuse.
+    /// Whether there is a whole run without refusals, and one for each operation that can refuse.
     pub(super) is_complete: bool,
 }
 
 struct SerialRun {
+    variant: Variant,
+    outcome: Outcome,
+}
+
+#[derive(Clone)]
+struct Variant {
     /// In the syntax of `Requests`.
     requests: Vec<String>,
-    /// The path of the provider's operation that refuses every call.
-    refusing: Option<String>,
-    behaviour: Behaviour,
+    /// The provider's operation that refuses every call.
+    refusing: Option<Symbol>,
 }
 
 impl SerialRuns {
     /// Has no run if the scenario cannot run serially, or violates the rule with any requests.
     pub(super) fn of(experimenter: &mut Experimenter<'_>) -> Self {
         let plan = experimenter.failing.plan;
-        let Ok(tree) = SyntaxTree::parse(&plan.text) else { return Self::default() };
-        let requests = requests(&experimenter.failing.captured.run, &tree, &plan.text);
-        let can_refuse = |path: &String| tree.find(&plan.text, &format!("{path}.refuses")).is_ok();
-        let refusing = operations(&tree, &plan.text).into_iter().filter(can_refuse);
-        let variants: Vec<_> = [None].into_iter().chain(refusing.map(Some)).collect();
-        let tried = variants.iter().take(1 + REFUSING_MAX).cloned();
-        let runs: Vec<_> = tried
-            .filter_map(|refusing| original(experimenter, requests.clone(), refusing))
-            .collect();
-        Self { is_complete: runs.len() == variants.len(), runs }
+        let requests = requests(&experimenter.failing.captured.run, &plan.text);
+        let refusing = system_of(plan).race.operations.iter().filter(|it| it.may_refuse);
+        let refusing: Vec<_> = [None].into_iter().chain(refusing.map(|it| Some(it.name))).collect();
+        let variants =
+            refusing.iter().map(|&refusing| Variant { requests: requests.clone(), refusing });
+        let runs: Vec<_> =
+            variants.take(1 + REFUSING_MAX).filter_map(|it| original(experimenter, it)).collect();
+        let is_complete =
+            runs.len() == refusing.len() && runs.iter().all(|run| run.outcome.is_complete);
+        Self { runs, is_complete }
     }
 
-    pub(super) fn behaviours(&self) -> impl Iterator<Item = &Behaviour> {
-        self.runs.iter().map(|run| &run.behaviour)
+    pub(super) fn has_reached(&self, handler: &str) -> bool {
+        self.runs.iter().flat_map(|run| &run.outcome.executions).any(|it| it.handler == handler)
+    }
+
+    pub(super) fn has_answer(&self, handler: &str, answer: &Answer) -> bool {
+        let mut answers = self.runs.iter().flat_map(|run| last_answers(&run.outcome));
+        answers.any(|((_, own), given)| (own, given) == (handler, answer))
     }
 
     /// Returns the overrides for the same requests with providers that are as slow as in the scenario.
     pub(super) fn with_latency(&self, plan: &Plan) -> Option<Vec<Override>> {
-        overrides(plan, &self.runs.first()?.requests, Providers::Slow)
+        let variant = Variant { refusing: None, ..self.runs.first()?.variant.clone() };
+        Some(variant.overrides(plan, Pace::Slow, false))
     }
 
     /// Returns the first difference of a changed scenario, or `Err` if nothing could be compared.
@@ -103,50 +106,99 @@ impl SerialRuns {
         plan: &Plan,
     ) -> Result<Option<String>, ()> {
         self.runs.first().ok_or(())?;
-        for SerialRun { requests, refusing, behaviour } in &self.runs {
-            let serial =
-                overrides(plan, requests, Providers::Prompt(refusing.as_deref())).ok_or(())?;
-            let run =
-                experimenter.record(&[sets, &serial].concat(), Seed(1), EVENTS_MAX).ok_or(())?;
-            let changed = Behaviour::of(&run, run.catalog.blueprint().ok_or(())?);
-            if let Some(difference) = behaviour.difference(&changed) {
+        let unchanged = experimenter.failing.plan;
+        for SerialRun { variant, outcome: before } in &self.runs {
+            let after = variant.outcome(experimenter, sets, plan, false).ok_or(())?;
+            if let Some(difference) = other_answer(before, &after) {
                 return Ok(Some(difference));
+            }
+
+            let mut comparison = Comparison::new(system_of(plan));
+            comparison.ignore_unshared(before, &after);
+            if comparison.differences(&after, before).is_empty() {
+                continue;
+            }
+            comparison.learn_masks(
+                before,
+                &variant.outcome(experimenter, &[], unchanged, true).ok_or(())?,
+            );
+            comparison
+                .learn_masks(&after, &variant.outcome(experimenter, sets, plan, true).ok_or(())?);
+            if let Some(difference) = comparison.differences(&after, before).into_iter().next() {
+                return Ok(Some(difference.text));
             }
         }
         Ok(None)
     }
+
+    /// Describes a request that is refused after one with the same key has succeeded. Deduplication
+    /// by that key answers it with the success if the two overlap.
+    pub(super) fn conflated(&self, handler: &str, key: Symbol) -> Option<String> {
+        let outcome = &self.runs.first()?.outcome;
+        let mut succeeded = BTreeMap::new();
+        outcome.executions.iter().filter(|it| it.handler == handler).find_map(|execution| {
+            let own = execution.input.get(key.as_str())?;
+            let request = execution.request?;
+            let answer = execution.answer()?;
+            if answer.kind == EventKind::Succeeded {
+                succeeded.entry(own).or_insert(request);
+            }
+            let first = succeeded.get(own).filter(|_| answer.kind == EventKind::Refused)?;
+            Some(format!(
+                "{handler} {answer} for request {request}, but it would get the success of \
+                 request {first} if they overlap"
+            ))
+        })
+    }
 }
 
-fn original(
-    experimenter: &mut Experimenter<'_>,
-    mut requests: Vec<String>,
-    refusing: Option<String>,
-) -> Option<SerialRun> {
+fn system_of(plan: &Plan) -> &Blueprint {
+    plan.catalog.blueprint().expect("only a system runs serially")
+}
+
+/// Returns the last answer of each handler for each request.
+pub(super) fn last_answers(outcome: &Outcome) -> BTreeMap<(u32, &'static str), &Answer> {
+    let mut answers = BTreeMap::new();
+    answers.extend(
+        outcome.executions.iter().filter_map(|it| Some(((it.request?, it.handler), it.answer()?))),
+    );
+    answers
+}
+
+fn other_answer(before: &Outcome, after: &Outcome) -> Option<String> {
+    let answers = [before, after].map(last_answers);
+    answers.iter().flat_map(BTreeMap::keys).find_map(|key @ (request, handler)| {
+        let [old, new] = [0, 1].map(|side| {
+            answers[side].get(key).map_or("does not run".to_owned(), ToString::to_string)
+        });
+        (old != new).then(|| {
+            format!("{handler} {new} for request {request}, and without the change it {old}")
+        })
+    })
+}
+
+fn original(experimenter: &mut Experimenter<'_>, mut variant: Variant) -> Option<SerialRun> {
     let failing = experimenter.failing;
     for _ in 0..=DROPPED_MAX {
-        let run = experimenter.record(
-            &overrides(failing.plan, &requests, Providers::Prompt(refusing.as_deref()))?,
-            Seed(1),
-            EVENTS_MAX,
-        )?;
+        let run = variant.run(experimenter, &[], failing.plan, false)?;
+        let outcome = Outcome::of(&run.signals, &run.catalog);
         let result =
             run.judgements.iter().find(|result| result.property == failing.target.property);
         let Some(Verdict::Violated(witness)) = result.map(|result| &result.verdict) else {
-            return Some(SerialRun {
-                requests,
-                refusing,
-                behaviour: Behaviour::of(&run, run.catalog.blueprint()?),
-            });
+            return Some(SerialRun { variant, outcome });
         };
         let at = witness.citations.last()?.at;
-        requests.remove(run.history.iter().rposition(|call| call.invoked_at <= at)?);
-        requests.first()?;
+        let culprit =
+            outcome.executions.iter().rfind(|it| it.role == Role::Request && it.start.at <= at)?;
+        variant.requests.remove(culprit.request? as usize - 1);
+        variant.requests.first()?;
     }
     None
 }
 
 /// Returns the first requests of a run and the first one of each other operation, without double clicks.
-fn requests(run: &Run, tree: &SyntaxTree, text: &str) -> Vec<String> {
+fn requests(run: &Run, text: &str) -> Vec<String> {
+    let tree = SyntaxTree::parse(text).expect("a loaded scenario parses");
     let streams = tree.find(text, "workload[0]").map_or(&[][..], |list| list.items());
     let has_repeats = streams.iter().any(|stream| stream.field(text, "repeats").is_some());
     let history = CustomHistory::of(run);
@@ -169,85 +221,59 @@ fn operation_of(call: &DynamicValue) -> Option<String> {
     fields.first().map(|(_, operation)| operation.written())
 }
 
-/// Returns the paths of the entries of the map at `path`.
-fn entries(tree: &SyntaxTree, text: &str, path: &str) -> Vec<String> {
-    let Ok(SyntaxKind::Map(entries)) = tree.find(text, path).map(|map| &map.kind) else {
-        return Vec::new();
-    };
-    entries.iter().filter_map(|(name, _)| Some(format!("{path}.{}", name.string(text)?))).collect()
-}
+impl Variant {
+    /// `plan` is the scenario with the overrides `sets`.
+    fn run(
+        &self,
+        experimenter: &mut Experimenter<'_>,
+        sets: &[Override],
+        plan: &Plan,
+        is_shifted: bool,
+    ) -> Option<Run> {
+        let serial = self.overrides(plan, Pace::Prompt, is_shifted);
+        experimenter.record(&[sets, &serial].concat(), schedules::seed(is_shifted), EVENTS_MAX)
+    }
 
-fn operations(tree: &SyntaxTree, text: &str) -> Vec<String> {
-    let providers = entries(tree, text, "protocol.externals").into_iter();
-    providers.flat_map(|provider| entries(tree, text, &format!("{provider}.operations"))).collect()
-}
+    fn outcome(
+        &self,
+        experimenter: &mut Experimenter<'_>,
+        sets: &[Override],
+        plan: &Plan,
+        is_shifted: bool,
+    ) -> Option<Outcome> {
+        self.run(experimenter, sets, plan, is_shifted)
+            .map(|run| Outcome::of(&run.signals, &run.catalog))
+    }
 
-/// Returns the overrides that make a scenario serial.
-fn overrides(plan: &Plan, requests: &[String], providers: Providers<'_>) -> Option<Vec<Override>> {
-    let text = &plan.text;
-    let code = &plan.catalog.blueprint()?.code;
-    let tree = SyntaxTree::parse(text).ok()?;
-    let is_written = |path: &str| tree.find(text, path).is_ok();
-    let mut neutral: Vec<(String, &str)> =
-        CALM.map(|(path, value)| (path.to_owned(), value)).into();
-    let mut sets: Vec<Override> = Vec::new();
-    for service in entries(&tree, text, "protocol.services") {
-        let finished = "(at: \"0s\", every: \"10ms\", stop_delay: \"0s\", downtime: \"1ms\")";
-        neutral.extend([
-            (format!("{service}.instances"), "1"),
-            (format!("{service}.deploy"), finished),
-        ]);
-    }
-    neutral.extend(
-        entries(&tree, text, "protocol.databases")
-            .iter()
-            .map(|database| (format!("{database}.restore"), "None")),
-    );
-    neutral.extend(
-        entries(&tree, text, "protocol.caches")
-            .iter()
-            .map(|cache| (format!("{cache}.loses_invalidations"), "None")),
-    );
-    neutral
-        .extend(code.handlers.iter().map(|handler| (format!("{}.on.until", handler.path), "None")));
-    for queue in entries(&tree, text, "protocol.queues") {
-        sets.push((format!("{queue}.duplicates"), "\"0%\"".to_owned()));
-        sets.push((format!("{queue}.delay"), DELIVERY_DELAY.to_owned()));
-    }
-    for operation in operations(&tree, text) {
-        let refuses =
-            if providers == Providers::Prompt(Some(&operation)) { "\"100%\"" } else { "\"0%\"" };
-        neutral.push((format!("{operation}.refuses"), refuses));
-        if providers != Providers::Slow {
-            neutral.push((format!("{operation}.latency"), "None"));
+    /// Returns the overrides that make a scenario serial.
+    fn overrides(&self, plan: &Plan, pace: Pace, shifted: bool) -> Vec<Override> {
+        let system = system_of(plan);
+        let round: Vec<Actor> = system.timers().into_iter().map(Actor::Tick).collect();
+        let with_round = |number| std::iter::once(Actor::Request(number)).chain(round.clone());
+        let schedule = Schedule {
+            before: (1..=self.requests.len() as u32).flat_map(with_round).collect(),
+            after: round.repeat(FINAL_ROUNDS),
+            refusing: self.refusing,
+            pause: if round.is_empty() { Duration::ZERO } else { TAIL },
+            tail: TAIL,
+            shifted,
+            ..Schedule::default()
+        };
+
+        let code = &system.code;
+        let computations = (0..code.actions.len())
+            .filter(|it| matches!(code.actions[*it].kind, ActionKind::Compute));
+        let mut instant: Vec<Override> = computations
+            .map(|action| (code.path_of(action), "Compute(Fixed(\"1us\"))".to_owned()))
+            .collect();
+        let tree = SyntaxTree::parse(&plan.text).expect("a loaded scenario parses");
+        for operation in system.race.operations.iter().filter(|_| pace == Pace::Prompt) {
+            let path = operation.name.as_str().replacen('.', ".operations.", 1);
+            instant.push((format!("protocol.externals.{path}.latency"), "None".to_owned()));
         }
-        if is_written(&format!("{operation}.webhook")) {
-            sets.push((format!("{operation}.webhook.duplicates"), "\"0%\"".to_owned()));
-            sets.push((format!("{operation}.webhook.delay"), format!("Fixed({DELIVERY_DELAY})")));
-        }
+        instant.retain(|(path, _)| tree.find(&plan.text, path).is_ok());
+
+        [schedules::calm(&plan.text), instant, schedules::overrides(&self.requests, &schedule)]
+            .concat()
     }
-    let computations = (0..code.actions.len())
-        .filter(|action| matches!(code.actions[*action].kind, ActionKind::Compute));
-    neutral.extend(computations.map(|action| (code.path_of(action), "Compute(Fixed(\"1us\"))")));
-    sets.extend(
-        neutral
-            .into_iter()
-            .filter(|(path, _)| is_written(path))
-            .map(|(path, value)| (path, value.to_owned())),
-    );
-    let request = |(index, call): (usize, &String)| {
-        format!("(at: \"{}ms\", client: {}, ask: {call})", FIRST_AT + index * GAP, index + 1)
-    };
-    let listed: Vec<String> = requests.iter().enumerate().map(request).collect();
-    let workload = if listed.is_empty() {
-        "Calls([])".to_owned()
-    } else {
-        format!("Requests([{}])", listed.join(", "))
-    };
-    let length = FIRST_AT + requests.len() * GAP + TAIL;
-    sets.extend([
-        ("workload".to_owned(), workload),
-        ("run".to_owned(), format!("(for: \"{length}ms\", quiet_tail: \"{TAIL}ms\")")),
-    ]);
-    Some(sets)
 }

@@ -4,20 +4,22 @@
 //!   one request at a time ──other outcomes, effects or rows──▶ rejected
 //!   a rule about failures ──another kind of failure grows────▶ rejected
 //!   each step 50 ms slower in turn ──a run fails─────────────▶ makes the failure rarer
+//!   a schedule, with other holds ────a run fails─────────────▶ the same
 //! ```
 //!
 //! What these tests cannot decide is added to the fix's reason.
 
 use super::{
-    super::{Change, Experimenter, Override},
+    super::{Change, CommandResult, Evidence, Experimenter, Override, Seeds},
     Confirmer, FixStatus, FixValidation,
-    behaviour::{Behaviour, Outcome},
-    serial::{EVENTS_MAX, SerialRuns},
+    serial::{SerialRuns, last_answers},
 };
 use crate::{
     base::table::Table,
     blueprint::{actions::ActionKind, events::EventKind},
-    search::prelude::*,
+    checkers::serial::{Answer, Outcome},
+    scenario::schedules::{self, EVENTS_MAX, SEED},
+    search::{prelude::*, race::Bench},
 };
 use std::ops::ControlFlow;
 
@@ -30,8 +32,10 @@ const DEADLINE_MIN: Duration = Duration::from_secs(1);
 const STALL_SHARE: u64 = 5;
 const STALL_SEEDS: (u64, u64) = (2, 12);
 
-/// The number of requests by their handler's last outcome, if that is no success.
-pub(super) type Failures = Table<Outcome, u64>;
+/// A handler, and an answer of it that is no success.
+type Failure = (&'static str, Answer);
+/// The number of requests by their handler's last answer.
+pub(super) type Failures = Table<Failure, u64>;
 
 impl FixValidation {
     pub(super) fn add_remark(&mut self, remark: &str) {
@@ -59,7 +63,6 @@ impl Confirmer {
                     (!serial.is_complete)
                         .then(|| "its serial behaviour was compared only in part".to_owned()),
                 );
-                let is_reached = |name: &&str| serial.behaviours().any(|run| run.has_reached(name));
                 let is_changed =
                     |path: &str| change.sets.iter().any(|(set, _)| set.starts_with(path));
                 let handlers =
@@ -69,7 +72,7 @@ impl Confirmer {
                     .map(|handler| handler.name.as_str());
                 remarks.extend(
                     changed
-                        .filter(|name| !is_reached(name))
+                        .filter(|name| !serial.has_reached(name))
                         .map(|name| format!("the serial run did not reach {name}")),
                 );
             }
@@ -83,16 +86,15 @@ impl Confirmer {
         let removed: u64 =
             before.iter().map(|(outcome, old)| old.saturating_sub(count(&after, outcome))).sum();
         // Other timing alone changes the counts a little.
-        let has_grown = |(outcome, new): &(&Outcome, &u64)| {
+        let has_grown = |(outcome, new): &(&Failure, &u64)| {
             let old = count(before, outcome);
-            let is_serial =
-                serial.behaviours().any(|run| run.outcomes.values().any(|own| own == *outcome));
+            let is_serial = serial.has_answer(outcome.0, &outcome.1);
             old + old / 2 + removed / 10 < **new && !is_serial
         };
         if let Some((outcome, new)) = after.iter().filter(has_grown).max_by_key(|(_, new)| **new) {
             let old = count(before, outcome);
-            let growth =
-                format!("{} now {outcome} for {new} requests instead of {old}", outcome.handler);
+            let (handler, answer) = outcome;
+            let growth = format!("{handler} now {answer} for {new} requests instead of {old}");
             if cites_failure(experimenter) {
                 return Err(growth);
             }
@@ -161,7 +163,29 @@ impl Confirmer {
     }
 }
 
-fn count(groups: &Failures, outcome: &Outcome) -> u64 {
+/// Lowers the status of a fix that only moves the race away from the place that the schedule names.
+pub(super) fn try_other_holds(
+    experimenter: &mut Experimenter<'_>,
+    (change, plan): (&Change, &Plan),
+    fix: &mut FixValidation,
+) {
+    let failing = experimenter.failing;
+    let schedule = plan.setup.schedule().expect("the scenario has a schedule");
+    let calm = failing.plan_with(&[change.sets.clone(), schedules::calm(&plan.text)].concat());
+    let Some(calm) = calm else { return fix.add_remark("no other holds were tried") };
+    if let Some(sets) =
+        Bench::new(&calm, failing.catch).find_variation(schedule, &failing.target.property)
+    {
+        let evidence = Evidence { seeds: Seeds::One(SEED), sets, result: CommandResult::Violated };
+        *fix = FixValidation::new(
+            FixStatus::Rarer,
+            "it still fails with another schedule of these requests",
+            evidence,
+        );
+    }
+}
+
+fn count(groups: &Failures, outcome: &Failure) -> u64 {
     groups.get(outcome).copied().unwrap_or(0)
 }
 
@@ -170,7 +194,7 @@ fn fails_alone(
     experimenter: &mut Experimenter<'_>,
     serial: &SerialRuns,
     (change, plan): (&Change, &Plan),
-    outcome: &Outcome,
+    outcome: &Failure,
     events_max: u64,
 ) -> bool {
     let sets = serial.with_latency(experimenter.failing.plan).zip(serial.with_latency(plan));
@@ -185,21 +209,18 @@ fn conflated_request(serial: &SerialRuns, original: &Plan, changed: &Plan) -> Op
     let before = &original.catalog.blueprint()?.code.handlers;
     let handlers = before.iter().zip(&changed.catalog.blueprint()?.code.handlers);
     let mut added = handlers.filter(|(old, new)| old.once_per != new.once_per);
-    added.find_map(|(_, handler)| {
-        serial.behaviours().next()?.conflated(handler.name.as_str(), handler.once_per?)
-    })
+    added.find_map(|(_, handler)| serial.conflated(handler.name.as_str(), handler.once_per?))
 }
 
 fn failures(experimenter: &mut Experimenter<'_>, sets: &[Override], events_max: u64) -> Failures {
     let mut groups = Failures::new();
     let own = experimenter.failing.captured.run.seed;
     let Some(plan) = experimenter.failing.plan_with(sets) else { return groups };
-    let system = plan.catalog.blueprint().expect("a changed system is a system");
     for seed in (1..=GROUPED_SEEDS).map(Seed).filter(|seed| *seed != own).chain([own]) {
         let Some(run) = experimenter.record_plan(&plan, seed, events_max) else { continue };
-        for outcome in Behaviour::of(&run, system).outcomes.into_values() {
-            if outcome.kind != EventKind::Succeeded {
-                *groups.entry_or_default(outcome) += 1;
+        for ((_, handler), answer) in last_answers(&Outcome::of(&run.signals, &run.catalog)) {
+            if answer.kind != EventKind::Succeeded {
+                *groups.entry_or_default((handler, answer.clone())) += 1;
             }
         }
     }

@@ -63,6 +63,11 @@ impl Database {
         }
     }
 
+    /// Returns whether a feed has events that wait for its relay's next poll.
+    pub(crate) fn has_changes_to_send(&self) -> bool {
+        self.parked.values().any(|parked| parked.is_woken)
+    }
+
     fn events_after(&mut self, feed: u16, index: u32, ctx: &Ctx<'_>) -> &[(u32, FeedItem)] {
         let items = self.data.state(ctx).feeds.get(&feed).map_or(&[][..], |feed| &feed.items);
         &items[items.partition_point(|(commit, _)| *commit <= index)..]

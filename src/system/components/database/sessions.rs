@@ -26,6 +26,7 @@ mod timers;
 pub(super) use standby::Readers;
 
 use super::Database;
+use crate::system::components::director;
 use crate::{
     sql::{self, Engine, TxnId},
     system::{
@@ -186,7 +187,9 @@ impl Database {
     /// Rebuilds the tables from the log, at the start of a term.
     pub(super) fn begin_sessions(&mut self, ctx: &Ctx<'_>) {
         let Some(schema) = &model(ctx).schemas[self.index] else { return };
+        let skipped = director::skipped_sequence_values(ctx);
         let mut engine = Engine::new(schema.clone());
+        engine.advance_sequences(skipped);
         for (position, entry) in self.data.replica.log().after(0) {
             for change in &entry.changes {
                 if let Change::Tables(writes) = change {
@@ -197,7 +200,7 @@ impl Database {
         let mut server = self.sessions.take().and_then(|crashed| crashed.server);
         if schema.server().is_some() {
             server
-                .get_or_insert_with(|| Box::new(ServerLink::new(self.index, model(ctx))))
+                .get_or_insert_with(|| Box::new(ServerLink::new(self.index, model(ctx), skipped)))
                 .disconnect_all();
         }
         self.sessions = Some(Box::new(Sessions {
@@ -213,7 +216,7 @@ impl Database {
             flushed: 0,
             outbox_ids: 0,
             is_probing: false,
-            choices: Choices::new(self.index, model(ctx)),
+            choices: Choices::new(self.index, ctx),
             history: 0,
         }));
     }

@@ -20,6 +20,7 @@ use crate::{
             Ctx,
             client::Client,
             counting::{count_handler, reach_at},
+            director::{self, Backlog},
         },
         model::{
             Component, Model, WebhookModel,
@@ -137,7 +138,7 @@ impl External {
         let name = "Webhook".into();
         let fields = webhook.context.fields.clone();
         let label = qualified(topic, "duplicated").as_str();
-        if ctx.chance(label, topic_of(&fields), webhook.model(ctx).duplicates) {
+        if director::chance(label, topic_of(&fields), webhook.model(ctx).duplicates, ctx) {
             let label = qualified(topic, "second_event").as_str();
             let is_second = is_stripe && ctx.choose(label, topic_of(&fields), 2) == 1;
             webhook.schedule(number, if is_second { SECOND_EVENT } else { 2 }, ctx);
@@ -207,6 +208,16 @@ impl External {
             ctx.emit_facts(None, |facts| facts.emit_fields(name, &context.fields));
         }
         self.apply(&ctx.write(Record::WebhookEnded(number)).into_inner());
+    }
+
+    pub(crate) fn backlog(&self) -> Backlog {
+        let Some(Webhooks { sent, client, .. }) = &self.webhooks else { return Backlog::None };
+        let of_webhook = |(number, webhook): (&u32, &Webhook)| match webhook.has_ended {
+            true => Backlog::None,
+            false if client.waiters().any(|called| called == number) => Backlog::Unfinished,
+            false => Backlog::Undelivered,
+        };
+        sent.iter().map(of_webhook).max().unwrap_or_default()
     }
 
     /// Reports the webhooks that a longer run would send again.

@@ -16,17 +16,20 @@ use super::{
 };
 use crate::{
     base::symbol::LOG_POSITION,
-    engine::observe::work::Work,
+    engine::{api::context::Delay, observe::work::Work},
     system::{
         components::{
-            Ctx, STEPS_PER_ACTION, counting::perform_control, database::run_local, model,
+            Ctx, STEPS_PER_ACTION, counting::perform_control, database::run_local,
+            director::Parked, model,
         },
         model::{
             Handler, Instruction, InstructionKind, StatementRole,
             control::{Frames, Moment},
             messages::{Response, Timer, database::Committed},
             route::Route,
-            values::{Context, REQUEST, ROWS, Reason, SQLSTATE, Shared, qualified, topic_of},
+            values::{
+                Context, REQUEST, ROWS, Reason, SQLSTATE, Shared, id_of, qualified, topic_of,
+            },
         },
         prelude::*,
     },
@@ -156,10 +159,30 @@ impl Service {
         ctx.note(|| notes::started(id, &task, handler));
         self.note_delivery(id, &task, ctx);
         notes::plan(id, task.list(handler), ctx);
-        self.run(id, task, None, ctx);
+        if ctx.is_scheduled() && self.hold_start(id, &task, ctx) {
+            self.tasks.insert(id, task);
+        } else {
+            self.run(id, task, None, ctx);
+        }
     }
 
+    /// Gives a handler the response to its action, unless a schedule holds it.
     pub(super) fn resume(&mut self, id: u64, response: Response, ctx: &mut Ctx<'_>) {
+        if !ctx.is_scheduled() {
+            return self.resume_at_once(id, response, ctx);
+        }
+        let Some(task) = self.tasks.get(&id) else { return };
+        notes::respond(id, 0, &response, &task.context.fields, ctx);
+        let digest = id_of(&(task.next, &response));
+        let has_committed = matches!(response, Response::Committed(_));
+        if let Some(input) =
+            self.hold_answer(id, Parked::Response(response), digest, has_committed, ctx)
+        {
+            self.proceed(id, input, ctx);
+        }
+    }
+
+    pub(super) fn resume_at_once(&mut self, id: u64, response: Response, ctx: &mut Ctx<'_>) {
         if let Some(task) = self.tasks.remove(&id) {
             notes::respond(id, 0, &response, &task.context.fields, ctx);
             self.run(id, task, Some(response), ctx);
@@ -167,7 +190,13 @@ impl Service {
     }
 
     /// Runs actions until the handler must wait or has ended.
-    fn run(&mut self, id: u64, mut task: Task, mut response: Option<Response>, ctx: &mut Ctx<'_>) {
+    pub(super) fn run(
+        &mut self,
+        id: u64,
+        mut task: Task,
+        mut response: Option<Response>,
+        ctx: &mut Ctx<'_>,
+    ) {
         let handler = &self.model(ctx).handlers[task.handler];
         let outcome = loop {
             if !ctx.spend(STEPS_PER_ACTION) {
@@ -216,6 +245,9 @@ impl Service {
         };
         assert!(task.session.is_none(), "a handler leaves no transaction open");
         ctx.step_at(handler.end_step);
+        if ctx.is_scheduled() {
+            Self::note_end(id, ctx);
+        }
         if let Err(Reason::Refusal(_)) = outcome {
             ctx.note(|| Work::Refused { task: id });
         }
@@ -320,6 +352,10 @@ impl Service {
                 let action = || notes::compute(&task.context.fields);
                 ctx.note(|| Work::Began { task: id, slot: 0, call: 0, action: action() });
                 ctx.set_timer(delay, Timer::Compute(id));
+                if ctx.is_scheduled() {
+                    let (Delay::Exactly(time) | Delay::Between(_, time)) = delay;
+                    Self::expect_computation(id, time, ctx);
+                }
             }
             _ => {
                 let (route, request) = self.request(task, instruction, ctx);

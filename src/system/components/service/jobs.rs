@@ -48,6 +48,12 @@ pub(super) struct Fetcher {
     has_crashed: bool,
 }
 
+impl Fetcher {
+    pub(super) fn has_delayed_jobs(&self) -> bool {
+        !self.delayed.is_empty()
+    }
+}
+
 impl Service {
     fn routes(&self, index: u16, ctx: &Ctx<'_>) -> QueueRoutes {
         self.model(ctx).queues[usize::from(index)]

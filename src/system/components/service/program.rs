@@ -27,10 +27,10 @@ use crate::{
     },
     engine::observe::work::Work,
     system::{
-        components::{Ctx, model},
+        components::{Ctx, director::Parked, model},
         model::{
             messages::{Response, Timer},
-            values::{Context, REQUEST, Reason, VERSION, topic_of},
+            values::{Context, REQUEST, Reason, VERSION, id_of, topic_of},
         },
         prelude::*,
         settings::{Acknowledge, Version},
@@ -83,7 +83,7 @@ impl fmt::Debug for ProgramHost {
 
 /// The owned form of a [`Call`].
 #[derive(Clone, Serialize)]
-struct Input {
+pub(crate) struct Input {
     on: &'static str,
     members: String,
     description: String,
@@ -102,7 +102,32 @@ impl Service {
     }
 
     fn queue_input(&mut self, on: &'static str, members: String, description: String) {
-        self.host().inputs.push_back(Input { on, members, description });
+        self.push_input(Input { on, members, description });
+    }
+
+    pub(super) fn push_input(&mut self, input: Input) {
+        self.host().inputs.push_back(input);
+    }
+
+    /// Queues the answer to a request of a task, unless a schedule holds that. `content` is the part
+    /// of the input that a repeated request gets again.
+    fn queue_answer(
+        &mut self,
+        task: u64,
+        input: Input,
+        content: &str,
+        has_committed: bool,
+        ctx: &mut Ctx<'_>,
+    ) {
+        if !ctx.is_scheduled() {
+            return self.push_input(input);
+        }
+        let digest = id_of(&content);
+        if let Some(input) =
+            self.hold_answer(task, Parked::Program(input), digest, has_committed, ctx)
+        {
+            self.proceed(task, input, ctx);
+        }
     }
 
     /// Queues the start of a handler's code. The first one boots the program's instance.
@@ -264,7 +289,7 @@ impl Service {
         let ended = Background::ended(index, task);
         self.host().running.remove(&id);
         self.host().background.insert(id, ended);
-        self.resume(id, failure.map_or(Response::Ok, Response::Refused), ctx);
+        self.resume_at_once(id, failure.map_or(Response::Ok, Response::Refused), ctx);
     }
 
     fn send_request(
@@ -343,7 +368,16 @@ impl Service {
         };
         let description =
             format!("the result of {} in `{}`", open.kind.description(), open.handler);
-        self.queue_input("result", format!(r#","id":{id},{result}{more}"#), description);
+        let content = result + more;
+        let input =
+            Input { on: "result", members: format!(r#","id":{id},{content}"#), description };
+        self.queue_answer(
+            open.task,
+            input,
+            &content,
+            matches!(response, Response::Committed(_)),
+            ctx,
+        );
     }
 
     /// Updates a task's basis, leases and effects.

@@ -12,7 +12,11 @@ use super::SessionId;
 use crate::{
     engine::observe::work::Work,
     sql::{Choice, Chooser},
-    system::{components::Ctx, model::Model, model::values::id_of, prelude::*},
+    system::{
+        components::{Ctx, model},
+        model::values::id_of,
+        prelude::*,
+    },
 };
 
 /// One in this many occasions for a false serialization failure gets one, so that retries end.
@@ -30,8 +34,10 @@ pub(super) struct Choices {
 }
 
 impl Choices {
-    pub(super) fn new(database: usize, model: &Model) -> Self {
+    pub(super) fn new(database: usize, ctx: &Ctx<'_>) -> Self {
+        let model = model(ctx);
         let is_on = ModelVersion::V3 <= model.version
+            && !ctx.is_scheduled()
             && model.databases[database].settings.random_choices
             && model.server(database).is_none();
         Self { varies: (!is_on).then_some(false), made: Vec::new(), digest: 0 }

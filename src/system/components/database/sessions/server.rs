@@ -84,6 +84,7 @@ pub(super) struct ServerLink {
     schema: Arc<Schema>,
     /// `None` before its first use, and after the end of the run.
     proxy: Option<Proxy>,
+    skipped_sequence_values: u32,
     users: Table<TxnId, User>,
     pool: Vec<Pooled>,
     row_ids: RowIds,
@@ -117,7 +118,7 @@ fn or_abort<T>(schema: &Schema, result: Result<T, Failure>) -> T {
 }
 
 impl ServerLink {
-    pub(super) fn new(database: usize, model: &Model) -> Self {
+    pub(super) fn new(database: usize, model: &Model, skipped_sequence_values: u32) -> Self {
         let rules = model.server_rules.iter().filter_map(|rule| match &rule.answer {
             ServerAnswer::Accepted(own, query) if *own == database => Some(Rule {
                 query: query.clone(),
@@ -133,6 +134,7 @@ impl ServerLink {
         Self {
             schema: model.schemas[database].clone().expect("the database has a schema"),
             proxy: None,
+            skipped_sequence_values,
             users: Table::new(),
             pool: Vec::new(),
             row_ids: RowIds::default(),
@@ -144,9 +146,12 @@ impl ServerLink {
 
     /// Works on the run's database, which it creates at first.
     pub(super) fn with<T>(&mut self, work: impl FnOnce(&mut Proxy) -> Result<T, Failure>) -> T {
-        let proxy = self
-            .proxy
-            .get_or_insert_with(|| or_abort(&self.schema, on_server(&self.schema).open()));
+        let open = || {
+            let mut proxy = on_server(&self.schema).open()?;
+            proxy.advance_sequences(self.skipped_sequence_values)?;
+            Ok(proxy)
+        };
+        let proxy = self.proxy.get_or_insert_with(|| or_abort(&self.schema, open()));
         or_abort(&self.schema, work(proxy))
     }
 

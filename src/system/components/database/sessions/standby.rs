@@ -92,7 +92,7 @@ impl Database {
                 engine: Engine::new(schema),
                 applied: Position::default(),
                 sessions: BTreeMap::new(),
-                choices: Choices::new(self.index, model),
+                choices: Choices::new(self.index, ctx),
                 history: 0,
             })
         });

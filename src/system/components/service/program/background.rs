@@ -16,7 +16,9 @@ use crate::{
     engine::observe::work::Work,
     system::{
         components::{
-            Ctx, model,
+            Ctx,
+            director::State,
+            model,
             service::{Origin, Service, actions::Task, emit, notes},
         },
         model::{
@@ -123,6 +125,9 @@ impl Service {
             self.queue_start(id, &context, program, r#","boot":true"#, ctx);
             let task = Task::new(index, context, Origin::Timer);
             ctx.note(|| notes::started(id, &task, handler));
+            if ctx.is_scheduled() {
+                self.register(id, &task, State::Polling, ctx);
+            }
             self.host().background.insert(id, Background::new(program, task));
         }
         self.start_tasks(ctx);
@@ -141,6 +146,9 @@ impl Service {
         }
         ctx.step_at(self.model(ctx).handlers[task.handler].end_step);
         ctx.note(|| Work::Ended { task: id, failure: None });
+        if ctx.is_scheduled() {
+            Self::note_end(id, ctx);
+        }
         self.conclude(&mut task, Ok(()), ctx);
         self.host().background.insert(id, Background::ended(program, &task));
     }

@@ -7,6 +7,7 @@
 //!
 //! A session has one request in flight, so further bytes wait here.
 
+use super::Input;
 use crate::{
     base::{model_version::ModelVersion, text::sanitize::sanitize},
     blocks::program::json::{Object, from_hex, to_hex},
@@ -41,6 +42,8 @@ pub(super) struct Socket {
     unsent: Option<Unsent>,
     /// The task of the request in flight.
     awaited_by: Option<u64>,
+    /// Whether that request has no statement of the application's own.
+    is_bookkeeping: bool,
     /// Whether the program has been told that the connection is closed.
     is_closed: bool,
     /// Whether the program has closed it. As with TCP, the bytes that it has sent still arrive.
@@ -110,6 +113,7 @@ impl Service {
         }
         let content = socket.reader.read(&bytes);
         let mut session = socket.session;
+        socket.is_bookkeeping = content.is_bookkeeping();
         if !content.is_bookkeeping() {
             self.mark_step(task, if content.is_commit() { "Commit" } else { "Sql" }, ctx);
         }
@@ -166,6 +170,8 @@ impl Service {
         socket.reader.read_answer(bytes);
         let data = to_hex(bytes);
         let is_closed = socket.is_closed;
+        let is_bookkeeping = socket.is_bookkeeping;
+        let has_committed = answer.is_some_and(|answer| answer.has_committed);
         if socket.is_closing {
             self.flush_socket(number, ctx);
             self.close_socket(number, ctx);
@@ -173,12 +179,17 @@ impl Service {
         }
         if let Some(task) = task.filter(|task| *task != NO_TASK) {
             self.task(task).has_effects |= answer.is_none_or(|answer| answer.has_committed);
-            if answer.is_some_and(|answer| answer.has_committed) {
+            if has_committed {
                 self.mark_step(task, "AfterCommit", ctx);
             }
         }
         let members = format!(r#","connection":{number},"data":"{data}","closed":{is_closed}"#);
-        self.queue_input("database", members, "an answer of the database".to_owned());
+        let description = "an answer of the database".to_owned();
+        let input = Input { on: "database", members, description };
+        match task.filter(|_| !is_bookkeeping) {
+            Some(task) => self.queue_answer(task, input, &data, has_committed, ctx),
+            None => self.push_input(input),
+        }
         self.flush_socket(number, ctx);
         true
     }

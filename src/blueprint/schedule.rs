@@ -1,0 +1,217 @@
+//! A schedule: a few requests of a system in a fixed order, with the places at which one is held.
+//!
+//! ```text
+//!   before     one at a time      each actor starts once the system is quiet
+//!   together   overlapping        the next actor also starts while an execution is held
+//!   after      one at a time
+//! ```
+//!
+//! A schedule without holds and without a crash is therefore a serial run.
+
+use super::Blueprint;
+use crate::{
+    base::{settings::Bounds, symbol::Symbol, time::Duration},
+    engine::sim::setup::RunSetup,
+};
+use serde::Deserialize;
+use std::{fmt, sync::Arc};
+
+crate::settings! {
+    /// The order in which requests and ticks run. Timers tick only where it says so, and providers,
+    /// queues, caches and databases make no random choices. The run ends with it.
+    #[derive(Clone, Debug, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub(crate) struct Schedule {
+        /// The actors that run first, one at a time, each with its jobs, events and webhooks.
+        pub(crate) before: Vec<Actor> = Vec::new(),
+        /// Up to three actors that overlap: the next one starts while an execution is held.
+        pub(crate) together: Vec<Actor> = Vec::new(),
+        /// The actors that run last, one at a time.
+        pub(crate) after: Vec<Actor> = Vec::new(),
+        /// The places at which executions wait until all other work has ended or is blocked. They
+        /// then continue at the same moment.
+        pub(crate) holds: Vec<Point> = Vec::new(),
+        /// The place at which an execution's process crashes.
+        pub(crate) crash: Option<Point> = None,
+        /// The operation of a provider that refuses every call.
+        pub(crate) refusing: Option<Symbol> = None,
+        /// The time that passes before `together`, and again before `after`.
+        pub(crate) pause: Duration = Duration::ZERO,
+        /// The time for which the run continues after the last actor, for rules with deadlines.
+        pub(crate) tail: Duration = Duration::ZERO,
+        /// Starts later and with higher values in all sequences, which changes generated values.
+        pub(crate) shifted: bool = false,
+    }
+
+    /// A request or a tick in a schedule.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    pub(crate) enum Actor {
+        /// The workload's request with this number.
+        Request(u32),
+        /// One tick of this timer handler, such as `"worker.poll"`.
+        Tick(Symbol),
+    }
+
+    /// A place in one execution of a handler.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub(crate) struct Point {
+        /// The handler, such as `"shop.checkout"`.
+        pub(crate) handler: Symbol,
+        /// The number of the execution among those of the handler, from the start of `together`.
+        pub(crate) execution: u32 => Bounds::from(1),
+        /// The number of statements, calls and computations that it has completed.
+        pub(crate) after: u32,
+    }
+
+    /// What `race` accepts although no serial order gives it.
+    #[derive(Clone, Debug, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub(crate) struct RaceSettings {
+        /// The tables, columns and effects that are not compared, such as `"audit_log"`,
+        /// `"orders.position"` or `"mailer.send"`, and the handlers whose reads are not.
+        pub(crate) ignore: Vec<String> = Vec::new(),
+        /// The errors that are intended, by their SQLSTATE or reason, and the combinations of
+        /// answers, such as `"shop.buy.refused + shop.buy.refused"`.
+        pub(crate) allow: Vec<String> = Vec::new(),
+        /// The consequence of a crash that leaves a request half done.
+        pub(crate) crashes: CrashFindings = CrashFindings::Warn,
+    }
+
+    /// The consequence of a violation in a schedule with a crash.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    pub(crate) enum CrashFindings {
+        /// A warning, because a client's retry or a later job may complete the work.
+        Warn,
+        /// A failure.
+        Fail,
+    }
+}
+
+/// The maximum length of `together`. Each order of each subset is a serial run.
+pub(crate) const TOGETHER_MAX: usize = 3;
+
+/// Joins the answers of a combination in `allow`.
+pub(crate) const ANSWER_SEPARATOR: &str = " + ";
+
+/// What the comparison with serial orders needs to know of a system.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RaceOutline {
+    pub(crate) schedule: Option<Arc<Schedule>>,
+    pub(crate) settings: RaceSettings,
+    pub(crate) operations: Vec<ProviderOperation>,
+    /// The reasons that components give, as opposed to those that a scenario writes.
+    pub(crate) built_in_reasons: Vec<&'static str>,
+}
+
+/// An operation of an external API, by its qualified name.
+#[derive(Clone, Debug)]
+pub(crate) struct ProviderOperation {
+    pub(crate) name: Symbol,
+    pub(crate) undoes: Option<Symbol>,
+    pub(crate) parameters: Vec<Symbol>,
+    /// The handler that gets its webhooks.
+    pub(crate) webhook: Option<Symbol>,
+    /// Whether it refuses some calls and not others.
+    pub(crate) may_refuse: bool,
+}
+
+impl RaceOutline {
+    pub(crate) fn operation(&self, name: Symbol) -> Option<&ProviderOperation> {
+        self.operations.iter().find(|operation| operation.name == name)
+    }
+}
+
+impl Schedule {
+    /// Returns the serial run of these actors of `together`, which are given by their indexes.
+    pub(crate) fn serial(&self, order: &[usize], shifted: bool) -> Self {
+        let together = order.iter().map(|index| self.together[*index]).collect();
+        Self {
+            together,
+            holds: Vec::new(),
+            crash: None,
+            tail: Duration::ZERO,
+            shifted,
+            ..self.clone()
+        }
+    }
+}
+
+/// Formats it in scenario syntax, without its default values.
+impl fmt::Display for Schedule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fn list<T: ToString>(items: &[T]) -> Option<String> {
+            let texts: Vec<String> = items.iter().map(T::to_string).collect();
+            (!texts.is_empty()).then(|| format!("[{}]", texts.join(", ")))
+        }
+        let time = |time: Duration| {
+            (!time.is_zero()).then(|| format!("\"{}ms\"", time.as_nanos() / 1_000_000))
+        };
+
+        let fields = [
+            ("before", list(&self.before)),
+            ("together", list(&self.together)),
+            ("after", list(&self.after)),
+            ("holds", list(&self.holds)),
+            ("crash", self.crash.map(|point| point.to_string())),
+            ("refusing", self.refusing.map(|operation| format!("{:?}", operation.as_str()))),
+            ("pause", time(self.pause)),
+            ("tail", time(self.tail)),
+            ("shifted", self.shifted.then(|| "true".to_owned())),
+        ];
+        let written =
+            fields.into_iter().filter_map(|(name, value)| Some(format!("{name}: {}", value?)));
+        write!(f, "({})", written.collect::<Vec<_>>().join(", "))
+    }
+}
+
+impl fmt::Display for Actor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Request(number) => write!(f, "Request({number})"),
+            Self::Tick(handler) => write!(f, "Tick({:?})", handler.as_str()),
+        }
+    }
+}
+
+impl fmt::Display for Point {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { handler, execution, after } = self;
+        write!(f, "(handler: {:?}, execution: {execution}, after: {after})", handler.as_str())
+    }
+}
+
+impl RunSetup {
+    /// Returns the schedule that its runs follow.
+    pub(crate) fn schedule(&self) -> Option<&Arc<Schedule>> {
+        self.script.schedule.get()
+    }
+}
+
+impl Blueprint {
+    /// Lists the timer handlers, each once although both versions of a service may have it.
+    pub(crate) fn timers(&self) -> Vec<Symbol> {
+        let mut timers = Vec::new();
+        for handler in self.code.handlers.iter().filter(|handler| handler.timer.is_some()) {
+            timers.extend((!timers.contains(&handler.name)).then_some(handler.name));
+        }
+        timers
+    }
+
+    /// Returns whether no version of a handler writes a row or has an effect, other than on a cache.
+    pub(crate) fn is_pure_reader(&self, handler: &str) -> bool {
+        use super::actions::ActionKind::{Acquire, Call, Emit, Program, Saga, Send};
+        self.code.actions_of(handler).all(|action| {
+            action.writes.is_empty()
+                && !matches!(
+                    action.kind,
+                    Send { .. } | Call(_) | Saga(_) | Acquire(_) | Emit(_) | Program
+                )
+        })
+    }
+
+    pub(crate) fn runs_in_program(&self, handler: &str) -> bool {
+        let mut actions = self.code.actions_of(handler);
+        actions.any(|action| matches!(action.kind, super::actions::ActionKind::Program))
+    }
+}

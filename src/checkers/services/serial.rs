@@ -1,0 +1,170 @@
+//! Serial: the run of a system's `schedule` has the outcome of one of its serial orders.
+//!
+//! ```text
+//!   the run's signals ──▶ Outcome ──judge──▶ serial · no_new_errors · all_or_nothing
+//!   serial runs ────────▶ Outcome ──┘
+//! ```
+//!
+//! The code is its own specification, so code that is wrong even one request at a time passes. This
+//! layer runs no simulation: a plan gives the checker its references.
+
+mod comparison;
+mod judge;
+mod outcome;
+
+pub(crate) use comparison::{Comparison, IGNORED_BY_DEFAULT};
+pub(crate) use judge::{Breach, Judgement, judge, orders};
+pub(crate) use outcome::{Answer, Outcome, Role};
+
+use crate::{
+    base::{symbol::Symbol, text::plural::plural},
+    blueprint::schedule::Schedule,
+    checkers::{
+        Finding, FindingKind, Verdict, check_result, ensure, prelude::*, resolve_citations,
+        support::evidence::is_fault_free, witness,
+    },
+};
+use std::sync::Arc;
+
+pub(crate) const SERIAL: &str = "serial";
+pub(crate) const NO_NEW_ERRORS: &str = "no_new_errors";
+pub(crate) const ALL_OR_NOTHING: &str = "all_or_nothing";
+
+const SOURCE: &str = "Burckhardt, Dern, Musuvathi and Tan, Line-Up: A Complete and Automatic \
+                      Linearizability Checker (PLDI 2010)";
+
+pub(crate) const ENTRY: CheckEntry = CheckEntry {
+    name: "Serial",
+    properties: &[
+        PropertyInfo {
+            name: NO_NEW_ERRORS,
+            demands: "No request or job finally fails or hangs, and no job is refused, unless it \
+                      does so in a serial order of the same requests.",
+            exercised_by: "A `schedule` in which executions overlap.",
+            source: SOURCE,
+        },
+        PropertyInfo {
+            name: SERIAL,
+            demands: "The answers, the final rows and the external effects equal those of some \
+                      serial order of the same requests.",
+            exercised_by: "A `schedule` in which executions overlap.",
+            source: SOURCE,
+        },
+        PropertyInfo {
+            name: ALL_OR_NOTHING,
+            demands: "After a crash, the final rows and the external effects are those of the \
+                      whole request or, if it was not answered, those of none of it.",
+            exercised_by: "A `schedule` whose `crash` interrupts an execution.",
+            source: "Haerder and Reuter, Principles of Transaction-Oriented Database Recovery (1983)",
+        },
+    ],
+    build: |text, named, catalog| {
+        let NoSettings {} = named.decode(text)?;
+        Ok(checker(catalog, None))
+    },
+};
+
+pub(crate) fn is_property(name: &str) -> bool {
+    ENTRY.properties.iter().any(|property| property.name == name)
+}
+
+/// The serial runs of a schedule.
+pub(crate) struct References {
+    pub(crate) schedule: Arc<Schedule>,
+    /// By the order of the actors, and by whether the run is shifted.
+    pub(crate) outcomes: Table<(Vec<usize>, bool), Result<Arc<Outcome>, String>>,
+}
+
+/// Without references, no property is exercised.
+pub(crate) fn checker(
+    catalog: &Arc<Catalog>,
+    references: Option<Arc<References>>,
+) -> Box<dyn Checker> {
+    Box::new(Serial {
+        catalog: catalog.clone(),
+        references,
+        signals: Vec::new(),
+        breaches: Vec::new(),
+    })
+}
+
+struct Serial {
+    catalog: Arc<Catalog>,
+    references: Option<Arc<References>>,
+    signals: Vec<Signal>,
+    /// Those of the finished run.
+    breaches: Vec<Breach>,
+}
+
+impl Serial {
+    fn judge(&self, references: &References, outcome: &Outcome) -> Result<Judgement, String> {
+        let system = self.catalog.blueprint().expect("only a system has a schedule");
+        let mut look_up = |order: &[usize], is_shifted| {
+            let found = references.outcomes.get(&(order.to_vec(), is_shifted));
+            found.expect("every order has been run").clone()
+        };
+        if !is_fault_free(&self.signals) && references.schedule.crash.is_none() {
+            return Err(
+                "a fault has disturbed the schedule, and no serial run has faults".to_owned()
+            );
+        }
+        judge(system, &references.schedule, outcome, &mut look_up)
+    }
+}
+
+impl Checker for Serial {
+    fn reset(&mut self) {
+        self.signals.clear();
+        self.breaches.clear();
+    }
+
+    fn on_signal(&mut self, signal: &Signal) {
+        if self.references.is_some() {
+            self.signals.push(*signal);
+        }
+    }
+
+    fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
+        let properties = ENTRY.properties.iter().map(|property| property.name);
+        let Some(references) = self.references.clone() else {
+            let note = "the system has no `schedule`; `splitbrain race` tries many";
+            return properties.map(|name| check_result(name, None, 0, note.to_owned())).collect();
+        };
+
+        let outcome = Outcome::of(&self.signals, &self.catalog);
+        let judgement = self.judge(&references, &outcome);
+        self.breaches = judgement.as_ref().map_or(Vec::new(), |it| it.breaches.clone());
+        let has_crash = references.schedule.crash.is_some();
+        let result = |property| {
+            let (exercised, noun) = match property {
+                ALL_OR_NOTHING => {
+                    (outcome.lost_count() * u64::from(has_crash), "interrupted execution")
+                }
+                _ => (outcome.overlap_count() * u64::from(!has_crash), "overlapping execution"),
+            };
+            let breach = self.breaches.iter().find(|breach| breach.property == property);
+            let witness = breach.map(|breach| witness(breach.sentence.clone(), &breach.cited));
+            let mut result = check_result(property, witness, exercised, plural(exercised, noun));
+            if let (Err(reason), true) = (&judgement, has_crash == (property == ALL_OR_NOTHING)) {
+                result.verdict = Verdict::Unknown(reason.clone());
+            }
+            result
+        };
+        properties.map(result).collect()
+    }
+
+    /// The references are the specification, so it judges the given signals by them again.
+    fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
+        resolve_citations(witness, signals)?;
+        let references = self.references.as_ref().ok_or("the run has no schedule")?;
+        let judgement = self.judge(references, &Outcome::of(signals, &self.catalog))?;
+        let is_found = judgement.breaches.iter().any(|breach| breach.property == property);
+        ensure(is_found, "a serial order has this outcome")
+    }
+
+    fn finding(&self, property: &str, _: &Witness) -> Finding {
+        let breach = self.breaches.iter().find(|breach| breach.property == property);
+        let names = breach.iter().flat_map(|breach| &breach.sources).map(|name| Symbol::new(name));
+        Finding { names: names.collect(), ..Finding::of_kind(FindingKind::Unfinished) }
+    }
+}

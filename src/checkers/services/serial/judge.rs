@@ -1,0 +1,397 @@
+//! Judges the outcome of a schedule by its references: the serial runs of its actors.
+//!
+//! ```text
+//!   together: [A, B] ──▶ A B · B A ──if one of them has failed, or was turned away──▶ A · B · none
+//! ```
+//!
+//! A reference may omit a request that failed or got no answer, and one with a refusal that no
+//! serial order gives, as when a lock is busy. It may omit a tick, which has promised nothing. If all
+//! actors have answered, it keeps one.
+//!
+//! References are run only as they are needed, because most outcomes equal the first.
+
+use super::{
+    ALL_OR_NOTHING, NO_NEW_ERRORS, SERIAL,
+    comparison::{Comparison, Difference},
+    outcome::{Answer, Execution, Outcome, Role},
+};
+use crate::{
+    base::order::Order as _,
+    blueprint::{
+        Blueprint,
+        events::EventKind,
+        schedule::{ANSWER_SEPARATOR, Actor, Schedule},
+    },
+    checkers::prelude::*,
+};
+use std::{collections::BTreeSet, sync::Arc};
+
+/// The number of differences that a sentence gives.
+const DIFFERENCES_MAX: usize = 3;
+/// The number of events that a witness cites.
+const CITED_MAX: usize = 4;
+
+/// Runs the actors of `together` with these indexes one at a time, perhaps shifted. An error is a
+/// clause that says why the run has no outcome.
+pub(crate) type RunReference<'a> = dyn FnMut(&[usize], bool) -> Result<Arc<Outcome>, String> + 'a;
+
+/// A violation of one property.
+#[derive(Clone, Debug)]
+pub(crate) struct Breach {
+    pub(crate) property: &'static str,
+    pub(crate) sentence: String,
+    /// The differing tables, columns and effects, or the error. Breaches that share one have the same
+    /// cause.
+    pub(crate) subjects: Vec<String>,
+    /// The setting of `race` that would accept it, such as `allow: ["40001"]`.
+    pub(crate) acceptance: String,
+    /// The tables and effects that it is about.
+    pub(super) sources: Vec<&'static str>,
+    pub(super) cited: Vec<Signal>,
+}
+
+/// The verdicts on one outcome.
+#[derive(Default)]
+pub(crate) struct Judgement {
+    /// Errors come first.
+    pub(crate) breaches: Vec<Breach>,
+    /// The values that had to be masked.
+    pub(crate) masked: BTreeSet<String>,
+}
+
+/// Lists each order of each subset of `0..count`, the longest first, and the given order before all.
+pub(crate) fn orders(count: usize) -> Vec<Vec<usize>> {
+    let mut all = vec![Vec::new()];
+    let mut next = 0;
+    while let Some(order) = all.get(next).cloned() {
+        let unused = (0..count).filter(|actor| !order.contains(actor));
+        all.extend(unused.map(|actor| [&order[..], &[actor]].concat()));
+        next += 1;
+    }
+    all.order_by_key(|order| count - order.len());
+    all
+}
+
+/// An error is the reason that there is no verdict.
+pub(crate) fn judge(
+    system: &Blueprint,
+    schedule: &Schedule,
+    outcome: &Outcome,
+    run_reference: &mut RunReference<'_>,
+) -> Result<Judgement, String> {
+    let comparison = Comparison::new(system);
+    let mut judge = Judge { system, schedule, outcome, comparison, run_reference };
+    // A crash is itself an error, and may lose a job.
+    let error = if schedule.crash.is_none() { judge.new_error()? } else { None };
+    let difference = match outcome.is_complete {
+        true => judge.difference()?,
+        false if error.is_some() => None,
+        false => return Err("work remains at the end of the run".to_owned()),
+    };
+    let breaches = error.into_iter().chain(difference).collect();
+    Ok(Judgement { breaches, masked: judge.comparison.masked })
+}
+
+struct Judge<'a, 'r> {
+    system: &'a Blueprint,
+    schedule: &'a Schedule,
+    outcome: &'a Outcome,
+    comparison: Comparison<'a>,
+    run_reference: &'a mut RunReference<'r>,
+}
+
+/// How an outcome differs from one reference.
+struct Mismatch {
+    order: Vec<usize>,
+    /// The executions whose answer differs, each with a clause that says how.
+    answers: Vec<(&'static str, String, Signal)>,
+    differences: Vec<Difference>,
+}
+
+impl<'a> Judge<'a, '_> {
+    fn reference(&mut self, order: &[usize], is_shifted: bool) -> Result<Arc<Outcome>, String> {
+        let reference = (self.run_reference)(order, is_shifted);
+        let reference = reference.map_err(|reason| format!("one at a time, {reason}"))?;
+        match reference.is_complete {
+            true => Ok(reference),
+            false => Err("one at a time, work remains at the end of the run".to_owned()),
+        }
+    }
+
+    fn full_orders(&self) -> Vec<Vec<usize>> {
+        let count = self.schedule.together.len();
+        orders(count).into_iter().filter(|order| order.len() == count).collect()
+    }
+
+    fn is_in_a_full_order(&mut self, is_in: &dyn Fn(&Outcome) -> bool) -> Result<bool, String> {
+        for order in self.full_orders() {
+            if is_in(&*self.reference(&order, false)?) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn is_allowed(&self, text: &str) -> bool {
+        self.system.race.settings.allow.iter().any(|allowed| allowed == text)
+    }
+
+    fn new_error(&mut self) -> Result<Option<Breach>, String> {
+        for (execution, cause) in errors(self.outcome) {
+            let reason = execution.answer().and_then(|answer| answer.reason.as_deref());
+            if self.is_allowed(cause) || reason.is_some_and(|reason| self.is_allowed(reason)) {
+                continue;
+            }
+            let has_same = |reference: &Outcome| {
+                errors(reference)
+                    .any(|(own, own_cause)| (own.handler, own_cause) == (execution.handler, cause))
+            };
+            if self.is_in_a_full_order(&has_same)? {
+                continue;
+            }
+            let predicate = execution.answer().map_or("never ends".to_owned(), Answer::to_string);
+            return Ok(Some(Breach {
+                property: NO_NEW_ERRORS,
+                sentence: format!(
+                    "{} {predicate}, as it does in no serial order",
+                    execution.name()
+                ),
+                subjects: vec![format!("{}: {cause}", execution.handler)],
+                acceptance: format!("allow: [{cause:?}]"),
+                sources: Vec::new(),
+                cited: vec![execution.end.as_ref().map_or(execution.start, |end| end.signal)],
+            }));
+        }
+        Ok(None)
+    }
+
+    /// Returns the execution of an actor of `together`, if that is a request.
+    fn request(&self, actor: usize) -> Option<&'a Execution> {
+        let Actor::Request(number) = self.schedule.together[actor] else { return None };
+        self.outcome.request(number)
+    }
+
+    fn has_failed(&self, actor: usize) -> bool {
+        match self.schedule.together[actor] {
+            Actor::Request(_) => {
+                self.request(actor).and_then(Execution::answer).is_none_or(Answer::is_error)
+            }
+            Actor::Tick(handler) => self.outcome.executions.iter().any(|execution| {
+                execution.handler == handler.as_str()
+                    && execution.answer().is_none_or(Answer::is_error)
+            }),
+        }
+    }
+
+    fn may_omit(&mut self, actor: usize) -> Result<bool, String> {
+        let Some(request) = self.request(actor).filter(|_| !self.has_failed(actor)) else {
+            return Ok(true);
+        };
+        let answer = request.answer().expect("a request without an answer has failed");
+        let gives_it = |reference: &Outcome| {
+            let mut executions = reference.executions.iter();
+            executions.any(|own| own.handler == request.handler && own.answer() == Some(answer))
+        };
+        Ok(answer.kind != EventKind::Succeeded && !self.is_in_a_full_order(&gives_it)?)
+    }
+
+    /// Returns whether all work of one request had ended before another began.
+    fn precedes(&self, earlier: usize, later: usize) -> bool {
+        let (Some(earlier), Some(later)) = (self.request(earlier), self.request(later)) else {
+            return false;
+        };
+        let mut work = self.outcome.executions.iter().filter(|it| it.request == earlier.request);
+        work.all(|it| it.end.as_ref().is_some_and(|end| end.signal.at < later.start.at))
+    }
+
+    fn is_candidate(&mut self, order: &[usize]) -> Result<bool, String> {
+        let actors = 0..self.schedule.together.len();
+        let is_reversed = |(position, actor): (usize, &usize)| {
+            order[..position].iter().any(|before| self.precedes(*actor, *before))
+        };
+        if order.iter().enumerate().any(is_reversed)
+            || order.is_empty() && !actors.clone().all(|actor| self.has_failed(actor))
+        {
+            return Ok(false);
+        }
+        for omitted in actors.filter(|actor| !order.contains(actor)) {
+            if !self.may_omit(omitted)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn difference(&mut self) -> Result<Option<Breach>, String> {
+        if self.combination().is_some_and(|combination| self.is_allowed_combination(&combination)) {
+            return Ok(None);
+        }
+
+        let mut candidates = Vec::new();
+        for order in orders(self.schedule.together.len()) {
+            if self.is_candidate(&order)? {
+                if self.mismatch(&order)?.is_none() {
+                    return Ok(None);
+                }
+                candidates.push(order);
+            }
+        }
+
+        for order in &candidates {
+            let run = self.reference(order, false)?;
+            let shifted = self.reference(order, true)?;
+            self.comparison.learn_masks(&run, &shifted);
+        }
+        let mut mismatches = Vec::new();
+        for order in &candidates {
+            let Some(mismatch) = self.mismatch(order)? else { return Ok(None) };
+            mismatches.push(mismatch);
+        }
+        let distance = |it: &Mismatch| {
+            let sources: BTreeSet<&str> = it.differences.iter().map(|it| it.source).collect();
+            (it.answers.len(), sources.len(), it.differences.len())
+        };
+        let closest = mismatches.into_iter().min_by_key(distance);
+        Ok(Some(self.breach(&closest.expect("the order of the actors' starts is a candidate"))))
+    }
+
+    fn mismatch(&mut self, order: &[usize]) -> Result<Option<Mismatch>, String> {
+        let reference = self.reference(order, false)?;
+        let mut answers = Vec::new();
+        for execution in self.outcome.executions.iter().filter(|it| it.role == Role::Request) {
+            let expected = execution.request.and_then(|number| reference.request(number)?.answer());
+            if let (Some(end), Some(expected)) = (&execution.end, expected)
+                && end.answer != *expected
+                && !end.answer.is_error()
+            {
+                let clause =
+                    format!("{} {}, but there it {expected}", execution.name(), end.answer);
+                answers.push((execution.handler, clause, end.signal));
+            }
+        }
+        let differences = self.comparison.differences(self.outcome, &reference);
+        let differs = !answers.is_empty() || !differences.is_empty();
+        Ok(differs.then(|| Mismatch { order: order.to_vec(), answers, differences }))
+    }
+
+    /// Returns the answers of `together` as `allow` writes them, if there are several.
+    fn combination(&self) -> Option<String> {
+        let word = |actor| {
+            let request = self.request(actor)?;
+            let verb = match request.answer().map(|answer| answer.kind) {
+                Some(EventKind::Succeeded) => "succeeded",
+                Some(EventKind::Refused) => "refused",
+                _ => "failed",
+            };
+            Some(format!("{}.{verb}", request.handler))
+        };
+        let mut words: Vec<String> = (0..self.schedule.together.len()).filter_map(word).collect();
+        words.order();
+        (1 < words.len()).then(|| words.join(ANSWER_SEPARATOR))
+    }
+
+    fn is_allowed_combination(&self, combination: &str) -> bool {
+        self.system.race.settings.allow.iter().any(|allowed| {
+            let mut answers: Vec<&str> = allowed.split(ANSWER_SEPARATOR).collect();
+            answers.order();
+            answers.join(ANSWER_SEPARATOR) == combination
+        })
+    }
+
+    fn actor_name(&self, actor: usize) -> String {
+        match (self.schedule.together[actor], self.request(actor)) {
+            (_, Some(request)) => request.name(),
+            (Actor::Request(number), None) => format!("request #{number}"),
+            (Actor::Tick(handler), None) => format!("a tick of {handler}"),
+        }
+    }
+
+    fn breach(&self, Mismatch { order, answers, differences }: &Mismatch) -> Breach {
+        let all: Vec<String> =
+            (0..self.schedule.together.len()).map(|it| self.actor_name(it)).collect();
+        let (property, claim) = match (&all[..], self.schedule.crash) {
+            (_, Some(point)) => (
+                ALL_OR_NOTHING,
+                format!(
+                    "a crash in {} leaves neither all nor nothing of {}",
+                    point.handler,
+                    all.join(" and ")
+                ),
+            ),
+            ([only], None) => {
+                (SERIAL, format!("the result of {only} depends on the timing of its own work"))
+            }
+            (_, None) => (SERIAL, format!("no order of {} gives this result", all.join(" and "))),
+        };
+        let ordered: Vec<&str> = order.iter().map(|actor| all[*actor].as_str()).collect();
+        let reference = match ordered[..] {
+            [] => "no request at all".to_owned(),
+            [_] if all.len() == 1 => "an undisturbed run".to_owned(),
+            [only] => format!("{only} alone"),
+            [first, second] if first == second => "one after the other".to_owned(),
+            _ => ordered.join(", then "),
+        };
+        let clauses = answers
+            .iter()
+            .map(|(_, clause, _)| clause)
+            .chain(differences.iter().map(|it| &it.text));
+        let mut shown: Vec<String> = clauses.clone().take(DIFFERENCES_MAX).cloned().collect();
+        let more = clauses.count() - shown.len();
+        shown.extend((0 < more).then(|| format!("and {more} more")));
+        let sentence = format!("{claim}. Compared with {reference}: {}", shown.join("; "));
+
+        let names: BTreeSet<String> = differences.iter().flat_map(Difference::names).collect();
+        let acceptance = match self.combination().filter(|_| !answers.is_empty()) {
+            Some(combination) => format!("allow: [{combination:?}]"),
+            None => format!("ignore: {:?}", Vec::from_iter(&names)),
+        };
+        let of_answers = answers.iter().map(|(handler, ..)| format!("the answer of {handler}"));
+        let subjects = names.into_iter().chain(of_answers).collect();
+
+        let of_differences = differences.iter().flat_map(|it| it.signals.iter().rev().take(2));
+        let ends = self
+            .outcome
+            .executions
+            .iter()
+            .rev()
+            .map(|it| it.end.as_ref().map_or(it.start, |end| end.signal));
+        let mut cited: Vec<Signal> =
+            answers.iter().map(|(.., signal)| *signal).chain(of_differences.copied()).collect();
+        cited.truncate(CITED_MAX);
+        // What is missing has no event.
+        cited.extend(ends.take(usize::from(cited.is_empty())));
+
+        let sources = differences.iter().map(|difference| difference.source).collect();
+        Breach { property, sentence, subjects, acceptance, sources, cited }
+    }
+}
+
+/// Lists the executions that have finally failed or never ended, and the refused jobs, with the cause.
+fn errors(outcome: &Outcome) -> impl Iterator<Item = (&Execution, &str)> {
+    outcome.executions.iter().enumerate().filter_map(|(index, execution)| {
+        let is_repetition = |later: &Execution| {
+            (later.handler, later.request, &later.input)
+                == (execution.handler, execution.request, &execution.input)
+        };
+        let cause = match (execution.role, execution.answer()) {
+            (Role::Callee | Role::Boot, _) => return None,
+            (_, None) => (!execution.is_lost).then_some("hang"),
+            (Role::Job, Some(answer)) if answer.kind == EventKind::Refused => Some(answer.cause()),
+            (Role::Job, _) if outcome.executions[index + 1..].iter().any(is_repetition) => None,
+            (_, Some(answer)) => answer.is_error().then(|| answer.cause()),
+        };
+        Some((execution, cause?))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_given_order_comes_first_and_the_empty_one_last() {
+        assert_eq!(orders(2), [vec![0, 1], vec![1, 0], vec![0], vec![1], vec![]]);
+        assert_eq!(orders(3).len(), 6 + 6 + 3 + 1);
+        assert_eq!(orders(3)[0], [0, 1, 2]);
+    }
+}

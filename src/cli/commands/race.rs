@@ -1,0 +1,302 @@
+//! `race`: finds the races of a system without a rule.
+//!
+//! ```text
+//!   file ──without faults──▶ search ──each finding, as a scenario──▶ run again ──▶ story · exit code
+//! ```
+//!
+//! A finding is shown from the run of the scenario that `--output` writes, so that file is known to
+//! have the violation. The scenario's `expect` describes its own faults and workload, and does not
+//! apply: any violation fails the command.
+
+mod output;
+
+use crate::{
+    base::text::source::{EditedText, SyntaxTree},
+    blueprint::schedule::CrashFindings,
+    checkers::{
+        CheckResult, Verdict, serial::NO_NEW_ERRORS, support::verdicts::violated_properties,
+    },
+    cli::{
+        Format,
+        prelude::*,
+        support::{
+            embedded,
+            loading::scenario_files,
+            overrides::Overrides,
+            panics::{PanicWatch, displayed},
+            shell::{count_within, set_flags, shell_path},
+            threads::{INTERRUPTED, ThreadPool, is_interrupted, thread_count},
+        },
+    },
+    scenario::{
+        load::{Override, load, rewrite},
+        run::PANIC,
+        schedules::{self, SEED},
+    },
+    search::{
+        block::PanicCatcher,
+        race::{self, Bench, Case, Cause, RaceResult, Stage},
+        shrink::CapturedRun,
+        summary::{program_flags, shell_quote},
+    },
+};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use std::path::{Path, PathBuf};
+
+/// The default budgets, in runs. One with a program or a real server takes far longer.
+const BUDGET: u64 = 5_000;
+const BUDGET_WITH_PROCESSES: u64 = 1_000;
+/// The time after which a terminal shows progress.
+const PROGRESS_DELAY: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// Arguments of `race`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Arguments {
+    /// A scenario of a `System`. Its requests and checks are used, and its faults are not.
+    #[arg(value_name = "SCENARIO")]
+    path: PathBuf,
+
+    /// Number of runs to spend, including the serial ones [default: 5000, or 1000 with --program
+    /// or --postgres]
+    #[arg(long, value_name = "RUNS", value_parser = count_within::<u64>(1..=10_000_000))]
+    budget: Option<u64>,
+
+    /// Run only this schedule, which a finding has printed.
+    #[arg(long, value_name = "ID", conflicts_with = "budget")]
+    schedule: Option<Case>,
+
+    /// Write that schedule, or else the first finding, to this file as a scenario.
+    #[arg(short, long, value_name = "FILE")]
+    output: Option<PathBuf>,
+
+    /// Number of threads; defaults to one per core.
+    #[arg(short, long, value_name = "THREADS", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+
+    #[command(flatten)]
+    sets: Overrides,
+
+    /// Write a JUnit report.
+    #[arg(long, value_name = "FILE", help_heading = "Pipelines")]
+    pub(crate) junit: Option<PathBuf>,
+}
+
+/// A finding, with the run that shows it.
+struct Finding {
+    case: Case,
+    cause: Cause,
+    /// Whether it leaves the exit code unchanged.
+    is_warning: bool,
+    run: Run,
+    /// Its violation, unless the run has differed from that of the search.
+    result: Option<CheckResult>,
+}
+
+/// All that the command reports.
+struct Report<'a> {
+    arguments: &'a Arguments,
+    /// The scenario as it is written.
+    plan: &'a Plan,
+    bench: &'a Bench<'a>,
+    budget: u64,
+    result: RaceResult,
+    /// Failures come before warnings, and errors before differences.
+    findings: Vec<Finding>,
+}
+
+pub(crate) fn race(environment: &Environment<'_>, arguments: &Arguments) -> Code {
+    let panics = PanicWatch::default();
+    let code = load_and_race(environment, arguments, &panics.catcher()).unwrap_or_else(|code| code);
+    panics.exit_code(environment, code)
+}
+
+fn load_and_race(
+    environment: &Environment<'_>,
+    arguments: &Arguments,
+    catch: &PanicCatcher,
+) -> Result<Code, Code> {
+    let path = &arguments.path;
+    if path.is_dir() {
+        return Err(environment
+            .usage_error(&format!("{} is a folder: `race` takes one scenario", path.display())));
+    }
+    let sets = [missing_checks(path), arguments.sets.to_vec()].concat();
+    let plan = environment.load_all(std::slice::from_ref(path), &sets)?.remove(0).plan;
+    if !plan.catalog.is_system() {
+        return Err(environment.usage_error(&format!(
+            "{}: `race` needs the protocol `System`, and this is {}\nhelp: `splitbrain matrix` injects every \
+             single fault, and `splitbrain explore` tries every order of events",
+            path.display(),
+            plan.protocol
+        )));
+    }
+
+    let text =
+        rewrite(&plan.text, &schedules::calm(&plan.text)).expect("the paths are in the text");
+    let calm = load_generated(environment, &plan.name, text)?;
+    let bench = Bench::new(&calm, catch);
+    let default_budget = if calm.catalog.uses_processes() { BUDGET_WITH_PROCESSES } else { BUDGET };
+    let budget = arguments.budget.unwrap_or(default_budget);
+    let mut result = match &arguments.schedule {
+        Some(case) => {
+            let error = |reason| environment.usage_error(&format!("--schedule {case}: {reason}"));
+            bench.validate(case).map_err(error)?;
+            repeat(&bench, case)
+        }
+        None => search(&bench, budget, arguments.jobs),
+    };
+    if is_interrupted() {
+        environment.eprint("interrupted: some schedules were not tried\n");
+    }
+
+    let mut findings = Vec::new();
+    for (case, cause) in std::mem::take(&mut result.findings) {
+        findings.push(show(environment, &bench, case, cause, catch)?);
+    }
+    findings.sort_by_key(|it| (it.is_warning, it.cause.property != NO_NEW_ERRORS));
+    let report = Report { arguments, plan: &plan, bench: &bench, budget, result, findings };
+    environment.print(&match environment.format {
+        Format::Human => report.text(),
+        Format::Json | Format::Jsonl => format!("{}\n", report.json()),
+    });
+    environment.ci.add(vec![report.suite()]);
+    let saved =
+        arguments.output.as_ref().map_or(Ok(()), |file| save(environment, &report, file, catch));
+    Ok(report.exit_code().or_secondary(saved.err().unwrap_or(Code::AsExpected)))
+}
+
+/// Returns the override that lets a scenario omit `checks`. Loading reports any error of the file.
+fn missing_checks(path: &Path) -> Vec<Override> {
+    let lacks_checks = || {
+        let file = scenario_files(&[path.to_owned()]).ok()?.pop()?;
+        let text = embedded::read(&file).ok()?;
+        Some(SyntaxTree::parse(&text).ok()?.root.field(&text, "checks").is_none())
+    };
+    Vec::from_iter((lacks_checks() == Some(true)).then(|| ("checks".to_owned(), "[]".to_owned())))
+}
+
+fn load_generated(environment: &Environment<'_>, name: &str, text: String) -> Result<Plan, Code> {
+    load(environment.registry, name, &EditedText::new(text)).map_err(|error| {
+        let first = error.mistakes.first().map_or("", |mistake| &mistake.message);
+        environment.report_internal_error(&format!(
+            "a scenario that `race` has written does not load: {first}"
+        ))
+    })
+}
+
+fn search(bench: &Bench<'_>, budget: u64, jobs: Option<u16>) -> RaceResult {
+    let threads = ThreadPool {
+        count: thread_count(jobs),
+        deadline: None,
+        jobs_min: 0,
+        interrupted: &INTERRUPTED,
+    };
+    let style =
+        ProgressStyle::with_template("trying schedules {wide_bar} {pos} of at most {len} runs");
+    let bar = ProgressBar::with_draw_target(Some(budget), ProgressDrawTarget::stderr())
+        .with_style(style.expect("the template is valid"));
+    let on_progress = |runs| {
+        if PROGRESS_DELAY <= bar.elapsed() {
+            bar.set_position(runs);
+        }
+    };
+    let result = race::race(bench, budget, &threads, &on_progress);
+    bar.finish_and_clear();
+    result
+}
+
+fn repeat(bench: &Bench<'_>, case: &Case) -> RaceResult {
+    let trial = bench.try_all(std::slice::from_ref(case)).remove(0);
+    let stage = if case.interference.crash.is_some() { Stage::Crashes } else { Stage::Holds };
+    RaceResult {
+        findings: trial.causes.into_iter().map(|cause| (case.clone(), cause)).collect(),
+        participants: case.participants().count(),
+        tried: [(stage, 1)].into(),
+        runs: trial.runs,
+        masked: trial.masked,
+        doubts: Vec::from_iter(trial.undecided),
+        ..RaceResult::default()
+    }
+}
+
+/// Runs the scenario of a case in full.
+fn record(
+    environment: &Environment<'_>,
+    bench: &Bench<'_>,
+    case: &Case,
+    catch: &PanicCatcher,
+) -> Result<Run, Code> {
+    let text = bench.scenario(case, &[]).expect("the paths are in the text");
+    let plan = load_generated(environment, &bench.plan.name, text)?;
+    Ok(displayed(CapturedRun::of(&plan, SEED, catch)))
+}
+
+fn show(
+    environment: &Environment<'_>,
+    bench: &Bench<'_>,
+    case: Case,
+    cause: Cause,
+    catch: &PanicCatcher,
+) -> Result<Finding, Code> {
+    let run = record(environment, bench, &case, catch)?;
+    let shows_it = |result: &&CheckResult| {
+        let is_exception = (result.property, cause.property) == (PANIC, NO_NEW_ERRORS);
+        matches!(result.verdict, Verdict::Violated(_))
+            && (result.property == cause.property || is_exception)
+    };
+    let result = run.judgements.iter().find(shows_it).cloned();
+    let is_warning =
+        cause.follows_crash && bench.system().race.settings.crashes == CrashFindings::Warn;
+    Ok(Finding { case, cause, is_warning, run, result })
+}
+
+fn save(
+    environment: &Environment<'_>,
+    report: &Report<'_>,
+    file: &Path,
+    catch: &PanicCatcher,
+) -> Result<(), Code> {
+    let first = report.findings.first().map(|finding| &finding.case);
+    let Some(case) = report.arguments.schedule.as_ref().or(first) else {
+        environment.eprint(&format!("{} was not written: there is no finding\n", file.display()));
+        return Ok(());
+    };
+    let mut violated =
+        violated_properties(&record(environment, report.bench, case, catch)?.judgements);
+    violated.retain(|property| *property != PANIC);
+    let text = report.bench.scenario(case, &violated).expect("the paths are in the text");
+    environment.write_scenario(file, &text).map_err(|error| environment.usage_error(&error))?;
+    let file = shell_path(file);
+    environment.eprint(&format!(
+        "wrote {file}; find a repair with: splitbrain why {file}{}\n",
+        program_flags()
+    ));
+    Ok(())
+}
+
+impl Report<'_> {
+    fn exit_code(&self) -> Code {
+        let Self { findings, result, .. } = self;
+        match findings.iter().any(|finding| !finding.is_warning) {
+            _ if findings.iter().any(|finding| finding.result.is_none()) && !is_interrupted() => {
+                Code::Diverged
+            }
+            true => Code::NotAsExpected,
+            false if result.participants == 0 => Code::NothingToRun,
+            false if result.doubts.is_empty() && !is_interrupted() => Code::AsExpected,
+            false => Code::Inconclusive,
+        }
+    }
+
+    /// Returns the command that repeats a case.
+    fn command(&self, case: &Case) -> String {
+        let Arguments { path, sets, .. } = self.arguments;
+        let id = shell_quote(&case.to_string());
+        format!(
+            "splitbrain race {}{} --schedule {id}{}",
+            shell_path(path),
+            set_flags(sets),
+            program_flags()
+        )
+    }
+}

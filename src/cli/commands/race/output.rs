@@ -1,0 +1,323 @@
+//! The output of `race`: text, JSON, and the suite of the CI reports.
+//!
+//! All three are built from the same sentences, so a pipeline shows what the terminal does.
+
+use super::{Finding, Report};
+use crate::{
+    base::text::{
+        diagnostic::position, plural::plural, sanitize::sanitize, wrap::paragraph_within,
+    },
+    checkers::{
+        Verdict,
+        serial::{self, ALL_OR_NOTHING, IGNORED_BY_DEFAULT},
+    },
+    cli::{
+        prelude::*,
+        support::ci::{CiCase, CiFailure, CiOutcome, CiSuite, line_of},
+    },
+    report::story::{Faults, Length, Story, can_explain},
+    search::race::{Participant, Stage},
+};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The width of the output, and that of its labels.
+const WIDTH: usize = 100;
+const LABEL_WIDTH: usize = 10;
+/// The number of names or reasons that a line lists.
+const LISTED_MAX: usize = 8;
+
+const NOT_REPEATED: &str = "the violation did not occur when its schedule was run again, so the \
+                            system is not deterministic; `splitbrain sweep` finds the first difference";
+
+/// Formats a paragraph under a label.
+fn labelled(label: &str, text: &str) -> String {
+    let lines = paragraph_within(&sanitize(text), &" ".repeat(LABEL_WIDTH), WIDTH);
+    format!("{label:LABEL_WIDTH$}{}\n", lines.trim_start())
+}
+
+fn listed(items: impl IntoIterator<Item = impl ToString>, separator: &str) -> Option<String> {
+    let mut items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    if LISTED_MAX < items.len() {
+        let more = items.split_off(LISTED_MAX).len();
+        items.push(format!("and {more} more"));
+    }
+    (!items.is_empty()).then(|| items.join(separator))
+}
+
+fn stage_name(stage: Stage) -> (&'static str, &'static str) {
+    match stage {
+        Stage::Holds => ("holds", "with a hold"),
+        Stage::Crashes => ("crashes", "with a crash"),
+        Stage::LaterStates => ("later_states", "from later states"),
+        Stage::Triples => ("triples", "of three actors"),
+    }
+}
+
+/// Formats counts as `30 schedules: 24 with a hold, 6 with a crash`.
+fn describe_counts(counts: &BTreeMap<Stage, u64>) -> String {
+    let total = plural(counts.values().sum::<u64>(), "schedule");
+    let parts = counts.iter().map(|(stage, count)| format!("{count} {}", stage_name(*stage).1));
+    listed(parts, ", ").map_or_else(|| total.clone(), |parts| format!("{total} ({parts})"))
+}
+
+impl Finding {
+    fn story(&self) -> Option<Story> {
+        Story::about(&self.run, self.result.as_ref()?, Faults::Nearby)
+            .filter(|_| can_explain(&self.run))
+    }
+
+    fn message(&self) -> String {
+        match self.result.as_ref().map(|result| &result.verdict) {
+            // An exception's traceback follows its first line.
+            Some(Verdict::Violated(witness)) => {
+                witness.sentence.lines().next().unwrap_or_default().to_owned()
+            }
+            _ => NOT_REPEATED.to_owned(),
+        }
+    }
+
+    fn steps(&self) -> Vec<String> {
+        let Some(story) = self.story() else { return Vec::new() };
+        story.step_lines(Length::Whole).map(|(_, line)| line).collect()
+    }
+}
+
+impl Report<'_> {
+    /// Describes the actors of a finding, with the numbers that its story gives them.
+    fn actors(&self, finding: &Finding) -> Vec<String> {
+        let mut number = 0;
+        let describe = |(position, participant): (usize, Participant)| {
+            let text = self.bench.sample.describe(participant);
+            let when = if position < finding.case.state.before.len() { " beforehand" } else { "" };
+            if let Participant::Request(_) = participant {
+                number += 1;
+                format!("#{number} {text}{when}")
+            } else {
+                format!("{text}{when}")
+            }
+        };
+        let mut actors: Vec<String> =
+            finding.case.participants().enumerate().map(describe).collect();
+        actors.extend(
+            finding.case.state.refusing.map(|operation| format!("{operation} refuses every call")),
+        );
+        actors
+    }
+
+    fn finding_text(&self, finding: &Finding) -> String {
+        let label = if finding.is_warning { "warning" } else { "VIOLATED" };
+        let mut text =
+            labelled(label, &format!("{}: {}", finding.cause.property, finding.message()));
+        text += &labelled("actors", &self.actors(finding).join("; "));
+        text.extend(finding.steps().iter().map(|line| format!("  {line}\n")));
+        if let Some(acceptance) = &finding.cause.acceptance {
+            text +=
+                &labelled("intended", &format!("if so, write `race: ({acceptance})` in `System`"));
+        }
+        text + &format!("{:LABEL_WIDTH$}{}\n", "again", self.command(&finding.case))
+    }
+
+    /// Lists the ignored names. Those of the default count only if the system has such a table.
+    fn ignored(&self) -> Vec<&str> {
+        let system = self.bench.system();
+        let by_default = IGNORED_BY_DEFAULT
+            .into_iter()
+            .filter(|name| system.table_shape((*name).into()).is_some());
+        system.race.settings.ignore.iter().map(String::as_str).chain(by_default).collect()
+    }
+
+    /// Lists what the scenario has and no schedule has tested.
+    fn left_out(&self) -> Vec<String> {
+        let mut left_out = Vec::new();
+        let system = self.plan.catalog.blueprint().expect("only a system is raced");
+        if !self.plan.setup.rules.is_empty()
+            || self.plan.setup.script.chaos.is_some()
+            || !system.restores.is_empty()
+        {
+            left_out.push("the scenario's faults".to_owned());
+        }
+        if !system.architecture.deploys.is_empty() {
+            left_out.push("the versions before its deploys".to_owned());
+        }
+        if let Some(handlers) = listed(self.bench.uncalled_handlers(), ", ") {
+            left_out.push(format!("{handlers}, which the workload never reaches"));
+        }
+        if let Some(properties) = listed(&self.result.inapplicable, ", ") {
+            left_out.push(format!(
+                "{properties}, wherever the same requests violate it one at a time too"
+            ));
+        }
+        left_out
+    }
+
+    fn untried(&self) -> Option<String> {
+        let result = &self.result;
+        let schedules = (!result.untried.is_empty()).then(|| describe_counts(&result.untried));
+        let states =
+            (0 < result.unexamined_states).then(|| plural(result.unexamined_states, "later state"));
+        let untried = listed(schedules.into_iter().chain(states), " and ")?;
+        Some(format!("{untried}; raise `--budget` above {}", self.budget))
+    }
+
+    fn conclusion(&self) -> (&'static str, String) {
+        let warnings = self.findings.iter().filter(|finding| finding.is_warning).count();
+        let failures = self.findings.len() - warnings;
+        let and_warnings = match warnings {
+            0 => String::new(),
+            _ => format!(
+                ", and {} about crashes; `race: (crashes: Fail)` makes those fail",
+                plural(warnings, "warning")
+            ),
+        };
+        match self.exit_code() {
+            Code::AsExpected => {
+                let limit = "Code that is wrong even one request at a time passes too";
+                ("holds", format!("found no race{and_warnings}. {limit}."))
+            }
+            Code::NothingToRun => {
+                ("undecided", "the workload sends no request, and no timer ticks".to_owned())
+            }
+            Code::Inconclusive => (
+                "undecided",
+                listed(&self.result.doubts, "; ")
+                    .unwrap_or("the search was interrupted".to_owned()),
+            ),
+            _ => (
+                "failed",
+                format!(
+                    "{}{and_warnings}; `--output FILE` saves one for `why`",
+                    plural(failures, "finding")
+                ),
+            ),
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let result = &self.result;
+        let mut text = format!(
+            "{}: concurrent requests against their serial orders\n\n",
+            sanitize(&self.plan.title)
+        );
+        for finding in &self.findings {
+            text += &self.finding_text(finding);
+            text += "\n";
+        }
+
+        let (verdict, conclusion) = self.conclusion();
+        let tried = format!(
+            "{} of {}, in {}",
+            describe_counts(&result.tried),
+            plural(result.participants, "actor"),
+            plural(result.runs, "run")
+        );
+        let doubts = result.doubts.iter().filter(|_| verdict != "undecided");
+        let lines = [
+            ("tried", Some(tried)),
+            ("untried", self.untried()),
+            ("masked", listed(&result.masked, ", ")),
+            ("ignored", listed(self.ignored(), ", ")),
+            ("left out", listed(self.left_out(), "; ")),
+            ("unknown", listed(doubts.chain(&result.remarks), "; ")),
+            (verdict, Some(conclusion)),
+        ];
+        text.extend(lines.iter().filter_map(|(label, line)| Some(labelled(label, line.as_ref()?))));
+        text
+    }
+
+    pub(super) fn json(&self) -> Value {
+        let result = &self.result;
+        let counts = |counts: &BTreeMap<Stage, u64>| -> Value {
+            counts.iter().map(|(stage, count)| (stage_name(*stage).0, *count)).collect()
+        };
+        let finding = |finding: &Finding| {
+            json!({
+                "property": finding.cause.property,
+                "severity": if finding.is_warning { "warning" } else { "error" },
+                "message": finding.message(),
+                "subjects": finding.cause.subjects,
+                "actors": self.actors(finding),
+                "story": finding.steps(),
+                "acceptance": finding.cause.acceptance,
+                "schedule": finding.case.to_string(),
+                "command": self.command(&finding.case),
+            })
+        };
+        json!({
+            "schema": "splitbrain.race/1",
+            "scenario": self.arguments.path.display().to_string(),
+            "verdict": self.conclusion().0,
+            "findings": self.findings.iter().map(finding).collect::<Vec<_>>(),
+            "actors": result.participants,
+            "runs": result.runs,
+            "budget": self.budget,
+            "tried": counts(&result.tried),
+            "untried": counts(&result.untried),
+            "unexamined_states": result.unexamined_states,
+            "masked": result.masked,
+            "ignored": self.ignored(),
+            "left_out": self.left_out(),
+            "doubts": result.doubts,
+            "remarks": result.remarks,
+        })
+    }
+
+    /// Has a case for each failure, and for each of the three properties that has none.
+    pub(super) fn suite(&self) -> CiSuite {
+        let (warnings, failures): (Vec<&Finding>, Vec<&Finding>) =
+            self.findings.iter().partition(|it| it.is_warning);
+        let failed = |finding: &&Finding| CiCase {
+            name: format!("{}: {}", finding.cause.property, finding.cause.subjects.join(", ")),
+            line: self.line_of(finding),
+            outcome: CiOutcome::CiFailure(CiFailure {
+                message: finding.message(),
+                trace: finding.steps().join("\n"),
+                reproduce: self.command(&finding.case),
+                artifacts: None,
+            }),
+        };
+        let mut cases: Vec<CiCase> = failures.iter().map(failed).collect();
+
+        let (_, conclusion) = self.conclusion();
+        for property in serial::ENTRY.properties.iter().map(|property| property.name) {
+            let is_of = |finding: &&Finding| finding.cause.property == property;
+            let outcome = match self.exit_code() {
+                _ if failures.iter().any(is_of) => continue,
+                _ if warnings.iter().any(is_of) => {
+                    CiOutcome::Skipped("violated, which is only a warning".to_owned())
+                }
+                Code::AsExpected | Code::NotAsExpected => CiOutcome::Passed,
+                _ if property == ALL_OR_NOTHING => CiOutcome::Skipped(conclusion.clone()),
+                _ => CiOutcome::Undecided(conclusion.clone()),
+            };
+            cases.push(CiCase { name: property.to_owned(), line: 1, outcome });
+        }
+
+        let warning = |it: &&Finding| {
+            format!("{}: {}; {}", it.cause.property, it.message(), self.command(&it.case))
+        };
+        let untried = self.untried().map(|untried| format!("untried: {untried}"));
+        CiSuite {
+            scenario: self.arguments.path.display().to_string(),
+            variant: String::new(),
+            title: self.plan.title.clone(),
+            seeds: plural(self.result.tried.values().sum::<u64>(), "schedule"),
+            cases,
+            warnings: warnings.iter().map(warning).chain(untried).collect(),
+        }
+    }
+
+    /// Returns the line of a violated check of the scenario, or else that of the interrupted handler.
+    fn line_of(&self, finding: &Finding) -> usize {
+        let interference = &finding.case.interference;
+        let point = interference.holds.first().or(interference.crash.as_ref());
+        let mut handlers =
+            self.plan.catalog.blueprint().into_iter().flat_map(|system| &system.code.handlers);
+        match handlers.find(|handler| point.is_some_and(|point| point.handler == handler.name)) {
+            Some(handler) if serial::is_property(finding.cause.property) => {
+                position(&self.plan.text, handler.span.start).0
+            }
+            _ => line_of(self.plan, finding.cause.property),
+        }
+    }
+}

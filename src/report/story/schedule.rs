@@ -1,0 +1,131 @@
+//! Finds the steps of a schedule whose outcome no serial order has.
+//!
+//! ```text
+//!   the executions of `together` ──▶ their accesses to the tables that differ, or that they share
+//! ```
+//!
+//! A schedule has a few executions, all of which take part, so no slice is needed.
+
+use super::{
+    CITED, Candidate, Exposure, Subject,
+    activity::{Activity, Place},
+    executions::Execution,
+};
+use crate::{
+    base::symbol::Symbol,
+    engine::observe::work::{ActionEffect, Input, Work, WorkNote},
+    report::prelude::*,
+};
+
+/// The distances of the steps: one that decides the outcome, one that touches what another execution
+/// does, and any other.
+const DECIDING: u32 = 1;
+const SHARED: u32 = 2;
+const OTHER: u32 = 4;
+
+pub(super) fn subject(run: &Run, property: &str) -> Subject {
+    let activity = Activity::of(run);
+    let differing = &run.finding(property).names;
+    let indexes = 0..activity.executions.len();
+    let racers: Vec<usize> = indexes
+        .clone()
+        .filter(|it| points(run, &activity.executions[*it]).next().is_some())
+        .collect();
+    // Those of `after` may show the damage, as a read of a stale cache does.
+    let is_involved = |index: &usize| racers.first().is_some_and(|first| first <= index);
+
+    let mut subject = Subject { is_complete: true, ..Subject::default() };
+    for index in indexes.filter(is_involved) {
+        let execution = &activity.executions[index];
+        let offset = if racers.contains(&index) { 0 } else { OTHER };
+        let mut add = |step: Step, distance: u32| {
+            if offset == 0 || distance <= DECIDING {
+                subject.candidates.push(Candidate {
+                    execution: Some(index),
+                    ..step.at_distance(distance + offset)
+                });
+            }
+        };
+
+        if !matches!(execution.input, Input::Request | Input::Tick | Input::Saga) {
+            add(activity.start_step(index), OTHER - 1);
+        }
+        for place in activity.places(index) {
+            let distance = distance(&activity, place, &racers, differing);
+            let steps = activity.action_steps(place).into_iter();
+            for step in
+                steps.filter(|step| distance.is_some() && !activity.is_short_wait(place, step))
+            {
+                add(step, distance.unwrap_or(OTHER));
+            }
+        }
+        for note in points(run, execution)
+            .filter(|note| matches!(note.work, Work::Passed(it) if it.is_held))
+        {
+            let text = format!("{} is held", activity.actor(execution));
+            let step = Step::new(StepKind::Action, note.at, Some(execution.node), &text);
+            add(Step { event: Some(note.event), operation: execution.request(), ..step }, DECIDING);
+        }
+        if let Some(step) = activity.end_step(index) {
+            let has_succeeded = matches!(execution.end, Some((_, None)));
+            add(step, if has_succeeded { OTHER + 1 } else { CITED });
+        }
+
+        if racers.contains(&index) {
+            subject.exposures.push(Exposure::new(
+                execution.node,
+                execution.start.at,
+                activity.end_of(execution),
+            ));
+            subject.executions.push(index);
+            subject.handlers.push(execution.name);
+        }
+    }
+    subject
+}
+
+/// Returns the notes of the places at which an execution could be held.
+fn points<'r>(
+    run: &'r Run,
+    execution: &Execution<'_>,
+) -> impl Iterator<Item = &'r WorkNote> + use<'r> {
+    let node = execution.node;
+    let task =
+        if let Work::Started { task, .. } = execution.start.work { Some(task) } else { None };
+    run.counters.work.iter().filter(move |note| {
+        note.node == node && matches!(note.work, Work::Passed(point) if Some(point.task) == task)
+    })
+}
+
+/// Returns `None` for an action that tells nothing.
+fn distance(
+    activity: &Activity<'_>,
+    place: Place,
+    racers: &[usize],
+    differing: &[Symbol],
+) -> Option<u32> {
+    let performed = activity.action(place);
+    let stores = |place: Place| -> Vec<Symbol> {
+        let action = activity.action(place).action;
+        let selections = action.reads.iter().chain(&action.writes);
+        action.tables.iter().copied().chain(selections.map(|it| it.store)).collect()
+    };
+    let own = stores(place);
+    let others = racers.iter().filter(|it| **it != place.0).flat_map(|it| activity.places(*it));
+    let mut rivals = others.filter(|other| {
+        performed.action.kind != ActionEffect::Read
+            || activity.action(*other).action.kind != ActionEffect::Read
+    });
+
+    match performed.action.kind {
+        ActionEffect::Read if !racers.contains(&place.0) && performed.rows() == Some(0) => None,
+        _ if differing.contains(&activity.executions[place.0].name) => Some(DECIDING),
+        _ if performed.has_failed() || performed.blocked.is_some() => Some(DECIDING),
+        _ if own.iter().any(|store| differing.contains(store)) => Some(DECIDING),
+        _ if rivals.any(|other| stores(other).iter().any(|it| own.contains(it))) => Some(SHARED),
+        _ if !performed.action.starts.is_empty() => Some(SHARED),
+        ActionEffect::Commit => Some(OTHER - 1),
+        ActionEffect::Compute => None,
+        _ => Some(OTHER),
+    }
+}

@@ -1,0 +1,232 @@
+//! Enumerates the schedules that can matter, from the profiles of the actors.
+//!
+//! ```text
+//!   A alone     held at each site, so that its own jobs overtake it
+//!   A, B        A held before each access that conflicts with B, which then runs to its end
+//!               both held before statements that commit by themselves, which then run at once
+//!   A, B, C     the same with two others
+//! ```
+//!
+//! The first actor runs up to its hold as it did alone, so its sites are exact.
+
+use super::{
+    Bench, Case, Participant,
+    case::{Interference, State},
+    profile::{Footprint, Profile, Site},
+};
+use crate::blueprint::{architecture::ComponentKind, schedule::Point};
+use std::collections::BTreeMap;
+
+/// The number of schedules in one job. Each job repeats the serial runs of its actors.
+const JOB_SIZE_MAX: usize = 32;
+/// The number of the workload's first requests that later states begin with, at most.
+const OPENING_MAX: usize = 6;
+
+pub(super) type Profiles = BTreeMap<Participant, Profile>;
+/// Tells whether a list of actors is to be tried.
+type Filter<'a> = dyn Fn(&[Participant]) -> bool + 'a;
+
+/// The schedules that have the same actors, and so the same serial runs.
+#[derive(Clone)]
+pub(super) struct Group {
+    state: State,
+    pub(super) together: Vec<Participant>,
+    pub(super) interferences: Vec<Interference>,
+}
+
+impl Group {
+    fn new(
+        state: &State,
+        together: &[Participant],
+        interferences: Vec<Interference>,
+    ) -> Option<Self> {
+        (!interferences.is_empty()).then(|| Self {
+            state: state.clone(),
+            together: together.to_vec(),
+            interferences,
+        })
+    }
+
+    pub(super) fn has_holds(&self) -> bool {
+        self.interferences.iter().any(|interference| !interference.holds.is_empty())
+    }
+
+    pub(super) fn into_jobs(self) -> Vec<Self> {
+        let chunks = self.interferences.chunks(JOB_SIZE_MAX);
+        chunks.filter_map(|chunk| Self::new(&self.state, &self.together, chunk.to_vec())).collect()
+    }
+
+    pub(super) fn cases(&self) -> Vec<Case> {
+        let case = |interference: &Interference| Case {
+            state: self.state.clone(),
+            together: self.together.clone(),
+            interference: interference.clone(),
+        };
+        self.interferences.iter().map(case).collect()
+    }
+}
+
+fn hold(points: &[Point]) -> Interference {
+    Interference { holds: points.to_vec(), crash: None }
+}
+
+/// Returns the sites at which a hold lets others change what the next access finds. A hold before a
+/// client's request has done anything would give a serial order.
+fn conflicting_sites<'p>(
+    profile: &'p Profile,
+    others: &'p Footprint,
+) -> impl Iterator<Item = &'p Site> {
+    let first = profile.sites.first().map(|site| site.point);
+    profile.sites.iter().filter(move |site| {
+        let conflicts =
+            |footprint: &Footprint| footprint.is_empty() || footprint.conflicts_with(others);
+        Some(site.point) != first
+            && site.next.as_ref().is_some_and(|next| conflicts(&next.footprint))
+    })
+}
+
+/// Returns the groups of lone actors, of actors with their copies, and of the other pairs.
+pub(super) fn holds(
+    bench: &Bench<'_>,
+    state: &State,
+    profiles: &Profiles,
+    is_wanted: &Filter<'_>,
+) -> Vec<Group> {
+    let mut groups = Vec::new();
+    for (actor, profile) in
+        profiles.iter().filter(|(it, profile)| profile.has_jobs() && is_wanted(&[**it]))
+    {
+        let sites = profile.sites.iter().skip(1).filter(|site| site.next.is_some());
+        groups.extend(Group::new(
+            state,
+            &[*actor],
+            sites.map(|site| hold(&[site.point])).collect(),
+        ));
+    }
+
+    let copies = profiles.keys().filter(|it| bench.can_overlap_itself(**it)).map(|it| [*it, *it]);
+    let pairs = profiles.keys().flat_map(|one| profiles.keys().map(move |other| [*one, *other]));
+    for pair @ [first, second] in copies.chain(pairs.filter(|[one, other]| one != other)) {
+        let [held, other] = pair.map(|actor| &profiles[&actor]);
+        if !held.footprint.conflicts_with(&other.footprint) || !is_wanted(&pair) {
+            continue;
+        }
+        // A reader is bound to see the state between a request and its jobs.
+        let only_reads =
+            !other.footprint.has_writes() && !bench.has_component(ComponentKind::Cache);
+        let sites = conflicting_sites(held, &other.footprint)
+            .filter(|site| !(site.is_of_job && only_reads));
+        let mut interferences: Vec<Interference> = sites.map(|site| hold(&[site.point])).collect();
+        if first <= second {
+            interferences.extend(simultaneous(held, other));
+        }
+        groups.extend(Group::new(state, &pair, interferences));
+    }
+    groups
+}
+
+/// A statement that commits by itself has no site between its read and its commit, so two of them
+/// must start at the same moment to miss each other.
+fn simultaneous(first: &Profile, second: &Profile) -> Vec<Interference> {
+    let autocommits = |profile: &Profile| -> Vec<(Point, Footprint)> {
+        let access = |site: &Site| {
+            Some((site.point, site.next.clone().filter(|it| it.is_autocommit)?.footprint))
+        };
+        profile.sites.iter().filter_map(access).collect()
+    };
+    let mut interferences = Vec::new();
+    for (one, footprint) in autocommits(first) {
+        for (other, _) in autocommits(second).iter().filter(|(_, it)| it.conflicts_with(&footprint))
+        {
+            let execution = other.execution + first.executions_of(other.handler);
+            interferences.push(hold(&[one, Point { execution, ..*other }]));
+        }
+    }
+    interferences
+}
+
+/// Returns a crash after each commit and each external effect of each actor.
+pub(super) fn crashes(state: &State, profiles: &Profiles, is_wanted: &Filter<'_>) -> Vec<Group> {
+    let group = |(actor, profile): (&Participant, &Profile)| {
+        let sites = profile.sites.iter().filter(|site| site.follows_effect && is_wanted(&[*actor]));
+        let crash = |site: &Site| Interference { holds: Vec::new(), crash: Some(site.point) };
+        Group::new(state, &[*actor], sites.map(crash).collect())
+    };
+    profiles.iter().filter_map(group).collect()
+}
+
+/// Lists the triples in which each of the two others conflicts with some actor.
+pub(super) fn triples(profiles: &Profiles) -> impl Iterator<Item = Group> {
+    let pairs =
+        move || profiles.iter().flat_map(move |one| profiles.iter().map(move |other| (one, other)));
+    let conflict = |one: &Profile, other: &Profile| one.footprint.conflicts_with(&other.footprint);
+    let conflicting = pairs().filter(move |((_, first), (_, second))| conflict(first, second));
+    conflicting.flat_map(move |((first, held), (second, other))| {
+        profiles.iter().filter_map(move |(third, last)| {
+            let together = [*first, *second, *third];
+            let is_tick = |actor: &&Participant| matches!(actor, Participant::Tick(_));
+            // Two ticks need two instances, which pairs have tried.
+            if !conflict(last, held) && !conflict(last, other)
+                || 1 < together.iter().filter(is_tick).count()
+            {
+                return None;
+            }
+            let mut others = other.footprint.clone();
+            others.add(&last.footprint);
+            let is_tried = |site: &&Site| {
+                !site.is_of_job || other.footprint.has_writes() && last.footprint.has_writes()
+            };
+            let sites = conflicting_sites(held, &others).filter(is_tried);
+            Group::new(
+                &State::default(),
+                &together,
+                sites.map(|site| hold(&[site.point])).collect(),
+            )
+        })
+    })
+}
+
+/// Lists the later states, each with the actors that may act differently in it: after each actor,
+/// after what a failing request probably needs, with each refusal of a provider, and after the
+/// workload's first requests.
+pub(super) fn later_states(
+    bench: &Bench<'_>,
+    participants: &[Participant],
+    initial: &Profiles,
+) -> Vec<(State, Participant)> {
+    let after = |before: Vec<Participant>| State { before, refusing: None };
+    let mut jobs = Vec::new();
+    for (actor, profile) in
+        initial.iter().filter(|(_, profile)| profile.has_worked && profile.footprint.has_writes())
+    {
+        let affected =
+            initial.iter().filter(|(_, other)| other.footprint.conflicts_with(&profile.footprint));
+        jobs.extend(affected.map(|(other, _)| (after(vec![*actor]), *other)));
+    }
+
+    let mut add_all = |state: State, further: &[Participant]| {
+        jobs.extend(participants.iter().chain(further).map(|actor| (state.clone(), *actor)));
+    };
+    for (actor, _) in initial.iter().filter(|(_, profile)| !profile.has_worked) {
+        if let Participant::Request(index) = *actor {
+            add_all(after(bench.sample.preparation(index)), &[]);
+        }
+    }
+    for length in 2..=OPENING_MAX.min(bench.sample.len()) {
+        let request = |index| Participant::Request(bench.sample.first_like(index));
+        let next: Vec<Participant> = (length..bench.sample.len()).take(2).map(request).collect();
+        add_all(after((0..length).map(request).collect()), &next);
+    }
+
+    for operation in bench.system().race.operations.iter().filter(|operation| operation.may_refuse)
+    {
+        let callers =
+            initial.iter().filter(|(_, profile)| profile.footprint.writes_to(operation.name));
+        let state = State { before: Vec::new(), refusing: Some(operation.name) };
+        jobs.extend(callers.map(|(actor, _)| (state.clone(), *actor)));
+    }
+
+    let mut seen = std::collections::BTreeSet::new();
+    jobs.retain(|job| job.0 != State::default() && seen.insert(job.clone()));
+    jobs
+}

@@ -1,0 +1,186 @@
+//! Chooses the requests that race, from one fault-free run of the workload.
+//!
+//! ```text
+//!   all requests ──▶ for each handler: the first ones, and those that share the most values with others
+//! ```
+//!
+//! No request is invented or changed, so each could come from the scenario's own clients.
+
+use super::Participant;
+use crate::{
+    base::{fields::Fields, symbol::Symbol},
+    blueprint::{Blueprint, schedule::Actor},
+    checkers::serial::Outcome,
+    engine::events::custom::{FactDecoder, ValueRole},
+    scenario::schedules::{EVENTS_MAX, SEED},
+    search::{block::PanicCatcher, prelude::*},
+    vocabulary::{calls::Call, sentences::describe_event},
+};
+
+/// The number of the workload's requests that are looked at.
+const SAMPLE_MAX: usize = 2_000;
+/// All distinct requests of a handler take part if it has no more than this.
+const FEW: usize = 4;
+/// The number of earlier requests that prepare one that fails by itself.
+const PREPARATIONS_MAX: usize = 4;
+
+/// The requests of the workload, in the order in which they were sent.
+pub(crate) struct Sample {
+    pub(super) requests: Vec<Request>,
+    /// The handlers that have started.
+    handlers: Set<&'static str>,
+}
+
+pub(super) struct Request {
+    handler: Symbol,
+    fields: Fields,
+    /// In scenario syntax.
+    pub(super) written: String,
+    /// The number of its operation.
+    number: u32,
+    /// The index of its entry in the workload.
+    stream: Option<usize>,
+}
+
+impl Request {
+    /// Counts the equal values, and twice those that have the same name too.
+    fn affinity(&self, other: &Self) -> usize {
+        let pairs = self.fields.iter().flat_map(|own| other.fields.iter().map(move |it| (own, it)));
+        let equal = pairs.filter(|(own, other)| own.1 == other.1);
+        equal.map(|(own, other)| 1 + usize::from(own.0 == other.0)).sum()
+    }
+
+    fn shares_a_field(&self, other: &Self) -> bool {
+        self.fields.iter().any(|(name, value)| other.fields.get(name) == Some(value))
+    }
+}
+
+impl Sample {
+    /// An exception of a program ends the run, and leaves the requests up to it.
+    pub(crate) fn of(plan: &Plan, catch: &PanicCatcher) -> Self {
+        let mut runner = plan.runner();
+        runner.set_event_limit(EVENTS_MAX);
+        let mut run = None;
+        _ = catch(&mut || run = Some(runner.run_with_signals(SEED)));
+        let run = run.unwrap_or_else(|| runner.so_far(SEED));
+
+        let streams = plan.setup.workload.streams();
+        let requests = FactDecoder::all(&run.signals).filter_map(|value| {
+            let ValueRole::Asks(op) = value.role else { return None };
+            let Call { to, fields } = value.said.decode()?;
+            let client = run.history.iter().find(|entry| entry.op == op)?.client;
+            let stream = streams.iter().position(|stream| stream.clients.contains(&client.0));
+            let written = plan.catalog.value(&value.said)?.written();
+            Some(Request { handler: to, fields, written, number: op.0, stream })
+        });
+        let requests = requests.take(SAMPLE_MAX).collect();
+        let outcome = Outcome::of(&run.signals, &plan.catalog);
+        Self { requests, handlers: outcome.executions.iter().map(|it| it.handler).collect() }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.requests.len()
+    }
+
+    pub(super) fn participant(&self, actor: Actor) -> Option<Participant> {
+        match actor {
+            Actor::Request(number) => {
+                self.requests.iter().position(|it| it.number == number).map(Participant::Request)
+            }
+            Actor::Tick(handler) => Some(Participant::Tick(handler)),
+        }
+    }
+
+    pub(super) fn has_run(&self, handler: Symbol) -> bool {
+        self.handlers.contains(handler.as_str())
+    }
+
+    pub(super) fn handler(&self, participant: Participant) -> Symbol {
+        match participant {
+            Participant::Request(index) => self.requests[index].handler,
+            Participant::Tick(handler) => handler,
+        }
+    }
+
+    pub(super) fn describe_handlers(&self, participants: &[Participant]) -> String {
+        let names = participants.iter().map(|it| self.handler(*it).as_str());
+        names.collect::<Vec<_>>().join(" with ")
+    }
+
+    /// Describes a request with its fields, or a tick.
+    pub(crate) fn describe(&self, participant: Participant) -> String {
+        match participant {
+            Participant::Request(index) => {
+                let Request { handler, fields, .. } = &self.requests[index];
+                describe_event(handler.as_str(), fields.iter())
+            }
+            Participant::Tick(handler) => format!("a tick of {handler}"),
+        }
+    }
+
+    /// Returns the index of the first request that equals this one.
+    pub(super) fn first_like(&self, index: usize) -> usize {
+        let is_equal = |other: &Request| other.written == self.requests[index].written;
+        self.requests.iter().position(is_equal).expect("it equals itself")
+    }
+
+    /// Returns the chosen requests, and a tick of each timer.
+    pub(super) fn participants(&self, system: &Blueprint) -> Vec<Participant> {
+        let mut seen = Set::new();
+        let mut by_handler = Table::<&str, Vec<usize>>::new();
+        for (index, request) in self.requests.iter().enumerate() {
+            if seen.insert(&request.written) {
+                by_handler.entry_or_default(request.handler.as_str()).push(index);
+            }
+        }
+        let firsts: Vec<usize> = by_handler.values().map(|own| own[0]).collect();
+        let chosen: Set<usize> =
+            by_handler.values().flat_map(|own| self.choose(own, &firsts)).collect();
+
+        let requests = chosen.into_iter().map(Participant::Request);
+        requests.chain(system.timers().into_iter().map(Participant::Tick)).collect()
+    }
+
+    /// Chooses among the distinct requests of one handler. `firsts` has the first of each handler.
+    fn choose(&self, own: &[usize], firsts: &[usize]) -> Vec<usize> {
+        if own.len() <= FEW {
+            return own.to_vec();
+        }
+        let request = |index: usize| &self.requests[index];
+        let starts_a_stream = |index: &&usize| {
+            own.iter().find(|other| request(**other).stream == request(**index).stream)
+                == Some(index)
+        };
+        let mut chosen: Vec<usize> = own[..2].to_vec();
+        chosen.extend(own.iter().filter(starts_a_stream).take(FEW));
+
+        // Of equally good ones, `min_by_key` takes the earliest.
+        let closest_to = |others: &[usize]| {
+            let affinity = |index: usize| -> usize {
+                others.iter().map(|other| request(index).affinity(request(*other))).sum()
+            };
+            own[1..].iter().copied().min_by_key(|index| std::cmp::Reverse(affinity(*index)))
+        };
+        let of_other_handlers: Vec<usize> =
+            firsts.iter().copied().filter(|it| *it != own[0]).collect();
+        chosen.extend(closest_to(&own[..1]));
+        chosen.extend(closest_to(&of_other_handlers));
+        chosen
+    }
+
+    /// Returns the earlier requests that a request probably needs: for each other handler that shares
+    /// a field with it, the one that shares the most.
+    pub(super) fn preparation(&self, index: usize) -> Vec<Participant> {
+        let request = &self.requests[index];
+        let mut best = Table::<&str, (usize, usize)>::new();
+        for (position, earlier) in self.requests[..index].iter().enumerate() {
+            if earlier.handler != request.handler && earlier.shares_a_field(request) {
+                let candidate = (earlier.affinity(request), position);
+                let known = best.entry_or_default(earlier.handler.as_str());
+                *known = candidate.max(*known);
+            }
+        }
+        let positions: Set<usize> = best.values().map(|(_, position)| *position).collect();
+        positions.into_iter().take(PREPARATIONS_MAX).map(Participant::Request).collect()
+    }
+}
