@@ -109,7 +109,9 @@ def test_a_routine_can_raise_the_error_of_a_full_disk(splitbrain):
 
 @pytest.mark.parametrize("server", [False, True])
 def test_a_statement_that_checks_and_claims_can_race(splitbrain, server):
-    actions = 'Sql("INSERT INTO t SELECT $request + 1, 1 WHERE NOT EXISTS (SELECT 1 FROM t WHERE n = 1)")'
+    actions = (
+        'Sql("INSERT INTO t SELECT $request + 1, 1 WHERE NOT EXISTS (SELECT 1 FROM t WHERE n = 1)")'
+    )
     rule = "SELECT count(*) FROM t WHERE n = 1 HAVING count(*) > 1"
     scenario = splitbrain.write("s.ron", system(TABLE, actions, rule=rule, clients=3))
     output = splitbrain("sweep", scenario, "-n", 10, server=server, code=1)

@@ -34,7 +34,9 @@ RARE = {
     "same_query_local": [f"BEGIN; {LOCAL}; {BUMP}; COMMIT"],
     "same_query_set_config": [f"{CONFIG}; {BUMP}"],
     "same_query_then_reset": [f"{SET}; {BUMP}; RESET lock_timeout"],
-    "update_of_the_settings": [f"UPDATE pg_settings SET setting = '150' WHERE name = 'lock_timeout'; {BUMP}"],
+    "update_of_the_settings": [
+        f"UPDATE pg_settings SET setting = '150' WHERE name = 'lock_timeout'; {BUMP}"
+    ],
     "body_without_a_semicolon": [
         "CREATE FUNCTION pg_temp.f() RETURNS void LANGUAGE sql AS $$ SET lock_timeout = 150 $$",
         "SELECT pg_temp.f()",

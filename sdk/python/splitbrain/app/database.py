@@ -134,12 +134,14 @@ def _make_psycopg2_wait(module: ModuleType) -> None:
 
 
 def _refuse_blocking(kind: type, name: str, feature: str) -> None:
-    """With a wait callback, psycopg2 raises an error that the application could take for its own."""
+    """With a wait callback, psycopg2 raises an error that looks like the application's own."""
     method = getattr(kind, name)
 
     def call(*arguments: Any, **options: Any) -> Any:
         if Models.since_4:
-            guards.refuse(f"psycopg2 cannot use {feature} in a simulation: use psycopg 3 or asyncpg")
+            guards.refuse(
+                f"psycopg2 cannot use {feature} in a simulation: use psycopg 3 or asyncpg"
+            )
         return method(*arguments, **options)
 
     patching.set_attribute(kind, name, call)
