@@ -14,7 +14,7 @@ use crate::{
     engine::sim::setup::RunSetup,
 };
 use serde::Deserialize;
-use std::{fmt, sync::Arc};
+use std::{collections::BTreeSet, fmt, sync::Arc};
 
 crate::settings! {
     /// The order in which requests and ticks run. Timers tick only where it says so, and providers,
@@ -39,7 +39,7 @@ crate::settings! {
         pub(crate) pause: Duration = Duration::ZERO,
         /// The time for which the run continues after the last actor, for rules with deadlines.
         pub(crate) tail: Duration = Duration::ZERO,
-        /// Starts later and with higher values in all sequences, which changes generated values.
+        /// Starts later, and `together` with higher values in all sequences, which changes generated values.
         pub(crate) shifted: bool = false,
     }
 
@@ -198,16 +198,42 @@ impl Blueprint {
         timers
     }
 
-    /// Returns whether no version of a handler writes a row or has an effect, other than on a cache.
+    /// Returns whether no version of a handler or of its callees writes a row or has an effect, other
+    /// than on a cache.
     pub(crate) fn is_pure_reader(&self, handler: &str) -> bool {
         use super::actions::ActionKind::{Acquire, Call, Emit, Program, Saga, Send};
-        self.code.actions_of(handler).all(|action| {
-            action.writes.is_empty()
-                && !matches!(
-                    action.kind,
-                    Send { .. } | Call(_) | Saga(_) | Acquire(_) | Emit(_) | Program
-                )
-        })
+        let mut reached = vec![handler];
+        let mut next = 0;
+        while let Some(&handler) = reached.get(next) {
+            for action in self.code.actions_of(handler) {
+                match &action.kind {
+                    Call(callee) if !callee.is_external => {
+                        let callee = callee.operation.as_str();
+                        reached.extend((!reached.contains(&callee)).then_some(callee));
+                    }
+                    Send { .. } | Call(_) | Saga(_) | Acquire(_) | Emit(_) | Program => {
+                        return false;
+                    }
+                    _ if !action.writes.is_empty() => return false,
+                    _ => {}
+                }
+            }
+            next += 1;
+        }
+        true
+    }
+
+    /// Lists the events and jobs that are sent and that no handler receives.
+    pub(crate) fn unreceived_messages(&self) -> BTreeSet<Symbol> {
+        let sent = self.code.actions.iter().filter_map(|action| match action.kind {
+            super::actions::ActionKind::Send { name, .. } => Some(name),
+            _ => None,
+        });
+        let has_handler = |name: &Symbol| {
+            let mut handlers = self.code.handlers.iter();
+            handlers.any(|it| it.name.as_str().rsplit('.').next() == Some(name.as_str()))
+        };
+        sent.filter(|name| !has_handler(name)).collect()
     }
 
     pub(crate) fn runs_in_program(&self, handler: &str) -> bool {

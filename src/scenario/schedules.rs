@@ -25,6 +25,7 @@ use crate::{
     workload::requests::{self, ScriptedRequest},
 };
 use std::{
+    any::Any,
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     sync::Arc,
 };
@@ -37,7 +38,7 @@ pub(crate) const EVENTS_MAX: u64 = 100_000;
 /// The sections of a scenario that disturb a run, each with its neutral value.
 const CALM: [(&str, &str); 9] = [
     ("faults", "[]"),
-    ("chaos", "(enabled: false)"),
+    ("chaos", "None"),
     ("script", "()"),
     ("clocks", "()"),
     ("service", "[]"),
@@ -51,6 +52,9 @@ const FIXED: [(&str, &str); 2] =
     [("network", r#"(latency: Fixed("1ms"))"#), ("disk", r#"(force: Fixed("2ms"))"#)];
 /// A deploy that ends before a schedule starts.
 const FINISHED_DEPLOY: &str = r#"(at: "0s", every: "10ms", stop_delay: "0s", downtime: "1ms")"#;
+
+/// The further latency of a shifted run, which changes the durations that a system measures.
+const SHIFTED_LATENCY: Duration = Duration::from_nanos(257_000);
 
 /// A shifted run has another seed, from which a program draws other random values.
 pub(crate) fn seed(is_shifted: bool) -> Seed {
@@ -140,7 +144,7 @@ impl Plan {
             simulation.run(&mut signals);
         };
         match catch_unwind(AssertUnwindSafe(run))
-            .map_err(|panic| panic.downcast::<ProgramFailure>())
+            .map_err(Box::<dyn Any + Send>::downcast::<ProgramFailure>)
         {
             Ok(()) => Ok(Outcome::of(&signals.0, &self.catalog)),
             Err(Ok(failure)) => Err(describe_exception(&failure.0)),
@@ -172,6 +176,9 @@ pub(crate) fn describe_exception(failure: &str) -> String {
 impl RunSetup {
     pub(crate) fn following(&self, schedule: Schedule) -> Arc<Self> {
         let mut setup = self.clone();
+        if schedule.shifted {
+            setup.link.distance += SHIFTED_LATENCY;
+        }
         setup.script.schedule = Attachment::new(Arc::new(schedule));
         Arc::new(setup)
     }

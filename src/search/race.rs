@@ -25,7 +25,7 @@ use crate::{
     blueprint::{
         actions::TriggerKind,
         or_intended,
-        schedule::{Actor, Schedule},
+        schedule::{Actor, CrashFindings, Schedule},
     },
     engine::sim::cancel::has_stopped,
     scenario::{load::Override, schedules},
@@ -68,6 +68,8 @@ pub(crate) struct RaceResult {
     /// All runs, including the serial ones.
     pub(crate) runs: u64,
     pub(crate) masked: BTreeSet<String>,
+    /// The refusals that only overlapping requests get, and that change nothing.
+    pub(crate) excused: BTreeSet<String>,
     /// The scenario's properties that need more than a few requests to hold.
     pub(crate) inapplicable: BTreeSet<&'static str>,
     /// The reasons for which a pass would mean little.
@@ -106,11 +108,20 @@ pub(crate) fn race(
     search.judge(Stage::Holds, holds);
     search.judge(Stage::Crashes, groups::crashes(&initial, &profiles, &|_| true));
 
-    let later = search.later_groups(&participants, &profiles);
-    let has_conflicts = has_conflicts || later.iter().any(Group::has_holds);
-    search.judge(Stage::LaterStates, later);
+    let working_at_first = search.working.len();
+    let [changed, unchanged] = search.later_groups(&participants, &profiles);
+    let needs_later_states = !has_conflicts || working_at_first < search.working.len();
+    let has_conflicts = has_conflicts || changed.iter().chain(&unchanged).any(Group::has_holds);
+    search.judge(Stage::LaterStates, changed);
+    let lacks_paths = needs_later_states && search.has_left_later_states();
+    search.judge(Stage::LaterStates, unchanged);
+    let has_tried_none = !search.result.tried.contains_key(&Stage::LaterStates);
+    let lacks_later_states = lacks_paths || has_tried_none && search.has_left_later_states();
     search.judge_triples(&profiles);
 
+    if lacks_later_states {
+        search.result.doubts.push("the budget ended too early for the later states".to_owned());
+    }
     search.add_doubts(&participants, has_conflicts);
     search.result
 }
@@ -128,6 +139,14 @@ struct Search<'a> {
 impl Search<'_> {
     fn remaining(&self) -> u64 {
         if has_stopped() { 0 } else { self.budget - self.result.runs }
+    }
+
+    fn has_left_later_states(&self) -> bool {
+        self.result.untried.contains_key(&Stage::LaterStates) || 0 < self.result.unexamined_states
+    }
+
+    fn do_crashes_fail(&self) -> bool {
+        self.bench.system().race.settings.crashes == CrashFindings::Fail
     }
 
     /// Runs each participant alone from its state, in at most `runs_max` runs.
@@ -167,9 +186,13 @@ impl Search<'_> {
         profiles
     }
 
-    /// Returns the groups of the later states. Those with an actor that takes another path than it
-    /// did from the initial state come first.
-    fn later_groups(&mut self, participants: &[Participant], initial: &Profiles) -> Vec<Group> {
+    /// Returns the groups of the later states: those with an actor that takes another path than it
+    /// did from the initial state, and the others.
+    fn later_groups(
+        &mut self,
+        participants: &[Participant],
+        initial: &Profiles,
+    ) -> [Vec<Group>; 2] {
         let jobs = groups::later_states(self.bench, participants, initial);
         let affordable = self.remaining() / PROFILING_DIVISOR;
         let unexamined: BTreeSet<&State> =
@@ -195,8 +218,7 @@ impl Search<'_> {
                 unchanged.extend(groups::holds(self.bench, &state, &profiles, &is_affected));
             }
         }
-        changed.extend(unchanged);
-        changed
+        [changed, unchanged]
     }
 
     fn judge_triples(&mut self, profiles: &Profiles) {
@@ -230,7 +252,7 @@ impl Search<'_> {
             ControlFlow::Continue(())
         });
         if 0 < untried {
-            self.result.untried.insert(stage, untried);
+            *self.result.untried.entry(stage).or_default() += untried;
         }
     }
 
@@ -239,10 +261,13 @@ impl Search<'_> {
         (self.on_progress)(self.result.runs);
         *self.result.tried.entry(stage).or_default() += 1;
         self.result.masked.extend(trial.masked);
+        self.result.excused.extend(trial.excused);
         self.result.inapplicable.extend(trial.inapplicable);
         if let Some(reason) = trial.undecided {
             let actors = self.bench.sample.describe_handlers(&case.together);
-            self.note_undecided(format!("for {actors}, {reason}"), stage == Stage::Holds);
+            let is_doubt =
+                stage == Stage::Holds || stage == Stage::Crashes && self.do_crashes_fail();
+            self.note_undecided(format!("for {actors}, {reason}"), is_doubt);
         }
 
         for cause in trial.causes {
@@ -288,7 +313,10 @@ impl Search<'_> {
             self.result.doubts.push("no two accesses conflict, so no order can matter".to_owned());
         }
         if self.result.untried.contains_key(&Stage::Holds) {
-            self.result.doubts.push("the budget has left holds of pairs untried".to_owned());
+            self.result.doubts.push("the budget ended before every pair was tried".to_owned());
+        }
+        if self.result.untried.contains_key(&Stage::Crashes) && self.do_crashes_fail() {
+            self.result.doubts.push("the budget ended before every crash was tried".to_owned());
         }
     }
 }

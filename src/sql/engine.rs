@@ -155,7 +155,7 @@ impl Engine {
 
     /// Skips this many values of each sequence.
     pub(crate) fn advance_sequences(&mut self, count: u32) {
-        for sequence in (0..self.store.sequences.len()).filter(|_| 0 < count) {
+        for sequence in 0..self.store.sequences.len() {
             self.store.sequences[sequence] += i64::from(count);
         }
     }

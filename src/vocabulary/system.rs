@@ -134,8 +134,10 @@ crate::words! {
     /// values. `error` says why it has no verdict. An `Always` has the commit after which it ran last.
     pub(crate) struct QueryAnswered { rule: Symbol, commit: Option<CommitId>, count: u64, values: Vec<i64>, error: Option<Symbol> }
 
-    /// Every actor of the run's schedule has run, and the system is quiet.
-    pub(crate) struct ScheduleEnded {}
+    /// Every actor of the run's schedule has run, and the system is quiet. `cut_holds` counts the
+    /// holds that had to end while other work could still run. `idle_ticks` has a bit for each actor
+    /// of `together` that is a tick and has written nothing.
+    pub(crate) struct ScheduleEnded { cut_holds: u16, idle_ticks: u16 }
 
     /// At the end of the run, a view answers this query with this result.
     pub(crate) struct ViewRow { view: Symbol, query: Fields, result: Fields }

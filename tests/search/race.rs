@@ -8,6 +8,7 @@
 
 mod comparison;
 mod generated;
+mod trust;
 
 use crate::why::commands::{json, scratch, shell, stdout};
 use serde_json::Value;
@@ -71,7 +72,7 @@ fn failures(report: &Value) -> Vec<String> {
     let findings = report["findings"].as_array().unwrap().iter();
     let describe = |finding: &Value| {
         let subjects: Vec<&str> =
-            finding["subjects"].as_array().unwrap().iter().flat_map(Value::as_str).collect();
+            finding["subjects"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
         format!("{}: {}", finding["property"].as_str().unwrap(), subjects.join(", "))
     };
     findings.filter(|finding| finding["severity"] == "error").map(describe).collect()
@@ -125,6 +126,9 @@ fn the_command_of_a_finding_repeats_it_and_its_file_gets_a_repair() {
 
     let why = json(&format!("splitbrain why '{file}' -j 1"));
     assert_says(why["repair"]["change"].as_str().unwrap_or_default(), &["FOR UPDATE"]);
+    let repaired = scratch("race_repaired_finding.ron").display().to_string();
+    output(&format!("splitbrain why '{file}' -j 1 -o '{repaired}'"), 0);
+    output(&format!("splitbrain sweep '{repaired}' -n 2 --set expect=Holds"), 0);
 }
 
 #[test]
@@ -200,16 +204,6 @@ fn a_branch_that_only_a_later_state_reaches_is_raced() {
 }
 
 #[test]
-fn a_hold_ends_before_a_lease_expires() {
-    let handlers = r#"(on: Request("act"), do: [
-        Try(attempts: 50, do: [Compute(Fixed("5ms")), Acquire("locks")]),
-        Sql("SELECT balance FROM accounts"), Sql("UPDATE accounts SET balance = $balance + 1 WHERE $k = 1"),
-        Release("locks")])"#;
-    let model = Model { handlers, more: r#"leases: {"locks": (key: "k", ttl: "60ms")}"#, ..BANK };
-    assert_eq!(model.race("lease")["verdict"], "holds");
-}
-
-#[test]
 fn a_rule_of_the_scenario_applies_to_each_schedule() {
     let rule =
         r#"Rules({"solvent": Always(no_rows: "SELECT id FROM accounts WHERE balance < 0")})"#;
@@ -271,7 +265,7 @@ fn pipelines_get_a_failed_case_and_an_annotation() {
 fn a_mistake_names_its_place_and_its_fix() {
     let bank = BANK.save("mistakes");
     for (arguments, phrases) in [
-        ("failover".to_owned(), &["needs the protocol `System`", "matrix", "explore"][..]),
+        ("small_failover".to_owned(), &["needs the protocol `System`", "matrix", "explore"][..]),
         (format!("{bank} --schedule 9"), &["request 9", "sends 2"]),
         (format!("{bank} --schedule 1@app.gone:1:1"), &["no handler is called `app.gone`"]),
         (format!("{bank} --schedule 1@@"), &["no part of a schedule"]),
@@ -299,11 +293,8 @@ fn a_mistake_names_its_place_and_its_fix() {
 #[test]
 #[ignore = "slow"]
 fn shipped_failures_are_found_without_their_rules_and_their_repairs_pass() {
-    let race = |name: &str| {
-        failures(&json(&format!(
-            "splitbrain race system/{name} --set 'checks=[]' --set expect=Holds"
-        )))
-    };
+    let race =
+        |name: &str| failures(&json(&format!("splitbrain race system/{name} --set 'checks=[]'")));
     // The repair of `check_then_insert` lets the unique violation reach the client, and that of
     // `webhook_order` assumes that a customer's requests do not overlap.
     let failing_twins = ["check_then_insert", "webhook_order"];

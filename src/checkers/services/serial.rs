@@ -136,21 +136,19 @@ impl Checker for Serial {
         self.breaches = judgement.as_ref().map_or(Vec::new(), |it| it.breaches.clone());
         let has_crash = references.schedule.crash.is_some();
         let result = |property| {
-            let (exercised, noun) = match property {
-                ALL_OR_NOTHING => {
-                    (outcome.lost_count() * u64::from(has_crash), "interrupted execution")
-                }
-                _ => (outcome.overlap_count() * u64::from(!has_crash), "overlapping execution"),
+            let (exercised, noun) = match has_crash {
+                true => (outcome.lost_count(), "interrupted execution"),
+                false => (outcome.overlap_count(), "overlapping execution"),
             };
             let breach = self.breaches.iter().find(|breach| breach.property == property);
             let witness = breach.map(|breach| witness(breach.sentence.clone(), &breach.cited));
             let mut result = check_result(property, witness, exercised, plural(exercised, noun));
-            if let (Err(reason), true) = (&judgement, has_crash == (property == ALL_OR_NOTHING)) {
+            if let Err(reason) = &judgement {
                 result.verdict = Verdict::Unknown(reason.clone());
             }
             result
         };
-        properties.map(result).collect()
+        properties.filter(|name| has_crash == (*name == ALL_OR_NOTHING)).map(result).collect()
     }
 
     /// The references are the specification, so it judges the given signals by them again.

@@ -120,7 +120,7 @@ fn load_and_race(
         return Err(environment
             .usage_error(&format!("{} is a folder: `race` takes one scenario", path.display())));
     }
-    let sets = [missing_checks(path), arguments.sets.to_vec()].concat();
+    let sets = [default_overrides(path), arguments.sets.to_vec()].concat();
     let plan = environment.load_all(std::slice::from_ref(path), &sets)?.remove(0).plan;
     if !plan.catalog.is_system() {
         return Err(environment.usage_error(&format!(
@@ -165,14 +165,19 @@ fn load_and_race(
     Ok(report.exit_code().or_secondary(saved.err().unwrap_or(Code::AsExpected)))
 }
 
-/// Returns the override that lets a scenario omit `checks`. Loading reports any error of the file.
-fn missing_checks(path: &Path) -> Vec<Override> {
-    let lacks_checks = || {
+/// Returns the overrides that let a scenario omit `checks`, and that remove its `expect`. Loading
+/// reports any error of the file.
+fn default_overrides(path: &Path) -> Vec<Override> {
+    let overrides = || {
         let file = scenario_files(&[path.to_owned()]).ok()?.pop()?;
         let text = embedded::read(&file).ok()?;
-        Some(SyntaxTree::parse(&text).ok()?.root.field(&text, "checks").is_none())
+        let root = SyntaxTree::parse(&text).ok()?.root;
+        let checks = root.field(&text, "checks").is_none().then_some(("checks", "[]"));
+        let expect = root.field(&text, "expect").map(|_| ("expect", "Holds"));
+        let sets = checks.into_iter().chain(expect);
+        Some(sets.map(|(path, value)| (path.to_owned(), value.to_owned())).collect())
     };
-    Vec::from_iter((lacks_checks() == Some(true)).then(|| ("checks".to_owned(), "[]".to_owned())))
+    overrides().unwrap_or_default()
 }
 
 fn load_generated(environment: &Environment<'_>, name: &str, text: String) -> Result<Plan, Code> {
@@ -208,13 +213,18 @@ fn search(bench: &Bench<'_>, budget: u64, jobs: Option<u16>) -> RaceResult {
 fn repeat(bench: &Bench<'_>, case: &Case) -> RaceResult {
     let trial = bench.try_all(std::slice::from_ref(case)).remove(0);
     let stage = if case.interference.crash.is_some() { Stage::Crashes } else { Stage::Holds };
+    let missed = "no execution was held or interrupted, because this code has no such place; run \
+                  `race` without `--schedule`";
+    let is_missed = trial.is_undisturbed && trial.causes.is_empty();
+    let doubt = trial.undecided.or(is_missed.then(|| missed.to_owned()));
     RaceResult {
         findings: trial.causes.into_iter().map(|cause| (case.clone(), cause)).collect(),
         participants: case.participants().count(),
         tried: [(stage, 1)].into(),
         runs: trial.runs,
         masked: trial.masked,
-        doubts: Vec::from_iter(trial.undecided),
+        excused: trial.excused,
+        doubts: Vec::from_iter(doubt),
         ..RaceResult::default()
     }
 }

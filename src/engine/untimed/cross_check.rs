@@ -64,7 +64,7 @@ impl<P: Protocol> World<P> {
     /// Handles one event and passes its checker events to `sink`. Returns false if no event is
     /// left.
     pub fn step(&mut self, sink: &mut dyn SignalSink) -> bool {
-        let end = self.core.setup.end;
+        let end = self.core.end;
         let next = self.core.pop_event(end);
         let has_event = next.is_some();
         if let Some(queued) = next {

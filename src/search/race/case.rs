@@ -122,10 +122,10 @@ impl FromStr for Case {
             match part.split(':').collect::<Vec<_>>()[..] {
                 [REFUSE, operation] => case.state.refusing = Some(Symbol::new(operation)),
                 [CRASH, handler, execution, after] => {
-                    case.interference.crash = Some(point(handler, execution, after)?)
+                    case.interference.crash = Some(point(handler, execution, after)?);
                 }
                 [handler, execution, after] => {
-                    case.interference.holds.push(point(handler, execution, after)?)
+                    case.interference.holds.push(point(handler, execution, after)?);
                 }
                 _ => return Err(invalid(part)),
             }

@@ -187,8 +187,8 @@ pub(super) fn triples(profiles: &Profiles) -> impl Iterator<Item = Group> {
 }
 
 /// Lists the later states, each with the actors that may act differently in it: after each actor,
-/// after what a failing request probably needs, with each refusal of a provider, and after the
-/// workload's first requests.
+/// after what a failing request probably needs, after the workload's first requests, with each
+/// refusal of a provider, and one step from each limit that the workload reaches.
 pub(super) fn later_states(
     bench: &Bench<'_>,
     participants: &[Participant],
@@ -224,6 +224,11 @@ pub(super) fn later_states(
             initial.iter().filter(|(_, profile)| profile.footprint.writes_to(operation.name));
         let state = State { before: Vec::new(), refusing: Some(operation.name) };
         jobs.extend(callers.map(|(actor, _)| (state.clone(), *actor)));
+    }
+
+    for last in bench.sample.last_before_limits() {
+        let request = |index| Participant::Request(bench.sample.first_like(index));
+        jobs.push((after((0..last).map(request).collect()), request(last)));
     }
 
     let mut seen = std::collections::BTreeSet::new();

@@ -103,7 +103,7 @@ impl Profile {
         for note in &run.counters.work {
             match note.work {
                 Work::Started { task, name, input, .. } => {
-                    _ = starts.insert((note.node, task), (name, input))
+                    starts.insert((note.node, task), (name, input));
                 }
                 Work::Passed(passed) => {
                     let (handler, input) = starts[&(note.node, passed.task)];
@@ -156,8 +156,9 @@ impl Profile {
 
     /// A write checks and locks the rows that its foreign keys name.
     fn add_parents(&mut self, system: &Blueprint) {
-        let schemas = system.tables.iter().filter_map(|database| database.schema.as_deref());
-        for reference in schemas.flat_map(|schema| schema.column_references()) {
+        let references =
+            system.tables.iter().filter_map(|it| Some(it.schema.as_ref()?.column_references()));
+        for reference in references.flatten() {
             let accesses = self.sites.iter_mut().filter_map(|site| site.next.as_mut());
             for footprint in accesses.map(|it| &mut it.footprint).chain([&mut self.footprint]) {
                 if footprint.writes.contains(&reference.table) {

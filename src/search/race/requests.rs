@@ -9,20 +9,23 @@
 use super::Participant;
 use crate::{
     base::{fields::Fields, symbol::Symbol},
-    blueprint::{Blueprint, schedule::Actor},
-    checkers::serial::Outcome,
+    blueprint::{Blueprint, events::EventKind, schedule::Actor},
+    checkers::serial::{Answer, Outcome},
     engine::events::custom::{FactDecoder, ValueRole},
     scenario::schedules::{EVENTS_MAX, SEED},
     search::{block::PanicCatcher, prelude::*},
     vocabulary::{calls::Call, sentences::describe_event},
 };
+use std::collections::BTreeSet;
 
-/// The number of the workload's requests that are looked at.
+/// The number of the workload's requests that are looked at, besides the first few of each handler.
 const SAMPLE_MAX: usize = 2_000;
 /// All distinct requests of a handler take part if it has no more than this.
 const FEW: usize = 4;
 /// The number of earlier requests that prepare one that fails by itself.
 const PREPARATIONS_MAX: usize = 4;
+/// The number of the workload's first requests in which a limit is looked for. A schedule repeats them.
+const LIMIT_DEPTH_MAX: usize = 100;
 
 /// The requests of the workload, in the order in which they were sent.
 pub(crate) struct Sample {
@@ -40,6 +43,7 @@ pub(super) struct Request {
     number: u32,
     /// The index of its entry in the workload.
     stream: Option<usize>,
+    answer: Option<Answer>,
 }
 
 impl Request {
@@ -65,16 +69,25 @@ impl Sample {
         let run = run.unwrap_or_else(|| runner.so_far(SEED));
 
         let streams = plan.setup.workload.streams();
+        let outcome = Outcome::of(&run.signals, &plan.catalog);
+        let mut total = 0;
+        let mut counts = Table::<&str, usize>::new();
         let requests = FactDecoder::all(&run.signals).filter_map(|value| {
             let ValueRole::Asks(op) = value.role else { return None };
             let Call { to, fields } = value.said.decode()?;
+            let count = counts.entry_or_default(to.as_str());
+            total += 1;
+            *count += 1;
+            if SAMPLE_MAX < total && FEW < *count {
+                return None;
+            }
+            let answer = outcome.request(op.0).and_then(|it| it.answer().cloned());
             let client = run.history.iter().find(|entry| entry.op == op)?.client;
             let stream = streams.iter().position(|stream| stream.clients.contains(&client.0));
             let written = plan.catalog.value(&value.said)?.written();
-            Some(Request { handler: to, fields, written, number: op.0, stream })
+            Some(Request { handler: to, fields, written, number: op.0, stream, answer })
         });
-        let requests = requests.take(SAMPLE_MAX).collect();
-        let outcome = Outcome::of(&run.signals, &plan.catalog);
+        let requests = requests.collect();
         Self { requests, handlers: outcome.executions.iter().map(|it| it.handler).collect() }
     }
 
@@ -166,6 +179,28 @@ impl Sample {
         chosen.extend(closest_to(&own[..1]));
         chosen.extend(closest_to(&of_other_handlers));
         chosen
+    }
+
+    /// Lists the last requests to succeed before their handler's first refusal for each reason. The
+    /// system is then one step from a limit, such as an empty account.
+    pub(super) fn last_before_limits(&self) -> Vec<usize> {
+        let mut seen = BTreeSet::new();
+        let mut lasts = Vec::new();
+        for (index, request) in self.requests.iter().enumerate().take(LIMIT_DEPTH_MAX) {
+            let Some(answer) = &request.answer else { continue };
+            if answer.kind == EventKind::Refused && seen.insert((request.handler, answer)) {
+                let has_succeeded = |it: &Request| {
+                    it.handler == request.handler
+                        && it.answer.as_ref().is_some_and(|it| it.kind == EventKind::Succeeded)
+                };
+                let earlier = &self.requests[..index];
+                let is_equal = |it: &Request| has_succeeded(it) && it.written == request.written;
+                lasts.extend(
+                    earlier.iter().rposition(is_equal).or(earlier.iter().rposition(has_succeeded)),
+                );
+            }
+        }
+        lasts
     }
 
     /// Returns the earlier requests that a request probably needs: for each other handler that shares

@@ -53,6 +53,9 @@ pub(crate) struct Trial {
     /// A clause that says why the comparison has no verdict.
     pub(crate) undecided: Option<String>,
     pub(crate) masked: BTreeSet<String>,
+    pub(crate) excused: BTreeSet<String>,
+    /// Whether no execution has overlapped another, and none was interrupted.
+    pub(crate) is_undisturbed: bool,
     /// The scenario's properties whose obligations a serial run of these few requests misses too.
     pub(super) inapplicable: Vec<&'static str>,
     /// Including the serial runs that no earlier case of its job had needed.
@@ -190,7 +193,7 @@ impl<'a> Bench<'a> {
             runner.set_event_limit(EVENTS_MAX);
             run = Some(match recording {
                 Recording::Full => runner.run(SEED, recording),
-                _ => runner.run_with_signals(SEED),
+                Recording::HashOnly => runner.run_with_signals(SEED),
             });
         })?;
         Ok(run.expect("a run that has not panicked has a result"))
@@ -313,6 +316,7 @@ impl Trials<'_> {
         match self.bench.run(&self.setup, schedule.clone(), Recording::HashOnly) {
             Ok(run) => {
                 let outcome = Outcome::of(&run.signals, &run.catalog);
+                trial.is_undisturbed = outcome.overlap_count() + outcome.lost_count() == 0;
                 let system = self.bench.system();
                 match judge(system, &schedule, &outcome, &mut |order, is_shifted| {
                     self.reference(order, is_shifted)
@@ -322,6 +326,7 @@ impl Trials<'_> {
                             judgement.breaches.into_iter().map(|it| Cause::of_breach(it, case)),
                         );
                         trial.masked = judgement.masked;
+                        trial.excused = judgement.excused;
                     }
                     Err(reason) => trial.undecided = Some(reason),
                 }

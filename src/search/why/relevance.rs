@@ -87,8 +87,9 @@ impl Relevance {
 
     /// Whether the setting at `path`, or one within it, may be part of a fix.
     pub(super) fn includes_setting(&self, path: &str) -> bool {
-        let is_environment = path == "protocol.externals"
-            || path.split('.').skip(3).any(|part| matches!(part, "preset" | "restore"));
+        let is_environment =
+            matches!(path, "protocol.externals" | "protocol.schedule" | "protocol.race")
+                || path.split('.').skip(3).any(|part| matches!(part, "preset" | "restore"));
         let is_unused = self.unused.iter().any(|unused| unused == path);
         !self.is_system || !is_environment && !is_unused && self.distance(path) < u8::MAX
     }

@@ -37,6 +37,7 @@ const OWN_SCHEMAS: &str =
 
 /// What a schema on the server has besides its tables.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the schema")]
 pub(crate) struct ServerSchema {
     pub(super) server: Arc<dyn Server>,
     pub(super) template: Arc<dyn Template>,
@@ -77,13 +78,11 @@ impl ServerSchema {
 impl Proxy {
     /// Skips this many values of each of the user's sequences that has far more.
     pub(crate) fn advance_sequences(&mut self, count: u32) -> Result<(), Failure> {
-        if 0 < count {
-            self.own_query(&format!(
-                "SELECT count(nextval(c.oid)) FROM pg_sequence JOIN pg_class c ON c.oid = seqrelid
+        self.own_query(&format!(
+            "SELECT count(nextval(c.oid)) FROM pg_sequence JOIN pg_class c ON c.oid = seqrelid
                     JOIN pg_namespace n ON n.oid = relnamespace, generate_series(1, {count})
                  WHERE {OWN_SCHEMAS} AND pg_has_role(relowner, 'USAGE') AND seqmax::numeric - seqmin > 1000"
             ))?;
-        }
         Ok(())
     }
 }

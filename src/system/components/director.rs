@@ -45,7 +45,7 @@ const SKIPPED_SEQUENCE_VALUES: u32 = 7;
 const STILLNESS: Duration = Duration::from_millis(20);
 /// The longest time for which a job waits for an execution that sleeps or is blocked.
 const JOB_WAIT_MAX: Duration = Duration::from_secs(5);
-/// The longest time to wait for the next poll of a `Boot` handler.
+/// The longest time to wait for the next poll of a `Boot` handler, or for a delayed job during a hold.
 const POLL_WAIT_MAX: Duration = Duration::from_secs(10);
 
 fn schedule(ctx: &Ctx<'_>) -> Option<Arc<Schedule>> {
@@ -71,8 +71,12 @@ pub(super) fn is_refusing(operation: Symbol, ctx: &Ctx<'_>) -> bool {
     ctx.is_scheduled() && schedule(ctx).is_some_and(|it| it.refusing == Some(operation))
 }
 
-pub(super) fn skipped_sequence_values(ctx: &Ctx<'_>) -> u32 {
-    if schedule(ctx).is_some_and(|it| it.shifted) { SKIPPED_SEQUENCE_VALUES } else { 0 }
+/// Returns the number of values that each sequence has to skip by now. The rows of `before` keep
+/// their ids, because later requests may name them.
+pub(super) fn skipped_sequence_values(ctx: &mut Ctx<'_>) -> Option<u32> {
+    let board = board(ctx)?;
+    let schedule = board.schedule();
+    (schedule.shifted && schedule.before.len() < board.started).then_some(SKIPPED_SEQUENCE_VALUES)
 }
 
 /// Tells the director that some work takes this long without being blocked.
@@ -124,7 +128,9 @@ pub(crate) fn on_timer(ctx: &mut Ctx<'_>) {
             STILLNESS
         }
         Decision::End(tail) => {
-            ctx.emit_facts(None, |facts| facts.emit_custom(&ScheduleEnded {}));
+            let ended =
+                ScheduleEnded { cut_holds: board.cut_holds, idle_ticks: board.idle_ticks() };
+            ctx.emit_facts(None, |facts| facts.emit_custom(&ended));
             return ctx.end_run_after(tail);
         }
     };
@@ -178,6 +184,7 @@ impl Board {
         let wait = Decision::Wait(held_until.map_or(wait, |it| wait.min(it.saturating_since(now))));
 
         if is_hold_over {
+            self.cut_holds += u16::from(idle < STILLNESS || self.has_next_racer());
             return self.release_holds();
         }
         if idle < STILLNESS {
@@ -198,7 +205,7 @@ impl Board {
         let backlog = self.backlogs.values().copied().max().unwrap_or_default();
         match is_held {
             true if self.has_next_racer() => self.next_actor(now),
-            true if awaits_poll || backlog == Backlog::Undelivered => wait,
+            true if awaits_poll || backlog == Backlog::Undelivered && idle < POLL_WAIT_MAX => wait,
             true => self.release_holds(),
             false if is_running || awaits_poll || backlog != Backlog::None => wait,
             false => self.next_actor(now),

@@ -21,7 +21,12 @@ fn numbers(count: u64) -> Vec<u64> {
 fn planted_failures(text: &str, name: &str) -> Vec<String> {
     let file = scratch(&format!("race_{name}.ron"));
     fs::write(&file, text).unwrap();
-    let ignore = r#"protocol.race=(ignore: ["noise_settings", "noise_log"])"#;
+    let mut noise = vec!["noise_settings".to_owned(), "noise_log".to_owned()];
+    for reader in ["get", "last"].iter().filter(|it| text.contains(&format!(r#"Request("{it}")"#)))
+    {
+        noise.extend(('a'..='d').map(|letter| format!("api.{reader}.noise_{letter}")));
+    }
+    let ignore = format!("protocol.race=(ignore: {noise:?})");
     failures(&json(&format!(
         "splitbrain race '{}' --set 'checks=[]' --set '{ignore}' --budget 600 -j 1",
         file.display()

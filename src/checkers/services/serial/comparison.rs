@@ -14,7 +14,7 @@
 //! A model's call carries all fields of its handler, including those that only hold what it has read.
 //! So only some fields of its effects count. A program chooses the fields of its calls, and all count.
 
-use super::outcome::{Outcome, Role, Values, WrittenRow};
+use super::outcome::{Execution, Outcome, Role, Values, WrittenRow};
 use crate::{
     base::{digest::hash_text, order::Order as _, symbol::Symbol, text::plural::plural},
     blueprint::{Blueprint, events::EventKind},
@@ -123,12 +123,21 @@ impl<'a> Comparison<'a> {
 
     /// Masks the values that differ between a serial run and its shifted repetition.
     pub(crate) fn learn_masks(&mut self, run: &Outcome, shifted: &Outcome) {
+        // A request that names a generated id takes another path, and then everything differs.
+        let [answers, shifted_answers] = [run, shifted].map(|outcome| {
+            let requests = outcome.executions.iter().filter(|it| it.role == Role::Request);
+            requests.map(Execution::answer).collect::<Vec<_>>()
+        });
+        if answers != shifted_answers {
+            return;
+        }
+
         let masked = std::mem::take(&mut self.masked);
         let [one, other] = [run, shifted].map(|outcome| {
             let mut counts = BTreeMap::<&str, usize>::new();
             let mut values = BTreeMap::<(&str, String), Vec<String>>::new();
             for item in self.all_items(outcome) {
-                *counts.entry(item.source).or_default() += 1;
+                *counts.entry(item.source).or_default() += item.signals.len();
                 for (field, value) in item.values.into_iter().flatten() {
                     values.entry((item.source, field)).or_default().push(value);
                 }
@@ -139,7 +148,7 @@ impl<'a> Comparison<'a> {
         self.masked = masked;
 
         for key @ (source, field) in one.1.keys().chain(other.1.keys()) {
-            // With other numbers of rows, every column would differ.
+            // With other numbers of writes, any column would differ.
             if one.0.get(source) == other.0.get(source) && one.1.get(key) != other.1.get(key) {
                 self.masked.insert(format!("{source}.{field}"));
             }
@@ -178,7 +187,7 @@ impl<'a> Comparison<'a> {
                     Some(self.changed(item, item.values.as_ref(), item.first.as_ref()))
                 }
                 (Kind::Read(_), None) => None,
-                (_, None) => Some(self.miscounted(item, &all, count_in(&all_expected, item))),
+                (_, None) => Some(Self::miscounted(item, &all, count_in(&all_expected, item))),
             });
         }
         for item in &missing {
@@ -188,7 +197,7 @@ impl<'a> Comparison<'a> {
                     Some(Difference { signals: Vec::new(), ..unchanged })
                 }
                 Kind::Read(_) => None,
-                _ => Some(self.miscounted(item, &all, count_in(&all_expected, item))),
+                _ => Some(Self::miscounted(item, &all, count_in(&all_expected, item))),
             });
         }
         differences.dedup_by(|one, other| one.text == other.text);
@@ -281,7 +290,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Describes a row or an effect that the outcome, whose items are `all`, has too often or too seldom.
-    fn miscounted(&self, item: &Item<'_>, all: &[Item<'_>], expected: usize) -> Difference {
+    fn miscounted(item: &Item<'_>, all: &[Item<'_>], expected: usize) -> Difference {
         let equal: Vec<&Item<'_>> = all.iter().filter(|it| it.equals(item)).collect();
         let values = item.values.iter().flatten().filter(|(_, value)| !value.starts_with(MASK));
         let values =

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! A reference may omit a request that failed or got no answer, and one with a refusal that no
-//! serial order gives, as when a lock is busy. It may omit a tick, which has promised nothing. If all
+//! serial order gives, as when a lock is busy. It may omit a tick that has written nothing. If all
 //! actors have answered, it keeps one.
 //!
 //! References are run only as they are needed, because most outcomes equal the first.
@@ -57,6 +57,8 @@ pub(crate) struct Judgement {
     pub(crate) breaches: Vec<Breach>,
     /// The values that had to be masked.
     pub(crate) masked: BTreeSet<String>,
+    /// The refusals whose requests the matching order omits, such as `shop.buy (busy)`.
+    pub(crate) excused: BTreeSet<String>,
 }
 
 /// Lists each order of each subset of `0..count`, the longest first, and the given order before all.
@@ -80,7 +82,8 @@ pub(crate) fn judge(
     run_reference: &mut RunReference<'_>,
 ) -> Result<Judgement, String> {
     let comparison = Comparison::new(system);
-    let mut judge = Judge { system, schedule, outcome, comparison, run_reference };
+    let excused = BTreeSet::new();
+    let mut judge = Judge { system, schedule, outcome, comparison, excused, run_reference };
     // A crash is itself an error, and may lose a job.
     let error = if schedule.crash.is_none() { judge.new_error()? } else { None };
     let difference = match outcome.is_complete {
@@ -88,8 +91,13 @@ pub(crate) fn judge(
         false if error.is_some() => None,
         false => return Err("work remains at the end of the run".to_owned()),
     };
-    let breaches = error.into_iter().chain(difference).collect();
-    Ok(Judgement { breaches, masked: judge.comparison.masked })
+    let breaches: Vec<Breach> = error.into_iter().chain(difference).collect();
+    if breaches.is_empty() && 0 < outcome.cut_holds {
+        return Err("a hold had to end before the other work had run; lengthen the shortest \
+                    timeout or lease, or shorten that work"
+            .to_owned());
+    }
+    Ok(Judgement { breaches, masked: judge.comparison.masked, excused: judge.excused })
 }
 
 struct Judge<'a, 'r> {
@@ -97,6 +105,7 @@ struct Judge<'a, 'r> {
     schedule: &'a Schedule,
     outcome: &'a Outcome,
     comparison: Comparison<'a>,
+    excused: BTreeSet<String>,
     run_reference: &'a mut RunReference<'r>,
 }
 
@@ -153,7 +162,7 @@ impl<'a> Judge<'a, '_> {
             return Ok(Some(Breach {
                 property: NO_NEW_ERRORS,
                 sentence: format!(
-                    "{} {predicate}, as it does in no serial order",
+                    "{} {predicate}, which happens in no serial order",
                     execution.name()
                 ),
                 subjects: vec![format!("{}: {cause}", execution.handler)],
@@ -184,8 +193,11 @@ impl<'a> Judge<'a, '_> {
     }
 
     fn may_omit(&mut self, actor: usize) -> Result<bool, String> {
-        let Some(request) = self.request(actor).filter(|_| !self.has_failed(actor)) else {
+        if self.has_failed(actor) {
             return Ok(true);
+        }
+        let Some(request) = self.request(actor) else {
+            return Ok(self.outcome.idle_ticks & (1 << actor) != 0);
         };
         let answer = request.answer().expect("a request without an answer has failed");
         let gives_it = |reference: &Outcome| {
@@ -265,13 +277,26 @@ impl<'a> Judge<'a, '_> {
                 && !end.answer.is_error()
             {
                 let clause =
-                    format!("{} {}, but there it {expected}", execution.name(), end.answer);
+                    format!("{} {}, but in that order it {expected}", execution.name(), end.answer);
                 answers.push((execution.handler, clause, end.signal));
             }
         }
         let differences = self.comparison.differences(self.outcome, &reference);
-        let differs = !answers.is_empty() || !differences.is_empty();
-        Ok(differs.then(|| Mismatch { order: order.to_vec(), answers, differences }))
+        if answers.is_empty() && differences.is_empty() {
+            self.excuse_omitted(order);
+            return Ok(None);
+        }
+        Ok(Some(Mismatch { order: order.to_vec(), answers, differences }))
+    }
+
+    fn excuse_omitted(&mut self, order: &[usize]) {
+        for actor in (0..self.schedule.together.len()).filter(|actor| !order.contains(actor)) {
+            if let Some(request) = self.request(actor)
+                && let Some(answer) = request.answer().filter(|answer| !answer.is_error())
+            {
+                self.excused.insert(format!("{} ({})", request.handler, answer.cause()));
+            }
+        }
     }
 
     /// Returns the answers of `together` as `allow` writes them, if there are several.
@@ -290,11 +315,14 @@ impl<'a> Judge<'a, '_> {
         (1 < words.len()).then(|| words.join(ANSWER_SEPARATOR))
     }
 
+    /// An allowed pair covers the triples that contain it, since they have the same race.
     fn is_allowed_combination(&self, combination: &str) -> bool {
-        self.system.race.settings.allow.iter().any(|allowed| {
-            let mut answers: Vec<&str> = allowed.split(ANSWER_SEPARATOR).collect();
-            answers.order();
-            answers.join(ANSWER_SEPARATOR) == combination
+        let count = |answers: &str, answer: &str| {
+            answers.split(ANSWER_SEPARATOR).filter(|it| *it == answer).count()
+        };
+        let allowed = self.system.race.settings.allow.iter();
+        allowed.filter(|it| it.contains(ANSWER_SEPARATOR)).any(|allowed| {
+            allowed.split(ANSWER_SEPARATOR).all(|it| count(allowed, it) <= count(combination, it))
         })
     }
 

@@ -38,6 +38,9 @@ pub(crate) struct Outcome {
     pub(super) effects: Vec<Effect>,
     /// Whether its schedule has ended with a quiet system.
     pub(crate) is_complete: bool,
+    /// See [`ScheduleEnded`].
+    pub(super) cut_holds: u16,
+    pub(super) idle_ticks: u16,
 }
 
 #[derive(Debug)]
@@ -179,7 +182,7 @@ impl Outcome {
     }
 
     /// Counts the executions that started before an earlier one had ended.
-    pub(super) fn overlap_count(&self) -> u64 {
+    pub(crate) fn overlap_count(&self) -> u64 {
         let executions: Vec<&Execution> =
             self.executions.iter().filter(|it| it.role != Role::Boot).collect();
         let overlaps = |(index, later): &(usize, &&Execution)| {
@@ -190,7 +193,7 @@ impl Outcome {
         executions.iter().enumerate().filter(overlaps).count() as u64
     }
 
-    pub(super) fn lost_count(&self) -> u64 {
+    pub(crate) fn lost_count(&self) -> u64 {
         self.executions.iter().filter(|it| it.is_lost && it.role != Role::Boot).count() as u64
     }
 
@@ -234,8 +237,10 @@ impl Reader<'_> {
             self.read_sql_row(&change);
         } else if let Some(write) = value.said.decode::<RowCommitted>() {
             self.read_keyed_row(&write);
-        } else if value.said.decode::<ScheduleEnded>().is_some() {
+        } else if let Some(ended) = value.said.decode::<ScheduleEnded>() {
             self.outcome.is_complete = true;
+            self.outcome.cut_holds = ended.cut_holds;
+            self.outcome.idle_ticks = ended.idle_ticks;
         }
     }
 
@@ -249,7 +254,7 @@ impl Reader<'_> {
             (_, Inserted | Updated | Deleted) => self.row_event = Some((kind, signal)),
             (Some(Service), Started) => self.start(owner, event, node, signal),
             (Some(Service), Succeeded | Refused | Failed) => {
-                self.end(owner, kind, event, node, signal)
+                self.end(owner, kind, event, node, signal);
             }
             (Some(Service), Rejected) => {
                 self.start(owner, event, node, signal);

@@ -50,7 +50,7 @@ fn stage_name(stage: Stage) -> (&'static str, &'static str) {
         Stage::Holds => ("holds", "with a hold"),
         Stage::Crashes => ("crashes", "with a crash"),
         Stage::LaterStates => ("later_states", "from later states"),
-        Stage::Triples => ("triples", "of three actors"),
+        Stage::Triples => ("triples", "with three actors"),
     }
 }
 
@@ -112,8 +112,10 @@ impl Report<'_> {
         text += &labelled("actors", &self.actors(finding).join("; "));
         text.extend(finding.steps().iter().map(|line| format!("  {line}\n")));
         if let Some(acceptance) = &finding.cause.acceptance {
-            text +=
-                &labelled("intended", &format!("if so, write `race: ({acceptance})` in `System`"));
+            text += &labelled(
+                "accept",
+                &format!("if this is intended, add `race: ({acceptance})` to `System`"),
+            );
         }
         text + &format!("{:LABEL_WIDTH$}{}\n", "again", self.command(&finding.case))
     }
@@ -142,6 +144,16 @@ impl Report<'_> {
         }
         if let Some(handlers) = listed(self.bench.uncalled_handlers(), ", ") {
             left_out.push(format!("{handlers}, which the workload never reaches"));
+        }
+        if let Some(messages) = listed(system.unreceived_messages(), ", ") {
+            left_out.push(format!("{messages}, which no handler receives"));
+        }
+        let operations = system.race.operations.iter().filter(|_| !system.code.has_program());
+        let unspecified = operations.filter(|it| it.parameters.is_empty()).map(|it| it.name);
+        if let Some(operations) = listed(unspecified, ", ") {
+            left_out.push(format!(
+                "the computed fields in calls of {operations}, until `parameters` lists them"
+            ));
         }
         if let Some(properties) = listed(&self.result.inapplicable, ", ") {
             left_out.push(format!(
@@ -206,17 +218,22 @@ impl Report<'_> {
 
         let (verdict, conclusion) = self.conclusion();
         let tried = format!(
-            "{} of {}, in {}",
+            "{}, from {}, in {}",
             describe_counts(&result.tried),
-            plural(result.participants, "actor"),
+            plural(result.participants, "distinct actor"),
             plural(result.runs, "run")
         );
         let doubts = result.doubts.iter().filter(|_| verdict != "undecided");
+        let excused = listed(&result.excused, ", ").map(|refusals| {
+            format!("refusals that change nothing, although no serial order gives them: {refusals}")
+        });
         let lines = [
             ("tried", Some(tried)),
             ("untried", self.untried()),
             ("masked", listed(&result.masked, ", ")),
             ("ignored", listed(self.ignored(), ", ")),
+            ("allowed", listed(&self.bench.system().race.settings.allow, "; ")),
+            ("excused", excused),
             ("left out", listed(self.left_out(), "; ")),
             ("unknown", listed(doubts.chain(&result.remarks), "; ")),
             (verdict, Some(conclusion)),
@@ -256,6 +273,8 @@ impl Report<'_> {
             "unexamined_states": result.unexamined_states,
             "masked": result.masked,
             "ignored": self.ignored(),
+            "allowed": self.bench.system().race.settings.allow,
+            "excused": result.excused,
             "left_out": self.left_out(),
             "doubts": result.doubts,
             "remarks": result.remarks,
@@ -285,6 +304,11 @@ impl Report<'_> {
                 _ if failures.iter().any(is_of) => continue,
                 _ if warnings.iter().any(is_of) => {
                     CiOutcome::Skipped("violated, which is only a warning".to_owned())
+                }
+                _ if property == ALL_OR_NOTHING
+                    && !self.result.tried.contains_key(&Stage::Crashes) =>
+                {
+                    CiOutcome::Skipped("no crash was tried".to_owned())
                 }
                 Code::AsExpected | Code::NotAsExpected => CiOutcome::Passed,
                 _ if property == ALL_OR_NOTHING => CiOutcome::Skipped(conclusion.clone()),

@@ -135,6 +135,8 @@ pub(super) struct Sessions {
     flushed: u32,
     outbox_ids: u32,
     is_probing: bool,
+    /// Whether the sequences have skipped the values that a shifted schedule asks for.
+    is_shifted: bool,
     choices: Choices,
     /// A digest of everything that has changed this state.
     history: u64,
@@ -159,6 +161,15 @@ impl Sessions {
     }
 
     /// Checks what holds whenever no request is in progress.
+    fn shift_sequences(&mut self, count: u32) {
+        if !std::mem::replace(&mut self.is_shifted, true) {
+            match &mut self.server {
+                Some(server) => server.with(|proxy| proxy.advance_sequences(count)),
+                None => self.engine.advance_sequences(count),
+            }
+        }
+    }
+
     pub(super) fn assert_invariants(&self) {
         assert_eq!(self.open.len(), self.by_txn.len(), "each open session has one transaction");
         if SESSIONS_CHECKED_MAX < self.open.len() {
@@ -187,9 +198,7 @@ impl Database {
     /// Rebuilds the tables from the log, at the start of a term.
     pub(super) fn begin_sessions(&mut self, ctx: &Ctx<'_>) {
         let Some(schema) = &model(ctx).schemas[self.index] else { return };
-        let skipped = director::skipped_sequence_values(ctx);
         let mut engine = Engine::new(schema.clone());
-        engine.advance_sequences(skipped);
         for (position, entry) in self.data.replica.log().after(0) {
             for change in &entry.changes {
                 if let Change::Tables(writes) = change {
@@ -200,7 +209,7 @@ impl Database {
         let mut server = self.sessions.take().and_then(|crashed| crashed.server);
         if schema.server().is_some() {
             server
-                .get_or_insert_with(|| Box::new(ServerLink::new(self.index, model(ctx), skipped)))
+                .get_or_insert_with(|| Box::new(ServerLink::new(self.index, model(ctx))))
                 .disconnect_all();
         }
         self.sessions = Some(Box::new(Sessions {
@@ -216,6 +225,7 @@ impl Database {
             flushed: 0,
             outbox_ids: 0,
             is_probing: false,
+            is_shifted: false,
             choices: Choices::new(self.index, ctx),
             history: 0,
         }));
@@ -252,6 +262,9 @@ impl Database {
             return ctx.send(from, reset);
         }
         self.end_recovery(ctx);
+        if let Some(count) = director::skipped_sequence_values(ctx) {
+            self.sessions().shift_sequences(count);
+        }
         if self.serves_sessions(ctx) {
             self.accept(from, &statement, ctx);
         } else {

@@ -4,7 +4,7 @@
 
 use crate::{
     base::table::Set,
-    blueprint::schedule::{Point, Schedule},
+    blueprint::schedule::{Actor, Point, Schedule},
     system::{components::service::ProgramInput, model::messages::Response, prelude::*},
 };
 use std::sync::Arc;
@@ -21,6 +21,8 @@ pub(crate) struct Board {
     pub(super) pauses: usize,
     /// Whether the latest actor is one of `together`.
     pub(super) is_racing: bool,
+    /// The number of holds that had to end while other work could still run.
+    pub(super) cut_holds: u16,
     /// In the order of their start.
     pub(super) executions: Vec<Execution>,
     pub(super) backlogs: Table<NodeId, Backlog>,
@@ -46,6 +48,8 @@ pub(crate) struct Execution {
     handler: Symbol,
     /// Its number among the executions of its handler, if it has started during `together`.
     number: Option<u32>,
+    is_job: bool,
+    has_committed: bool,
     answers: u32,
     /// The digests of its answers. One that it has had before is no progress, as in a wait for a lock.
     seen: Set<u64>,
@@ -103,6 +107,8 @@ impl Board {
             task,
             handler,
             number,
+            is_job: state == State::AwaitingTurn,
+            has_committed: false,
             answers: 0,
             seen: Set::new(),
             is_repeating: false,
@@ -126,6 +132,7 @@ impl Board {
     ) {
         let Some(execution) = self.execution(node, task) else { return };
         execution.answers += 1;
+        execution.has_committed |= has_committed;
         execution.answered_at = now;
         execution.is_repeating = !execution.seen.insert(digest);
         if has_committed || !execution.is_repeating && execution.state != State::Polling {
@@ -148,6 +155,21 @@ impl Board {
             _ => None,
         };
         self.executions.iter().filter_map(until).min()
+    }
+
+    /// Returns a bit for each tick of `together` that has written nothing. A job's writes count for
+    /// every tick, because any of them may have sent it.
+    pub(super) fn idle_ticks(&self) -> u16 {
+        let together = &self.schedule().together;
+        let is_idle = |index: &usize| {
+            let Actor::Tick(handler) = together[*index] else { return false };
+            let rivals = together[..=*index].iter().filter(|it| **it == together[*index]);
+            let own = (handler, Some(rivals.count() as u32));
+            let mut writers =
+                self.executions.iter().filter(|it| it.has_committed && it.number.is_some());
+            !writers.any(|it| it.is_job || (it.handler, it.number) == own)
+        };
+        (0..together.len()).filter(is_idle).map(|index| 1 << index).sum()
     }
 
     /// Returns whether each `Boot` handler has had an answer since the latest progress.

@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// The longest hold, where no timeout is shorter.
-const HOLD_MAX: Duration = Duration::from_secs(10);
+const HOLD_MAX: Duration = Duration::from_secs(30);
 /// The time that a process takes to start again after a schedule's crash.
 const DOWNTIME: Duration = Duration::from_millis(100);
 
@@ -39,7 +39,7 @@ impl Service {
             _ => State::Running,
         };
         self.register(id, task, state, ctx);
-        self.park_if_held(id, task.origin, Parked::Start, false, ctx).is_none()
+        self.park_if_held(id, Some(task), Parked::Start, false, ctx).is_none()
     }
 
     pub(super) fn register(&self, id: u64, task: &Task, state: State, ctx: &mut Ctx<'_>) {
@@ -61,20 +61,19 @@ impl Service {
         let me = ctx.me();
         let now = ctx.true_time();
         ctx.run_state::<Board>().count_answer((me, id), digest, has_committed, now);
-        let origin = self.tasks.get(&id).and_then(|task| task.origin);
-        self.park_if_held(id, origin, answer, has_committed, ctx)
+        self.park_if_held(id, self.tasks.get(&id), answer, has_committed, ctx)
     }
 
     fn park_if_held(
         &self,
         id: u64,
-        origin: Option<Origin>,
+        task: Option<&Task>,
         input: Parked,
         follows_commit: bool,
         ctx: &mut Ctx<'_>,
     ) -> Option<Parked> {
         let me = ctx.me();
-        let until = ctx.true_time() + self.hold_limit(origin, ctx);
+        let until = ctx.true_time() + task.map_or(HOLD_MAX, |task| self.hold_limit(task, ctx));
         let board = ctx.run_state::<Board>();
         let schedule = board.schedule();
         let Some(execution) = board.execution(me, id) else { return Some(input) };
@@ -109,9 +108,9 @@ impl Service {
     }
 
     /// Returns half of the shortest timeout or lease that a held execution could exceed.
-    fn hold_limit(&self, origin: Option<Origin>, ctx: &Ctx<'_>) -> Duration {
+    fn hold_limit(&self, task: &Task, ctx: &Ctx<'_>) -> Duration {
         let model = model(ctx);
-        let of_input = match origin {
+        let of_input = match task.origin {
             Some(Origin::Job(fetcher, ..)) => {
                 Some(self.queue_of(fetcher, ctx).settings.visibility_timeout)
             }
@@ -119,7 +118,19 @@ impl Service {
             Some(Origin::Request(to) | Origin::Webhook(to, _)) => call_timeout(to.node, model),
             Some(Origin::Timer) | None => None,
         };
-        let leases = model.leases.iter().filter(|it| !it.settings.renew).map(|it| it.settings.ttl);
+
+        // A program may acquire any lease, and a callee may run under its caller's.
+        let is_callee = matches!(task.origin, Some(Origin::Request(_))) && of_input.is_some();
+        let may_hold = |lease: usize| {
+            let mut actions = self.model(ctx).handlers[task.handler].actions.iter();
+            is_callee
+                || !model.programs.is_empty()
+                || actions
+                    .any(|it| matches!(it.kind, InstructionKind::Acquire(own, _) if own == lease))
+        };
+        let leases = model.leases.iter().map(|it| &it.settings).enumerate();
+        let leases =
+            leases.filter(|(index, it)| !it.renew && may_hold(*index)).map(|(_, it)| it.ttl);
         let databases = model.databases.iter();
         let idle = databases.filter_map(|it| it.settings.idle_in_transaction_session_timeout);
         let shortest = of_input.into_iter().chain(leases).chain(idle).min();

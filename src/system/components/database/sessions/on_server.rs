@@ -144,7 +144,7 @@ impl Database {
             let now = START + (end.as_nanos() / 1_000) as i64;
             match self.sessions.as_mut().and_then(|sessions| sessions.server.as_mut()) {
                 Some(server) => server.end(now, facts),
-                None => ServerLink::new(self.index, model, 0).end(now, facts),
+                None => ServerLink::new(self.index, model).end(now, facts),
             }
             self.report_log(model, facts);
         }

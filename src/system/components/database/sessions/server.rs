@@ -84,7 +84,6 @@ pub(super) struct ServerLink {
     schema: Arc<Schema>,
     /// `None` before its first use, and after the end of the run.
     proxy: Option<Proxy>,
-    skipped_sequence_values: u32,
     users: Table<TxnId, User>,
     pool: Vec<Pooled>,
     row_ids: RowIds,
@@ -118,7 +117,7 @@ fn or_abort<T>(schema: &Schema, result: Result<T, Failure>) -> T {
 }
 
 impl ServerLink {
-    pub(super) fn new(database: usize, model: &Model, skipped_sequence_values: u32) -> Self {
+    pub(super) fn new(database: usize, model: &Model) -> Self {
         let rules = model.server_rules.iter().filter_map(|rule| match &rule.answer {
             ServerAnswer::Accepted(own, query) if *own == database => Some(Rule {
                 query: query.clone(),
@@ -134,7 +133,6 @@ impl ServerLink {
         Self {
             schema: model.schemas[database].clone().expect("the database has a schema"),
             proxy: None,
-            skipped_sequence_values,
             users: Table::new(),
             pool: Vec::new(),
             row_ids: RowIds::default(),
@@ -146,12 +144,9 @@ impl ServerLink {
 
     /// Works on the run's database, which it creates at first.
     pub(super) fn with<T>(&mut self, work: impl FnOnce(&mut Proxy) -> Result<T, Failure>) -> T {
-        let open = || {
-            let mut proxy = on_server(&self.schema).open()?;
-            proxy.advance_sequences(self.skipped_sequence_values)?;
-            Ok(proxy)
-        };
-        let proxy = self.proxy.get_or_insert_with(|| or_abort(&self.schema, open()));
+        let proxy = self
+            .proxy
+            .get_or_insert_with(|| or_abort(&self.schema, on_server(&self.schema).open()));
         or_abort(&self.schema, work(proxy))
     }
 
