@@ -108,7 +108,7 @@ impl Plan {
         // Another schedule than the scenario's own has other references.
         let has_own_schedule = setup.schedule().zip(self.setup.schedule());
         if has_own_schedule.is_some_and(|(one, own)| Arc::ptr_eq(one, own))
-            && let Some(index) = self.checks.iter().position(|it| it.covers(serial::SERIAL))
+            && let Some(index) = self.checks.iter().position(|it| it.name == serial::ENTRY.name)
         {
             let references = self.checks[index].references.get_or_init(|| self.references());
             checkers[index] = serial::checker(&self.catalog, references.clone());

@@ -124,8 +124,16 @@ impl Checker for Serial {
         }
     }
 
+    /// A schedule with a crash tests only the last property, and any other only the first two.
+    fn configured_properties(&self) -> Option<&'static [PropertyInfo]> {
+        let schedule = self.catalog.blueprint()?.race.schedule.as_ref()?;
+        let (of_holds, of_crashes) = ENTRY.properties.split_at(2);
+        Some(if schedule.crash.is_some() { of_crashes } else { of_holds })
+    }
+
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
-        let properties = ENTRY.properties.iter().map(|property| property.name);
+        let properties = self.configured_properties().unwrap_or(ENTRY.properties);
+        let properties = properties.iter().map(|property| property.name);
         let Some(references) = self.references.clone() else {
             let note = "the system has no `schedule`; `splitbrain race` tries many";
             return properties.map(|name| check_result(name, None, 0, note.to_owned())).collect();
@@ -148,7 +156,7 @@ impl Checker for Serial {
             }
             result
         };
-        properties.filter(|name| has_crash == (*name == ALL_OR_NOTHING)).map(result).collect()
+        properties.map(result).collect()
     }
 
     /// The references are the specification, so it judges the given signals by them again.
