@@ -6,6 +6,8 @@
 //!
 //! A runner owns one simulation and resets it for every seed. Only this module decides whether a
 //! run meets the scenario's expectation, so all commands agree.
+//!
+//! This file is long because the plan and its runner share their private state.
 
 use super::{
     accounting::{self, CheckGaps, FinishedRun},

@@ -127,6 +127,7 @@ fn the_command_of_a_finding_repeats_it_and_its_file_gets_a_repair() {
     let why = json(&format!("splitbrain why '{file}' -j 1"));
     assert_says(why["repair"]["change"].as_str().unwrap_or_default(), &["FOR UPDATE"]);
     let repaired = scratch("race_repaired_finding.ron").display().to_string();
+    _ = fs::remove_file(&repaired);
     output(&format!("splitbrain why '{file}' -j 1 -o '{repaired}'"), 0);
     output(&format!("splitbrain sweep '{repaired}' -n 2 --set expect=Holds"), 0);
 }

@@ -23,7 +23,8 @@
 //!
 //! This file is long because it holds the handler API in one place.
 
-use super::declarations::Attachment;
+mod schedule;
+
 use super::protocol::{Logged, Step as _};
 use crate::{
     base::{
@@ -52,7 +53,6 @@ use crate::{
     },
 };
 use serde::{Deserialize, Serialize};
-use std::{any::Any, panic::RefUnwindSafe};
 
 /// The delay before a timer fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -532,30 +532,6 @@ impl<'a, P: Protocol> Ctx<'a, P> {
     #[inline]
     pub(crate) fn tally(&mut self) -> Option<&mut Tally> {
         (self.mode != EffectMode::Crashed).then(|| &mut self.core.observer.counters_mut().tally)
-    }
-
-    /// Returns the order of work that the run must follow, in the protocol's own terms.
-    pub(crate) fn schedule(&self) -> &Attachment {
-        &self.core.setup.script.schedule
-    }
-
-    #[inline]
-    pub(crate) fn is_scheduled(&self) -> bool {
-        !self.schedule().is_empty()
-    }
-
-    /// Returns a value that all nodes of one run share. It is no part of the state that the model
-    /// checker compares, so only a run with a schedule may use it.
-    pub(crate) fn run_state<T: Any + Clone + Default + Send + Sync + RefUnwindSafe>(
-        &mut self,
-    ) -> &mut T {
-        debug_assert!(self.is_scheduled(), "only a schedule needs shared state");
-        self.core.run_state.get_mut()
-    }
-
-    /// Ends the run after this time, unless it ends sooner.
-    pub(crate) fn end_run_after(&mut self, time: Duration) {
-        self.core.end = self.core.end.min(self.core.now() + time);
     }
 
     /// Returns whether another node that is up has reported unfinished work in [`Tally::busy`].

@@ -72,11 +72,12 @@ pub(super) fn is_refusing(operation: Symbol, ctx: &Ctx<'_>) -> bool {
 }
 
 /// Returns the number of values that each sequence has to skip by now. The rows of `before` keep
-/// their ids, because later requests may name them.
+/// their ids, because the requests of `together` may name them.
 pub(super) fn skipped_sequence_values(ctx: &mut Ctx<'_>) -> Option<u32> {
     let board = board(ctx)?;
     let schedule = board.schedule();
-    (schedule.shifted && schedule.before.len() < board.started).then_some(SKIPPED_SEQUENCE_VALUES)
+    let is_due = schedule.before.len() < board.started || schedule.together.is_empty();
+    (schedule.shifted && is_due).then_some(SKIPPED_SEQUENCE_VALUES)
 }
 
 /// Tells the director that some work takes this long without being blocked.

@@ -101,7 +101,7 @@ fn deduplication_that_drops_later_updates_is_rejected() {
             (to: "api.again", follows: "api.score", after: "0ms..5ms", fields: {"points": Is(2)}),
         ]), checks: [Rules({"saved": Never(event: "api.Save.refused")})]"#,
     );
-    assert_verdict(&result, "run once per player", "rejected", "scores ends without the row");
+    assert_verdict(&result, "run once per player", "rejected", "points is 1 instead of 2");
 }
 
 #[test]
