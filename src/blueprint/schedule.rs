@@ -199,14 +199,17 @@ impl Blueprint {
     }
 
     /// Returns whether no version of a handler or of its callees writes a row or has an effect, other
-    /// than on a cache.
+    /// than on a cache. A reader of a cache may also write what `race` ignores, such as a log.
     pub(crate) fn is_pure_reader(&self, handler: &str) -> bool {
         use super::actions::ActionKind::{Acquire, Call, Emit, Program, Saga, Send};
+        let ignored = if self.reads_cache(handler) { &self.race.settings.ignore[..] } else { &[] };
+        let is_ignored = |name: &Symbol| ignored.iter().any(|it| it == name.as_str());
         let mut reached = vec![handler];
         let mut next = 0;
         while let Some(&handler) = reached.get(next) {
             for action in self.code.actions_of(handler) {
                 match &action.kind {
+                    Emit(event) if is_ignored(event) => {}
                     Call(callee) if !callee.is_external => {
                         let callee = callee.operation.as_str();
                         reached.extend((!reached.contains(&callee)).then_some(callee));
@@ -214,13 +217,26 @@ impl Blueprint {
                     Send { .. } | Call(_) | Saga(_) | Acquire(_) | Emit(_) | Program => {
                         return false;
                     }
-                    _ if !action.writes.is_empty() => return false,
+                    _ if !action.writes.iter().all(is_ignored) => return false,
                     _ => {}
                 }
             }
             next += 1;
         }
         true
+    }
+
+    /// Lists the handlers that read from a cache, but whose answers are not compared.
+    pub(crate) fn uncompared_cache_readers(&self) -> BTreeSet<Symbol> {
+        let names = self.code.handlers.iter().map(|handler| handler.name);
+        names
+            .filter(|it| self.reads_cache(it.as_str()) && !self.is_pure_reader(it.as_str()))
+            .collect()
+    }
+
+    fn reads_cache(&self, handler: &str) -> bool {
+        let mut actions = self.code.actions_of(handler);
+        actions.any(|action| matches!(action.kind, super::actions::ActionKind::CacheGet))
     }
 
     /// Lists the events and jobs that are sent and that no handler receives.

@@ -26,6 +26,7 @@ fn planted_failures(text: &str, name: &str) -> Vec<String> {
     {
         noise.extend(('a'..='d').map(|letter| format!("api.{reader}.noise_{letter}")));
     }
+    noise.extend(text.contains("noise_seen").then(|| "noise_seen".to_owned()));
     let ignore = format!("protocol.race=(ignore: {noise:?})");
     failures(&json(&format!(
         "splitbrain race '{}' --set 'checks=[]' --set '{ignore}' --budget 600 -j 1",
@@ -63,7 +64,7 @@ const STEPS: [&str; 12] = [
     r#"Sql("INSERT INTO orders (k) VALUES ($k) RETURNING id"), Sql("INSERT INTO lines (parent) VALUES ($id)")"#,
     r#"Sql("SELECT count(*) AS placed FROM orders"), If(when: "$placed > 1", then: [Refuse("limit")])"#,
     r#"Sql("DELETE FROM orders WHERE k = $k")"#,
-    r#"Sql("SELECT k FROM names WHERE k = $k FOR UPDATE")"#,
+    r#"Sql("SELECT owner FROM names WHERE k = $k FOR UPDATE")"#,
     r#"Sql("INSERT INTO names VALUES (1, 0) ON CONFLICT (k) DO UPDATE SET owner = names.owner + 1")"#,
     r#"Sql("SELECT owner FROM names WHERE k = 2"), If(when: "$rows = 0", then: [Sql("INSERT INTO names VALUES (2, 7)")])"#,
     r#"Sql("SELECT count(*) AS lines FROM lines")"#,

@@ -91,6 +91,22 @@ fn a_reader_is_compared_through_its_calls() {
 }
 
 #[test]
+fn a_reader_that_writes_only_an_ignored_log_is_compared() {
+    let schema = &format!("{} CREATE TABLE log (k int);", BANK.schema);
+    let write = r#"Sql("UPDATE accounts SET balance = balance + 1"), CacheInvalidate("redis")"#;
+    let read = r#"Sql("INSERT INTO log VALUES ($k)"),
+        CacheGet(cache: "redis", on_miss: [Sql("SELECT balance FROM accounts"), CacheFill("redis")])"#;
+    let handlers = &(request("act", write) + &request("other", read));
+    let more = r#"caches: {"redis": (key: "k", guarded_fills: false)},"#;
+    let report = Model { schema, handlers, more }.race("logging_reader");
+    assert_says(&report["left_out"].to_string(), &["the cached values that app.other returned"]);
+
+    let more = &format!(r#"{more} race: (ignore: ["log"])"#);
+    let report = Model { schema, handlers, more }.race("ignored_log");
+    assert_eq!(failures(&report), ["serial: app.other.balance"], "{report}");
+}
+
+#[test]
 fn a_measured_duration_raises_no_alarm() {
     let schema = "CREATE TABLE t (id serial PRIMARY KEY, started timestamptz DEFAULT now(), took interval, k int);";
     let actions = r#"Sql("INSERT INTO t (k) VALUES ($k) RETURNING id"), Sql("UPDATE t SET took = now() - started WHERE id = $id")"#;

@@ -148,6 +148,11 @@ impl Report<'_> {
         if let Some(messages) = listed(system.unreceived_messages(), ", ") {
             left_out.push(format!("{messages}, which no handler receives"));
         }
+        if let Some(handlers) = listed(system.uncompared_cache_readers(), ", ") {
+            left_out.push(format!(
+                "the cached values that {handlers} returned, until `ignore` has all that it writes"
+            ));
+        }
         let operations = system.race.operations.iter().filter(|_| !system.code.has_program());
         let unspecified = operations.filter(|it| it.parameters.is_empty()).map(|it| it.name);
         if let Some(operations) = listed(unspecified, ", ") {
