@@ -107,7 +107,7 @@ impl Plan {
     /// step.
     pub fn runner_of(&self, setup: Arc<RunSetup>) -> Runner<'_> {
         let mut checkers = self.checkers();
-        // Another schedule than the scenario's own has other references.
+        // The cached references are valid only for the scenario's own schedule.
         let has_own_schedule = setup.schedule().zip(self.setup.schedule());
         if has_own_schedule.is_some_and(|(one, own)| Arc::ptr_eq(one, own))
             && let Some(index) = self.checks.iter().position(|it| it.name == serial::ENTRY.name)

@@ -79,7 +79,7 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
         "Compares concurrent requests with the same requests one at a time, so it needs no rule. Its \
          actors are requests and ticks of timers. A schedule holds one execution between two steps \
          while the others run, or crashes it there. `--budget` decides how many are tried.",
-        "tried     50 schedules (8 with a hold, 2 with a crash, 40 from later states) of 2 actors",
+        "tried     50 schedules (8 with a hold, 2 with a crash, 40 from later states), from 2 distinct actors",
     ),
     term(
         &["masked", "ignored"],

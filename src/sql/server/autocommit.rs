@@ -13,7 +13,7 @@ use crate::sql::{
     script::statements,
 };
 
-/// The commands that can write rows, and that behave alike inside and outside a transaction.
+/// The writing commands that PostgreSQL also accepts inside a transaction block.
 const WRITES: [&str; 8] =
     ["INSERT", "UPDATE", "DELETE", "MERGE", "WITH", "COPY", "TRUNCATE", "EXECUTE"];
 /// The commands that may accompany them. The server runs a query of several statements in one

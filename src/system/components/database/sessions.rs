@@ -160,7 +160,6 @@ impl Sessions {
         self.history = id_of(&(self.history, input));
     }
 
-    /// Checks what holds whenever no request is in progress.
     fn shift_sequences(&mut self, count: u32) {
         if !std::mem::replace(&mut self.is_shifted, true) {
             match &mut self.server {
@@ -170,6 +169,7 @@ impl Sessions {
         }
     }
 
+    /// Checks what holds whenever no request is in progress.
     pub(super) fn assert_invariants(&self) {
         assert_eq!(self.open.len(), self.by_txn.len(), "each open session has one transaction");
         if SESSIONS_CHECKED_MAX < self.open.len() {
