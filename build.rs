@@ -16,20 +16,22 @@ use std::{env, fs, io, path::Path};
 
 const BOOK: &str = "book/src";
 const SDK: &str = "sdk/python/splitbrain";
+const PLUGIN: &str = "sdk/python/pytest_splitbrain";
 const TEMPLATES: &str = "sdk/python/templates";
 
 /// Only commands read these folders, so the WebAssembly build omits them.
-const NATIVE_ONLY: [&str; 3] = [BOOK, SDK, TEMPLATES];
+const NATIVE_ONLY: [&str; 4] = [BOOK, SDK, PLUGIN, TEMPLATES];
 
 /// The static site serves this folder's scripts as files, so the WebAssembly build omits them.
 const REPORT: &str = "src/report/page";
 
 /// Each folder, and the table that it becomes.
-const FOLDERS: [(&str, &str); 8] = [
+const FOLDERS: [(&str, &str); 9] = [
     ("book/course", "course.rs"),
     (BOOK, "book.rs"),
     ("scenarios", "scenarios.rs"),
     (SDK, "sdk.rs"),
+    (PLUGIN, "plugin.rs"),
     (TEMPLATES, "templates.rs"),
     ("src/playground/page", "playground.rs"),
     ("src/report/architecture", "architecture.rs"),

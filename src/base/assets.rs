@@ -39,6 +39,9 @@ pub(crate) static SCENARIOS: Assets = assets!("scenarios.rs");
 /// The Python package that `new` copies into a project.
 #[cfg(not(target_family = "wasm"))]
 pub(crate) static PYTHON_SDK: Assets = assets!("sdk.rs");
+/// The pytest plugin, which `new app` copies too.
+#[cfg(not(target_family = "wasm"))]
+pub(crate) static PYTEST_PLUGIN: Assets = assets!("plugin.rs");
 /// The Python projects that `new` writes, each in a folder.
 #[cfg(not(target_family = "wasm"))]
 pub(crate) static PYTHON_TEMPLATES: Assets = assets!("templates.rs");

@@ -76,6 +76,9 @@ crate::settings! {
         pub(crate) allow: Vec<String> = Vec::new(),
         /// The consequence of a crash that leaves a request half done.
         pub(crate) crashes: CrashFindings = CrashFindings::Warn,
+        /// A request handler that examines the result. Its first request in the workload does not
+        /// race, but follows each schedule, and must succeed.
+        pub(crate) check: Option<Symbol> = None,
     }
 
     /// The consequence of a violation in a schedule with a crash.
@@ -94,12 +97,21 @@ pub(crate) const TOGETHER_MAX: usize = 3;
 /// Joins the answers of a combination in `allow`.
 pub(crate) const ANSWER_SEPARATOR: &str = " + ";
 
+/// The field with which a program describes the exception that has ended an execution.
+pub(crate) const EXCEPTION: &str = "race.exception";
+/// The field that continues the name of an emitted event, as `charge` does in `mock.charge`.
+pub(crate) const ITEM: &str = "race.item";
+/// An emitted event with this field reports an entry of a cache: whether it is stored or removed.
+pub(crate) const STORED: &str = "race.stored";
+
 /// What the comparison with serial orders needs to know of a system.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RaceOutline {
     pub(crate) schedule: Option<Arc<Schedule>>,
     pub(crate) settings: RaceSettings,
     pub(crate) operations: Vec<ProviderOperation>,
+    /// The events and jobs that no handler receives, such as `orders.Placed`. They count as effects.
+    pub(crate) unreceived: Vec<Symbol>,
     /// The reasons that components give, as opposed to those that a scenario writes.
     pub(crate) built_in_reasons: Vec<&'static str>,
 }
@@ -123,6 +135,10 @@ impl RaceOutline {
 }
 
 impl Schedule {
+    pub(crate) fn is_serial(&self) -> bool {
+        self.holds.is_empty() && self.crash.is_none()
+    }
+
     /// Returns the serial run of these actors of `together`, which are given by their indexes.
     pub(crate) fn serial(&self, order: &[usize], shifted: bool) -> Self {
         let together = order.iter().map(|index| self.together[*index]).collect();
@@ -239,17 +255,17 @@ impl Blueprint {
         actions.any(|action| matches!(action.kind, super::actions::ActionKind::CacheGet))
     }
 
-    /// Lists the events and jobs that are sent and that no handler receives.
-    pub(crate) fn unreceived_messages(&self) -> BTreeSet<Symbol> {
-        let sent = self.code.actions.iter().filter_map(|action| match action.kind {
-            super::actions::ActionKind::Send { name, .. } => Some(name),
-            _ => None,
-        });
-        let has_handler = |name: &Symbol| {
-            let mut handlers = self.code.handlers.iter();
-            handlers.any(|it| it.name.as_str().rsplit('.').next() == Some(name.as_str()))
-        };
-        sent.filter(|name| !has_handler(name)).collect()
+    /// Lists the fields that handlers compute for their effects: those of a `Let`, and the results of
+    /// statements that no action uses.
+    pub(crate) fn computed_fields(&self) -> BTreeSet<Symbol> {
+        let actions = &self.code.actions;
+        let used: BTreeSet<&Symbol> = actions.iter().flat_map(|it| &it.fields_read).collect();
+        let mut computed = BTreeSet::new();
+        for action in actions {
+            let is_let = matches!(action.kind, super::actions::ActionKind::Let { .. });
+            computed.extend(action.fields_written.iter().filter(|it| is_let || !used.contains(it)));
+        }
+        computed
     }
 
     pub(crate) fn runs_in_program(&self, handler: &str) -> bool {

@@ -11,6 +11,7 @@
 //! Limits: at most three actors overlap, and at most two executions are held.
 
 mod case;
+mod doubts;
 mod groups;
 mod profile;
 mod requests;
@@ -24,7 +25,6 @@ use crate::{
     base::symbol::Symbol,
     blueprint::{
         actions::TriggerKind,
-        or_intended,
         schedule::{Actor, CrashFindings, Schedule},
     },
     engine::sim::cancel::has_stopped,
@@ -33,7 +33,7 @@ use crate::{
 };
 use case::State;
 use groups::{Group, Profiles};
-use profile::Profile;
+use profile::{Ending, Profile};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::ControlFlow,
@@ -72,6 +72,10 @@ pub(crate) struct RaceResult {
     pub(crate) excused: BTreeSet<String>,
     /// The scenario's properties that need more than a few requests to hold.
     pub(crate) inapplicable: BTreeSet<&'static str>,
+    /// The scenario's properties that have missed a deadline which a hold alone can exceed.
+    pub(crate) rushed: BTreeSet<&'static str>,
+    /// The exceptions that a program raises one request at a time, each after its handler.
+    pub(crate) raised: BTreeSet<String>,
     /// The reasons for which a pass would mean little.
     pub(crate) doubts: Vec<String>,
     /// Sentences about the schedules that have no verdict, although the search has one.
@@ -92,8 +96,16 @@ pub(crate) fn race(
     on_progress: &dyn Fn(u64),
 ) -> RaceResult {
     let result = RaceResult::default();
-    let mut search =
-        Search { bench, budget, workers, on_progress, result, working: BTreeSet::new() };
+    let mut search = Search {
+        bench,
+        budget,
+        workers,
+        on_progress,
+        result,
+        working: BTreeSet::new(),
+        racing: BTreeSet::new(),
+        endings: BTreeMap::new(),
+    };
     let participants = bench.sample.participants(bench.system());
     search.result.participants = participants.len();
 
@@ -134,6 +146,10 @@ struct Search<'a> {
     result: RaceResult,
     /// The handlers of the participants that have succeeded or written in some state.
     working: BTreeSet<Symbol>,
+    /// The participants of the schedules with a hold.
+    racing: BTreeSet<Participant>,
+    /// The distinct endings of each handler in serial runs.
+    endings: BTreeMap<Symbol, Vec<Ending>>,
 }
 
 impl Search<'_> {
@@ -173,6 +189,7 @@ impl Search<'_> {
                 _ if has_stopped() => return ControlFlow::Break(()),
                 JobResult::Profile(Ok(profile)) => {
                     self.working.extend(profile.has_worked.then_some(handler));
+                    self.add_endings(&profile.endings);
                     profiles.entry(state.clone()).or_default().insert(*participant, profile);
                 }
                 JobResult::Profile(Err(reason)) => {
@@ -233,6 +250,7 @@ impl Search<'_> {
     }
 
     fn judge(&mut self, stage: Stage, groups: Vec<Group>) {
+        self.racing.extend(groups.iter().filter(|it| it.has_holds()).flat_map(|it| &it.together));
         let groups: Vec<Group> = groups.into_iter().flat_map(Group::into_jobs).collect();
         let bench = self.bench;
         let make_worker = || -> JobFn<'_, JobResult> {
@@ -263,6 +281,7 @@ impl Search<'_> {
         self.result.masked.extend(trial.masked);
         self.result.excused.extend(trial.excused);
         self.result.inapplicable.extend(trial.inapplicable);
+        self.result.rushed.extend(trial.rushed);
         if let Some(reason) = trial.undecided {
             let actors = self.bench.sample.describe_handlers(&case.together);
             let is_doubt =
@@ -285,38 +304,6 @@ impl Search<'_> {
                 Some(_) => {}
                 None => findings.push((case, cause)),
             }
-        }
-    }
-
-    fn note_undecided(&mut self, reason: String, is_doubt: bool) {
-        let RaceResult { doubts, remarks, .. } = &mut self.result;
-        if !doubts.contains(&reason) && !remarks.contains(&reason) {
-            if is_doubt { doubts } else { remarks }.push(reason);
-        }
-    }
-
-    fn add_doubts(&mut self, participants: &[Participant], has_conflicts: bool) {
-        let system = self.bench.system();
-        let handlers: BTreeSet<Symbol> =
-            participants.iter().map(|it| self.bench.sample.handler(*it)).collect();
-        let is_idle = |handler: &&Symbol| {
-            !self.working.contains(handler) && !system.is_intended(handler.as_str())
-        };
-        let has_run_all = self.result.doubts.is_empty();
-        for handler in handlers.iter().filter(is_idle).filter(|_| has_run_all) {
-            self.result.doubts.push(or_intended(
-                &format!("{handler} never succeeds and writes nothing; add the rows or requests that it needs"),
-                handler.as_str(),
-            ));
-        }
-        if !has_conflicts && self.result.doubts.is_empty() {
-            self.result.doubts.push("no two accesses conflict, so no order can matter".to_owned());
-        }
-        if self.result.untried.contains_key(&Stage::Holds) {
-            self.result.doubts.push("the budget ended before every pair was tried".to_owned());
-        }
-        if self.result.untried.contains_key(&Stage::Crashes) && self.do_crashes_fail() {
-            self.result.doubts.push("the budget ended before every crash was tried".to_owned());
         }
     }
 }

@@ -11,6 +11,10 @@ import pytest
 from conftest import FIRST_SEED, POSTGRES, ROOT, SPLITBRAIN, violated
 
 PROJECTS = ROOT / "tests/server/applications"
+REPAIRS = [
+    ("objects.get(", "objects.select_for_update().get("),
+    ("    Shipment.o", "        Shipment.o"),
+]
 
 
 def test_oscar_oversells_and_loses_a_count(splitbrain):
@@ -64,11 +68,7 @@ def test_the_starter_passes_check_without_its_program(starter):
 
 
 def test_the_repaired_starter_holds_and_repeats(starter):
-    repairs = [
-        ("objects.get(", "objects.select_for_update().get("),
-        ("    Shipment.o", "        Shipment.o"),
-    ]
-    edit(starter.folder / "shop/views.py", *repairs)
+    edit(starter.folder / "shop/views.py", *REPAIRS)
     seeds = os.environ.get("SPLITBRAIN_SEEDS", "60")
     one, other = (
         starter.sweep("shop.ron", "-n", seeds, "--start", FIRST_SEED, "-j", jobs, program="sim.py")
@@ -98,7 +98,7 @@ def buy(request, item_id):
 
 
 def pytest_command(starter, *options):
-    edit(starter.folder / "test_shop.py", ('"--postgres"', repr(POSTGRES)))
+    starter.write("test_shop.py", f'def test(sweep): sweep("shop.ron", "sim.py", {POSTGRES!r})')
     starter.environment["PATH"] = f"{Path(SPLITBRAIN).parent}:{os.environ['PATH']}"
     return [sys.executable, "-m", "pytest", "-p", "pytest_splitbrain", *options]
 

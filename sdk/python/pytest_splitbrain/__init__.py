@@ -1,4 +1,8 @@
-"""The pytest plugin: the fixture `sweep` runs a scenario with your program under many seeds.
+"""The pytest plugin. The fixture `race` finds the races of an application from an ordinary test,
+and `sweep` runs a scenario with your program under many seeds.
+
+    def test_buying(race, client, item):
+        race(lambda: client.post(f"/items/{item.pk}/buy/"))
 
     def test_deposits_add_up(sweep):
         sweep("bank.ron", "bank.py")
@@ -9,7 +13,6 @@ It is not part of the package `splitbrain`, because a project's own copy of the 
 from __future__ import annotations
 
 import argparse
-import contextlib
 import os
 import shlex
 import sys
@@ -20,13 +23,15 @@ from typing import Any
 
 import pytest
 
-from . import messages, outcomes
-from .command import Result, Simulator, find_executable
-from .outcomes import Inconclusive, Nondeterminism, SetupError, Violation
+from . import messages, outcomes, racing
+from .command import Result, Simulator, find_executable, terminal
+from .outcomes import Inconclusive, Nondeterminism, SetupError, SplitbrainWarning, Violation
+from .racing import Race
 
 __all__ = [
     "Inconclusive",
     "Nondeterminism",
+    "Race",
     "SetupError",
     "SplitbrainWarning",
     "Sweep",
@@ -37,10 +42,6 @@ __all__ = [
 Argument = str | os.PathLike[str] | int
 
 SEEDS_DEFAULT = 100
-
-
-class SplitbrainWarning(UserWarning):
-    """A sweep passed with a warning, such as a check or a fault that tested little."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -55,9 +56,18 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--splitbrain-seed", type=_natural, metavar="SEED", help="run only this seed in every test"
     )
     group.addoption(
+        "--splitbrain-budget",
+        type=_natural,
+        metavar="RUNS",
+        help=f"spend at most this many runs on each `race`; defaults to {racing.BUDGET_DEFAULT}",
+    )
+    group.addoption(
+        "--splitbrain-schedule", metavar="ID", help="run only this schedule of a test's `race`"
+    )
+    group.addoption(
         "--splitbrain-debug",
         action="store_true",
-        help="with --splitbrain-seed, open pdb where the program calls breakpoint()",
+        help="with one seed or schedule, open pdb where the program calls breakpoint()",
     )
 
 
@@ -71,8 +81,14 @@ def pytest_configure(config: pytest.Config) -> None:
     option = config.option
     if option.splitbrain_seeds == 0:
         raise pytest.UsageError("--splitbrain-seeds must be at least 1")
-    if option.splitbrain_debug and option.splitbrain_seed is None:
-        raise pytest.UsageError("--splitbrain-debug runs one seed: add --splitbrain-seed=SEED")
+    if option.splitbrain_budget == 0:
+        raise pytest.UsageError("--splitbrain-budget must be at least 1")
+    is_one_run = option.splitbrain_seed is not None or option.splitbrain_schedule is not None
+    if option.splitbrain_debug and not is_one_run:
+        raise pytest.UsageError(
+            "--splitbrain-debug runs one seed: add --splitbrain-seed=SEED, or for `race` "
+            "--splitbrain-schedule=ID"
+        )
     if option.splitbrain_debug and config.getoption("numprocesses", None):
         raise pytest.UsageError("--splitbrain-debug needs the terminal to itself: add -n 0")
 
@@ -87,6 +103,32 @@ def pytest_runtest_makereport(
     if is_broken and hasattr(report, "wasxfail") and not outcomes.expects_setup_error(item):
         report.outcome = "failed"
         del report.wasxfail
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """A test with `race` runs only inside the simulation, and so do all its fixtures."""
+    if racing.is_racing(item) and not item.config.pluginmanager.has_plugin(racing.RUNNER):
+        vars(item).update(setup=lambda: None, runtest=racing.Search(item).run)
+
+
+def pytest_terminal_summary(terminalreporter: Any) -> None:
+    """Says what each passing `race` has covered."""
+    for report in terminalreporter.stats.get("passed", []):
+        for name, summary in report.user_properties:
+            if name == racing.SUMMARY:
+                terminalreporter.write_line(f"{report.nodeid}: {summary}")
+
+
+@pytest.fixture
+def race(request: pytest.FixtureRequest) -> Race:
+    """Runs functions in each order that matters, and fails the test if a result differs from
+    those that they give one at a time: `race(buy, cancel)`."""
+    runner: Any = request.config.pluginmanager.get_plugin(racing.RUNNER)
+    if runner is None:
+        raise SetupError("`race` must be a parameter of the test or of a fixture", pytrace=False)
+    fixture: Race = runner.fixture(request)
+    return fixture
 
 
 @pytest.fixture
@@ -175,8 +217,7 @@ class Sweep:
         return outcomes.failure(result, messages.join(*sections))
 
     def _debug(self, arguments: list[str]) -> Result:
-        capture = self._config.pluginmanager.getplugin("capturemanager")
-        with capture.global_and_fixture_disabled() if capture else contextlib.nullcontext():
+        with terminal(self._config):
             print(flush=True)  # Ends pytest's line of progress.
             return self._simulator.execute(arguments, scratch=self._scratch, debug=True)
 

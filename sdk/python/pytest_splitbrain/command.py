@@ -14,6 +14,8 @@ from importlib import metadata
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 #: An object in the output of `--format json`.
 Report = dict[str, Any]
 
@@ -30,6 +32,12 @@ def find_executable() -> str | None:
     return found and os.path.abspath(found)
 
 
+def terminal(config: pytest.Config) -> contextlib.AbstractContextManager[None]:
+    """Suspends pytest's capture of output."""
+    capture = config.pluginmanager.getplugin("capturemanager")
+    return capture.global_and_fixture_disabled() if capture else contextlib.nullcontext()
+
+
 @dataclass(frozen=True)
 class Result:
     code: int
@@ -37,6 +45,16 @@ class Result:
     #: The diagnostics of a scenario or a program that did not load.
     mistakes: list[Report]
     stderr: str
+
+    @staticmethod
+    def of(code: int, stdout: str, stderr: str) -> Result:
+        objects = _objects(stdout)
+        return Result(
+            code,
+            reports=[one for one in objects if one.get("type") in ("sweep", "run", "race")],
+            mistakes=[one for one in objects if one.get("type") == "mistake"],
+            stderr=stderr.strip(),
+        )
 
     @property
     def has_passed(self) -> bool:
@@ -73,13 +91,7 @@ class Simulator:
             errors="replace",
             check=False,
         )
-        objects = _objects(process.stdout)
-        return Result(
-            process.returncode,
-            reports=[one for one in objects if one.get("type") in ("sweep", "run")],
-            mistakes=[one for one in objects if one.get("type") == "mistake"],
-            stderr=process.stderr.strip(),
-        )
+        return Result.of(process.returncode, process.stdout, process.stderr)
 
     def shell_command(self, arguments: Sequence[str]) -> str:
         """Returns a command for a POSIX shell in `shell_folder`."""
@@ -110,4 +122,6 @@ def _objects(stdout: str) -> list[Report]:
         document = json.loads(stdout)
     except ValueError:
         return []
+    if isinstance(document, dict):
+        return [document]
     return document if isinstance(document, list) else []

@@ -1,4 +1,4 @@
-"""The exceptions with which `sweep` fails a test. Each is a `pytest.fail.Exception`."""
+"""The exceptions with which a fixture fails a test. Each is a `pytest.fail.Exception`."""
 
 from __future__ import annotations
 
@@ -28,6 +28,12 @@ class Nondeterminism(Failed):
 
 class SetupError(Failed):
     """There is no result: a file is missing, or the scenario, program or an option is invalid."""
+
+
+class SplitbrainWarning(UserWarning):
+    """A test passed with a warning, such as a check that tested little or a half-done request."""
+
+    __module__ = "pytest_splitbrain"
 
 
 def failure(result: Result, message: str) -> Failed:

@@ -13,6 +13,11 @@ from . import isolation, patching
 IS_ENABLED = os.environ.get("SPLITBRAIN_DEBUG") == "1"
 
 
+class Breakpoints:
+    #: False in the runs that only prepare or judge the one that is debugged.
+    are_active = True
+
+
 @functools.cache
 def _terminal() -> dict[str, Any]:
     try:
@@ -25,6 +30,8 @@ def _terminal() -> dict[str, Any]:
 def _set_trace(*_args: Any, **_options: Any) -> None:
     if not IS_ENABLED:
         print("breakpoint() is skipped: run this seed with SPLITBRAIN_DEBUG=1 to stop here")
+        return
+    if not Breakpoints.are_active:
         return
     import pdb
 

@@ -13,7 +13,7 @@ mod judge;
 mod outcome;
 
 pub(crate) use comparison::{Comparison, IGNORED_BY_DEFAULT};
-pub(crate) use judge::{Breach, Judgement, judge, orders};
+pub(crate) use judge::{Acceptance, Breach, Judgement, judge, orders};
 pub(crate) use outcome::{Answer, Outcome, Role};
 
 use crate::{
@@ -29,6 +29,7 @@ use std::sync::Arc;
 pub(crate) const SERIAL: &str = "serial";
 pub(crate) const NO_NEW_ERRORS: &str = "no_new_errors";
 pub(crate) const ALL_OR_NOTHING: &str = "all_or_nothing";
+pub(crate) const CHECK: &str = "final_check";
 
 const SOURCE: &str = "Burckhardt, Dern, Musuvathi and Tan, Line-Up: A Complete and Automatic \
                       Linearizability Checker (PLDI 2010)";
@@ -56,6 +57,12 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
                       whole request or, if it was not answered, those of none of it.",
             exercised_by: "A `schedule` whose `crash` interrupts an execution.",
             source: "Haerder and Reuter, Principles of Transaction-Oriented Database Recovery (1983)",
+        },
+        PropertyInfo {
+            name: CHECK,
+            demands: "The handler that `race.check` names succeeds after the other requests.",
+            exercised_by: "A `schedule` that ends with a request of that handler.",
+            source: "The scenario's own handler",
         },
     ],
     build: |text, named, catalog| {
@@ -124,11 +131,17 @@ impl Checker for Serial {
         }
     }
 
-    /// A schedule with a crash tests only the last property, and any other only the first two.
+    /// A schedule with a crash tests `all_or_nothing` instead of the first two properties.
     fn configured_properties(&self) -> Option<&'static [PropertyInfo]> {
-        let schedule = self.catalog.blueprint()?.race.schedule.as_ref()?;
-        let (of_holds, of_crashes) = ENTRY.properties.split_at(2);
-        Some(if schedule.crash.is_some() { of_crashes } else { of_holds })
+        const ALL: &[PropertyInfo] = ENTRY.properties;
+        const CHECKED_HOLDS: &[PropertyInfo] = &[ALL[0], ALL[1], ALL[3]];
+        let race = &self.catalog.blueprint()?.race;
+        Some(match (race.schedule.as_ref()?.crash, race.settings.check) {
+            (None, None) => &ALL[..2],
+            (None, Some(_)) => CHECKED_HOLDS,
+            (Some(_), None) => &ALL[2..3],
+            (Some(_), Some(_)) => &ALL[2..],
+        })
     }
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
@@ -144,7 +157,9 @@ impl Checker for Serial {
         self.breaches = judgement.as_ref().map_or(Vec::new(), |it| it.breaches.clone());
         let has_crash = references.schedule.crash.is_some();
         let result = |property| {
+            let checks = outcome.executions.iter().filter(|it| it.role == Role::Check);
             let (exercised, noun) = match has_crash {
+                _ if property == CHECK => (checks.count() as u64, "check"),
                 true => (outcome.lost_count(), "interrupted execution"),
                 false => (outcome.overlap_count(), "overlapping execution"),
             };

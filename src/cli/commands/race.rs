@@ -10,6 +10,7 @@
 
 mod output;
 
+use super::run::{expectation, write_page};
 use crate::{
     base::text::source::{EditedText, SyntaxTree},
     blueprint::schedule::CrashFindings,
@@ -28,6 +29,7 @@ use crate::{
             threads::{INTERRUPTED, ThreadPool, is_interrupted, thread_count},
         },
     },
+    report::page::{PageOptions, page},
     scenario::{
         load::{Override, load, rewrite},
         run::PANIC,
@@ -79,6 +81,11 @@ pub(crate) struct Arguments {
     /// Write a JUnit report.
     #[arg(long, value_name = "FILE", help_heading = "Pipelines")]
     pub(crate) junit: Option<PathBuf>,
+
+    /// The pytest plugin's command for the test that is the program. That test writes the scenario
+    /// during its set-up, and each finding gets an HTML page beside it.
+    #[arg(long, hide = true, value_name = "COMMAND")]
+    test: Option<String>,
 }
 
 /// A finding, with the run that shows it.
@@ -90,6 +97,8 @@ struct Finding {
     run: Run,
     /// Its violation, unless the run has differed from that of the search.
     result: Option<CheckResult>,
+    /// The path of its HTML page.
+    page: Option<String>,
 }
 
 /// All that the command reports.
@@ -121,7 +130,13 @@ fn load_and_race(
             .usage_error(&format!("{} is a folder: `race` takes one scenario", path.display())));
     }
     let sets = [default_overrides(path), arguments.sets.to_vec()].concat();
-    let plan = environment.load_all(std::slice::from_ref(path), &sets)?.remove(0).plan;
+    let load =
+        || Ok::<_, Code>(environment.load_all(std::slice::from_ref(path), &sets)?.remove(0).plan);
+    let mut plan: Plan = load()?;
+    if arguments.test.is_some() {
+        // The set-up does not run again, because the server keeps its database.
+        plan = load()?;
+    }
     if !plan.catalog.is_system() {
         return Err(environment.usage_error(&format!(
             "{}: `race` needs the protocol `System`, and this is {}\nhelp: `splitbrain matrix` injects every \
@@ -134,7 +149,8 @@ fn load_and_race(
     let text =
         rewrite(&plan.text, &schedules::calm(&plan.text)).expect("the paths are in the text");
     let calm = load_generated(environment, &plan.name, text)?;
-    let bench = Bench::new(&calm, catch);
+    let mut bench = Bench::new(&calm, catch);
+    bench.is_test = arguments.test.is_some();
     let default_budget = if calm.catalog.uses_processes() { BUDGET_WITH_PROCESSES } else { BUDGET };
     let budget = arguments.budget.unwrap_or(default_budget);
     let mut result = match &arguments.schedule {
@@ -151,7 +167,14 @@ fn load_and_race(
 
     let mut findings = Vec::new();
     for (case, cause) in std::mem::take(&mut result.findings) {
-        findings.push(show(environment, &bench, case, cause, catch)?);
+        let (plan, run) = record(environment, &bench, &case, catch)?;
+        let mut finding = Finding::new(&bench, case, cause, run);
+        if arguments.test.is_some() {
+            let file = path.with_file_name(format!("finding-{}.html", findings.len() + 1));
+            let written = write_page(&file, &finding.html(&plan, arguments));
+            finding.page = Some(written.map_err(|error| environment.usage_error(&error))?);
+        }
+        findings.push(finding);
     }
     findings.sort_by_key(|it| (it.is_warning, it.cause.property != NO_NEW_ERRORS));
     let report = Report { arguments, plan: &plan, bench: &bench, budget, result, findings };
@@ -235,29 +258,34 @@ fn record(
     bench: &Bench<'_>,
     case: &Case,
     catch: &PanicCatcher,
-) -> Result<Run, Code> {
+) -> Result<(Plan, Run), Code> {
     let text = bench.scenario(case, &[]).expect("the paths are in the text");
     let plan = load_generated(environment, &bench.plan.name, text)?;
-    Ok(displayed(CapturedRun::of(&plan, SEED, catch)))
+    let run = displayed(CapturedRun::of(&plan, SEED, catch));
+    Ok((plan, run))
 }
 
-fn show(
-    environment: &Environment<'_>,
-    bench: &Bench<'_>,
-    case: Case,
-    cause: Cause,
-    catch: &PanicCatcher,
-) -> Result<Finding, Code> {
-    let run = record(environment, bench, &case, catch)?;
-    let shows_it = |result: &&CheckResult| {
-        let is_exception = (result.property, cause.property) == (PANIC, NO_NEW_ERRORS);
-        matches!(result.verdict, Verdict::Violated(_))
-            && (result.property == cause.property || is_exception)
-    };
-    let result = run.judgements.iter().find(shows_it).cloned();
-    let is_warning =
-        cause.follows_crash && bench.system().race.settings.crashes == CrashFindings::Warn;
-    Ok(Finding { case, cause, is_warning, run, result })
+impl Finding {
+    fn new(bench: &Bench<'_>, case: Case, cause: Cause, run: Run) -> Self {
+        let shows_it = |result: &&CheckResult| {
+            let is_exception = (result.property, cause.property) == (PANIC, NO_NEW_ERRORS);
+            matches!(result.verdict, Verdict::Violated(_))
+                && (result.property == cause.property || is_exception)
+        };
+        let result = run.judgements.iter().find(shows_it).cloned();
+        let is_warning =
+            cause.follows_crash && bench.system().race.settings.crashes == CrashFindings::Warn;
+        Self { case, cause, is_warning, run, result, page: None }
+    }
+
+    fn html(&self, plan: &Plan, arguments: &Arguments) -> String {
+        let options = PageOptions {
+            command: arguments.command(&self.case),
+            expected: expectation(plan, &plan.expectation_of(&self.run)).text,
+            events_max: schedules::EVENTS_MAX as usize,
+        };
+        page(&self.run, plan, &options)
+    }
 }
 
 fn save(
@@ -271,8 +299,8 @@ fn save(
         environment.eprint(&format!("{} was not written: there is no finding\n", file.display()));
         return Ok(());
     };
-    let mut violated =
-        violated_properties(&record(environment, report.bench, case, catch)?.judgements);
+    let (_, run) = record(environment, report.bench, case, catch)?;
+    let mut violated = violated_properties(&run.judgements);
     violated.retain(|property| *property != PANIC);
     let text = report.bench.scenario(case, &violated).expect("the paths are in the text");
     environment.write_scenario(file, &text).map_err(|error| environment.usage_error(&error))?;
@@ -297,11 +325,16 @@ impl Report<'_> {
             false => Code::Inconclusive,
         }
     }
+}
 
+impl Arguments {
     /// Returns the command that repeats a case.
     fn command(&self, case: &Case) -> String {
-        let Arguments { path, sets, .. } = self.arguments;
+        let Self { path, sets, .. } = self;
         let id = shell_quote(&case.to_string());
+        if let Some(test) = &self.test {
+            return format!("{test} --splitbrain-schedule={id}");
+        }
         format!(
             "splitbrain race {}{} --schedule {id}{}",
             shell_path(path),

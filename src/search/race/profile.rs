@@ -10,7 +10,7 @@
 use crate::{
     base::symbol::Symbol,
     blueprint::{Blueprint, events::EventKind, schedule::Point},
-    checkers::serial::{Outcome, Role},
+    checkers::serial::{Answer, Outcome, Role},
     engine::observe::work::{Action, ActionEffect, Input, Work},
     search::prelude::*,
 };
@@ -22,8 +22,17 @@ pub(crate) struct Profile {
     pub(super) footprint: Footprint,
     /// Whether it has succeeded or written something.
     pub(super) has_worked: bool,
+    /// How each execution has ended, including those that led to its state.
+    pub(super) endings: Vec<Ending>,
     /// The handlers and the steps that it went through, to tell whether it took another branch.
     pub(super) path: Vec<(Symbol, usize)>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Ending {
+    pub(super) handler: Symbol,
+    pub(super) answer: Answer,
+    pub(super) exception: Option<String>,
 }
 
 /// The tables, caches, leases and operations of providers that some work uses.
@@ -139,6 +148,14 @@ impl Profile {
                 }
                 _ => {}
             }
+        }
+
+        for execution in &outcome.executions {
+            profile.endings.extend(execution.end.as_ref().map(|end| Ending {
+                handler: Symbol::new(execution.handler),
+                answer: end.answer.clone(),
+                exception: end.exception.clone(),
+            }));
         }
 
         let Some(start) = start else { return profile };

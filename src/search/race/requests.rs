@@ -30,6 +30,8 @@ const LIMIT_DEPTH_MAX: usize = 100;
 /// The requests of the workload, in the order in which they were sent.
 pub(crate) struct Sample {
     pub(super) requests: Vec<Request>,
+    /// The first request of the handler `race.check`. None of its requests is in `requests`.
+    pub(super) check: Option<Request>,
     /// The handlers that have started.
     handlers: Set<&'static str>,
 }
@@ -87,8 +89,10 @@ impl Sample {
             let written = plan.catalog.value(&value.said)?.written();
             Some(Request { handler: to, fields, written, number: op.0, stream, answer })
         });
-        let requests = requests.collect();
-        Self { requests, handlers: outcome.executions.iter().map(|it| it.handler).collect() }
+        let checker = plan.catalog.blueprint().and_then(|system| system.race.settings.check);
+        let (checks, requests): (Vec<_>, _) = requests.partition(|it| Some(it.handler) == checker);
+        let check = checks.into_iter().next();
+        Self { requests, check, handlers: outcome.executions.iter().map(|it| it.handler).collect() }
     }
 
     pub(crate) fn len(&self) -> usize {

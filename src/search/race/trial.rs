@@ -19,7 +19,7 @@ use crate::{
     },
     checkers::{
         FindingKind,
-        serial::{self, Breach, NO_NEW_ERRORS, Outcome, judge},
+        serial::{self, Acceptance, Breach, NO_NEW_ERRORS, Outcome, judge},
         support::verdicts::violated_properties,
     },
     engine::sim::setup::RunSetup,
@@ -43,6 +43,8 @@ pub(crate) struct Bench<'a> {
     /// The scenario without faults.
     pub(crate) plan: &'a Plan,
     pub(crate) sample: Sample,
+    /// Whether a test has chosen each request to race, and has no scenario that a user could edit.
+    pub(crate) is_test: bool,
     catch: &'a PanicCatcher,
 }
 
@@ -58,6 +60,8 @@ pub(crate) struct Trial {
     pub(crate) is_undisturbed: bool,
     /// The scenario's properties whose obligations a serial run of these few requests misses too.
     pub(super) inapplicable: Vec<&'static str>,
+    /// The scenario's properties that have missed a deadline which a hold alone can exceed.
+    pub(super) rushed: Vec<&'static str>,
     /// Including the serial runs that no earlier case of its job had needed.
     pub(crate) runs: u64,
 }
@@ -67,8 +71,7 @@ pub(crate) struct Trial {
 pub(crate) struct Cause {
     pub(crate) property: &'static str,
     pub(crate) subjects: Vec<String>,
-    /// The setting of `race` that would accept it.
-    pub(crate) acceptance: Option<String>,
+    pub(crate) acceptance: Option<Acceptance>,
     pub(crate) follows_crash: bool,
     /// Whether it needs neither a hold nor a crash.
     pub(super) is_serial: bool,
@@ -87,14 +90,14 @@ impl Cause {
     }
 
     fn of_breach(Breach { property, subjects, acceptance, .. }: Breach, case: &Case) -> Self {
-        Self { subjects, acceptance: Some(acceptance), ..Self::new(property, String::new(), case) }
+        Self { subjects, acceptance, ..Self::new(property, String::new(), case) }
     }
 }
 
 impl<'a> Bench<'a> {
     /// `plan` must be a system without faults.
     pub(crate) fn new(plan: &'a Plan, catch: &'a PanicCatcher) -> Self {
-        Self { plan, sample: Sample::of(plan, catch), catch }
+        Self { plan, sample: Sample::of(plan, catch), is_test: false, catch }
     }
 
     pub(crate) fn system(&self) -> &'a Blueprint {
@@ -127,7 +130,7 @@ impl<'a> Bench<'a> {
             };
             participants.iter().map(actor).collect()
         };
-        let schedule = Schedule {
+        let mut schedule = Schedule {
             before: actors(&case.state.before),
             together: actors(&case.together),
             after: actors(&self.aftermath(case)),
@@ -138,6 +141,10 @@ impl<'a> Bench<'a> {
             tail: self.tail(),
             shifted: false,
         };
+        if let Some(check) = &self.sample.check {
+            requests.push(check.written.clone());
+            schedule.after.push(Actor::Request(requests.len() as u32));
+        }
         (requests, schedule)
     }
 
@@ -367,6 +374,7 @@ impl Trials<'_> {
         for property in violated_properties(&run.judgements) {
             let finding = run.finding(property);
             if finding.deadline.is_some_and(|deadline| deadline.limit < DEADLINE_MIN) {
+                trial.rushed.push(property);
                 continue;
             }
             let serial_violations = self.serial_violations.get_or_insert_with(|| {

@@ -223,6 +223,12 @@ pub(super) fn connect(
         let mut all = model.services.iter().flat_map(|service| &service.handlers);
         all.any(|it| it.name == handler && matches!(it.trigger, Trigger::Job(_, job) if jobs.clone().any(|it| it == job.as_str())))
     };
+    model.program = Some(link.clone());
+    // A test's handlers are known only once its set-up has run.
+    if *handlers == ["*"] {
+        return;
+    }
+
     let errors = context.errors.len();
     for ProgramModel { handler, span, .. } in &model.programs {
         if !handlers.iter().any(|name| name == handler.as_str()) && !is_job(*handler) {
@@ -239,5 +245,4 @@ pub(super) fn connect(
             Diagnostic::warning(Code::BadSetting, span, message).label("uses the program");
         context.warnings.push(warning.help("give that handler the action `Program()`"));
     }
-    model.program = Some(link.clone());
 }

@@ -16,9 +16,13 @@ use crate::{
         },
     },
     system::{
-        model::{Model, values::Reason},
+        model::{
+            InstructionKind, Model,
+            op::Op,
+            values::{Reason, qualified},
+        },
         prelude::*,
-        settings::{Settings, place::Place},
+        settings::{Settings, Trigger, place::Place},
     },
 };
 use std::sync::Arc;
@@ -35,14 +39,51 @@ pub(super) fn outline(settings: &Settings, model: &Model) -> RaceOutline {
         schedule: settings.schedule.clone().map(Arc::new),
         settings: settings.race.clone(),
         operations: operations.collect(),
+        unreceived: unreceived(model),
         built_in_reasons: Reason::BUILT_IN.map(Reason::as_str).to_vec(),
     }
+}
+
+fn unreceived(model: &Model) -> Vec<Symbol> {
+    let handlers = || model.services.iter().flat_map(|service| &service.handlers);
+    let mut sent = Vec::new();
+    for instruction in handlers().flat_map(|it| it.actions.iter().chain(&it.on_failure)) {
+        let ops = match &instruction.kind {
+            InstructionKind::Publish { topic, name, .. } => {
+                sent.push((*topic, *name));
+                continue;
+            }
+            InstructionKind::Transaction { ops, .. } => ops,
+            InstructionKind::Statement(statement) => &statement.ops,
+            _ => continue,
+        };
+        for op in ops.iter() {
+            if let Op::Outbox { topic, name, .. } = *op {
+                sent.push((topic, name));
+            }
+        }
+    }
+    let of_programs = model.programs.iter().flat_map(|it| it.publishes.iter().chain(&it.enqueues));
+    sent.extend(of_programs.map(|event| (event.topic, event.name)));
+
+    for handler in handlers() {
+        if let Trigger::Event(topic, name) | Trigger::Job(topic, name) = handler.trigger {
+            sent.retain(|message| *message != (topic, name));
+        }
+    }
+    sent.into_iter().map(|(topic, name)| qualified(topic, name)).collect()
 }
 
 /// Returns an error for each name that the system lacks.
 pub(super) fn errors(system: &Blueprint, root: Place<'_>) -> Vec<Diagnostic> {
     let mut errors = ignored_errors(system, root.field("race").field("ignore"));
     errors.extend(allowed_errors(system, root.field("race").field("allow")));
+    if let Some(check) = system.race.settings.check
+        && handlers(system).all(|handler| handler != check)
+    {
+        let span = root.field("race").field("check").span();
+        errors.push(unknown("handler", check, span, handlers(system)));
+    }
     if let Some(schedule) = &system.race.schedule {
         errors.extend(schedule_errors(schedule, system, root.field("schedule")));
     }
@@ -103,7 +144,7 @@ fn ignored_errors(system: &Blueprint, place: Place<'_>) -> Vec<Diagnostic> {
     // The fields of these are known only at run time.
     let operations = system.race.operations.iter().map(|operation| operation.name);
     let keyed = system.tables.iter().flat_map(|database| &database.keyed).map(|table| table.name);
-    let emitted = system.user_events.iter().copied();
+    let emitted = system.user_events.iter().chain(&system.race.unreceived).copied();
     let open: Vec<Symbol> =
         operations.chain(keyed).chain(emitted).chain(handlers(system)).collect();
 

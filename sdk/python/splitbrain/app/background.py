@@ -65,6 +65,9 @@ class Watcher:
     def begin(self, context: Context) -> None:
         self._running.append(context)
 
+    def is_running(self, context: Context) -> bool:
+        return context in self._running
+
     def end(self, context: Context) -> None:
         if context in self._running:
             self._running.remove(context)

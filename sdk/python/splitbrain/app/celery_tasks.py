@@ -87,12 +87,7 @@ def _send(
             guards.refuse(f"the option `{option}` of the task {name} is not simulated: unset it")
     routed = celery.amqp.router.route({"queue": options.get("queue")}, name, args, kwargs, task)
     queue = routed["queue"].name
-    delay = options.get("countdown")
-    if delay is None and options.get("eta") is not None:
-        eta = options["eta"]
-        delay = (eta if eta.tzinfo else eta.replace(tzinfo=celery.timezone)) - datetime.now(
-            timezone.utc
-        )
+    delay = delay_of(celery, options)
     task_id = options.get("task_id") or str(uuid.uuid4())
     fields = {
         **_named_arguments(task, args, kwargs),
@@ -108,6 +103,15 @@ def _send(
     except (Conflict, OutcomeUnknown) as error:
         raise import_module("kombu.exceptions").OperationalError(error.reason) from error
     return celery.AsyncResult(task_id)
+
+
+def delay_of(celery: Any, options: dict[str, Any]) -> float | None:
+    """Returns the seconds that a task's `countdown` or `eta` asks for."""
+    seconds: float | None = options.get("countdown")
+    if seconds is None and (eta := options.get("eta")) is not None:
+        eta = eta if eta.tzinfo else eta.replace(tzinfo=celery.timezone)
+        seconds = (eta - datetime.now(timezone.utc)).total_seconds()
+    return seconds
 
 
 def _is_uuid(text: str) -> bool:
@@ -126,16 +130,23 @@ def _run(task: Any, job: Context) -> None:
     args, kwargs = import_module("kombu.utils.json").loads(job.fields["arguments"])
     task_id = str(job.fields["task_id"])
     request = {"id": task_id, "retries": job.fields["retries"], "hostname": job.instance}
+    error = trace(task, args, kwargs, request)
+    if isinstance(error, tuple(task.throws)):
+        raise Refused from error
+    if error is not None:
+        raise error
+
+
+def trace(task: Any, args: Any, kwargs: Any, request: dict[str, Any]) -> BaseException | None:
+    """Runs a task as a worker does, and returns the exception with which it has finally failed."""
     # `eager` only keeps the result out of the backend.
-    trace = import_module("celery.app.trace").build_tracer(
+    tracer = import_module("celery.app.trace").build_tracer(
         task.name, task, eager=True, app=task.app
     )
-    outcome = trace(task_id, args, kwargs, request).info
+    outcome = tracer(request["id"], args, kwargs, request).info
     if outcome is None or outcome.state in ("RETRY", "IGNORED"):
-        return
+        return None
     if outcome.state == "REJECTED":
         guards.refuse(f"the task {task.name} raises `Reject`, which is not simulated")
     error: BaseException = outcome.retval
-    if isinstance(error, tuple(task.throws)):
-        raise Refused from error
-    raise error
+    return error

@@ -31,10 +31,16 @@ _EVENTS = {
 }
 
 
+class Policy:
+    #: How to keep a client inside the simulation.
+    advice = "replace that client in the settings, or route it through `app.context().call`"
+    own_sockets = {database.SOCKET}
+
+
 def _refuse_address(address: object) -> None:
     guards.refuse(
         f"the application tries to reach {address}, which is outside the simulation: "
-        "replace that client in the settings, or route it through `app.context().call`"
+        + Policy.advice
     )
 
 
@@ -46,8 +52,9 @@ def _is_called_by(*modules: str) -> bool:
 
 
 def _is_own_process() -> bool:
-    """Returns whether `server` starts the process. Its frames are in no thread of a handler."""
-    return Sandbox.current is Sandbox.outside and _is_called_by(f"{__package__}.server")
+    """Returns whether the SDK starts the process. These frames are in no thread of a handler."""
+    forking = (f"{__package__}.server", "splitbrain.race.freezing")
+    return Sandbox.current is Sandbox.outside and _is_called_by(*forking)
 
 
 def _audit(event: str, arguments: tuple[Any, ...]) -> None:
@@ -60,7 +67,7 @@ def _audit(event: str, arguments: tuple[Any, ...]) -> None:
     elif event in _LOOKUP_EVENTS:
         _refuse_address(":".join(str(part) for part in arguments[:2]))
     elif event in _ADDRESS_EVENTS:
-        if arguments[1] is not None and arguments[1] != database.SOCKET:
+        if arguments[1] is not None and str(arguments[1]) not in Policy.own_sockets:
             _refuse_address(arguments[1])
     elif not _is_called_by("ctypes.util", "platform") and not _is_own_process():
         guards.refuse("subprocesses are not available in a simulation: replace the command")

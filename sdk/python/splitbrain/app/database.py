@@ -83,10 +83,18 @@ class Listener:
             ]:
                 self._read(connection, describe_sender)
             if self._socket.fileno() in ready:
-                connection = _Connection(next(self._numbers), self._socket.accept()[0])
-                connection.peer.setblocking(False)
-                self._connections[connection.number] = connection
-                self._poll.register(connection.peer, select.POLLIN)
+                self.accept(self._socket.accept()[0])
+
+    def accept(self, peer: socket.socket) -> int:
+        """Adds a connection, and returns its number."""
+        connection = _Connection(next(self._numbers), peer)
+        peer.setblocking(False)
+        self._connections[connection.number] = connection
+        self._poll.register(peer, select.POLLIN)
+        return connection.number
+
+    def send(self, effect: dict[str, Any]) -> None:
+        self._effects.add(effect)
 
     def _write(self, connection: _Connection) -> None:
         try:
@@ -110,13 +118,13 @@ class Listener:
         if connection.is_cancel is None:
             connection.is_cancel = data.startswith(CANCEL_REQUEST)
         effect = {"do": "database_send", "connection": connection.number, "data": data.hex()}
-        self._effects.add({**effect, **describe_sender()})
+        self.send({**effect, **describe_sender()})
 
     def _close(self, connection: _Connection) -> None:
         self._poll.unregister(connection.peer)
         connection.peer.close()
         del self._connections[connection.number]
-        self._effects.add({"do": "database_close", "connection": connection.number})
+        self.send({"do": "database_close", "connection": connection.number})
 
 
 def _make_psycopg2_wait(module: ModuleType) -> None:

@@ -14,7 +14,7 @@ import random
 import shutil
 import sys
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable
 from typing import Any
 
 from .. import wire
@@ -129,11 +129,11 @@ class Store:
     """The files of the runs of this process. Creating it sends the import's own to `folder`."""
 
     def __init__(self, folder: str) -> None:
-        self._folder, self._imported = folder, f"{folder}/import"
+        self.folder, self._imported = folder, f"{folder}/import"
         # Only one of a command's processes runs the set-up.
         self._shared = os.environ.get("SPLITBRAIN_SCRATCH", folder)
         self._left_by_setup = f"{self._shared}/application-files"
-        self._runs: dict[int | None, Run] = {}
+        self._runs: dict[Hashable, Run] = {}
         self._numbers = itertools.count()
 
         project = [os.getcwd(), os.path.dirname(os.path.abspath(sys.argv[0]))]
@@ -146,20 +146,25 @@ class Store:
         os.environ["TMPDIR"] = tempfile.tempdir = TEMPORARY
         vars(tempfile)["_name_sequence"] = _Names()
 
-    def run(self, number: int | None) -> Run:
+    def run(self, number: Hashable) -> Run:
         """Returns the files of a run, and creates them at its first boot."""
         if number not in self._runs:
             is_setup = number == SETUP_RUN
             is_set_up = not is_setup and os.path.exists(self._left_by_setup)
             source = self._left_by_setup if is_set_up else self._imported
-            storage = f"{self._folder}/run-{next(self._numbers)}"
+            storage = f"{self.folder}/run-{next(self._numbers)}"
             # What the set-up writes in the project's folder is real, so every process sees it.
             self._runs[number] = Run(storage, source, () if is_setup else self._covered, is_setup)
         return self._runs[number]
 
-    def keep_only(self, numbers: Iterable[int | None]) -> None:
+    def keep_only(self, numbers: Iterable[Hashable]) -> None:
         for number in self._runs.keys() - numbers:
             self._runs.pop(number).remove()
+
+    def start_from_current(self) -> None:
+        """Makes the calling fork's files the start of the runs that it serves from now on."""
+        self._left_by_setup = os.path.realpath(_ROOT)
+        self._runs.clear()
 
     def publish(self) -> None:
         """Makes the calling fork's files the start of all runs. A command's first set-up wins."""

@@ -50,6 +50,8 @@ class Context:
         self._host, self._start = host, start
         #: Whether a server would run it in one of its threads: it is no `Boot` handler or set-up.
         self._is_served = start["on"] == "start" and not start.get("boot")
+        #: In seconds. It is counted only in a schedule.
+        self._slept = 0.0
 
     def call(
         self, to: str, /, *, idempotency_key: Value | None = None, **fields: SqlValue

@@ -16,7 +16,7 @@ from typing import Any
 
 from .. import isolation, runtime
 from ..isolation import Sandbox
-from . import addresses, background, database, failures, models, places, processes
+from . import addresses, background, database, failures, models, places, processes, threads
 from .errors import reason_of
 from .handlers import REGISTRY, Context
 from .models import Models
@@ -26,6 +26,8 @@ from .scheduler import ORIGIN, SCHEDULER, Blocked, Worker
 EVENTS_PER_COLLECTION = 512
 #: The pause before a `Boot` handler starts again, as under a supervisor.
 RESTART_SECONDS = 1.0
+#: An execution that sleeps for longer in all is taken to wait for another.
+SLEEP_SECONDS_MAX = 120
 
 _BLOCKED = (
     "a thread blocks outside the simulation: only the database, and the standard library's locks, "
@@ -39,14 +41,25 @@ def _collect() -> None:
 
 
 class Instance:
+    listener_type = database.Listener
+
     def __init__(self, boot: dict[str, Any], folder: str, after_setup: Callable[[], None]) -> None:
+        self._after_setup = after_setup
+        self.watcher = background.Watcher()
+        self.boot(boot, folder)
+        if Models.since_4:
+            self.watcher.install()
+        self._follow_callbacks()
+
+    def boot(self, boot: dict[str, Any], folder: str) -> None:
+        """Gives the process the identity, the clocks and the socket of this boot."""
         self.name: str = boot["name"]
         models.select(boot)
         processes.boot(boot)
         addresses.boot(boot["seed"])
         Sandbox.current = self._sandbox = Sandbox(None, boot["seed"])
         self._sandbox.clock_offset, self._sandbox.effects.is_open = boot["clock_offset"], True
-        self._listener = database.Listener(folder, self._sandbox.effects)
+        self.listener = self.listener_type(folder, self._sandbox.effects)
         self._events, self._request_ids = itertools.count(1), itertools.count(1)
         #: The thread that waits for each request, and the results that they have yet to take.
         self._waiters: dict[int, Worker] = {}
@@ -54,17 +67,14 @@ class Instance:
         #: The uptime at which the simulator's one timer fires.
         self._timer: int | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._after_setup = after_setup
-        self.watcher = background.Watcher()
-        if Models.since_4:
-            self.watcher.install()
-        self._follow_callbacks()
+        if "schedule" in boot:
+            threads.observe_sleeps(self._announce_sleep)
 
     def answer(self, event: dict[str, Any]) -> str:
         """Handles an event, and returns the reply."""
         sandbox, failure = self._sandbox, None
         sandbox.now, sandbox.uptime = event["now"] + sandbox.clock_offset, event["uptime"]
-        self._listener.budget = database.BYTES_PER_EVENT_MAX
+        self.listener.budget = database.BYTES_PER_EVENT_MAX
         try:
             self._dispatch(event)
             SCHEDULER.run(self._after_thread)
@@ -94,10 +104,19 @@ class Instance:
             SCHEDULER.park(None)
         return self._results.pop(number)
 
+    def _announce_sleep(self, seconds: float) -> None:
+        """Keeps a schedule from taking slow work for a wait, which would end a hold."""
+        context = ORIGIN.get()
+        if context is not None and self.watcher.is_running(context):
+            context._slept += seconds
+            if context._slept <= SLEEP_SECONDS_MAX:
+                nanoseconds = round(seconds * 1e9)
+                self.add({"do": "sleep", "task": context._start["task"], "for": nanoseconds})
+
     def _dispatch(self, event: dict[str, Any]) -> None:
         kind = event["on"]
         if kind == "database":
-            self._listener.deliver(event)
+            self.listener.deliver(event)
         elif kind == "result":
             self._results[event["id"]] = event
             SCHEDULER.wake(self._waiters.pop(event["id"]))
@@ -124,7 +143,7 @@ class Instance:
 
     def _transfer(self, origin: Context | None, frames: Callable[[], Iterable[FrameType]]) -> None:
         task = origin and origin._start["task"]
-        self._listener.transfer(lambda: {"task": task, "place": places.innermost(frames())})
+        self.listener.transfer(lambda: {"task": task, "place": places.innermost(frames())})
 
     def _follow_callbacks(self) -> None:
         """Attributes the bytes that a callback of asyncio writes to its task."""

@@ -16,6 +16,7 @@ _CARRIERS = {
     *sys.stdlib_module_names,
     *("splitbrain", "asgiref", "asyncpg", "django", "greenlet", "peewee", "sqlalchemy", "sqlmodel"),
     *("psycopg", "psycopg2", "psycopg_binary", "psycopg_c", "psycopg_pool"),
+    *("_pytest", "httpx", "requests"),
 }
 
 
@@ -39,11 +40,15 @@ def awaiters(task: Any) -> Iterable[FrameType]:
 def innermost(frames: Iterable[FrameType]) -> str | None:
     """Returns a place such as `shop/views.py:12`. That of an installed package also names the
     project's innermost line: `oscar/apps/basket/models.py:12 from shop/views.py:9`."""
+    return innermost_line((frame, frame.f_lineno) for frame in frames)
+
+
+def innermost_line(lines: Iterable[tuple[FrameType, int]]) -> str | None:
     library = None
-    for frame in frames:
+    for frame, line in lines:
         if frame.f_globals.get("__name__", "").partition(".")[0] in _CARRIERS:
             continue
-        place = f"{short_path(frame.f_code.co_filename)}:{frame.f_lineno}"
+        place = f"{short_path(frame.f_code.co_filename)}:{line}"
         if sources.is_project(frame.f_code.co_filename):
             return f"{library} from {place}" if library else place
         library = library or place

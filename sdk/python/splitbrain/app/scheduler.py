@@ -82,9 +82,9 @@ class Scheduler:
         real: int = Real.get_ident()
         return self.current.ident if self.current and self.current.real_ident == real else real
 
-    def spawn(self, body: Callable[[], object]) -> Worker:
+    def spawn(self, body: Callable[[], object], ident: int | None = None) -> Worker:
         """Adds a thread. One that is added during the import starts at each boot."""
-        worker = Worker(body, next(self._idents))
+        worker = Worker(body, ident or next(self._idents))
         self._ready.append(worker)
         return worker
 
@@ -115,6 +115,27 @@ class Scheduler:
             self._deadlines.pop(worker, None)
             self._tests.pop(worker, None)
             self._ready.append(worker)
+
+    def yield_to_ready(self) -> None:
+        """Lets all other threads run until they wait. No time passes."""
+        self.park(None, lambda: True)
+
+    def forget_others(self) -> None:
+        """Makes the calling thread the only one, as it is after a fork."""
+        self._ready.clear()
+        self._deadlines.clear()
+        self._tests.clear()
+
+    def hand_over(self, start_main_thread: Callable[[], object]) -> None:
+        """Suspends the only thread of a fork, until a new main thread calls `run`."""
+        worker = self.caller()
+        worker.native_id = Real.get_native_id()
+        self.current = None
+        self._ready.append(worker)
+        self._baton = Real.allocate_lock()
+        self._baton.acquire()
+        start_main_thread()
+        worker.gate.acquire()
 
     def fail(self, error: BaseException, origin: Any) -> None:
         if self.error is None:

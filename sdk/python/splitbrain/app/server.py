@@ -16,6 +16,7 @@ import subprocess
 import sys
 import tempfile
 import traceback
+from collections.abc import Iterable
 from types import FrameType
 from typing import Any, NoReturn
 
@@ -42,6 +43,7 @@ class _Workspace:
     folder: str
     remover: subprocess.Popen[bytes]
     store: files.Store
+    instance_type = Instance
 
 
 def prepare() -> None:
@@ -126,7 +128,8 @@ def _run_instance(
 ) -> NoReturn:
     try:
         gc.disable()
-        instance, printed = Instance(boot, folder, _Workspace.store.publish), runtime.Printed()
+        instance = _Workspace.instance_type(boot, folder, _Workspace.store.publish)
+        printed = runtime.Printed()
         run_files.enter(boot["seed"])
         for stream in (sys.stdout, sys.stderr):
             vars(stream)["write"] = printed.write  # A log handler may hold the stream.
@@ -169,9 +172,23 @@ def _start_remover(folder: str) -> subprocess.Popen[bytes]:
     )
 
 
-def serve(connection: wire.Wire) -> NoReturn:
+def take_over_files() -> files.Store:
+    """Lets a fork of the set-up serve the runs. The files still end with this server."""
+    assert _Workspace.remover.stdin is not None
+    _Workspace.remover.stdin.close()
+    _Workspace.store.start_from_current()
+    return _Workspace.store
+
+
+def serve(
+    connection: wire.Wire,
+    events: Iterable[dict[str, Any]] | None = None,
+    instance_type: type[Instance] = Instance,
+) -> NoReturn:
+    """Answers `events`, by default all those of the connection."""
+    _Workspace.instance_type = instance_type
     folder, forks = _Workspace.folder, dict[int, _Fork]()
-    for event in connection:
+    for event in events or connection:
         kind, number = event["on"], event.get("node", 0)
         if kind == "hello":
             connection.send(wire.encode(_hello(event["protocol"])))

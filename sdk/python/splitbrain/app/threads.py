@@ -6,6 +6,7 @@ Events, conditions, queues, executors and asyncio are built on these, so they ne
 from __future__ import annotations
 
 import _thread
+import asyncio
 import contextvars
 import functools
 import queue
@@ -27,6 +28,7 @@ from .scheduler import ORIGIN, SCHEDULER, Real, Worker, deadline_after, has_pass
 
 #: The virtual time of `sleep(0)`, so that a loop around it lets time pass.
 YIELD_SECONDS = 0.0001
+_ASYNCIO_SLEEP = asyncio.sleep.__code__
 
 
 class Lock:
@@ -97,7 +99,7 @@ def _call_excepthook(thread: threading.Thread, error: Exception) -> None:
         threading.excepthook(threading.ExceptHookArgs(arguments))
 
 
-def _start(thread: Any) -> None:
+def _start(thread: Any, ident: int | None = None) -> None:
     if thread._started.is_set():
         raise RuntimeError("threads can only be started once")
     active, has_ended = vars(threading)["_active"], threading.Event()
@@ -123,8 +125,14 @@ def _start(thread: Any) -> None:
             active.pop(thread._ident, None)
             has_ended.set()
 
-    thread._has_ended, thread._ident = has_ended, SCHEDULER.spawn(body).ident
+    thread._has_ended, thread._ident = has_ended, SCHEDULER.spawn(body, ident).ident
     thread._started.set()
+
+
+def start_again(thread: Any, ident: int) -> None:
+    """Runs a thread from its beginning, after a fork has ended it."""
+    thread._started.clear()
+    _start(thread, ident)
 
 
 def _join(thread: Any, timeout: float | None = None) -> None:
@@ -147,9 +155,28 @@ def _native_id() -> int:
     return Identity.pid + (SCHEDULER.current.ident if SCHEDULER.current else 0)
 
 
+_sleep_observers: list[Callable[[float], None]] = []
+
+
+def observe_sleeps(observer: Callable[[float], None]) -> None:
+    """Reports the seconds of each `time.sleep` and `asyncio.sleep`, but no timeout."""
+    _sleep_observers.append(observer)
+    loop_type: Any = asyncio.BaseEventLoop
+    original = loop_type.call_later
+
+    def call_later(loop: Any, delay: float, *arguments: Any, **options: Any) -> Any:
+        if sys._getframe(1).f_code is _ASYNCIO_SLEEP:
+            observer(delay)
+        return original(loop, delay, *arguments, **options)
+
+    loop_type.call_later = call_later
+
+
 def _sleep(seconds: float, /) -> None:
     if seconds < 0:
         raise ValueError("sleep length must be non-negative")
+    for observer in _sleep_observers:
+        observer(seconds)
     deadline = deadline_after(seconds or YIELD_SECONDS)
     while SCHEDULER.current is not None and not has_passed(deadline):
         SCHEDULER.park(deadline)

@@ -1,5 +1,10 @@
-from pytest_splitbrain import Sweep
+from shop.models import Item
 
 
-def test_orders(sweep: Sweep) -> None:
-    sweep("shop.ron", "sim.py", "--postgres", seeds=100)
+def test_buying(race, client):
+    item = Item.objects.create(stock=2)
+
+    def buy():
+        return client.post(f"/items/{item.pk}/buy/", {"customer": 1})
+
+    race(buy, crashes="fail")

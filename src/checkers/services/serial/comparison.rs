@@ -9,7 +9,10 @@
 //! So a lost `due = due + 7 days` shows, while ids, tokens and the current time do not.
 //!
 //! A masked value still counts if it is NULL, if its row had it at the start, or if it is a foreign
-//! key, which stands for the contents of the row that it names.
+//! key, which stands for the contents of the row that it names. For one in an answer or an effect,
+//! it counts whether a row stores it.
+//!
+//! A cache may lose any entry, so only an entry that the reference does not have is a difference.
 //!
 //! A model's call carries all fields of its handler, including those that only hold what it has read.
 //! So only some fields of its effects count. A program chooses the fields of its calls, and all count.
@@ -29,6 +32,10 @@ pub(crate) const IGNORED_BY_DEFAULT: [&str; 2] = ["django_session", "django_admi
 
 /// Stands for a generated value.
 const MASK: &str = "…";
+/// Stands for a generated value in an answer or an effect that a row has too.
+const STORED_MASK: &str = "…stored";
+/// A shorter generated value, such as an id, may equal that of some row by chance.
+const UNIQUE_CHARS_MIN: usize = 6;
 /// The number of foreign keys that are followed from one row. It ends a cycle.
 const REFERENCE_DEPTH_MAX: u32 = 3;
 /// The number of values that a description gives of a row, and the length of each.
@@ -43,6 +50,8 @@ pub(crate) struct Comparison<'a> {
     pub(crate) masked: BTreeSet<String>,
     /// The names that are ignored besides those of the scenario.
     ignored: BTreeSet<String>,
+    /// The entries of a cache whose keys are not generated, once some masks are known.
+    stable_entries: Option<BTreeSet<&'static str>>,
 }
 
 /// One way in which an outcome differs from a reference.
@@ -77,6 +86,7 @@ enum Kind {
     FirstRow(String),
     NewRow,
     Effect,
+    Entry,
     /// What this request has answered.
     Read(u32),
 }
@@ -102,7 +112,7 @@ impl<'a> Comparison<'a> {
         let schemas = system.tables.iter().filter_map(|database| database.schema.as_deref());
         let references = schemas.flat_map(crate::sql::Schema::column_references).collect();
         let ignored = IGNORED_BY_DEFAULT.map(str::to_owned).into_iter().collect();
-        Self { system, references, masked: BTreeSet::new(), ignored }
+        Self { system, references, masked: BTreeSet::new(), ignored, stable_entries: None }
     }
 
     /// Ignores the columns and fields that only one of two versions of a system has.
@@ -131,6 +141,9 @@ impl<'a> Comparison<'a> {
         if answers != shifted_answers {
             return;
         }
+
+        let stable = run.entries.keys().filter(|key| shifted.entries.contains_key(*key));
+        self.stable_entries.get_or_insert_default().extend(stable);
 
         let masked = std::mem::take(&mut self.masked);
         let [one, other] = [run, shifted].map(|outcome| {
@@ -196,7 +209,7 @@ impl<'a> Comparison<'a> {
                     let unchanged = self.changed(item, item.first.as_ref(), item.values.as_ref());
                     Some(Difference { signals: Vec::new(), ..unchanged })
                 }
-                Kind::Read(_) => None,
+                Kind::Read(_) | Kind::Entry => None,
                 _ => Some(Self::miscounted(item, &all, count_in(&all_expected, item))),
             });
         }
@@ -204,23 +217,46 @@ impl<'a> Comparison<'a> {
         differences
     }
 
+    /// Returns whether a request has written a row or had an effect that is not ignored.
+    pub(super) fn has_changes(&self, outcome: &Outcome, request: u32) -> bool {
+        outcome.changes.iter().any(|(own, source)| *own == request && !self.is_ignored(source))
+    }
+
+    /// Returns the fields of an execution's answer, as they are compared.
+    pub(super) fn result(&self, outcome: &Outcome, execution: &Execution) -> Option<Values> {
+        Some(self.comparable(outcome, execution.handler, &execution.end.as_ref()?.fields, None, 0))
+    }
+
     /// Leaves a model's effects with their operation's `parameters`, and with the fields of requests
-    /// that all effects of that name have. A timer that completes a request may lack some.
+    /// that all effects of that name have. A timer that completes a request may lack some. Without
+    /// `parameters`, the computed fields count like those of requests.
     fn drop_scratch_fields(&self, outcome: &Outcome, mut items: Vec<&mut Item<'_>>) {
         items.retain(|item| item.kind == Kind::Effect && !self.system.code.has_program());
         let requests = outcome.executions.iter().filter(|it| it.role == Role::Request);
-        let sent: BTreeSet<&String> = requests.flat_map(|request| request.input.keys()).collect();
+        let sent: BTreeSet<&str> =
+            requests.flat_map(|request| request.input.keys()).map(String::as_str).collect();
+        let parameters_of = |item: &Item<'_>| {
+            let operation = self.system.race.operation(item.source.into());
+            operation.map(|operation| &operation.parameters[..])
+        };
         let mut shared = BTreeMap::new();
         for item in &items {
-            let fields = shared.entry(item.source).or_insert_with(|| sent.clone());
+            let fields = shared.entry(item.source).or_insert_with(|| {
+                let mut fields = sent.clone();
+                if parameters_of(item) == Some(&[]) {
+                    for field in self.system.computed_fields() {
+                        fields.insert(field.as_str());
+                    }
+                }
+                fields
+            });
             fields.retain(|field| item.unmasked.contains_key(*field));
         }
 
         for item in items {
-            let operation = self.system.race.operation(item.source.into());
-            let parameters = operation.map_or(&[][..], |operation| &operation.parameters);
+            let parameters = parameters_of(item).unwrap_or_default();
             let counts = |field: &String| {
-                shared[item.source].contains(field)
+                shared[item.source].contains(field.as_str())
                     || parameters.iter().any(|it| it.as_str() == field)
             };
             item.values.iter_mut().for_each(|values| values.retain(|field, _| counts(field)));
@@ -273,6 +309,7 @@ impl<'a> Comparison<'a> {
                         [found, expected].map(|values| match values.get(field) {
                             None => "NULL".to_owned(),
                             Some(value) if value == MASK => "a generated value".to_owned(),
+                            Some(value) if value == STORED_MASK => "a stored value".to_owned(),
                             Some(value) if value.starts_with(MASK) => "a new row".to_owned(),
                             Some(value) => clipped(value),
                         });
@@ -301,6 +338,7 @@ impl<'a> Comparison<'a> {
                 let count = plural(equal.len(), "time");
                 format!("{} occurs {count} instead of {expected}", describe_event(source, values()))
             }
+            Kind::Entry => format!("{} remains", describe_event(source, values())),
             _ => {
                 let rows = describe_event(&plural(equal.len(), "new row"), values());
                 format!("{source} has {rows} instead of {expected}")
@@ -345,13 +383,34 @@ impl<'a> Comparison<'a> {
                 self.system.is_pure_reader(it.handler) || self.system.runs_in_program(it.handler);
             has_result.then_some((it.handler, Kind::Read(it.request?), &end.fields, &end.signal))
         });
-        for (source, kind, unmasked, signal) in effects.chain(reads) {
-            let values = Some(self.comparable(outcome, source, unmasked, None, 0));
+        // A crash leaves its locks and stale entries to their expiry.
+        let entries = outcome.entries.values().flatten().filter(|entry| {
+            outcome.lost_count() == 0
+                && self.stable_entries.as_ref().is_none_or(|stable| stable.contains(entry.name))
+        });
+        let entries = entries.map(|it| (it.name, Kind::Entry, &it.values, &it.signal));
+        for (source, kind, unmasked, signal) in effects.chain(reads).chain(entries) {
+            let mut values = self.comparable(outcome, source, unmasked, None, 0);
+            for (field, value) in values.iter_mut().filter(|(_, value)| *value == MASK) {
+                if self.is_stored(outcome, &unmasked[field]) {
+                    STORED_MASK.clone_into(value);
+                }
+            }
+            let values = Some(values);
             let signals = std::slice::from_ref(signal);
             items.push(Item { source, kind, values, first: None, unmasked, signals });
         }
         items.retain(|item| !self.is_ignored(item.source));
         items
+    }
+
+    /// A model's fields include the times that it has read, which a later request overwrites.
+    fn is_stored(&self, outcome: &Outcome, value: &String) -> bool {
+        let rows = outcome.rows.iter().filter(|((table, _), _)| !self.is_ignored(table));
+        let mut stored = rows.flat_map(|(_, row)| row.last.iter().flat_map(Values::values));
+        self.system.code.has_program()
+            && UNIQUE_CHARS_MIN <= value.len()
+            && stored.any(|own| own == value)
     }
 
     /// Drops the ignored values, and masks the generated ones. `depth` counts the foreign keys that

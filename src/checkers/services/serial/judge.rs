@@ -8,10 +8,13 @@
 //! serial order gives, as when a lock is busy. It may omit a tick that has written nothing. If all
 //! actors have answered, it keeps one.
 //!
+//! A program also refuses in other ways. So an exception that a serial order raises too counts as a
+//! refusal, and so does an answer that no serial order gives, of a writer that has changed nothing.
+//!
 //! References are run only as they are needed, because most outcomes equal the first.
 
 use super::{
-    ALL_OR_NOTHING, NO_NEW_ERRORS, SERIAL,
+    ALL_OR_NOTHING, CHECK, NO_NEW_ERRORS, SERIAL,
     comparison::{Comparison, Difference},
     outcome::{Answer, Execution, Outcome, Role},
 };
@@ -24,7 +27,7 @@ use crate::{
     },
     checkers::prelude::*,
 };
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, fmt, sync::Arc};
 
 /// The number of differences that a sentence gives.
 const DIFFERENCES_MAX: usize = 3;
@@ -43,11 +46,30 @@ pub(crate) struct Breach {
     /// The differing tables, columns and effects, or the error. Breaches that share one have the same
     /// cause.
     pub(crate) subjects: Vec<String>,
-    /// The setting of `race` that would accept it, such as `allow: ["40001"]`.
-    pub(crate) acceptance: String,
+    pub(crate) acceptance: Option<Acceptance>,
     /// The tables and effects that it is about.
     pub(super) sources: Vec<&'static str>,
     pub(super) cited: Vec<Signal>,
+}
+
+/// The setting of `race` that would accept a violation, and its values.
+#[derive(Clone, Debug)]
+pub(crate) struct Acceptance {
+    pub(crate) setting: &'static str,
+    pub(crate) values: Vec<String>,
+}
+
+impl Acceptance {
+    fn allow(value: &str) -> Self {
+        Self { setting: "allow", values: vec![value.to_owned()] }
+    }
+}
+
+/// Formats it in scenario syntax, such as `allow: ["40001"]`.
+impl fmt::Display for Acceptance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {:?}", self.setting, self.values)
+    }
 }
 
 /// The verdicts on one outcome.
@@ -91,13 +113,28 @@ pub(crate) fn judge(
         false if error.is_some() => None,
         false => return Err("work remains at the end of the run".to_owned()),
     };
-    let breaches: Vec<Breach> = error.into_iter().chain(difference).collect();
+    let breaches: Vec<Breach> =
+        error.into_iter().chain(difference).chain(failed_check(outcome)).collect();
     if breaches.is_empty() && 0 < outcome.cut_holds {
         return Err("a hold had to end before the other work had run; lengthen the shortest \
                     timeout or lease, or shorten that work"
             .to_owned());
     }
     Ok(Judgement { breaches, masked: judge.comparison.masked, excused: judge.excused })
+}
+
+fn failed_check(outcome: &Outcome) -> Option<Breach> {
+    let check = outcome.executions.iter().rfind(|it| it.role == Role::Check)?;
+    let end = check.end.as_ref().filter(|end| end.answer.kind != EventKind::Succeeded)?;
+    let summary = || format!("{} {}", check.handler, end.answer);
+    Some(Breach {
+        property: CHECK,
+        sentence: end.exception.clone().unwrap_or_else(summary),
+        subjects: vec![check.handler.to_owned()],
+        acceptance: None,
+        sources: Vec::new(),
+        cited: vec![end.signal],
+    })
 }
 
 struct Judge<'a, 'r> {
@@ -147,8 +184,9 @@ impl<'a> Judge<'a, '_> {
 
     fn new_error(&mut self) -> Result<Option<Breach>, String> {
         for (execution, cause) in errors(self.outcome) {
-            let reason = execution.answer().and_then(|answer| answer.reason.as_deref());
-            if self.is_allowed(cause) || reason.is_some_and(|reason| self.is_allowed(reason)) {
+            if self.is_allowed(cause)
+                || execution.answer().is_some_and(|it| it.is_allowed(self.system))
+            {
                 continue;
             }
             let has_same = |reference: &Outcome| {
@@ -159,14 +197,15 @@ impl<'a> Judge<'a, '_> {
                 continue;
             }
             let predicate = execution.answer().map_or("never ends".to_owned(), Answer::to_string);
+            let details = execution.exception().map(|text| format!(": {text}")).unwrap_or_default();
             return Ok(Some(Breach {
                 property: NO_NEW_ERRORS,
                 sentence: format!(
-                    "{} {predicate}, which happens in no serial order",
+                    "{} {predicate}, which happens in no serial order{details}",
                     execution.name()
                 ),
                 subjects: vec![format!("{}: {cause}", execution.handler)],
-                acceptance: format!("allow: [{cause:?}]"),
+                acceptance: Some(Acceptance::allow(cause)),
                 sources: Vec::new(),
                 cited: vec![execution.end.as_ref().map_or(execution.start, |end| end.signal)],
             }));
@@ -193,7 +232,8 @@ impl<'a> Judge<'a, '_> {
     }
 
     fn may_omit(&mut self, actor: usize) -> Result<bool, String> {
-        if self.has_failed(actor) {
+        let has_raised = self.request(actor).is_some_and(|it| it.exception().is_some());
+        if self.has_failed(actor) && !has_raised {
             return Ok(true);
         }
         let Some(request) = self.request(actor) else {
@@ -204,7 +244,44 @@ impl<'a> Judge<'a, '_> {
             let mut executions = reference.executions.iter();
             executions.any(|own| own.handler == request.handler && own.answer() == Some(answer))
         };
-        Ok(answer.kind != EventKind::Succeeded && !self.is_in_a_full_order(&gives_it)?)
+        match answer.kind {
+            EventKind::Succeeded => self.is_turned_away(request),
+            _ => Ok(!self.is_in_a_full_order(&gives_it)?),
+        }
+    }
+
+    /// Returns whether a program's request has changed nothing, although it does in a serial order,
+    /// and has said so: no serial order gives its answer.
+    fn is_turned_away(&mut self, request: &Execution) -> Result<bool, String> {
+        let number = request.request.expect("it answers a client");
+        if !self.system.runs_in_program(request.handler)
+            || self.comparison.has_changes(self.outcome, number)
+        {
+            return Ok(false);
+        }
+
+        let orders = self.full_orders();
+        self.learn_masks(&orders)?;
+        let result = self.comparison.result(self.outcome, request);
+        let mut is_writer = false;
+        for order in &orders {
+            let reference = self.reference(order, false)?;
+            let mut twins = reference.executions.iter().filter(|it| it.handler == request.handler);
+            if twins.any(|twin| self.comparison.result(&reference, twin) == result) {
+                return Ok(false);
+            }
+            is_writer |= self.comparison.has_changes(&reference, number);
+        }
+        Ok(is_writer)
+    }
+
+    fn learn_masks(&mut self, orders: &[Vec<usize>]) -> Result<(), String> {
+        for order in orders {
+            let run = self.reference(order, false)?;
+            let shifted = self.reference(order, true)?;
+            self.comparison.learn_masks(&run, &shifted);
+        }
+        Ok(())
     }
 
     /// Returns whether all work of one request had ended before another began.
@@ -249,11 +326,7 @@ impl<'a> Judge<'a, '_> {
             }
         }
 
-        for order in &candidates {
-            let run = self.reference(order, false)?;
-            let shifted = self.reference(order, true)?;
-            self.comparison.learn_masks(&run, &shifted);
-        }
+        self.learn_masks(&candidates)?;
         let mut mismatches = Vec::new();
         for order in &candidates {
             let Some(mismatch) = self.mismatch(order)? else { return Ok(None) };
@@ -294,7 +367,9 @@ impl<'a> Judge<'a, '_> {
             if let Some(request) = self.request(actor)
                 && let Some(answer) = request.answer().filter(|answer| !answer.is_error())
             {
-                self.excused.insert(format!("{} ({})", request.handler, answer.cause()));
+                let is_refusal = answer.kind != EventKind::Succeeded;
+                let cause = if is_refusal { answer.cause() } else { "another answer" };
+                self.excused.insert(format!("{} ({cause})", request.handler));
             }
         }
     }
@@ -369,10 +444,10 @@ impl<'a> Judge<'a, '_> {
         let sentence = format!("{claim}. Compared with {reference}: {}", shown.join("; "));
 
         let names: BTreeSet<String> = differences.iter().flat_map(Difference::names).collect();
-        let acceptance = match self.combination().filter(|_| !answers.is_empty()) {
-            Some(combination) => format!("allow: [{combination:?}]"),
-            None => format!("ignore: {:?}", Vec::from_iter(&names)),
-        };
+        let acceptance = Some(match self.combination().filter(|_| !answers.is_empty()) {
+            Some(combination) => Acceptance::allow(&combination),
+            None => Acceptance { setting: "ignore", values: names.iter().cloned().collect() },
+        });
         let of_answers = answers.iter().map(|(handler, ..)| format!("the answer of {handler}"));
         let subjects = names.into_iter().chain(of_answers).collect();
 
@@ -402,7 +477,7 @@ fn errors(outcome: &Outcome) -> impl Iterator<Item = (&Execution, &str)> {
                 == (execution.handler, execution.request, &execution.input)
         };
         let cause = match (execution.role, execution.answer()) {
-            (Role::Callee | Role::Boot, _) => return None,
+            (Role::Callee | Role::Boot | Role::Check, _) => return None,
             (_, None) => (!execution.is_lost).then_some("hang"),
             (Role::Job, Some(answer)) if answer.kind == EventKind::Refused => Some(answer.cause()),
             (Role::Job, _) if outcome.executions[index + 1..].iter().any(is_repetition) => None,

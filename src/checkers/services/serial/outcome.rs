@@ -11,6 +11,7 @@ use crate::{
         actions::TriggerKind,
         architecture::ComponentKind,
         events::{EventKind, is_data},
+        schedule::{EXCEPTION, ITEM, STORED},
     },
     checkers::prelude::*,
     engine::events::{
@@ -20,7 +21,10 @@ use crate::{
     sql,
     vocabulary::system::{RowChanged, RowCommitted, ScheduleEnded},
 };
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 /// Values by their field or column. A JSON value has an entry for each leaf, and NULL has none.
 pub(crate) type Values = BTreeMap<String, String>;
@@ -34,8 +38,13 @@ pub(crate) struct Outcome {
     requests: BTreeMap<u32, usize>,
     /// The rows that were written, by their table and their hidden id or key.
     pub(super) rows: BTreeMap<(&'static str, String), WrittenRow>,
-    /// The calls of providers that have not been undone, and the events of `Emit`.
+    /// The calls of providers that have not been undone, the messages that no handler receives, and
+    /// the events of `Emit`.
     pub(super) effects: Vec<Effect>,
+    /// The latest write of each entry of a program's cache, unless that has removed it.
+    pub(super) entries: BTreeMap<&'static str, Option<Effect>>,
+    /// Each client request, with each table that it has written and each effect that it has had.
+    pub(super) changes: BTreeSet<(u32, &'static str)>,
     /// Whether its schedule has ended with a quiet system.
     pub(crate) is_complete: bool,
     /// See [`ScheduleEnded`].
@@ -67,11 +76,15 @@ pub(crate) enum Role {
     Job,
     Tick,
     Boot,
+    /// It is the `check` of `race`.
+    Check,
 }
 
 #[derive(Debug)]
 pub(crate) struct End {
     pub(crate) answer: Answer,
+    /// The message and the place of a program's exception.
+    pub(crate) exception: Option<String>,
     pub(super) fields: Values,
     pub(super) signal: Signal,
 }
@@ -113,8 +126,14 @@ impl Answer {
         }
     }
 
+    /// Returns whether `allow` has its SQLSTATE or its reason.
+    pub(crate) fn is_allowed(&self, system: &Blueprint) -> bool {
+        let mut allowed = system.race.settings.allow.iter();
+        allowed.any(|it| it == self.cause() || Some(it) == self.reason.as_ref())
+    }
+
     /// Returns its SQLSTATE, or else its reason.
-    pub(super) fn cause(&self) -> &str {
+    pub(crate) fn cause(&self) -> &str {
         self.sqlstate.as_deref().or(self.reason.as_deref()).unwrap_or("overloaded")
     }
 }
@@ -136,6 +155,10 @@ impl fmt::Display for Answer {
 impl Execution {
     pub(crate) fn answer(&self) -> Option<&Answer> {
         self.end.as_ref().map(|end| &end.answer)
+    }
+
+    pub(crate) fn exception(&self) -> Option<&str> {
+        self.end.as_ref()?.exception.as_deref()
     }
 
     /// Names it as stories do: `withdraw #2`.
@@ -251,7 +274,10 @@ impl Reader<'_> {
         let (owner, kind) = self.catalog.event_kind(event.name);
         let is_emitted = self.system.user_events.contains(&event.name);
         match (component.map(|component| component.kind), kind) {
-            (_, Inserted | Updated | Deleted) => self.row_event = Some((kind, signal)),
+            (_, Inserted | Updated | Deleted) => {
+                self.row_event = Some((kind, signal));
+                self.outcome.changes.extend(request_of(event).map(|request| (request, owner)));
+            }
             (Some(Service), Started) => self.start(owner, event, node, signal),
             (Some(Service), Succeeded | Refused | Failed) => {
                 self.end(owner, kind, event, node, signal);
@@ -262,6 +288,9 @@ impl Reader<'_> {
             }
             (Some(Service), Other) if is_emitted => self.add_effect(event, signal),
             (Some(External), _) if self.system.race.operation(event.name).is_some() => {
+                self.add_effect(event, signal);
+            }
+            _ if self.system.race.unreceived.contains(&event.name) => {
                 self.add_effect(event, signal);
             }
             _ => {}
@@ -276,6 +305,7 @@ impl Reader<'_> {
             self.system.race.operations.iter().any(|it| it.webhook == Some(declared.name))
                 && field(event, "event_id").is_some();
         let role = match declared.trigger {
+            _ if self.system.race.settings.check == Some(declared.name) => Role::Check,
             TriggerKind::Event | TriggerKind::Job => Role::Job,
             TriggerKind::Timer => Role::Tick,
             TriggerKind::Boot => Role::Boot,
@@ -308,7 +338,9 @@ impl Reader<'_> {
         let reason = text("reason").filter(|_| kind != EventKind::Succeeded);
         let built_in = &self.system.race.built_in_reasons;
         let is_built_in = reason.as_deref().is_some_and(|reason| built_in.contains(&reason));
-        let answer = Answer { kind, reason, sqlstate: text("sqlstate").filter(|_| is_built_in) };
+        let exception = text(EXCEPTION);
+        let sqlstate = text("sqlstate").filter(|_| is_built_in || exception.is_some());
+        let answer = Answer { kind, reason, sqlstate };
 
         let mut fields = data(event.fields.iter().cloned());
         fields.extend(text("rows").map(|count| ("rows".to_owned(), count)));
@@ -320,14 +352,23 @@ impl Reader<'_> {
                 && !it.is_lost
         };
         if let Some(execution) = self.outcome.executions.iter_mut().rfind(is_own) {
-            execution.end = Some(End { answer, fields, signal });
+            execution.end = Some(End { answer, exception, fields, signal });
         }
     }
 
     fn add_effect(&mut self, event: &NamedEvent, signal: Signal) {
         let operation = self.system.race.operation(event.name);
         let request = request_of(event);
-        let values = data(event.fields.iter().cloned());
+        let mut values = data(event.fields.iter().cloned());
+        let item = values.remove(ITEM).map(|item| Symbol::new(&format!("{}.{item}", event.name)));
+        let name = item.unwrap_or(event.name).as_str();
+        let is_stored = values.remove(STORED).map(|truth| truth == "true");
+        let effect = Effect { name, request, values, signal };
+        if let Some(is_stored) = is_stored {
+            self.outcome.entries.insert(name, is_stored.then_some(effect));
+            return;
+        }
+        self.outcome.changes.extend(request.map(|request| (request, name)));
 
         let effects = &mut self.outcome.effects;
         let undone = operation.and_then(|operation| operation.undoes).map(Symbol::as_str);
@@ -335,7 +376,7 @@ impl Reader<'_> {
             |it: &Effect| Some(it.name) == undone && request.is_some() && it.request == request;
         match effects.iter().rposition(is_undone) {
             Some(index) => _ = effects.remove(index),
-            None => effects.push(Effect { name: event.name.as_str(), request, values, signal }),
+            None => effects.push(effect),
         }
     }
 

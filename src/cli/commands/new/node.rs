@@ -10,7 +10,7 @@
 
 use crate::{
     base::{
-        assets::{PYTHON_SDK, PYTHON_TEMPLATES},
+        assets::{PYTEST_PLUGIN, PYTHON_SDK, PYTHON_TEMPLATES},
         order::CollectTree as _,
     },
     cli::{
@@ -91,13 +91,14 @@ pub(super) fn write_service(environment: &Environment<'_>, path: &Path) -> Code 
     write_files(environment, path, &files, &format!("pytest\n      without the wheel: {sweep}"))
 }
 
-/// Writes a Django project with a race and a crash bug, and the code that connects it.
+/// Writes a Django project with a race and a crash bug, its test, and the plugin that runs it.
 pub(super) fn write_application(environment: &Environment<'_>, path: &Path) -> Code {
-    let next = format!(
-        "pip install -r requirements.txt && {} --postgres",
-        sweep_command("shop.ron", "sim.py")
-    );
-    write_files(environment, path, &template("app"), &next)
+    let plugin = PYTEST_PLUGIN.files().iter();
+    let plugin: Vec<_> =
+        plugin.map(|(name, text)| (format!("pytest_splitbrain/{name}"), *text)).collect();
+    let mut files = template("app");
+    files.extend(plugin.iter().map(|(name, text)| (name.as_str(), *text)));
+    write_files(environment, path, &files, "pip install -r requirements.txt && pytest")
 }
 
 fn sweep_command(scenario: &str, program: &str) -> String {

@@ -9,7 +9,7 @@ use crate::{
     },
     checkers::{
         Verdict,
-        serial::{self, ALL_OR_NOTHING, IGNORED_BY_DEFAULT},
+        serial::{self, ALL_OR_NOTHING, CHECK, IGNORED_BY_DEFAULT},
     },
     cli::{
         prelude::*,
@@ -117,7 +117,7 @@ impl Report<'_> {
                 &format!("if this is intended, add `race: ({acceptance})` to `System`"),
             );
         }
-        text + &format!("{:LABEL_WIDTH$}{}\n", "again", self.command(&finding.case))
+        text + &format!("{:LABEL_WIDTH$}{}\n", "again", self.arguments.command(&finding.case))
     }
 
     /// Lists the ignored names. Those of the default count only if the system has such a table.
@@ -145,9 +145,6 @@ impl Report<'_> {
         if let Some(handlers) = listed(self.bench.uncalled_handlers(), ", ") {
             left_out.push(format!("{handlers}, which the workload never reaches"));
         }
-        if let Some(messages) = listed(system.unreceived_messages(), ", ") {
-            left_out.push(format!("{messages}, which no handler receives"));
-        }
         if let Some(handlers) = listed(system.uncompared_cache_readers(), ", ") {
             left_out.push(format!(
                 "the cached values that {handlers} returned, until `ignore` has all that it writes"
@@ -157,13 +154,17 @@ impl Report<'_> {
         let unspecified = operations.filter(|it| it.parameters.is_empty()).map(|it| it.name);
         if let Some(operations) = listed(unspecified, ", ") {
             left_out.push(format!(
-                "the computed fields in calls of {operations}, until `parameters` lists them"
+                "in calls of {operations}, the selected fields that other actions use too, until \
+                 `parameters` lists them"
             ));
         }
         if let Some(properties) = listed(&self.result.inapplicable, ", ") {
             left_out.push(format!(
                 "{properties}, wherever the same requests violate it one at a time too"
             ));
+        }
+        if let Some(properties) = listed(&self.result.rushed, ", ") {
+            left_out.push(format!("{properties}, whose deadline a hold alone can exceed"));
         }
         left_out
     }
@@ -253,6 +254,7 @@ impl Report<'_> {
             counts.iter().map(|(stage, count)| (stage_name(*stage).0, *count)).collect()
         };
         let finding = |finding: &Finding| {
+            let acceptance = finding.cause.acceptance.as_ref();
             json!({
                 "property": finding.cause.property,
                 "severity": if finding.is_warning { "warning" } else { "error" },
@@ -260,13 +262,16 @@ impl Report<'_> {
                 "subjects": finding.cause.subjects,
                 "actors": self.actors(finding),
                 "story": finding.steps(),
-                "acceptance": finding.cause.acceptance,
+                "acceptance": acceptance.map(ToString::to_string),
+                "accepted_by": acceptance.map(|it| json!({it.setting: it.values})),
+                "report": finding.page,
                 "schedule": finding.case.to_string(),
-                "command": self.command(&finding.case),
+                "command": self.arguments.command(&finding.case),
             })
         };
         json!({
             "schema": "splitbrain.race/1",
+            "type": "race",
             "scenario": self.arguments.path.display().to_string(),
             "verdict": self.conclusion().0,
             "findings": self.findings.iter().map(finding).collect::<Vec<_>>(),
@@ -280,13 +285,14 @@ impl Report<'_> {
             "ignored": self.ignored(),
             "allowed": self.bench.system().race.settings.allow,
             "excused": result.excused,
+            "raised": result.raised,
             "left_out": self.left_out(),
             "doubts": result.doubts,
             "remarks": result.remarks,
         })
     }
 
-    /// Has a case for each failure, and for each of the three properties that has none.
+    /// Has a case for each failure, and for each property that has none.
     pub(super) fn suite(&self) -> CiSuite {
         let (warnings, failures): (Vec<&Finding>, Vec<&Finding>) =
             self.findings.iter().partition(|it| it.is_warning);
@@ -296,7 +302,7 @@ impl Report<'_> {
             outcome: CiOutcome::CiFailure(CiFailure {
                 message: finding.message(),
                 trace: finding.steps().join("\n"),
-                reproduce: self.command(&finding.case),
+                reproduce: self.arguments.command(&finding.case),
                 artifacts: None,
             }),
         };
@@ -307,6 +313,9 @@ impl Report<'_> {
             let is_of = |finding: &&Finding| finding.cause.property == property;
             let outcome = match self.exit_code() {
                 _ if failures.iter().any(is_of) => continue,
+                _ if property == CHECK && self.bench.system().race.settings.check.is_none() => {
+                    continue;
+                }
                 _ if warnings.iter().any(is_of) => {
                     CiOutcome::Skipped("violated, which is only a warning".to_owned())
                 }
@@ -323,7 +332,7 @@ impl Report<'_> {
         }
 
         let warning = |it: &&Finding| {
-            format!("{}: {}; {}", it.cause.property, it.message(), self.command(&it.case))
+            format!("{}: {}; {}", it.cause.property, it.message(), self.arguments.command(&it.case))
         };
         let untried = self.untried().map(|untried| format!("untried: {untried}"));
         CiSuite {

@@ -9,6 +9,11 @@ use crate::{
 };
 use std::sync::Arc;
 
+/// A longer gap between a reply and the next request is a sleep.
+const GAP_MAX: Duration = Duration::from_nanos(500_000);
+/// An execution that gets this many known answers in a row waits for something, even if it never sleeps.
+const REPETITIONS_MAX: u32 = 200;
+
 /// The state of a run's schedule.
 #[derive(Clone, Default)]
 pub(crate) struct Board {
@@ -53,9 +58,12 @@ pub(crate) struct Execution {
     answers: u32,
     /// The digests of its answers. One that it has had before is no progress, as in a wait for a lock.
     seen: Set<u64>,
-    /// Whether its latest answer was such a repetition.
-    pub(crate) is_repeating: bool,
+    /// The number of its latest answers that were such repetitions, and whether it has slept after one.
+    repetitions: u32,
+    has_slept: bool,
     answered_at: Time,
+    /// Unlike `answered_at`, it includes the replies to a driver's `BEGIN` and the like.
+    pub(crate) replied_at: Time,
     pub(crate) state: State,
     /// What it handles once it continues.
     pub(crate) parked: Vec<Parked>,
@@ -111,8 +119,10 @@ impl Board {
             has_committed: false,
             answers: 0,
             seen: Set::new(),
-            is_repeating: false,
+            repetitions: 0,
+            has_slept: false,
             answered_at: now,
+            replied_at: now,
             state,
             parked: Vec::new(),
         });
@@ -134,8 +144,28 @@ impl Board {
         execution.answers += 1;
         execution.has_committed |= has_committed;
         execution.answered_at = now;
-        execution.is_repeating = !execution.seen.insert(digest);
-        if has_committed || !execution.is_repeating && execution.state != State::Polling {
+        execution.replied_at = now;
+        if execution.seen.insert(digest) {
+            execution.repetitions = 0;
+            execution.has_slept = false;
+        } else {
+            execution.repetitions += 1;
+        }
+        if has_committed || !execution.is_repeating() && execution.state != State::Polling {
+            self.note_progress(now);
+        }
+    }
+
+    /// An application gets many equal answers without waiting for anything, as when it updates a
+    /// list of rows. So its requests are progress until it sleeps between them.
+    pub(crate) fn count_request(&mut self, (node, task): (NodeId, u64), now: Time) {
+        let Some(execution) = self.execution(node, task) else { return };
+        execution.has_slept |=
+            execution.is_repeating() && GAP_MAX < now.saturating_since(execution.replied_at);
+        if execution.state == State::Running
+            && !execution.has_slept
+            && execution.repetitions < REPETITIONS_MAX
+        {
             self.note_progress(now);
         }
     }
@@ -180,6 +210,10 @@ impl Board {
 }
 
 impl Execution {
+    pub(crate) fn is_repeating(&self) -> bool {
+        0 < self.repetitions
+    }
+
     /// Returns its current place, if a schedule can name it.
     pub(crate) fn point(&self) -> Option<Point> {
         let is_alive = matches!(self.state, State::Running | State::AwaitingTurn);

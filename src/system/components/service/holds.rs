@@ -13,7 +13,7 @@ use crate::{
     system::{
         components::{
             Ctx,
-            director::{Backlog, Board, Parked, State, expect_work},
+            director::{Backlog, Board, Parked, State, board, expect_work},
             model,
         },
         model::{
@@ -140,8 +140,25 @@ impl Service {
     /// Tells the director of a computation, unless it is the pause of a loop that waits.
     pub(super) fn expect_computation(id: u64, time: Duration, ctx: &mut Ctx<'_>) {
         let me = ctx.me();
-        if ctx.run_state::<Board>().execution(me, id).is_some_and(|it| !it.is_repeating) {
+        if ctx.run_state::<Board>().execution(me, id).is_some_and(|it| !it.is_repeating()) {
             expect_work(time, ctx);
+        }
+    }
+
+    /// Tells the director of a program's request, even of one at which no hold is possible.
+    pub(super) fn note_request(id: u64, ctx: &mut Ctx<'_>) {
+        let me = ctx.me();
+        let now = ctx.true_time();
+        if let Some(board) = board(ctx) {
+            board.count_request((me, id), now);
+        }
+    }
+
+    pub(super) fn note_reply(id: u64, ctx: &mut Ctx<'_>) {
+        let me = ctx.me();
+        let now = ctx.true_time();
+        if let Some(execution) = board(ctx).and_then(|board| board.execution(me, id)) {
+            execution.replied_at = now;
         }
     }
 

@@ -11,6 +11,7 @@
 //! service instance is one instance in the program. SQL is in `sql.rs` and `sockets.rs`, and code that runs without a
 //! worker in `background.rs`.
 
+mod accesses;
 mod background;
 mod requests;
 mod sockets;
@@ -27,7 +28,11 @@ use crate::{
     },
     engine::observe::work::Work,
     system::{
-        components::{Ctx, director::Parked, model},
+        components::{
+            Ctx,
+            director::{self, Parked},
+            model,
+        },
         model::{
             messages::{Response, Timer},
             values::{Context, REQUEST, Reason, VERSION, id_of, topic_of},
@@ -47,7 +52,7 @@ use values::{fields_json, find, intern, reason_named};
 
 /// The effects that belong to a running handler.
 const TASK_EFFECTS: &str = "read commit publish enqueue call cache lease query sql sql_commit \
-                            sql_rollback emit step reply end";
+                            sql_rollback emit step reply end access sleep";
 /// The longest delay of a timer: 100 years, which keeps deadlines within 64 bits of nanoseconds.
 const DELAY_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
@@ -167,7 +172,11 @@ impl Service {
             let offset = offset.unwrap_or_default();
             let application =
                 model.has_application.then(|| application_boot(model.version, run_number()));
-            let application = application.unwrap_or_default();
+            let mut application = application.unwrap_or_default();
+            if let Some(board) = director::board(ctx).filter(|_| model.has_application) {
+                let kind = if board.schedule().is_serial() { "serial" } else { "concurrent" };
+                application += &format!(r#","schedule":"{kind}""#);
+            }
             let members = format!(
                 r#","name":"{name}","role":"{service}","incarnation":{},"seed":{},"keys":{}{version}{offset}{application}"#,
                 ctx.incarnation(),
@@ -249,8 +258,10 @@ impl Service {
                 self.task(id).context.fields =
                     ctx.spend_on_texts(|| decoder.handler_fields(effect))?;
                 let reason = effect.optional::<String>("reason")?;
+                let has_raised = effect.optional("raised")? == Some(true);
                 // An application may refuse with any text.
                 let named = |name| match reason_named(name) {
+                    _ if has_raised => intern(name).map(Reason::Exception),
                     Err(_) if decoder.model.has_application => intern(name).map(Reason::Refusal),
                     known => known,
                 };
@@ -261,6 +272,8 @@ impl Service {
                     self.end_boot_handler(id, failure, ctx);
                 }
             }
+            "access" => self.note_access(id, effect, ctx)?,
+            "sleep" => Self::note_sleep(id, effect, ctx)?,
             "sql" | "sql_commit" | "sql_rollback" => {
                 self.send_sql(id, name, &decoder, effect, ctx)?;
             }

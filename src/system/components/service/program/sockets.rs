@@ -117,6 +117,7 @@ impl Service {
         if !content.is_bookkeeping() {
             self.mark_step(task, if content.is_commit() { "Commit" } else { "Sql" }, ctx);
         }
+        Self::note_request(task, ctx);
         let context =
             if task == NO_TASK { Context::default() } else { self.task(task).context.clone() };
         let context = context
@@ -178,6 +179,7 @@ impl Service {
             return true;
         }
         if let Some(task) = task.filter(|task| *task != NO_TASK) {
+            Self::note_reply(task, ctx);
             self.task(task).has_effects |= answer.is_none_or(|answer| answer.has_committed);
             if has_committed {
                 self.mark_step(task, "AfterCommit", ctx);

@@ -1,0 +1,1 @@
+"""A Django project whose views and tasks have races, or only seem to."""

@@ -1,0 +1,141 @@
+"""The fixture `race` finds races from ordinary tests, and never passes without having raced.
+
+Most cases are in the projects of the folder `racing`, each with its result in its docstring.
+"""
+
+import ast
+import os
+import pty
+import re
+import shlex
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from conftest import ROOT, SPLITBRAIN
+from test_projects import REPAIRS, edit, starter  # noqa: F401
+
+RACING = ROOT / "tests/server/racing"
+PYTEST = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider"]
+
+
+@pytest.fixture
+def environment(splitbrain):
+    inherited = splitbrain.environment.items()
+    kept = {name: value for name, value in inherited if not name.startswith("PYTEST_")}
+    return {**kept, "PATH": f"{Path(SPLITBRAIN).parent}:{kept['PATH']}", "COLUMNS": "300"}
+
+
+@pytest.fixture
+def run(environment):
+    def run(folder, *arguments):
+        """Returns the output, with each run of white space as one space."""
+        command = [*PYTEST, *map(str, arguments)]
+        done = subprocess.run(
+            command, cwd=folder, env=environment, capture_output=True, text=True, timeout=1800
+        )
+        print(done.stdout, done.stderr)
+        return " ".join(done.stdout.split())
+
+    return run
+
+
+@pytest.fixture
+def shop(starter, environment):  # noqa: F811
+    """The starter, which has its own copy of the plugin."""
+    del environment["PYTHONPATH"]
+    return starter.folder
+
+
+def cases():
+    for project in ("library", "store"):
+        for node in ast.parse((RACING / project / "cases.py").read_text()).body:
+            if getattr(node, "name", "").startswith("test_"):
+                expected = ast.get_docstring(node).split(" | ")
+                yield pytest.param(project, node.name, expected, id=f"{project}-{node.name}")
+
+
+@pytest.mark.parametrize(("project", "name", "expected"), list(cases()))
+def test_case(run, project, name, expected):
+    test = f"cases.py::{name}"
+    output = run(RACING / project, "-p", "pytest_splitbrain", "--splitbrain-budget=60", test)
+    outcome, *phrases = expected
+    counted = re.findall(r"\d+ (passed|xfailed|skipped|error)", output.rpartition("= ")[2])
+    raised = re.findall(r"FAILED \S+ - (?:\S+\.)?(\w+):", output)
+    assert {*counted, *raised} == {outcome}
+    assert [phrase for phrase in phrases if phrase not in output] == []
+
+
+def test_the_starter_has_two_bugs_and_their_repairs(run, shop):
+    assert len((shop / "test_shop.py").read_text().splitlines()) <= 10
+    output = run(shop, "--splitbrain-budget=50")
+    assert "stock is 1 instead of 0" in output
+    assert "VIOLATED all_or_nothing" in output
+    assert "[shop/views.py:9]" in output
+    page = Path(re.search(r"report file://(\S+)", output)[1])
+    assert "stock is 1 instead of 0" in page.read_text()
+
+    again = shlex.split(re.search(r"again pytest (\S+ \S+)", output)[1])
+    output = run(shop, *again)
+    assert "stock is 1 instead of 0" in output
+    assert "tried 1 schedule " in output
+
+    edit(shop / "shop/views.py", *REPAIRS)
+    assert "= 1 passed in" in run(shop)
+
+
+def test_one_schedule_stops_at_a_breakpoint_once_for_each_actor(shop, environment):
+    edit(shop / "shop/views.py", ("item.stock -= 1", "breakpoint()\n        item.stock -= 1"))
+    command = [*PYTEST, "--splitbrain-schedule=1,1@actor.buy:1:1", "--splitbrain-debug"]
+    pid, terminal = pty.fork()
+    if pid == 0:
+        os.chdir(shop)
+        os.execve(command[0], command, environment)
+    screen = b""
+    while b"short test summary" not in screen:
+        screen += (text := os.read(terminal, 4096))
+        if text.endswith(b"(Pdb) "):
+            os.write(terminal, b"p f'stock={item.stock}';; continue\n")
+    os.close(terminal)
+    os.waitpid(pid, 0)
+    assert re.findall(rb"stock=(\d)", screen) == [b"2", b"2"], screen.decode()
+
+
+def test_only_ordinary_tests_reach_the_projects_server_also_under_xdist(run, shop):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        address = server.getsockname()
+        settings = f'"HOST": "127.0.0.1", "PORT": {address[1]}, "NAME"'
+        edit(shop / "shop/settings.py", ('"NAME"', settings))
+        (shop / "test_more.py").write_text(f"""
+import socket, pytest
+
+@pytest.mark.parametrize("race", ["marathon"])
+def test_ordinary(race):
+    socket.create_connection({address}).sendall(race.encode())
+
+def test_outside(race):
+    race(lambda: socket.create_connection({address}))
+""")
+        output = run(shop, "-n", 2, "--splitbrain-budget=20")
+        assert "2 failed, 1 passed" in output
+        assert "stock is 1 instead of 0" in output
+        assert f"reach 127.0.0.1:{address[1]}, which is outside the simulation: mock" in output
+
+        server.setblocking(False)
+        assert server.accept()[0].recv(100) == b"marathon"
+        pytest.raises(BlockingIOError, server.accept)
+
+
+def test_a_machine_that_cannot_race_says_what_it_lacks(run, shop, environment):
+    environment["SPLITBRAIN_POSTGRES"] = str(shop)
+    assert "apt install postgresql`, or name its programs with `SPLITBRAIN_POSTGRES=DIR`" in run(shop)
+
+    edit(shop / "test_shop.py", ("def test_", "import sys; sys.platform = 'darwin'\ndef test_"))
+    assert "SetupError: `race` needs Linux" in run(shop)
+
+
+def test_a_project_on_sqlite_is_refused(run, shop):
+    edit(shop / "shop/settings.py", ("backends.postgresql", "backends.sqlite3"))
+    assert "SetupError: the test uses SQLite" in run(shop)
