@@ -288,6 +288,9 @@ fn execute(
     for warning in launcher.map(ProgramLauncher::warnings).unwrap_or_default() {
         environment.eprint(&format!("warning: {warning}\n"));
     }
+    for note in server.map(Postgres::cache_notes).unwrap_or_default() {
+        environment.eprint(&format!("note: {note}\n"));
+    }
     if let Some((message, failure)) = server.and_then(Postgres::finish) {
         environment.eprint(&format!("error: {message}\n"));
         environment.ci.add_error(None, &message);

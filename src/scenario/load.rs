@@ -193,6 +193,7 @@ impl Loader<'_> {
     fn plan(&mut self, name: &str, scenario: Option<Scenario>) -> Option<Plan> {
         let protocol = self.protocol();
         let mut workload = self.workload();
+        let protocol = protocol.filter(|_| self.may_start_application(scenario.as_ref()));
         let mut warnings = Vec::new();
         let mut salvaged = Attachment::default();
         let protocol = protocol
@@ -265,6 +266,23 @@ impl Loader<'_> {
             sweep: scenario.sweep,
             warnings,
         })
+    }
+
+    /// An application's import and set-up can take a minute, so they wait until all that can be
+    /// checked without them is valid. This reports nothing, because `plan` repeats the checks.
+    fn may_start_application(&self, scenario: Option<&Scenario>) -> bool {
+        if self.registry.launcher.is_none() || self.registry.server().is_none() {
+            return true;
+        }
+        let Some(scenario) = scenario else { return false };
+
+        let mut trial = Loader { errors: Vec::new(), ..*self };
+        let checks = trial.checks(None, &Attachment::default());
+        trial.check_expectation(scenario, &checks);
+        trial.check_sweep(scenario);
+        trial.heal_at(scenario, Time::ZERO + scenario.run.r#for);
+        trial.links_and_force(scenario);
+        self.errors.is_empty() && trial.errors.is_empty()
     }
 
     /// Introduces the protocol and the workload to each other: the workload learns the request

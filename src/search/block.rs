@@ -11,7 +11,8 @@
 //!
 //! The rerun also rechecks witnesses, as `run` does. A failed recheck is a panic in splitbrain.
 //!
-//! The first seeds of a user's program are rerun in a new process each.
+//! The first seeds of a user's program are rerun in another process. On a real server, those and
+//! the 1 in 64 are rerun on a fresh copy of the database.
 //!
 //! A block ends early if a stop is requested. It counts only completed seeds.
 //!
@@ -26,6 +27,7 @@ use super::{
 };
 use crate::{
     blocks::program::with_fresh_child,
+    blueprint::server::with_fresh_copies,
     engine::{
         api::program::FAILURE_PREFIX,
         observe::tally::Tally,
@@ -221,7 +223,13 @@ impl<'p> Worker<'p> {
         };
         let mut rerun =
             || run_catching_panics(self.catch, || self.rerun.judged_and_rechecked(seed, listener));
-        let result = if self.uses_fresh_children { with_fresh_child(rerun) } else { rerun() };
+        let result = if self.uses_fresh_children {
+            with_fresh_child(|| with_fresh_copies(rerun))
+        } else if seed.0.is_multiple_of(RERUN_INTERVAL) {
+            with_fresh_copies(rerun)
+        } else {
+            rerun()
+        };
         (result, reports.map(ReportHasher::end))
     }
 

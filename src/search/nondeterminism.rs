@@ -14,6 +14,7 @@ pub(super) use self::reports::ReportHasher;
 use super::{block::PanicCatcher, shrink::CapturedRun};
 use crate::{
     blocks::program::with_fresh_child,
+    blueprint::server::with_fresh_copies,
     engine::{
         events::{custom::DecodedValue, named::NamedEvent},
         observe::work::Work,
@@ -46,7 +47,7 @@ pub(crate) fn find(plan: &Plan, seed: Seed, catch: &PanicCatcher) -> Option<Stri
         (captured.panic.as_deref() != Some(CANCELLED_MESSAGE)).then_some(captured)
     };
     let one = record()?;
-    let other = with_fresh_child(record)?;
+    let other = with_fresh_child(|| with_fresh_copies(record))?;
     let requests = differing_requests(&one.run, &other.run);
     if let Some([Executed { sql: statement, .. }, _]) =
         requests.filter(|[one, other]| one.request == other.request)

@@ -15,7 +15,7 @@ use std::{fmt, ops::Range};
 pub(crate) const DEADLOCK: &str = "40P01";
 
 /// What a problem says about the validity of the SQL in PostgreSQL.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum ProblemKind {
     Other,
     /// PostgreSQL rejects the syntax too.
@@ -27,7 +27,7 @@ pub(crate) enum ProblemKind {
 }
 
 /// An error or a warning at load time. `range` is in bytes of the SQL text.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Problem {
     pub(crate) range: Range<usize>,
     pub(crate) message: String,

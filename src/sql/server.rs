@@ -17,6 +17,7 @@ mod connection;
 mod display;
 mod dump;
 mod proxy;
+mod reuse;
 mod rewrite;
 mod statement;
 mod timeouts;
@@ -31,6 +32,7 @@ pub(crate) use self::{
     display::{ClientRequest, RequestReader, equalities},
     dump::ScriptSource,
     proxy::{Client, ConnectionId, Proxy, QueryResult},
+    reuse::{Reset, with_fresh_copies},
     statement::{Describer, ServerQuery, ServerStatement},
 };
 
@@ -45,6 +47,17 @@ pub(crate) trait Server: Debug + Send + Sync + RefUnwindSafe {
     /// Returns an empty database, to be filled and sealed.
     fn create(&self, version: ModelVersion) -> Result<Box<dyn Database>, Failure>;
 
+    /// Returns the database that an earlier command has saved for `source`, if `is_current` accepts
+    /// its note.
+    fn load(
+        &self,
+        source: &str,
+        is_current: &mut dyn FnMut(&str) -> bool,
+    ) -> Option<Box<dyn Database>>;
+
+    /// Tells the user why a set-up's database is not saved.
+    fn report_uncached(&self, reason: String);
+
     /// The schemas that this command has loaded.
     fn schemas(&self) -> &SchemaCache;
 
@@ -55,7 +68,7 @@ pub(crate) trait Server: Debug + Send + Sync + RefUnwindSafe {
 /// The contents with which each run starts.
 pub(crate) trait Template: Debug + Send + Sync + RefUnwindSafe {
     /// Returns a copy, in a cluster that nothing else uses meanwhile.
-    fn copy(&self) -> Result<Box<dyn Database>, Failure>;
+    fn copy(&self, reset: Reset) -> Result<Box<dyn Database>, Failure>;
 }
 
 /// The process id of a backend. It must never reach a run.
@@ -115,7 +128,20 @@ pub(crate) trait Database {
     /// Ends a backend, and returns once its locks are free.
     fn close(&mut self, backend: Backend) -> Result<(), Failure>;
 
-    fn seal(self: Box<Self>) -> Result<Arc<dyn Template>, Failure>;
+    /// Ends the backends that earlier runs have left, so that `connect` starts new ones.
+    fn close_idle(&mut self) -> Result<(), Failure>;
+
+    /// Ends all backends of a database that is being filled.
+    fn disconnect(&mut self) -> Result<(), Failure>;
+
+    /// Keeps a disconnected database for later commands. `source` identifies what has filled it.
+    fn save(&mut self, source: &str, note: &str) -> Result<(), Failure>;
+
+    /// Only `release` may follow this.
+    fn seal(&mut self) -> Result<Arc<dyn Template>, Failure>;
+
+    /// Frees the cluster for another run. `DISCARD ALL` makes the `reusable` backends like new ones.
+    fn release(&mut self, reusable: &[Backend]);
 }
 
 /// A reason that no run on the server can have a verdict.

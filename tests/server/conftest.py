@@ -5,6 +5,7 @@ import os
 import shlex
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -75,6 +76,14 @@ def system(schema, actions, *, rule="SELECT * FROM t WHERE false", clients=1, da
     run: (for: "20s"),
     {more}
 )"""
+
+
+@pytest.fixture(scope="session", autouse=True)
+def private_cache():
+    """Keeps all tests away from the user's own cache."""
+    with tempfile.TemporaryDirectory() as folder:
+        os.environ["SPLITBRAIN_CACHE"] = folder
+        yield
 
 
 @pytest.fixture

@@ -8,7 +8,10 @@ use super::{
     instance::{failure_text, invalid_reply},
     json::{self, Object},
 };
-use crate::{base::text::sanitize::sanitize_lines, engine::api::program::ExchangeError};
+use crate::{
+    base::text::sanitize::sanitize_lines,
+    engine::api::program::{ExchangeError, Purpose},
+};
 
 /// Performs an effect, given its name and its members.
 type Perform<'a> = dyn FnMut(&str, &mut Object<'_>) -> Result<(), String> + 'a;
@@ -20,6 +23,19 @@ impl Setup {
         let slot = Slot::new(child::current(program)?);
         slot.child.set_patient(true);
         Ok(Self(slot))
+    }
+
+    /// Returns whether `retire` has kept a process of the program.
+    pub(crate) fn has_retired(program: &Program) -> bool {
+        let retired = program.launcher.take(&program.hello, Purpose::Fixtures);
+        retired.map(|child| program.launcher.keep(child)).is_some()
+    }
+
+    /// Keeps the process alive until the command ends. It gets no further input, because a run that
+    /// is cancelled or fails can end its process.
+    pub(crate) fn retire(self) {
+        self.0.child.set_patient(false);
+        self.0.child.release(Purpose::Fixtures);
     }
 
     /// Sends an input. An error is a summary, which lines of detail may follow.

@@ -8,15 +8,31 @@
 //! It never connects to a server that it has not started.
 
 #[cfg(unix)]
+mod administered;
+#[cfg(unix)]
 mod binaries;
+#[cfg(unix)]
+mod cache;
 #[cfg(unix)]
 mod cluster;
 #[cfg(unix)]
 mod database;
 #[cfg(unix)]
+mod evictor;
+#[cfg(unix)]
 mod link;
 #[cfg(unix)]
 mod log;
+#[cfg(unix)]
+mod origins;
+#[cfg(unix)]
+mod relations;
+#[cfg(unix)]
+mod reuse;
+#[cfg(unix)]
+mod site;
+#[cfg(unix)]
+mod snapshots;
 
 use super::threads::INTERRUPTED;
 use crate::{
@@ -60,7 +76,8 @@ impl PostgresArguments {
         #[cfg(unix)]
         return Ok(Some(Postgres {
             installation: binaries::Installation::find(folder.as_deref())?,
-            bases: Default::default(),
+            origins: OnceLock::new(),
+            uncached: OnceLock::new(),
             schemas: SchemaCache::default(),
             failure: OnceLock::new(),
         }));
@@ -77,14 +94,34 @@ impl PostgresArguments {
 pub(crate) struct Postgres {
     #[cfg(unix)]
     installation: binaries::Installation,
-    /// The empty clusters that all others are copied from, before and from version 4 of the models.
     #[cfg(unix)]
-    bases: [OnceLock<Result<database::Image, Failure>>; 2],
+    origins: OnceLock<Result<origins::Origins, Failure>>,
+    /// The reason that a set-up was not saved in the cache.
+    uncached: OnceLock<String>,
     schemas: SchemaCache,
     failure: OnceLock<Failure>,
 }
 
 impl Postgres {
+    #[cfg(unix)]
+    fn origins(&self) -> Result<&origins::Origins, Failure> {
+        let origins = self.origins.get_or_init(|| origins::Origins::new(&self.installation));
+        origins.as_ref().map_err(Clone::clone)
+    }
+
+    /// Says what has come from the cache, and what could not go into it.
+    pub(crate) fn cache_notes(&self) -> Vec<String> {
+        #[cfg(unix)]
+        if let Some(Ok(origins)) = self.origins.get()
+            && origins.has_cache()
+        {
+            let uncached =
+                self.uncached.get().map(|why| format!("the set-up is not cached: {why}"));
+            return origins.cache_note().into_iter().chain(uncached).collect();
+        }
+        Vec::new()
+    }
+
     /// Returns whether a server has stopped the command.
     pub(crate) fn is_aborted(&self) -> bool {
         self.failure.get().is_some()
@@ -94,8 +131,8 @@ impl Postgres {
     pub(crate) fn finish(&self) -> Option<(String, Code)> {
         self.schemas.clear();
         #[cfg(unix)]
-        for base in self.bases.iter().filter_map(OnceLock::get).flatten() {
-            base.remove_all();
+        if let Some(Ok(origins)) = self.origins.get() {
+            origins.remove_all();
         }
         let Failure { kind, message, help, statement } = self.failure.get()?;
         INTERRUPTED.store(false, Ordering::Relaxed);
@@ -116,13 +153,27 @@ impl Server for Postgres {
 
     fn create(&self, version: ModelVersion) -> Result<Box<dyn Database>, Failure> {
         #[cfg(unix)]
-        {
-            let base = self.bases[usize::from(ModelVersion::V4 <= version)]
-                .get_or_init(|| database::Image::initialize(&self.installation, version));
-            base.as_ref().map_err(Clone::clone)?.fill()
-        }
+        return self.origins()?.empty(version);
         #[cfg(not(unix))]
         unreachable!("only Unix finds a server, for version {version} or any other")
+    }
+
+    fn load(
+        &self,
+        source: &str,
+        is_current: &mut dyn FnMut(&str) -> bool,
+    ) -> Option<Box<dyn Database>> {
+        #[cfg(unix)]
+        return self.origins().ok()?.saved(source, is_current);
+        #[cfg(not(unix))]
+        {
+            _ = (source, is_current);
+            None
+        }
+    }
+
+    fn report_uncached(&self, reason: String) {
+        _ = self.uncached.set(reason);
     }
 
     fn schemas(&self) -> &SchemaCache {

@@ -15,12 +15,12 @@ mod time_limit;
 use super::threads::INTERRUPTED;
 use crate::{
     base::time::Duration,
-    engine::api::program::{Connection, Launcher},
+    engine::api::program::{Connection, IdleChild, Launcher, Purpose},
     search::summary::shell_quote,
 };
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock, atomic::Ordering},
+    sync::{Arc, OnceLock, PoisonError, atomic::Ordering},
 };
 
 /// The timeout under a debugger: a year, which no session reaches.
@@ -63,6 +63,7 @@ impl ProgramArguments {
                 false => self.program_timeout,
             },
             folder: None,
+            idle: IdleChildren::default(),
             abort_message: OnceLock::new(),
             host_failure: Arc::default(),
             #[cfg(unix)]
@@ -138,6 +139,9 @@ pub(crate) enum HostFailure {
     Run,
 }
 
+#[expect(clippy::disallowed_types, reason = "threads pass children on to each other")]
+type IdleChildren = std::sync::Mutex<Vec<IdleChild>>;
+
 /// Starts the children of one splitbrain command.
 #[derive(Debug)]
 pub(crate) struct ProgramLauncher {
@@ -148,6 +152,7 @@ pub(crate) struct ProgramLauncher {
     folder: Option<PathBuf>,
     abort_message: OnceLock<String>,
     host_failure: Arc<OnceLock<HostFailure>>,
+    idle: IdleChildren,
     #[cfg(unix)]
     children: child::Children,
 }
@@ -159,6 +164,7 @@ impl ProgramLauncher {
             command: self.command.clone(),
             timeout: self.timeout,
             folder: Some(folder.to_owned()),
+            idle: IdleChildren::default(),
             abort_message: OnceLock::new(),
             host_failure: Arc::default(),
             #[cfg(unix)]
@@ -214,6 +220,17 @@ impl Launcher for ProgramLauncher {
         #[cfg(not(unix))]
         let started = Err("needs Linux, macOS or another Unix; on Windows, use WSL".to_owned());
         started.inspect_err(|_| _ = self.host_failure.set(HostFailure::Start))
+    }
+
+    fn keep(&self, child: IdleChild) {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(child);
+    }
+
+    fn take(&self, greeting: &str, purpose: Purpose) -> Option<IdleChild> {
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let index =
+            idle.iter().position(|it| *it.greeting == *greeting && it.purpose == purpose)?;
+        (!self.is_aborted()).then(|| idle.remove(index))
     }
 
     /// Stops searches as Ctrl-C does, so that they report their results so far.

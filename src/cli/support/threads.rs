@@ -15,6 +15,7 @@
 
 use crate::{
     base::{symbol::interned_bytes, table::Table},
+    blocks::program::release_child,
     cli::exit::Code,
     engine::sim::cancel::{has_stopped, set_stop_check},
     search::sweep::{JobExecutor, JobFn, WorkerStopReason},
@@ -226,6 +227,7 @@ impl<B: Send> JobExecutor<B> for ThreadPool<'_> {
         make: &(dyn Fn() -> JobFn<'w, B> + Sync),
         fold: &mut dyn FnMut(u64, B) -> ControlFlow<()>,
     ) -> WorkerStopReason {
+        release_child();
         thread::scope(|scope| {
             let (done, results) = channel();
             let mut workers = Vec::new();
@@ -237,6 +239,7 @@ impl<B: Send> JobExecutor<B> for ThreadPool<'_> {
                     DEADLINE.set(deadline);
                     set_stop_check(Some(should_stop));
                     worker_loop(thread, make, &job_receiver, &done);
+                    release_child();
                 });
                 workers.push((job_sender, worker));
             }

@@ -13,7 +13,10 @@ use crate::{
     base::model_version::ModelVersion,
     engine::{events::named::PRINT_EVENT, prelude::*, sim::node::PAUSED},
 };
-use std::fmt::Debug;
+use std::{
+    fmt::{self, Debug},
+    sync::Arc,
+};
 
 /// The start of the message of a run that a user's program ended.
 pub(crate) const FAILURE_PREFIX: &str = "the program failed: ";
@@ -25,10 +28,42 @@ pub(crate) trait Launcher: Debug + Send + Sync {
 
     /// Stops the whole command with an error, because further runs would fail in the same way.
     fn abort(&self, message: String);
+
+    /// Keeps a child that a thread no longer needs, until the command ends or `take` returns it.
+    fn keep(&self, _child: IdleChild) {}
+
+    /// Returns a kept child that has received this greeting.
+    fn take(&self, _greeting: &str, _purpose: Purpose) -> Option<IdleChild> {
+        None
+    }
+}
+
+/// What a child is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Runs,
+    /// Reruns need another process, whose objects have other addresses.
+    Reruns,
+    /// It has run an application's fixtures, and only has to stay alive.
+    Fixtures,
+}
+
+/// A child that has answered the greeting, and that no thread uses.
+pub(crate) struct IdleChild {
+    pub(crate) connection: Box<dyn Connection>,
+    pub(crate) greeting: Arc<str>,
+    pub(crate) reply: String,
+    pub(crate) purpose: Purpose,
+}
+
+impl Debug for IdleChild {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("IdleChild").field("purpose", &self.purpose).finish_non_exhaustive()
+    }
 }
 
 /// A running child process. Dropping it ends the process.
-pub(crate) trait Connection {
+pub(crate) trait Connection: Send {
     /// Sends a line and returns the reply. Neither includes the line break. After an error, the
     /// connection is unusable.
     fn exchange(&mut self, line: &str) -> Result<String, ExchangeError>;

@@ -8,6 +8,7 @@ use super::{
     Answer, Failure, FailureKind, Proxy, Server, Template,
     autocommit::may_end_transaction,
     proxy::mentions_listen,
+    reuse::{Reset, leaves_state_in_backends},
     rewrite::{Rewritten, has_lasting_setting},
     statement::Descriptions,
     usage::Names,
@@ -32,7 +33,7 @@ const SEED_ROWS_MAX: usize = 100_000;
 /// The number of schemas that stay loaded although no scenario uses them.
 const CACHED_MAX: usize = 4;
 
-const OWN_SCHEMAS: &str =
+pub(super) const OWN_SCHEMAS: &str =
     "n.nspname !~ '^pg_' AND n.nspname NOT IN ('information_schema', 'splitbrain')";
 
 /// What a schema on the server has besides its tables.
@@ -46,6 +47,7 @@ pub(crate) struct ServerSchema {
     may_listen_in_routines: bool,
     may_procedures_commit: bool,
     reuses_backends: bool,
+    keeps_backends: bool,
     /// Whether the user has defined a routine whose statements each take a snapshot.
     pub(crate) has_routines: bool,
     /// The foreign keys of one column.
@@ -62,7 +64,9 @@ pub(crate) struct ServerSchema {
 impl ServerSchema {
     /// Returns a copy of the template.
     pub(crate) fn open(&self) -> Result<Proxy, Failure> {
-        let mut proxy = Proxy::new(self.template.copy()?, self.version);
+        let database = self.template.copy(Reset::current(self.version))?;
+        let mut proxy = Proxy::new(database, self.version);
+        proxy.keeps_backends = self.keeps_backends;
         proxy.holds_commits = true;
         proxy.may_listen_in_routines = self.may_listen_in_routines;
         proxy.reuses_backends = self.reuses_backends;
@@ -122,6 +126,13 @@ impl SchemaCache {
     }
 }
 
+/// What is saved beside a database.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Note {
+    inputs: String,
+    warnings: Vec<Problem>,
+}
+
 /// A database that is being filled.
 pub(crate) struct TemplateBuilder {
     server: Arc<dyn Server>,
@@ -137,10 +148,34 @@ impl TemplateBuilder {
         Ok(Self { server, proxy, warnings: Vec::new(), has_skipped: false })
     }
 
+    /// Continues with the database that `save` has kept, if `is_current` accepts the set-up's inputs.
+    pub(crate) fn load(
+        server: Arc<dyn Server>,
+        version: ModelVersion,
+        source: &str,
+        is_current: &dyn Fn(&str) -> bool,
+    ) -> Option<Self> {
+        let mut note = None::<Note>;
+        let database = server.load(source, &mut |text| {
+            note = serde_json::from_str(text).ok();
+            note.as_ref().is_some_and(|note| is_current(&note.inputs))
+        })?;
+        let proxy = Proxy::new(database, version);
+        Some(Self { server, proxy, warnings: note?.warnings, has_skipped: false })
+    }
+
+    /// Keeps the database for later commands. `inputs` is the set-up's record of what it has read.
+    pub(crate) fn save(&mut self, source: &str, inputs: String) -> Result<(), Failure> {
+        let note = Note { inputs, warnings: self.warnings.clone() };
+        let note = serde_json::to_string(&note).expect("a note has only texts and numbers");
+        self.proxy.disconnect()?;
+        self.proxy.database.save(source, &note)
+    }
+
     /// Reads the tables, and makes them report their changes.
     pub(crate) fn finish(self) -> Result<Loaded, Failure> {
         let Self { server, mut proxy, warnings, .. } = self;
-        proxy.close_all()?;
+        proxy.disconnect()?;
         let mut names = Names::default();
         let mut tables = Vec::new();
         let mut types = Vec::new();
@@ -183,6 +218,7 @@ impl TemplateBuilder {
         );
         let has_routines = !proxy.own_query(&sql)?.is_empty();
         let version = proxy.version;
+        let keeps_backends = ModelVersion::V4 <= version && !leaves_state_in_backends(&mut proxy)?;
         let remote = ServerSchema {
             server,
             template: proxy.database.seal()?,
@@ -195,6 +231,7 @@ impl TemplateBuilder {
                 .definitions
                 .values()
                 .any(|source| may_end_transaction(source)),
+            keeps_backends,
             has_routines,
             references,
             names,

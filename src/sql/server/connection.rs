@@ -159,6 +159,7 @@ impl Connection {
             *self.expected.front().expect("a response is read only for a pending request");
         match kind {
             response::NOTICE if self.take_own_notice(&message) => return false,
+            response::NOTICE => message = self.scrub_temporary_schema(message),
             response::COMPLETE => self.on_complete(&message.reader().text()),
             response::ROW_DESCRIPTION if ModelVersion::V4 <= self.version => {
                 restore_setting_name(&mut message);
@@ -298,8 +299,24 @@ impl Connection {
                 self.deadlocked_with = blocker.map(Backend);
                 Message::error(DEADLOCK, &error.field(b'M').unwrap_or_default())
             }
-            _ => error,
+            _ => self.scrub_temporary_schema(error),
         }
+    }
+
+    /// The name of a temporary schema ends with the backend's slot, which depends on earlier runs.
+    fn scrub_temporary_schema(&self, mut message: Message) -> Message {
+        const NAME: &[u8] = b"pg_temp_";
+        let body = &mut message.body;
+        let mut end = body.len();
+        while ModelVersion::V4 <= self.version
+            && let Some(start) = body[..end].windows(NAME.len()).rposition(|part| part == NAME)
+        {
+            let slot = start + NAME.len();
+            let digits = body[slot..].iter().take_while(|byte| byte.is_ascii_digit()).count();
+            body.splice(slot..slot + digits, (0 < digits).then_some(b'1'));
+            end = start;
+        }
+        message
     }
 
     /// Returns the answers since the last call, after the notifications that arrived meanwhile.

@@ -73,6 +73,8 @@ pub(crate) struct Proxy {
     spare: Vec<Connection>,
     /// False once SQL may have changed a setting in a way that `DISCARD ALL` does not undo.
     pub(super) reuses_backends: bool,
+    /// Whether later runs may have its backends, unless it stops reusing them itself.
+    pub(super) keeps_backends: bool,
     /// In the order in which they began to wait.
     waiters: Vec<Waiter>,
     connections_opened: u32,
@@ -97,6 +99,7 @@ impl Proxy {
             connections: BTreeMap::new(),
             spare: Vec::new(),
             reuses_backends: true,
+            keeps_backends: false,
             waiters: Vec::new(),
             connections_opened: 0,
             latest_users: BTreeMap::new(),
@@ -170,7 +173,22 @@ impl Proxy {
 
     /// Ends the backends that clients have left, so that later ones get the database's new settings.
     pub(super) fn close_spare(&mut self) -> Result<(), Failure> {
+        self.database.close_idle()?;
         self.spare.drain(..).try_for_each(|spare| self.database.close(spare.backend))
+    }
+
+    /// Ends all connections to a database that is being filled. What follows is then the same as on
+    /// a database from the cache.
+    pub(crate) fn disconnect(&mut self) -> Result<(), Failure> {
+        assert!(self.waiters.is_empty(), "a wait ends the filling with an error");
+        self.control = None;
+        self.connections.clear();
+        self.spare.clear();
+        self.latest_users.clear();
+        self.connections_opened = 0;
+        self.reuses_backends = true;
+        self.may_listen_in_routines = false;
+        self.database.disconnect()
     }
 
     /// Ends every transaction that is still open. Waiters go first, or they would get their locks.
@@ -431,12 +449,22 @@ impl Proxy {
 
     /// Runs a rule's query on the committed rows, at the time `now`.
     pub(super) fn read_only(&mut self, sql: &str, now: i64) -> Result<QueryResult, Failure> {
+        self.keeps_backends &= !has_lasting_setting(sql);
         self.database.set_clock(now, now)?;
         let mut messages = vec![Message::query("BEGIN READ ONLY")];
         messages.extend(Message::execute(sql, &[]));
         let answer = self.control(&messages).map_err(|failure| failure.during(sql))?;
         self.own_query("ROLLBACK")?;
         Ok(answer.outcome(1))
+    }
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        let idle = self.connections.values().chain(&self.spare).filter(|it| it.is_idle());
+        let backends: Vec<Backend> = idle.map(|it| it.backend).chain(self.control).collect();
+        let are_reusable = self.keeps_backends && self.reuses_backends;
+        self.database.release(if are_reusable { &backends } else { &[] });
     }
 }
 

@@ -185,16 +185,22 @@ pub(super) fn has_lasting_setting(sql: &str) -> bool {
         }
         [update, view, ..] if update.is("UPDATE") && view.is("pg_settings") => true,
         [alter, object, ..] if alter.is("ALTER") => object.is_any(&["ROLE", "USER", "DATABASE"]),
-        [set, name, dot, ..] if set.is_any(&["SET", "LOCAL", "SESSION"]) => {
-            dot.is(".") && !name.is(PREFIX.trim_end_matches('.'))
+        [set, name, after @ ..] if set.is_any(&["SET", "RESET", "LOCAL", "SESSION"]) => {
+            after.first().is_some_and(|dot| dot.is(".")) && !name.is(PREFIX.trim_end_matches('.'))
                 || name.kind == Kind::QuotedName && name.text.contains('.')
         }
-        [verb, body, ..] if verb.is_any(&["DO", "EXECUTE"]) => {
-            body.text.to_ascii_lowercase().contains("set")
+        [verb, after @ ..] if verb.is_any(&["DO", "EXECUTE"]) => {
+            let mut statement = after.iter().take_while(|lexeme| !lexeme.is(";"));
+            statement.any(|it| it.kind == Kind::String && may_set(it.text))
         }
         _ => false,
     };
     (0..lexemes.len()).any(|start| is_lasting(&lexemes[start..]))
+}
+
+/// Returns whether the source of a block or of a statement may change a setting.
+fn may_set(source: &str) -> bool {
+    source.to_ascii_lowercase().contains("set")
 }
 
 pub(super) fn is_timeout(name: &str) -> bool {

@@ -1,10 +1,13 @@
 //! A program that is an application: its drivers connect to a real server, and it creates its tables.
 //!
 //! ```text
-//!   setup ──▶ the program ── database_send ──▶ the template's server ── database ──▶ … ── end
+//!   the schema ──▶ the set-up ──┬──▶ the fixtures ──▶ the template
+//!   the cache ──────────────────┘
 //! ```
 //!
-//! The set-up runs once, outside any simulation. Its requests are answered at once.
+//! Only the program knows what its set-up reads, so it decides whether a cached database is current.
+
+mod setup;
 
 use super::program::Greeting;
 use crate::{
@@ -12,22 +15,14 @@ use crate::{
         model_version::ModelVersion,
         text::diagnostic::{Code, Diagnostic},
     },
-    blocks::program::{
-        Setup, application_boot,
-        json::{Object, from_hex, to_hex},
-    },
+    blocks::program::Setup,
     blueprint::server::ServerRequest,
-    sql::{
-        RUN_START,
-        server::{Client, Failure, FailureKind, Proxy, START},
-    },
+    sql::server::{Proxy, Server, TemplateBuilder},
     system::settings::{Action, HandlerSettings, Isolation, Settings},
 };
 use serde::Deserialize;
-use std::collections::{BTreeMap, VecDeque};
-
-/// The most timers that a set-up may wait for. One that polls for ever reaches this.
-const TIMERS_MAX: u32 = 10_000;
+use setup::{Caching, FIXTURES, SETUP};
+use std::sync::Arc;
 
 /// The steps of an application's handler, which follow from its requests. Each has its description.
 pub(super) const APPLICATION_STEPS: [(&str, &str); 5] = [
@@ -43,13 +38,18 @@ pub(super) const APPLICATION_STEPS: [(&str, &str); 5] = [
 #[serde(deny_unknown_fields)]
 pub(super) struct ApplicationGreeting {
     setup: bool,
+    /// Identifies the program, its arguments and its environment, if its set-up may be cached.
+    setup_key: Option<String>,
+    /// Whether the set-up has a second phase, which is never cached.
+    #[serde(default)]
+    fixtures: bool,
     /// The jobs that it can handle, in whichever service.
     pub(super) jobs: Vec<String>,
 }
 
 pub(super) struct Application<'a> {
     greeting: &'a Greeting,
-    has_setup: bool,
+    declared: &'a ApplicationGreeting,
     /// The index of its database.
     pub(super) database: usize,
 }
@@ -64,7 +64,7 @@ impl<'a> Application<'a> {
     /// Finds the application's database, and makes its transactions concurrent.
     pub(super) fn of(
         greeting: &'a Greeting,
-        application: &ApplicationGreeting,
+        application: &'a ApplicationGreeting,
         settings: &mut Settings,
         server: Option<&ServerRequest>,
     ) -> Result<Self, Diagnostic> {
@@ -99,130 +99,74 @@ impl<'a> Application<'a> {
                 "use `Serializable`",
             ));
         }
-        Ok(Self { greeting, has_setup: application.setup, database })
+        Ok(Self { greeting, declared: application, database })
     }
 
-    /// Runs the program's set-up on the database that becomes the template.
+    /// Returns the database after the set-up and the fixtures. `load_schema` returns it before them,
+    /// and `schema` identifies that state.
     pub(super) fn set_up(
         &self,
-        proxy: &mut Proxy,
+        server: &Arc<dyn Server>,
         version: ModelVersion,
-    ) -> Result<(), Diagnostic> {
-        if !self.has_setup {
-            return Ok(());
-        }
-        let mut driver = Driver {
-            proxy,
-            clients: BTreeMap::new(),
-            inputs: VecDeque::new(),
-            timers: BTreeMap::new(),
-            now: 0,
-            has_ended: false,
-        };
-        Setup::start(&self.greeting.link).and_then(|setup| driver.run(&setup, version)).map_err(
-            |reason| {
-                let (message, details) = reason.split_once('\n').unwrap_or((&reason, ""));
-                error(
-                    self.greeting,
-                    &format!("the application's set-up failed: {message}"),
-                    details,
-                )
-            },
-        )
-    }
-}
+        schema: &str,
+        load_schema: &dyn Fn() -> Result<TemplateBuilder, Diagnostic>,
+    ) -> Result<TemplateBuilder, Diagnostic> {
+        let key = self.declared.setup_key.as_ref().filter(|_| self.declared.setup);
+        let source = key.map(|key| format!("{key:?} {schema}"));
+        let cached = source.as_ref().and_then(|source| {
+            let is_current = |inputs: &str| self.are_unchanged(inputs);
+            TemplateBuilder::load(Arc::clone(server), version, source, &is_current)
+        });
 
-struct Driver<'a> {
-    proxy: &'a mut Proxy,
-    clients: BTreeMap<u64, Client>,
-    /// The value of `on`, and the further members.
-    inputs: VecDeque<(&'static str, String)>,
-    /// The deadline of each timer.
-    timers: BTreeMap<u64, u64>,
-    /// In nanoseconds.
-    now: u64,
-    has_ended: bool,
-}
-
-fn describe(Failure { message, help, statement, .. }: Failure) -> String {
-    format!("{message}\n{help}{}", statement.map(|sql| format!("\nin: {sql}")).unwrap_or_default())
-}
-
-impl Driver<'_> {
-    fn run(&mut self, setup: &Setup, version: ModelVersion) -> Result<(), String> {
-        let more = application_boot(version, 0);
-        let boot = format!(
-            r#","name":"setup","role":"setup","incarnation":0,"seed":0,"keys":{{}},"clock_offset":{RUN_START}{more}"#
-        );
-        self.inputs.extend([("boot", boot), ("setup", r#","task":1"#.to_owned())]);
-        for _ in 0..TIMERS_MAX {
-            while let Some((on, members)) = self.inputs.pop_front() {
-                setup
-                    .call(on, self.now, &members, &mut |name, effect| self.perform(name, effect))?;
-            }
-            let earliest = self.timers.iter().map(|(id, deadline)| (*deadline, *id)).min();
-            let (deadline, id) = match earliest {
-                _ if self.has_ended => return Ok(()),
-                Some(timer) => timer,
-                None => break,
-            };
-            self.timers.remove(&id);
-            self.now = deadline;
-            self.inputs.push_back(("timer", format!(r#","type":"sleep","id":{id}"#)));
-        }
-        Err("it waits for something that never happens\nno worker runs during the set-up"
-            .to_owned())
-    }
-
-    fn perform(&mut self, name: &str, effect: &mut Object<'_>) -> Result<(), String> {
-        match name {
-            "end" => self.has_ended = true,
-            "set_timer" => {
-                _ = self.timers.insert(
-                    effect.required("id")?,
-                    self.now.saturating_add(effect.required("after")?),
-                );
-            }
-            "cancel_timer" => _ = self.timers.remove(&effect.required("id")?),
-            "database_send" => {
-                let number = effect.required("connection")?;
-                let bytes = from_hex(effect)?;
-                self.clients.entry(number).or_default().receive(&bytes);
-                self.serve(number).map_err(describe)?;
-            }
-            "database_close" => {
-                let connection = self
-                    .clients
-                    .remove(&effect.required("connection")?)
-                    .and_then(|it| it.connection);
-                connection.map_or(Ok(()), |id| self.proxy.close(id)).map_err(describe)?;
-            }
-            _ => {
-                return Err(format!(
-                    "it uses `{name}`\nonly the database is available during the set-up"
-                ));
+        let needs_setup = self.declared.setup && cached.is_none();
+        let mut builder = cached.map_or_else(load_schema, Ok)?;
+        if needs_setup {
+            let caching = Setup::start(&self.greeting.link)
+                .and_then(|setup| SETUP.run(&setup, &mut builder.proxy, version))
+                .map_err(|reason| self.failure(&reason))?;
+            match (caching, source) {
+                (Caching::Inputs(inputs), Some(source)) => builder
+                    .save(&source, inputs)
+                    .map_err(|failure| error(self.greeting, &failure.message, &failure.help))?,
+                (Caching::Refused(reason), _) => server.report_uncached(reason),
+                _ => {}
             }
         }
-        Ok(())
+
+        if self.declared.fixtures {
+            self.run_fixtures(&mut builder.proxy, version)
+                .map_err(|reason| self.failure(&reason))?;
+        }
+        Ok(builder)
     }
 
-    fn serve(&mut self, number: u64) -> Result<(), Failure> {
-        let client = self.clients.entry(number).or_default();
-        let now = START + (self.now / 1_000) as i64;
-        let Some((bytes, _)) = client.run(self.proxy, now, number)? else {
-            let waits = Failure::new(
-                FailureKind::Unsupported,
-                "a statement waits for a lock",
-                "use one transaction at a time",
-            );
-            return Err(waits);
-        };
-        let members = format!(
-            r#","connection":{number},"data":"{}","closed":{}"#,
-            to_hex(&bytes),
-            client.is_closed
-        );
-        self.inputs.push_back(("database", members));
-        Ok(())
+    /// Asks the program whether all that an earlier set-up has read is still the same.
+    fn are_unchanged(&self, inputs: &str) -> bool {
+        let members = format!(r#","inputs":{}"#, serde_json::Value::from(inputs));
+        let mut are_unchanged = false;
+        let asked = Setup::start(&self.greeting.link).and_then(|setup| {
+            setup.call("check_cache", 0, &members, &mut |name, _| {
+                are_unchanged |= name == "use_cache";
+                Ok(())
+            })
+        });
+        asked.is_ok() && are_unchanged
+    }
+
+    fn run_fixtures(&self, proxy: &mut Proxy, version: ModelVersion) -> Result<(), String> {
+        if Setup::has_retired(&self.greeting.link) {
+            return Err("its fixtures have already run, for another schema\n\
+                        run each scenario in a command of its own"
+                .to_owned());
+        }
+        let setup = Setup::start(&self.greeting.link)?;
+        let result = FIXTURES.run(&setup, proxy, version);
+        setup.retire();
+        result.map(drop)
+    }
+
+    fn failure(&self, reason: &str) -> Diagnostic {
+        let (message, details) = reason.split_once('\n').unwrap_or((reason, ""));
+        error(self.greeting, &format!("the application's set-up failed: {message}"), details)
     }
 }

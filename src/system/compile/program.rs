@@ -187,7 +187,7 @@ pub(super) fn greet(context: &mut LoadContext<'_>) -> Option<Option<Greeting>> {
         if node.name(context.text) == Some("Program") {
             let (link, (handlers, application)) = Program::greet(
                 context,
-                ("System", &["savepoints", "standby_sql"]),
+                ("System", &["savepoints", "standby_sql", "setup_cache", "fixtures"]),
                 node.anchor(),
                 |hello| Ok((hello.required("handlers")?, hello.optional("application")?)),
             )?;

@@ -180,8 +180,8 @@ impl<'a> Compiler<'a> {
         let parts: Vec<&str> =
             source.parts.iter().map(|(part, _)| &source.text[part.clone()]).collect();
         let version = self.model.version;
-        let key = id_of(&(parts, source.file_count, is_applications, version));
-        request.server.schemas().get_or_load(key, || {
+        let identity = (parts, source.file_count, is_applications, version);
+        let load_schema = || {
             let mut builder =
                 TemplateBuilder::new(Arc::clone(&request.server), version).map_err(failed)?;
             for (index, (part, _)) in source.parts.iter().enumerate() {
@@ -192,9 +192,13 @@ impl<'a> Compiler<'a> {
                 };
                 builder.run_script(&source.text, part.clone(), origin).map_err(error)?;
             }
-            application
-                .map_or(Ok(()), |application| application.set_up(&mut builder.proxy, version))?;
-            builder.finish().map_err(failed)
+            Ok(builder)
+        };
+        request.server.schemas().get_or_load(id_of(&identity), || {
+            let builder = application.map_or_else(load_schema, |application| {
+                application.set_up(&request.server, version, &format!("{identity:?}"), &load_schema)
+            });
+            builder?.finish().map_err(failed)
         })
     }
 

@@ -9,7 +9,7 @@
 use crate::base::order::Order as _;
 use std::{
     ffi::OsStr,
-    os::unix::process::CommandExt as _,
+    os::unix::{fs::MetadataExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
@@ -96,6 +96,13 @@ impl Installation {
             output(folder.join("postgres"), &["--version"])?.split(' ').nth(2)?.to_owned();
         let major = version.split(|letter: char| !letter.is_ascii_digit()).next()?.parse().ok()?;
         Some(Self { folder, version, major, account: None })
+    }
+
+    /// Describes what an empty cluster depends on: the server's build, and the system's locales.
+    pub(super) fn identity(&self) -> String {
+        let server = self.folder.join("postgres");
+        let build = server.metadata().ok().map(|status| (status.len(), status.mtime()));
+        format!("{:?}", (server, &self.version, build, output("locale", &["-a"])))
     }
 
     /// Returns a command of the server's user. Ctrl-C does not reach it.

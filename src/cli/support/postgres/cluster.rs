@@ -40,6 +40,7 @@ use std::{
             net::UnixStream,
         },
     },
+    path::PathBuf,
     process::{Child, Stdio},
     time::Duration,
 };
@@ -53,7 +54,7 @@ read -r signal
 while kill -s "${signal:-QUIT}" $server; status=$?; kill -s CONT $(cat backends); [ $status = 0 ]
 do sleep 0.005; done"#;
 
-const SETTINGS: &str = "listen_addresses= unix_socket_directories=. max_connections=300 \
+pub(super) const SETTINGS: &str = "listen_addresses= unix_socket_directories=. max_connections=300 \
     shared_preload_libraries=plpgsql shared_buffers=16MB dynamic_shared_memory_type=mmap temp_file_limit=256MB restart_after_crash=off \
     fsync=off synchronous_commit=off full_page_writes=off wal_level=minimal max_wal_senders=0 \
     max_wal_size=64MB min_wal_size=2MB bgwriter_lru_maxpages=0 checkpoint_timeout=1d track_counts=off \
@@ -174,7 +175,7 @@ impl Cluster {
 
     /// Shuts the server down cleanly, and returns its files.
     pub(super) fn into_folder(mut self) -> Subfolder {
-        self.close_all(None);
+        _ = self.close_all(&[]);
         _ = self.guard.stdin.as_mut().map(|input| input.write_all(b"INT\n"));
         _ = self.guard.wait();
         self.folder.take().expect("a running cluster has its folder")
@@ -194,8 +195,12 @@ impl Cluster {
         })
     }
 
+    pub(super) fn data(&self) -> PathBuf {
+        self.folder.as_ref().expect("a running cluster has its folder").data()
+    }
+
     fn open_socket(&self) -> io::Result<UnixStream> {
-        let data = self.folder.as_ref().expect("a running cluster has its folder").data();
+        let data = self.data();
         if data.join(SOCKET).as_os_str().len() <= SOCKET_PATH_MAX {
             return UnixStream::connect(data.join(SOCKET));
         }
@@ -382,7 +387,7 @@ impl Cluster {
     }
 
     /// Ends backends. A backend keeps its socket open until it has freed its locks and exits.
-    pub(super) fn close(&mut self, backends: &[Backend]) -> bool {
+    pub(super) fn close(&mut self, backends: &[Backend]) -> Result<(), Failure> {
         for &backend in backends {
             signal(backend, Signal::TERM);
             signal(backend, Signal::CONT);
@@ -405,12 +410,13 @@ impl Cluster {
         self.read_log();
         self.log.last_line.clear();
         have_ended
+            .then_some(())
+            .ok_or_else(|| failure("a backend of PostgreSQL does not end".to_owned()))
     }
 
-    /// Ends all backends but one. Returns false if that takes too long.
-    pub(super) fn close_all(&mut self, kept: Option<Backend>) -> bool {
+    pub(super) fn close_all(&mut self, kept: &[Backend]) -> Result<(), Failure> {
         let others: Vec<Backend> =
-            self.links.keys().copied().filter(|backend| Some(*backend) != kept).collect();
+            self.links.keys().copied().filter(|backend| !kept.contains(backend)).collect();
         self.close(&others)
     }
 }

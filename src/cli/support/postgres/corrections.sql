@@ -104,7 +104,8 @@ DECLARE
 BEGIN
     FOR change IN VALUES
         ('pg_locks', 'pid', 'splitbrain.virtual_pid(pid)', 'splitbrain.virtual_pid(pid) IS NOT NULL'),
-        ('pg_stat_activity', 'pid', 'splitbrain.virtual_pid(pid)', 'splitbrain.virtual_pid(pid) IS NOT NULL'),
+        ('pg_stat_activity', 'pid', 'splitbrain.virtual_pid(pid)',
+            'splitbrain.virtual_pid(pid) IS NOT NULL ORDER BY pid'),
         ('pg_settings', 'setting', 'CASE WHEN splitbrain.is_timeout(name)
             THEN (1000 * extract(epoch FROM current_setting(name)::interval))::int8::text ELSE setting END', 'true')
     LOOP

@@ -1,8 +1,8 @@
 //! Templates, and the database of each run.
 //!
 //! ```text
-//!   initdb, bootstrap.sql ──▶ Image ──fill: the schema──▶ seal ──▶ Image with the database `origin`
-//!   Image ──cp──▶ a cluster for each live run ──CREATE DATABASE … TEMPLATE origin──▶ one run
+//!   Database ──the schema, the set-up──▶ seal ──▶ Image with the database `origin`
+//!   Image ──cp──▶ a cluster for each live run ──▶ its working copy of `origin` ──▶ one run
 //! ```
 //!
 //! Runs never share a cluster at one time, because an open transaction in another database changes
@@ -11,40 +11,19 @@
 #![expect(clippy::disallowed_types, reason = "the threads of a sweep share the idle clusters")]
 
 use super::{
-    binaries::Installation,
-    cluster::{Cluster, Received, failure, start_failure},
+    administered::{Administered, login},
+    cluster::Cluster,
+    origins::key_of,
+    relations::Relations,
+    reuse::WorkingCopy,
+    site::Site,
 };
 use crate::{
-    base::model_version::ModelVersion,
-    cli::support::temporary_folder::{Subfolder, TemporaryFolder},
-    sql::server::{
-        self, Backend, DATABASE, Failure, Parameters, Role, Wait,
-        wire::{Message, response},
-    },
+    cli::support::temporary_folder::Subfolder,
+    sql::server::{self, Backend, DATABASE, Failure, Parameters, Reset, Role, Wait, wire::Message},
 };
-use std::{
-    process::Command,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::sync::{Arc, Mutex, PoisonError};
 
-const SUPERUSER: &str = "splitbrain";
-const STATEMENT_TIME_MAX: Duration = Duration::from_secs(10);
-const SCHEMA_STATEMENT_TIME_MAX: Duration = Duration::from_secs(60);
-
-/// The locales that know the cases of all letters, of which each system has at least one.
-const CHARACTER_TYPES: [&str; 2] = ["C.UTF-8", "en_US.UTF-8"];
-
-/// Makes `template1` the scenario's database. Each database that is left out makes copies faster.
-const PREPARATION: [&str; 7] = [
-    "CREATE ROLE simulation LOGIN",
-    "CREATE ROLE observer LOGIN BYPASSRLS IN ROLE simulation",
-    "UPDATE pg_database SET datistemplate = false",
-    "DROP DATABASE template0",
-    "ALTER DATABASE template1 RENAME TO simulation",
-    "ALTER DATABASE simulation OWNER TO simulation",
-    "REVOKE ALL ON DATABASE postgres FROM PUBLIC",
-];
 /// A copy of a database lacks its settings, so these merge those of the role into them, and copy them.
 const SEALING: [&str; 2] = [
     "ALTER DATABASE simulation RENAME TO origin",
@@ -52,226 +31,78 @@ const SEALING: [&str; 2] = [
      INSERT INTO pg_db_role_setting SELECT d.oid, 0, array_agg(setting ORDER BY setrole, setdatabase)
      FROM old, unnest(setconfig) setting, pg_database d WHERE datname = 'origin' GROUP BY d.oid",
 ];
-const RENEWAL: [&str; 3] = [
-    "DROP DATABASE IF EXISTS simulation",
-    "CREATE DATABASE simulation TEMPLATE origin OWNER simulation STRATEGY file_copy",
-    "DELETE FROM pg_db_role_setting WHERE setdatabase = 0;
-     INSERT INTO pg_db_role_setting SELECT d.oid, 0, setconfig FROM pg_db_role_setting, pg_database d
-     WHERE datname = 'simulation'",
-];
-
-/// What all clusters of a command share.
-#[derive(Debug)]
-struct Site {
-    installation: Installation,
-    folder: TemporaryFolder,
-}
-
-impl Site {
-    fn run(&self, command: &mut Command) -> Result<(), Failure> {
-        let program = command.get_program().to_string_lossy().into_owned();
-        let output = self.folder.hold().and_then(|pipe| command.stdout(pipe).output());
-        let output = output.map_err(|error| match self.installation.account {
-            Some((user, _)) => Failure {
-                help: "root runs the server as that user; install PostgreSQL where all users can read it".to_owned(),
-                ..start_failure(format!("the user with the id {user} cannot run {program}: {error}"))
-            },
-            None => start_failure(format!("{program}: {error}")),
-        })?;
-        let errors = String::from_utf8_lossy(&output.stderr);
-        if output.status.success() {
-            return Ok(());
-        }
-        let mut failure = start_failure(errors.trim());
-        if errors.contains("could not look up effective user ID") {
-            let help = "PostgreSQL needs a user with a name: add this user id to /etc/passwd, or run as root";
-            help.clone_into(&mut failure.help);
-        }
-        Err(failure)
-    }
-
-    fn run_initdb(&self, files: &Subfolder, character_type: &str) -> Result<(), Failure> {
-        let mut command = self.installation.command(self.installation.folder.join("initdb"));
-        command.args(["--no-sync", "--wal-segsize=1", "--auth=trust", "-U", SUPERUSER]);
-        command.args(["--encoding=UTF8", "--locale=C", "--lc-ctype", character_type]);
-        self.run(command.arg(files.data()))
-    }
-
-    fn start(&self, folder: Subfolder) -> Result<Administered, Failure> {
-        let mut cluster =
-            Cluster::start(folder, &self.installation, &self.folder).map_err(start_failure)?;
-        let administrator = connect_as_superuser(&mut cluster, "postgres")?;
-        Ok(Administered { cluster, administrator })
-    }
-}
-
-fn connect_as_superuser(cluster: &mut Cluster, database: &str) -> Result<Backend, Failure> {
-    let (backend, greeting) = cluster.connect(&login(SUPERUSER, database))?;
-    backend.ok_or_else(|| {
-        start_failure(greeting.last().and_then(|error| error.field(b'M')).unwrap_or_default())
-    })
-}
-
-fn login(user: &str, database: &str) -> Parameters {
-    vec![("user".to_owned(), user.to_owned()), ("database".to_owned(), database.to_owned())]
-}
-
-/// Returns the first value of the last row, if any.
-fn execute(
-    cluster: &mut Cluster,
-    backend: Backend,
-    statements: &[&str],
-) -> Result<Option<String>, Failure> {
-    let mut value = None;
-    for sql in statements {
-        let mut bytes = Vec::new();
-        Message::query(sql).write(&mut bytes);
-        cluster.send(backend, &bytes);
-        loop {
-            match cluster.receive(backend)? {
-                Received::Message(message) if message.kind == response::READY => break,
-                Received::Message(row) if row.kind == response::ROW => {
-                    value = row.reader().values()[0]
-                        .map(|text| String::from_utf8_lossy(text).into_owned());
-                }
-                Received::Message(message) if message.kind == response::ERROR => {
-                    let reason = message.field(b'M').unwrap_or_default();
-                    return Err(failure(format!(
-                        "failed to prepare a database of PostgreSQL: {reason}"
-                    )));
-                }
-                _ => {}
-            }
-        }
-    }
-    Ok(value)
-}
-
-/// A cluster with a superuser's connection to another database than the scenario's.
-#[derive(Debug)]
-struct Administered {
-    cluster: Cluster,
-    administrator: Backend,
-}
-
-impl Administered {
-    fn execute(&mut self, statements: &[&str]) -> Result<(), Failure> {
-        self.cluster.time_limit = SCHEMA_STATEMENT_TIME_MAX;
-        execute(&mut self.cluster, self.administrator, statements).map(drop)
-    }
-
-    /// Returns a backend's next message, or `None` if it waits for another transaction.
-    fn receive(&mut self, backend: Backend) -> Result<Option<Message>, Failure> {
-        loop {
-            match self.cluster.receive(backend)? {
-                Received::Message(message) => return Ok(Some(message)),
-                Received::Stopped => return Ok(None),
-                Received::Nothing => {}
-            }
-
-            // The server logs only the waits for locks.
-            let sql = format!("SELECT wait_event FROM pg_stat_get_activity({})", backend.0);
-            match execute(&mut self.cluster, self.administrator, &[&sql])?.as_deref() {
-                Some("SafeSnapshot") => {
-                    self.cluster.stop(backend, Wait::Snapshot);
-                    return Ok(None);
-                }
-                Some("BufferPin") => {
-                    let what = "a VACUUM that waits for another transaction's cursor";
-                    return Err(Failure::unsupported(what, "close the cursor first"));
-                }
-                _ => {}
-            }
-        }
-    }
-}
 
 /// The clusters of a template that no run uses.
-type Idle = Arc<Mutex<Vec<Administered>>>;
+type Idle = Arc<Mutex<Vec<(Administered, WorkingCopy)>>>;
 
 /// The files of a cluster that has been shut down.
 #[derive(Debug)]
-pub(super) struct Image {
+struct Image {
     idle: Idle,
     files: Subfolder,
+    relations: Relations,
     site: Arc<Site>,
 }
 
-impl Image {
-    /// Creates the empty cluster.
-    pub(super) fn initialize(
-        installation: &Installation,
-        version: ModelVersion,
-    ) -> Result<Self, Failure> {
-        let folder = TemporaryFolder::create(installation.account).map_err(start_failure)?;
-        let files = folder.add_subfolder().map_err(start_failure)?;
-        let site = Arc::new(Site { installation: installation.clone(), folder });
-        if version < ModelVersion::V4 {
-            site.run_initdb(&files, "C")?;
-        } else {
-            let [usual, other] = CHARACTER_TYPES;
-            site.run_initdb(&files, usual)
-                .or_else(|first| site.run_initdb(&files, other).map_err(|_| first))?;
-        }
-        let mut server = site.start(files)?;
-        server.execute(&PREPARATION)?;
-        let backend = connect_as_superuser(&mut server.cluster, DATABASE)?;
-        execute(&mut server.cluster, backend, &[include_str!("bootstrap.sql")])?;
-        if ModelVersion::V4 <= version {
-            execute(&mut server.cluster, backend, &[include_str!("corrections.sql")])?;
-        }
-        Ok(Self { idle: Idle::default(), files: server.cluster.into_folder(), site })
-    }
-
-    fn start_copy(&self) -> Result<Administered, Failure> {
-        let Site { installation, folder } = &*self.site;
-        let copy = folder.add_subfolder().map_err(start_failure)?;
-        self.site.run(
-            installation.command("cp").arg("-Rp").arg(self.files.data().join(".")).arg(copy.data()),
-        )?;
-        self.site.start(copy)
-    }
-
-    /// Returns the empty database of a new cluster.
-    pub(super) fn fill(&self) -> Result<Box<dyn server::Database>, Failure> {
-        let mut server = self.start_copy()?;
-        server.cluster.time_limit = SCHEMA_STATEMENT_TIME_MAX;
-        Ok(Box::new(Database { server: Some(server), idle: None, site: Arc::clone(&self.site) }))
-    }
-
-    /// Removes the files of all clusters, once they have ended.
-    pub(super) fn remove_all(&self) {
-        self.site.folder.remove();
-    }
+/// Returns whether `SPLITBRAIN_FRESH=1` asks for a fresh copy in every run.
+fn is_always_fresh() -> bool {
+    std::env::var_os("SPLITBRAIN_FRESH").is_some_and(|value| value == "1")
 }
 
 impl server::Template for Image {
-    fn copy(&self) -> Result<Box<dyn server::Database>, Failure> {
-        let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
-        let mut server = idle.map_or_else(|| self.start_copy(), Ok)?;
-        server.execute(&RENEWAL)?;
-        server.cluster.time_limit = STATEMENT_TIME_MAX;
-        let idle = Some(Arc::clone(&self.idle));
-        let site = Arc::clone(&self.site);
-        Ok(Box::new(Database { server: Some(server), idle, site }))
+    fn copy(&self, reset: Reset) -> Result<Box<dyn server::Database>, Failure> {
+        let (server, used) = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop().unzip();
+        let mut server = server.map_or_else(|| self.site.start_copy(&self.files), Ok)?;
+
+        let restored = match used.filter(|_| reset == Reset::Restore && !is_always_fresh()) {
+            Some(used) => used.restore(&mut server, &self.site, &self.relations)?,
+            None => None,
+        };
+        let copy = restored.map_or_else(|| WorkingCopy::create(&mut server, &self.site), Ok)?;
+        Ok(Box::new(Database {
+            server: Some(server),
+            run: Some((copy, Arc::clone(&self.idle))),
+            is_in_doubt: false,
+            site: Arc::clone(&self.site),
+        }))
     }
 }
 
-struct Database {
-    /// `None` once it is sealed.
+pub(super) struct Database {
+    /// `None` once it is sealed or released.
     server: Option<Administered>,
-    /// Where its cluster goes after the run.
-    idle: Option<Idle>,
+    /// The copy of a run, and where its cluster goes afterwards.
+    run: Option<(WorkingCopy, Idle)>,
+    /// Whether an exchange has failed or been cancelled, so that the cluster is not used again.
+    is_in_doubt: bool,
     site: Arc<Site>,
 }
 
+const IN_USE: &str = "nothing uses a database after its end";
+
 impl Database {
+    pub(super) fn to_fill(server: Administered, site: &Arc<Site>) -> Self {
+        Self { server: Some(server), run: None, is_in_doubt: false, site: Arc::clone(site) }
+    }
+
     fn server(&mut self) -> &mut Administered {
-        self.server.as_mut().expect("sealing consumes the database")
+        self.server.as_mut().expect(IN_USE)
     }
 
     fn cluster(&mut self) -> &mut Cluster {
         &mut self.server().cluster
+    }
+
+    /// Does work that waits for the server, and so can fail or unwind halfway.
+    fn exchange<T>(
+        &mut self,
+        work: impl FnOnce(&mut Administered, Option<&mut WorkingCopy>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let was_in_doubt = std::mem::replace(&mut self.is_in_doubt, true);
+        let copy = self.run.as_mut().map(|(copy, _)| copy);
+        let result = work(self.server.as_mut().expect(IN_USE), copy)?;
+        self.is_in_doubt = was_in_doubt;
+        Ok(result)
     }
 }
 
@@ -286,7 +117,11 @@ impl server::Database for Database {
             Role::Observer => "observer",
         };
         // The server takes the last value of a parameter.
-        self.cluster().connect(&[parameters.clone(), login(user, DATABASE)].concat())
+        let parameters = [parameters.clone(), login(user, DATABASE)].concat();
+        self.exchange(|server, copy| match copy {
+            Some(copy) => copy.connect(server, parameters),
+            None => server.cluster.connect(&parameters),
+        })
     }
 
     fn set_clock(&mut self, statement: i64, transaction: i64) -> Result<(), Failure> {
@@ -302,8 +137,7 @@ impl server::Database for Database {
     }
 
     fn receive(&mut self, backend: Backend) -> Result<Option<Message>, Failure> {
-        // A cluster that has failed is not used again.
-        self.server().receive(backend).inspect_err(|_| self.idle = None)
+        self.exchange(|server, _| server.receive(backend))
     }
 
     fn wait_of(&self, backend: Backend) -> Option<&Wait> {
@@ -320,28 +154,45 @@ impl server::Database for Database {
     }
 
     fn close(&mut self, backend: Backend) -> Result<(), Failure> {
-        let has_ended = self.cluster().close(&[backend]);
-        has_ended
-            .then_some(())
-            .ok_or_else(|| failure("a backend of PostgreSQL does not end".to_owned()))
+        self.exchange(|server, copy| {
+            copy.into_iter().for_each(|copy| copy.forget(backend));
+            server.cluster.close(&[backend])
+        })
     }
 
-    fn seal(mut self: Box<Self>) -> Result<Arc<dyn server::Template>, Failure> {
-        let mut server = self.server.take().expect("sealing consumes the database");
-        server.cluster.close_all(Some(server.administrator));
+    fn close_idle(&mut self) -> Result<(), Failure> {
+        self.exchange(|server, copy| copy.map_or(Ok(()), |copy| copy.close_idle(server)))
+    }
+
+    fn disconnect(&mut self) -> Result<(), Failure> {
+        self.server().close_all(&[])?;
+        // A reader marks a row as committed only once the commit is in the log's file.
+        self.server().execute(&["CHECKPOINT"])
+    }
+
+    fn save(&mut self, source: &str, note: &str) -> Result<(), Failure> {
+        let Some(key) = key_of(&self.site, source) else { return Ok(()) };
+        let files = self.site.save(self.server.take().expect(IN_USE), &key, note)?;
+        self.server = Some(self.site.start(files)?);
+        Ok(())
+    }
+
+    fn seal(&mut self) -> Result<Arc<dyn server::Template>, Failure> {
+        let mut server = self.server.take().expect(IN_USE);
+        let relations = Relations::read(&mut server)?;
+        server.close_all(&[])?;
         server.execute(&SEALING)?;
         let files = server.cluster.into_folder();
         let site = Arc::clone(&self.site);
-        Ok(Arc::new(Image { idle: Idle::default(), files, site }))
+        Ok(Arc::new(Image { idle: Idle::default(), files, relations, site }))
     }
-}
 
-impl Drop for Database {
-    fn drop(&mut self) {
-        if let Some((mut server, idle)) = self.server.take().zip(self.idle.take())
-            && server.cluster.close_all(Some(server.administrator))
+    fn release(&mut self, reusable: &[Backend]) {
+        if let Some((mut server, (mut copy, idle))) = self.server.take().zip(self.run.take())
+            && !self.is_in_doubt
+            && copy.end_run(&mut server, reusable).is_ok()
         {
-            idle.lock().unwrap_or_else(PoisonError::into_inner).push(server);
+            idle.lock().unwrap_or_else(PoisonError::into_inner).push((server, copy));
         }
     }
 }

@@ -1,0 +1,58 @@
+//! Decides what a run may take over from the runs before it.
+//!
+//! A seed must give the same run whatever ran before. `DISCARD ALL` resets most of a backend, but not
+//! the names of custom settings, nor how often it has planned each query of a routine: from the sixth
+//! time on, the server may choose another plan, which returns rows in another order.
+
+use super::{Failure, Proxy, catalog::OWN_SCHEMAS, rewrite::PREFIX};
+use crate::base::model_version::ModelVersion;
+use std::cell::Cell;
+
+/// How a run gets the template's contents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reset {
+    /// By undoing the run before it, if that is possible.
+    Restore,
+    /// In a new database, with new backends.
+    Fresh,
+}
+
+std::thread_local! {
+    static RESET: Cell<Reset> = const { Cell::new(Reset::Restore) };
+}
+
+impl Reset {
+    /// Only from version 4 on does the proxy notice the settings that outlast `DISCARD ALL`.
+    pub(super) fn current(version: ModelVersion) -> Self {
+        if ModelVersion::V4 <= version { RESET.get() } else { Self::Fresh }
+    }
+}
+
+/// Calls `function`, whose runs take over nothing. A rerun thus shows what a restore has missed.
+pub(crate) fn with_fresh_copies<T>(function: impl FnOnce() -> T) -> T {
+    struct Restore(Reset);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            RESET.set(self.0);
+        }
+    }
+    let _restore = Restore(RESET.replace(Reset::Fresh));
+    function()
+}
+
+/// Returns whether an object of the schema can leave something in a backend that a later run would
+/// see: a routine with a query, a cursor or a custom setting, or an expression with `set_config`.
+pub(super) fn leaves_state_in_backends(proxy: &mut Proxy) -> Result<bool, Failure> {
+    let sql = format!(
+        "SELECT 1 FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
+         WHERE {OWN_SCHEMAS} AND (
+            coalesce(pg_get_function_sqlbody(p.oid), prosrc)
+                ~* '[[:<:]]((?<!distinct )from|update(?!'')|merge|table|execute|open)[[:>:]]'
+            OR EXISTS (SELECT FROM unnest(proconfig) setting
+                WHERE setting ~ '^[^=]*[.]' AND setting NOT LIKE '{PREFIX}%'))
+         UNION ALL SELECT 1 FROM pg_depend
+         WHERE refobjid = 'pg_catalog.set_config'::regproc
+            AND objid NOT IN (SELECT oid FROM pg_rewrite WHERE rulename = 'pg_settings_u')"
+    );
+    Ok(!proxy.own_query(&sql)?.is_empty())
+}
