@@ -65,6 +65,23 @@ def _copy(source: str, target: str) -> None:
     shutil.copytree(source, target, symlinks=True)
 
 
+def changed_name(event: str, arguments: tuple[Any, ...]) -> str | None:
+    """Returns the path that an audit event is about to change, if any."""
+    if event not in _CHANGES or (event == "open" and not arguments[2] & _WRITE_FLAGS):
+        return None
+    position, base = _CHANGES[event]
+    if not isinstance(arguments[position], str | bytes | os.PathLike):
+        return None
+    name = os.fsdecode(arguments[position])
+    if event == "sqlite3.connect" and (name in ("", ":memory:") or name.startswith("file:")):
+        return None
+    if base is not None and arguments[base] not in (None, -1):
+        name = os.path.join(f"/proc/self/fd/{arguments[base]}", name)
+    if event == "os.mkdir" and os.path.isdir(name):
+        return None
+    return name
+
+
 class Run:
     """The files of one run."""
 
@@ -102,17 +119,8 @@ class Run:
         shutil.rmtree(self._storage, ignore_errors=True)
 
     def _audit(self, event: str, arguments: tuple[Any, ...]) -> None:
-        if event not in _CHANGES or (event == "open" and not arguments[2] & _WRITE_FLAGS):
-            return
-        position, base = _CHANGES[event]
-        if not isinstance(arguments[position], str | bytes | os.PathLike):
-            return
-        name = os.fsdecode(arguments[position])
-        if event == "sqlite3.connect" and (name in ("", ":memory:") or name.startswith("file:")):
-            return
-        if base is not None and arguments[base] not in (None, -1):
-            name = os.path.join(f"/proc/self/fd/{arguments[base]}", name)
-        if event == "os.mkdir" and os.path.isdir(name):
+        name = changed_name(event, arguments)
+        if name is None:
             return
 
         path = os.path.realpath(name)

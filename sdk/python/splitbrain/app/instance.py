@@ -16,7 +16,7 @@ from typing import Any
 
 from .. import isolation, runtime
 from ..isolation import Sandbox
-from . import addresses, background, database, failures, models, places, processes
+from . import addresses, background, database, failures, models, places, processes, setup_cache
 from .errors import reason_of
 from .handlers import REGISTRY, Context
 from .models import Models
@@ -145,6 +145,8 @@ class Instance:
         ORIGIN.set(context)
         if context._is_served:
             self.watcher.begin(context)
+        if start["on"] == "setup":
+            setup_cache.begin_setup(start)
         while True:
             result, reason = None, None
             losses_before = database.Listener.losses
@@ -167,6 +169,7 @@ class Instance:
             time.sleep(RESTART_SECONDS)
         self.watcher.end(context)
         if start["on"] == "setup":
+            setup_cache.end_setup(self.add, bool(self.watcher.warnings()))
             self._after_setup()
         self.add(context._effect("end", result if type(result) is dict else {}, reason=reason))
 

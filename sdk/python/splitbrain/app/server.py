@@ -21,7 +21,7 @@ from typing import Any, NoReturn
 
 from .. import clocks, debugger, entropy, isolation, runtime, wire
 from ..isolation import Sandbox
-from . import addresses, cancellation, containment, database, files, processes, threads
+from . import addresses, cancellation, containment, database, files, processes, setup_cache, threads
 from .handlers import REGISTRY
 from .instance import Instance
 from .scheduler import SCHEDULER
@@ -51,6 +51,7 @@ def prepare() -> None:
     _Workspace.folder = tempfile.mkdtemp(prefix="splitbrain-")
     _Workspace.remover = _start_remover(_Workspace.folder)
     _Workspace.store = files.Store(_Workspace.folder)
+    setup_cache.install(_Workspace.folder)
     signal.signal(signal.SIGTERM, _report_hang)
     isolation.install_for_one_node()
     Sandbox.current.now = IMPORT_TIME
@@ -158,7 +159,7 @@ def _hello(protocol: str) -> dict[str, Any]:
     return {
         "version": wire.VERSION,
         "handlers": sorted(REGISTRY.handlers),
-        "application": application,
+        "application": application | setup_cache.end_import(),
     }
 
 
@@ -173,7 +174,11 @@ def serve(connection: wire.Wire) -> NoReturn:
     folder, forks = _Workspace.folder, dict[int, _Fork]()
     for event in connection:
         kind, number = event["on"], event.get("node", 0)
+        if kind == "check_cache":
+            connection.send(wire.encode(setup_cache.check(event)))
+            continue
         if kind == "hello":
+            wire.FEATURES.update(event.get("features", ()))
             connection.send(wire.encode(_hello(event["protocol"])))
             continue
         if kind == "boot":
