@@ -12,6 +12,7 @@
 
 mod case;
 mod doubts;
+mod findings;
 mod groups;
 mod profile;
 mod requests;
@@ -32,6 +33,7 @@ use crate::{
     search::sweep::{JobExecutor, JobFn},
 };
 use case::State;
+use findings::Findings;
 use groups::{Group, Profiles};
 use profile::{Ending, Profile};
 use std::{
@@ -102,6 +104,7 @@ pub(crate) fn race(
         workers,
         on_progress,
         result,
+        findings: Findings::default(),
         working: BTreeSet::new(),
         racing: BTreeSet::new(),
         endings: BTreeMap::new(),
@@ -135,7 +138,7 @@ pub(crate) fn race(
         search.result.doubts.push("the budget ended too early for the later states".to_owned());
     }
     search.add_doubts(&participants, has_conflicts);
-    search.result
+    RaceResult { findings: search.findings.into_list(), ..search.result }
 }
 
 struct Search<'a> {
@@ -144,6 +147,7 @@ struct Search<'a> {
     workers: &'a dyn JobExecutor<JobResult>,
     on_progress: &'a dyn Fn(u64),
     result: RaceResult,
+    findings: Findings,
     /// The handlers of the participants that have succeeded or written in some state.
     working: BTreeSet<Symbol>,
     /// The participants of the schedules with a hold.
@@ -291,19 +295,7 @@ impl Search<'_> {
 
         for cause in trial.causes {
             let case = if cause.is_serial { case.undisturbed() } else { case.clone() };
-            // One race can spoil other columns when it starts from another state.
-            let is_same = |(other, known): &(Case, Cause)| {
-                (known.property, known.follows_crash) == (cause.property, cause.follows_crash)
-                    && (known.subjects.iter().any(|subject| cause.subjects.contains(subject))
-                        || other.together == case.together
-                            && other.interference == case.interference)
-            };
-            let findings = &mut self.result.findings;
-            match findings.iter_mut().find(|known| is_same(known)) {
-                Some(known) if case.length() < known.0.length() => *known = (case, cause),
-                Some(_) => {}
-                None => findings.push((case, cause)),
-            }
+            self.findings.add(case, cause, &self.bench.sample);
         }
     }
 }

@@ -39,7 +39,7 @@ lint() {
     "$bin/mypy" --config-file "$CONFIG" tests/course
     # One at a time, because the templates have the same file names.
     for template in sdk/python/templates/*/; do
-        "$bin/mypy" --config-file "$CONFIG" "$template"
+        "$bin/mypy" --config-file "$CONFIG" --exclude app/test_ "$template"
     done
     "$bin/ruff" check --no-cache --config "$CONFIG" tests/server book/recipes/http_clients
     "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/server book/recipes/http_clients

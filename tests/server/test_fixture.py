@@ -130,7 +130,9 @@ def test_outside(race):
 
 def test_a_machine_that_cannot_race_says_what_it_lacks(run, shop, environment):
     environment["SPLITBRAIN_POSTGRES"] = str(shop)
-    assert "apt install postgresql`, or name its programs with `SPLITBRAIN_POSTGRES=DIR`" in run(shop)
+    assert "apt install postgresql`, or name its programs with `SPLITBRAIN_POSTGRES=DIR`" in run(
+        shop
+    )
 
     edit(shop / "test_shop.py", ("def test_", "import sys; sys.platform = 'darwin'\ndef test_"))
     assert "SetupError: `race` needs Linux" in run(shop)

@@ -53,9 +53,13 @@ def _tried(report: Report) -> str:
     return f"{_count(sum(report['tried'].values()), 'schedule')} in {_count(report['runs'], 'run')}"
 
 
-def _limits(report: Report) -> list[str]:
+def _limits(result: Result) -> list[str]:
     """Returns the lines that say what was not tried or not compared."""
-    counts = {"schedule": sum(report["untried"].values()), "later state": report["unexamined_states"]}
+    report = result.reports[0]
+    counts = {
+        "schedule": sum(report["untried"].values()),
+        "later state": report["unexamined_states"],
+    }
     untried = " and ".join(_count(number, noun) for noun, number in counts.items() if number)
     lines = {
         "untried": untried and f"{untried}; raise --splitbrain-budget above {report['budget']}",
@@ -65,21 +69,27 @@ def _limits(report: Report) -> list[str]:
         "excused": _listed(report["excused"]),
         "raised": _listed([f"{one}, also one at a time" for one in report["raised"]], "; "),
         "unknown": _listed(report["remarks"], "; "),
+        "note": "; ".join(_messages(result, "note")),
     }
     return [_paragraph(label, text) for label, text in lines.items() if text]
 
 
-def summary(report: Report) -> str:
-    return "\n".join([f"no race in {_tried(report)}", *_limits(report)])
+def _messages(result: Result, kind: str) -> list[str]:
+    """Returns the warnings or the notes in the command's error output."""
+    parts = (line.partition(": ") for line in result.stderr.splitlines())
+    return [text for label, _, text in parts if label == kind]
+
+
+def summary(result: Result) -> str:
+    return "\n".join([f"no race in {_tried(result.reports[0])}", *_limits(result)])
 
 
 def warnings(result: Result) -> list[str]:
     """Returns the findings after crashes, and the warnings of the program."""
     head = 'a crash leaves work half done; `crashes="fail"` makes this a failure'
-    lines = [line for line in result.stderr.splitlines() if line.startswith("warning: ")]
     return [
         *(f"{head}\n{_finding(finding)}" for finding in result.reports[0]["findings"]),
-        *(line.removeprefix("warning: ") for line in lines),
+        *_messages(result, "warning"),
     ]
 
 
@@ -95,6 +105,6 @@ def failure(result: Result, lost_threads: Sequence[str]) -> str:
     if doubts and lost_threads:
         text = f"an actor's process lacks these threads of the fixtures: {_listed(lost_threads)}"
         doubts.append(_paragraph("", f"{text}. If it waits for one, start that in the actor"))
-    lines = [*doubts, _paragraph("tried", _tried(report)), *_limits(report)]
+    lines = [*doubts, _paragraph("tried", _tried(report)), *_limits(result)]
     errors_of_command = result.stderr if "error: " in result.stderr else ""
     return join(errors_of_command, *map(_finding, report["findings"]), "\n".join(lines))

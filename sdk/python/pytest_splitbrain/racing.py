@@ -19,7 +19,7 @@ from typing import Any, Literal, NoReturn, Protocol
 
 import pytest
 
-from . import findings, outcomes
+from . import findings, migrations, outcomes
 from .command import DEBUG_VARIABLE, Result, find_executable, terminal
 from .outcomes import SetupError, SplitbrainWarning
 
@@ -106,7 +106,7 @@ class Search:
         if not result.has_passed:
             lost_threads = (self._read("call.json") or {}).get("lost_threads", [])
             raise outcomes.failure(result, findings.failure(result, lost_threads))
-        self._item.user_properties.append((SUMMARY, findings.summary(result.reports[0])))
+        self._item.user_properties.append((SUMMARY, findings.summary(result)))
         line = (self._item.location[1] or 0) + 1
         for text in findings.warnings(result):
             warnings.warn_explicit(text, SplitbrainWarning, str(self._item.path), line)
@@ -121,15 +121,13 @@ class Search:
         arguments = list(map(str, self._config.invocation_params.args))
         end = arguments.index("--") if "--" in arguments else len(arguments)
         arguments[end:end] = [one for it, one in _EARLY_OPTIONS.items() if plugins.has_plugin(it)]
-
-        settings = getattr(sys.modules.get("django.conf"), "settings", None)
-        has_django = "pytest_django" in sys.modules and getattr(settings, "configured", False)
         return {
             "arguments": arguments,
             "path": list(map(str, sys.path)),
             "file": str(self._item.path),
             "names": self._names,
-            "has_django": has_django and "django_test_environment" in vars(self._item)["fixturenames"],
+            "has_django": migrations.has_django(self._item),
+            "migrates_first": migrations.can_run_first(self._item),
         }
 
     def _arguments(self) -> list[str]:
@@ -139,13 +137,15 @@ class Search:
         if settings := getattr(option, "ds", None):
             test.append(f"--ds={settings}")
 
+        # The program's arguments are a part of the key under which its migrations are cached.
+        program = [sys.executable, str(_PROGRAM), migrations.digest_of_options(self._config)]
         binaries = os.environ.get("SPLITBRAIN_POSTGRES")
         workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1))
         schedule = option.splitbrain_schedule
         return [
             *("race", str(self._folder / "race.ron"), "--format=json", "--color=never"),
             f"--test={shlex.join(test)}",
-            f"--program={shlex.join([sys.executable, str(_PROGRAM)])}",
+            f"--program={shlex.join(program)}",
             f"--postgres={binaries}" if binaries else "--postgres",
             f"--jobs={max(1, len(os.sched_getaffinity(0)) // workers)}",
             f"--budget={self._budget}" if schedule is None else f"--schedule={schedule}",

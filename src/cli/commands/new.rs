@@ -80,7 +80,7 @@ enum Template {
         #[arg(value_name = "NAME")]
         path: PathBuf,
     },
-    /// A folder with a small Django project, the code that connects it, and two planted bugs to find.
+    /// A folder with a small Django project, and a pytest test that finds its two planted bugs.
     App {
         /// The folder to create.
         #[arg(value_name = "NAME")]

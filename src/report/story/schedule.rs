@@ -4,10 +4,11 @@
 //!   the executions of `together` ──▶ their accesses to the tables that differ, or that they share
 //! ```
 //!
-//! A schedule has a few executions, all of which take part, so no slice is needed.
+//! A schedule has a few executions, all of which take part, so no slice is needed. An application's
+//! request has dozens of statements, and then only its key accesses are told.
 
 use super::{
-    CITED, Candidate, Exposure, Subject,
+    CITED, Candidate, Exposure, STEPS_MAX, Subject,
     activity::{Activity, Place},
     executions::Execution,
 };
@@ -17,11 +18,14 @@ use crate::{
     report::prelude::*,
 };
 
-/// The distances of the steps: one that decides the outcome, one that touches what another execution
-/// does, and any other.
-const DECIDING: u32 = 1;
-const SHARED: u32 = 2;
-const OTHER: u32 = 4;
+/// The distances of the steps: a key access, one to what differs, one that touches what another
+/// execution does, and any other.
+const KEY: u32 = 1;
+const DECIDING: u32 = 2;
+const SHARED: u32 = 3;
+const OTHER: u32 = 5;
+/// The number of key steps that tell a story by themselves, if not all steps fit.
+const KEY_STEPS_MIN: usize = 5;
 
 pub(super) fn subject(run: &Run, property: &str) -> Subject {
     let activity = Activity::of(run);
@@ -34,6 +38,7 @@ pub(super) fn subject(run: &Run, property: &str) -> Subject {
     // Those of `after` may show the damage, as a read of a stale cache does.
     let is_involved = |index: &usize| racers.first().is_some_and(|first| first <= index);
 
+    let keys = key_accesses(&activity, &racers, differing);
     let mut subject = Subject { is_complete: true, ..Subject::default() };
     for index in indexes.filter(is_involved) {
         let execution = &activity.executions[index];
@@ -51,7 +56,10 @@ pub(super) fn subject(run: &Run, property: &str) -> Subject {
             add(activity.start_step(index), OTHER - 1);
         }
         for place in activity.places(index) {
-            let distance = distance(&activity, place, &racers, differing);
+            let distance = match keys.contains(&place) {
+                true => Some(KEY),
+                false => distance(&activity, place, &racers, differing),
+            };
             let steps = activity.action_steps(place).into_iter();
             for step in
                 steps.filter(|step| distance.is_some() && !activity.is_short_wait(place, step))
@@ -59,12 +67,10 @@ pub(super) fn subject(run: &Run, property: &str) -> Subject {
                 add(step, distance.unwrap_or(OTHER));
             }
         }
-        for note in points(run, execution)
-            .filter(|note| matches!(note.work, Work::Passed(it) if it.is_held))
-        {
+        for note in holds(run, execution) {
             let text = format!("{} is held", activity.actor(execution));
             let step = Step::new(StepKind::Action, note.at, Some(execution.node), &text);
-            add(Step { event: Some(note.event), operation: execution.request(), ..step }, DECIDING);
+            add(Step { event: Some(note.event), operation: execution.request(), ..step }, KEY);
         }
         if let Some(step) = activity.end_step(index) {
             let has_succeeded = matches!(execution.end, Some((_, None)));
@@ -81,7 +87,78 @@ pub(super) fn subject(run: &Run, property: &str) -> Subject {
             subject.handlers.push(execution.name);
         }
     }
+
+    let is_key = |candidate: &Candidate| candidate.distance <= KEY;
+    let has_many = run.catalog.blueprint().is_some_and(|system| system.code.has_program())
+        && STEPS_MAX < subject.candidates.len();
+    if has_many && KEY_STEPS_MIN <= subject.candidates.iter().filter(|it| is_key(it)).count() {
+        subject.candidates.retain(is_key);
+    }
     subject
+}
+
+/// Returns the accesses that show how the executions met: around each hold, at each lock or error,
+/// and on the first store that differs.
+fn key_accesses(activity: &Activity<'_>, racers: &[usize], differing: &[Symbol]) -> Vec<Place> {
+    let uses = |place: &Place, wanted: &[Symbol]| {
+        stores(activity, *place).iter().any(|store| wanted.contains(store))
+    };
+    let changes = |place: &Place| activity.action(*place).action.kind != ActionEffect::Read;
+    let first = &differing[..differing.len().min(1)];
+
+    let mut keys = Vec::new();
+    for &index in racers {
+        let execution = &activity.executions[index];
+        let own = || activity.places(index);
+        let others =
+            || racers.iter().filter(|it| **it != index).flat_map(|it| activity.places(*it));
+
+        // The latest access before the hold that another execution then overwrites or sees.
+        for hold in holds(activity.run, execution) {
+            let mut earlier = own().rev().filter(|it| activity.action(*it).end() <= hold.at);
+            let conflict = earlier.find_map(|held| {
+                let shared = stores(activity, held);
+                let rival =
+                    others().find(|it| uses(it, &shared) && (changes(it) || changes(&held)));
+                Some([held, rival?])
+            });
+            keys.extend(conflict.into_iter().flatten());
+        }
+
+        let write = own().rfind(|it| changes(it) && uses(it, first));
+        let mut reads = own().filter(|it| !changes(it) && uses(it, first));
+        keys.extend(reads.rfind(|read| write.is_none_or(|write| *read < write)));
+        keys.extend(write);
+
+        for place in own() {
+            let performed = activity.action(place);
+            keys.extend((performed.has_failed() || performed.blocked.is_some()).then_some(place));
+            if let Some((wait, holder)) = performed.blocked {
+                let locked = stores(activity, place);
+                let is_earlier = |it: &Place| activity.action(*it).start.at <= wait.at;
+                keys.extend(
+                    activity.places(holder).rfind(|it| is_earlier(it) && uses(it, &locked)),
+                );
+            }
+        }
+        if matches!(execution.end, Some((_, Some(_)))) {
+            keys.extend(own().rfind(|place| !stores(activity, *place).is_empty()));
+        }
+    }
+    keys
+}
+
+fn stores(activity: &Activity<'_>, place: Place) -> Vec<Symbol> {
+    let action = activity.action(place).action;
+    let selections = action.reads.iter().chain(&action.writes);
+    action.tables.iter().copied().chain(selections.map(|it| it.store)).collect()
+}
+
+fn holds<'r>(
+    run: &'r Run,
+    execution: &Execution<'_>,
+) -> impl Iterator<Item = &'r WorkNote> + use<'r> {
+    points(run, execution).filter(|note| matches!(note.work, Work::Passed(it) if it.is_held))
 }
 
 /// Returns the notes of the places at which an execution could be held.
@@ -105,12 +182,7 @@ fn distance(
     differing: &[Symbol],
 ) -> Option<u32> {
     let performed = activity.action(place);
-    let stores = |place: Place| -> Vec<Symbol> {
-        let action = activity.action(place).action;
-        let selections = action.reads.iter().chain(&action.writes);
-        action.tables.iter().copied().chain(selections.map(|it| it.store)).collect()
-    };
-    let own = stores(place);
+    let own = stores(activity, place);
     let others = racers.iter().filter(|it| **it != place.0).flat_map(|it| activity.places(*it));
     let mut rivals = others.filter(|other| {
         performed.action.kind != ActionEffect::Read
@@ -120,9 +192,11 @@ fn distance(
     match performed.action.kind {
         ActionEffect::Read if !racers.contains(&place.0) && performed.rows() == Some(0) => None,
         _ if differing.contains(&activity.executions[place.0].name) => Some(DECIDING),
-        _ if performed.has_failed() || performed.blocked.is_some() => Some(DECIDING),
+        _ if performed.has_failed() => Some(DECIDING),
         _ if own.iter().any(|store| differing.contains(store)) => Some(DECIDING),
-        _ if rivals.any(|other| stores(other).iter().any(|it| own.contains(it))) => Some(SHARED),
+        _ if rivals.any(|other| stores(activity, other).iter().any(|it| own.contains(it))) => {
+            Some(SHARED)
+        }
         _ if !performed.action.starts.is_empty() => Some(SHARED),
         ActionEffect::Commit => Some(OTHER - 1),
         ActionEffect::Compute => None,

@@ -16,6 +16,8 @@ from .scheduler import DELAY_MAX, ORIGIN
 @dataclasses.dataclass
 class Registry:
     setup: Callable[[], Any] | None = None
+    #: The second phase of the set-up, which is never cached.
+    fixtures: Callable[[], Any] | None = None
     handlers: dict[str, Callable[[Context], Any]] = dataclasses.field(default_factory=dict)
     #: The handlers of jobs, in whichever service.
     jobs: dict[str, Callable[[Context], Any]] = dataclasses.field(default_factory=dict)

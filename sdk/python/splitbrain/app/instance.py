@@ -16,7 +16,17 @@ from typing import Any
 
 from .. import isolation, runtime
 from ..isolation import Sandbox
-from . import addresses, background, database, failures, models, places, processes, setup_cache, threads
+from . import (
+    addresses,
+    background,
+    database,
+    failures,
+    models,
+    places,
+    processes,
+    setup_cache,
+    threads,
+)
 from .errors import reason_of
 from .handlers import REGISTRY, Context
 from .models import Models
@@ -194,8 +204,9 @@ class Instance:
 
     def _call(self, context: Context, start: dict[str, Any]) -> Any:
         if start["on"] == "setup":
-            assert REGISTRY.setup is not None
-            result = REGISTRY.setup()
+            phase = REGISTRY.fixtures if start.get("fixtures") else REGISTRY.setup
+            assert phase is not None
+            result = phase()
         else:
             name = start["handler"]
             result = (REGISTRY.handlers.get(name) or REGISTRY.jobs[name.partition(".")[2]])(context)

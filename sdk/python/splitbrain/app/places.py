@@ -16,8 +16,12 @@ _CARRIERS = {
     *sys.stdlib_module_names,
     *("splitbrain", "asgiref", "asyncpg", "django", "greenlet", "peewee", "sqlalchemy", "sqlmodel"),
     *("psycopg", "psycopg2", "psycopg_binary", "psycopg_c", "psycopg_pool"),
-    *("_pytest", "httpx", "requests"),
+    *("_pytest", "httpx", "httpx2", "requests"),
 }
+
+
+#: The files that only start the application, such as a test. A library's place omits them.
+ENTRY_POINTS: set[str] = set()
 
 
 def callers(frame: FrameType | None) -> Iterator[FrameType]:
@@ -49,6 +53,8 @@ def innermost_line(lines: Iterable[tuple[FrameType, int]]) -> str | None:
         if frame.f_globals.get("__name__", "").partition(".")[0] in _CARRIERS:
             continue
         place = f"{short_path(frame.f_code.co_filename)}:{line}"
+        if library and frame.f_code.co_filename in ENTRY_POINTS:
+            break
         if sources.is_project(frame.f_code.co_filename):
             return f"{library} from {place}" if library else place
         library = library or place

@@ -159,6 +159,8 @@ def _hello(protocol: str) -> dict[str, Any]:
     gc.collect()
     gc.freeze()
     application = {"setup": REGISTRY.setup is not None, "jobs": sorted(REGISTRY.jobs)}
+    if REGISTRY.fixtures is not None:
+        application["fixtures"] = True
     return {
         "version": wire.VERSION,
         "handlers": sorted(REGISTRY.handlers),

@@ -26,7 +26,9 @@ _FILE = host.shared_file("caches")
 
 def _load(module: ModuleType) -> None:
     with contextlib.suppress(FileNotFoundError), os.fdopen(os.open(_FILE, 0), "rb") as file:
-        for own, shared in zip((module._caches, module._expire_info), pickle.load(file), strict=True):
+        for own, shared in zip(
+            (module._caches, module._expire_info), pickle.load(file), strict=True
+        ):
             for location, entries in shared.items():
                 # The backends hold these dictionaries.
                 own.setdefault(location, type(entries)()).clear()
@@ -63,7 +65,9 @@ def _share(module: ModuleType, name: str) -> None:
         try:
             result = method(cache, *arguments, **options)
             if name not in ("set", "clear"):
-                text += f" → {values.brief(None if type(result) is object else values.plain(result))}"
+                text += (
+                    f" → {values.brief(None if type(result) is object else values.plain(result))}"
+                )
             return result
         finally:
             if name in _WRITES:

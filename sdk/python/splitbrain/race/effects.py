@@ -140,6 +140,7 @@ def _watch_mocks(module: ModuleType) -> None:
 def install() -> None:
     isolation.on_import("django.core.mail.backends.locmem", _watch_mail)
     isolation.on_import("requests.sessions", _watch_requests)
-    isolation.on_import("httpx", _watch_httpx)
+    for name in ("httpx", "httpx2"):
+        isolation.on_import(name, _watch_httpx)
     for name in ("unittest.mock", "mock.mock"):
         isolation.on_import(name, _watch_mocks)

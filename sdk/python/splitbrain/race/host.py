@@ -7,10 +7,11 @@ import contextlib
 import os
 import re
 import sys
+import traceback
 from collections.abc import Mapping
 from typing import Any, ClassVar, NoReturn
 
-from .. import guards, runtime
+from .. import guards, runtime, sources
 from ..app import files, places
 from ..app.handlers import Context
 from ..app.instance import Instance
@@ -39,10 +40,7 @@ class Host(Instance):
         reply = super().answer(event)
         # What cannot be simulated is a problem of the test, and no finding.
         if (refusal := self._sandbox.refusal) is not None:
-            outermost = [nth for nth, one in enumerate(refusal.stack) if "/pluggy/" in one.filename]
-            del refusal.stack[: max(outermost, default=-1) + 1]
-            stack = runtime._refusal_failure(refusal)["traceback"].rpartition("RuntimeError: ")[0]
-            plugin.stop("error", f"{refusal.error}\n\n{stack}".rstrip())
+            plugin.stop("error", "\n".join([str(refusal.error), *_origin(refusal.stack)]))
         return reply
 
     def _dispatch(self, event: dict[str, Any]) -> None:
@@ -64,6 +62,19 @@ class Host(Instance):
         ORIGIN.set(context)
         self.listener.task = start["task"]
         return context
+
+
+def _origin(stack: traceback.StackSummary) -> list[str]:
+    """Formats the project's frames, and the first one in each package that they have called."""
+    lines: list[str] = []
+    packages = set()
+    for frame in runtime._users_frames(stack):
+        path = places.short_path(frame.filename)
+        package = path.partition("/")[0]
+        if sources.is_project(frame.filename) or (lines and package not in packages):
+            lines.append(f"  {path}:{frame.lineno}: {frame.line}")
+            packages.add(package)
+    return lines
 
 
 def halt() -> NoReturn:

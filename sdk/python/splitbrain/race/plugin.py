@@ -1,6 +1,6 @@
 """The files that this program exchanges with the plugin in the user's pytest.
 
-    test.json ──▶ which test to run        race.ron · call.json · runs.json · stop.json ◀──
+test.json ──▶ which test to run        race.ron · call.json · runs.json · stop.json ◀──
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ from typing import Any, NoReturn
 from .. import wire
 from ..app import containment, files, server
 from ..app.handlers import REGISTRY
-from . import caches, drivers, effects, relay, runner, tasks
+from . import caches, drivers, effects, plugin, relay, runner, tasks
 from .host import Host
 
 _PR_SET_CHILD_SUBREAPER = 36
@@ -23,7 +23,8 @@ def serve(connection: wire.Wire) -> NoReturn:
     containment.Policy.own_sockets.add(relay.ADDRESS)
     for module in (drivers, effects, caches, tasks):
         module.install()
-    REGISTRY.setup = runner.run_test
+    REGISTRY.setup = runner.migrate if plugin.TEST["migrates_first"] else None
+    REGISTRY.fixtures = runner.run_test
     REGISTRY.handlers["*"] = lambda _context: None
 
     # The frozen test outlives its parent. This process adopts it, so that its time is accounted.

@@ -20,6 +20,13 @@ ADDRESS = f"/proc/self/fd/{os.open(os.environ['SPLITBRAIN_SCRATCH'], os.O_PATH)}
 _GROUP = os.getpgrp()
 _PROCESS = os.getpid()
 
+_GREETING = wire.encode(
+    {
+        "version": wire.VERSION,
+        "handlers": ["*"],
+        "application": {"setup": False, "fixtures": True, "jobs": []},
+    }
+)
 _ENDED = wire.encode([{"do": "fail", "message": "the application's process has ended"}])
 
 
@@ -50,8 +57,7 @@ def serve(connection: wire.Wire, events: Iterator[dict[str, Any]]) -> None:
     for event in events:
         kind = event["on"]
         if kind in ("hello", "inspect"):
-            # Only the greeting of the first process is read.
-            connection.send("{}")
+            connection.send(_GREETING if kind == "hello" else "{}")
             continue
 
         number = event["node"]

@@ -75,9 +75,10 @@ class Thread:
         return frame and frame.f_locals["self"]
 
     def is_idle(self) -> bool:
-        frame = self.frames.get(("queue", "get"))
-        is_of_pool = frame and frame.f_back and frame.f_back.f_globals["__name__"] in _POOLS
-        return self.thread is not None and bool(is_of_pool or self.loop())
+        callers = places.callers(self.frames.get(("queue", "get")))
+        modules = (frame.f_globals.get("__name__") for frame in callers)
+        taker = next((one for one in modules if one not in ("queue", threads.__name__)), None)
+        return self.thread is not None and bool(taker in _POOLS or self.loop())
 
     def name(self) -> str:
         return getattr(self.thread, "name", f"thread {self.worker.ident}")
@@ -114,7 +115,9 @@ class Snapshot:
         SCHEDULER.forget_others()
 
         #: The loop for the test's coroutines: that of the test, or else that of its fixtures.
-        self.own_loop = _leave_loop() or next((it for it in self.loops if not it.is_running()), None)
+        self.own_loop = _leave_loop() or next(
+            (it for it in self.loops if not it.is_running()), None
+        )
 
     def restore(self) -> None:
         for loop in self.loops:

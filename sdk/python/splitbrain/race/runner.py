@@ -6,18 +6,20 @@ writes a report, and no fixture is torn down.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import pdb
 import sys
 import threading
 from collections.abc import Generator
+from importlib import import_module
 from pathlib import Path
 from typing import Any, NoReturn
 
 import pytest
 
 from .. import debugger, isolation
-from ..app import django_project, files
+from ..app import django_project, files, places
 from ..isolation import Sandbox
 from . import call, plugin
 from .host import halt
@@ -42,10 +44,36 @@ _OPTIONS_OFF: dict[str, object] = {
 _PLUGINS_OFF = ("rerunfailures",)
 
 
-def run_test() -> NoReturn:
+def _prepare_process() -> None:
     sys.path[:] = plugin.TEST["path"]
     vars(threading)["_main_thread"] = threading.current_thread()
     debugger.Breakpoints.are_active = False
+
+
+def _turn_options_off(config: pytest.Config) -> None:
+    options = vars(config.option)
+    options.update({name: off for name, off in _OPTIONS_OFF.items() if name in options})
+    for name in _PLUGINS_OFF:
+        config.pluginmanager.set_blocked(name)
+
+
+def migrate() -> None:
+    """Applies Django's migrations without the test, so that splitbrain can cache the result. As
+    with `--reuse-db`, the test's own fixture then applies what remains, and reports any error."""
+    _prepare_process()
+    with contextlib.suppress(Exception):
+        config = import_module("_pytest.config")._prepareconfig(plugin.TEST["arguments"])
+        _turn_options_off(config)
+        config._do_configure()
+        config.stash[import_module("pytest_django.plugin").blocking_manager_key].unblock()
+        utilities = import_module("django.test.utils")
+        utilities.setup_test_environment(debug=False)
+        utilities.setup_databases(0, False, aliases={"default"}, serialized_aliases=set())
+
+
+def run_test() -> NoReturn:
+    _prepare_process()
+    places.ENTRY_POINTS.add(plugin.TEST["file"])
     isolation.on_import("django.test.client", django_project._separate_clients)
     pytest.main(plugin.TEST["arguments"], plugins=[Runner()])
     _stop("error", f"pytest has ended before the test\n\n{Sandbox.current.effects._printed}")
@@ -74,10 +102,7 @@ class Runner:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_cmdline_main(self, config: pytest.Config) -> Generator[None, Any, None]:
-        options = vars(config.option)
-        options.update({name: off for name, off in _OPTIONS_OFF.items() if name in options})
-        for name in _PLUGINS_OFF:
-            config.pluginmanager.set_blocked(name)
+        _turn_options_off(config)
         config.args = [plugin.TEST["file"]]
         yield
 

@@ -214,6 +214,8 @@ impl<'a> Comparison<'a> {
             });
         }
         differences.dedup_by(|one, other| one.text == other.text);
+        // A wrong value says more about its cause than a wrong number of rows does.
+        differences.order_by_key(|difference| difference.fields.is_empty());
         differences
     }
 

@@ -197,6 +197,8 @@ impl<'a> Judge<'a, '_> {
                 continue;
             }
             let predicate = execution.answer().map_or("never ends".to_owned(), Answer::to_string);
+            let mut subjects = vec![format!("{}: {cause}", execution.handler)];
+            subjects.extend(execution.exception().map(str::to_owned));
             let details = execution.exception().map(|text| format!(": {text}")).unwrap_or_default();
             return Ok(Some(Breach {
                 property: NO_NEW_ERRORS,
@@ -204,7 +206,7 @@ impl<'a> Judge<'a, '_> {
                     "{} {predicate}, which happens in no serial order{details}",
                     execution.name()
                 ),
-                subjects: vec![format!("{}: {cause}", execution.handler)],
+                subjects,
                 acceptance: Some(Acceptance::allow(cause)),
                 sources: Vec::new(),
                 cited: vec![execution.end.as_ref().map_or(execution.start, |end| end.signal)],

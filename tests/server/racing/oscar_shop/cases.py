@@ -8,7 +8,9 @@ from psycopg import IsolationLevel
 
 
 @pytest.fixture(params=[1, 9], ids=["last_item", "in_stock"])
-def shop(db, request):
+def shop(db, request, settings):
+    options = {"context_processors": ["django.template.context_processors.request"]}
+    settings.TEMPLATES = [{**settings.TEMPLATES[0], "OPTIONS": options}]
     make_shop(customers=2)
     get_model("partner", "StockRecord").objects.update(num_in_stock=request.param)
     get_model("voucher", "Voucher").objects.update(num_basket_additions=2)

@@ -175,7 +175,7 @@ def test_an_async_row_lock(race, async_store):
 @pytest.mark.anyio
 @pytest.mark.parametrize("anyio_backend", ["asyncio"])
 async def test_anyio_and_a_mock_of_httpx(race, anyio_backend):
-    """Violation | all_or_nothing | http.pay.invalid"""
+    """Violation | all_or_nothing | sent POST pay.invalid/charges"""
     client, _ = await connect("asyncpg")
     provider = httpx.AsyncClient(transport=httpx.MockTransport(lambda _: httpx.Response(200)))
 

@@ -1,0 +1,63 @@
+//! Keeps one violation for each cause, with its shortest schedule.
+//!
+//! ```text
+//!   the same hold from another state · the same handlers on a shared column · no new column ──▶ known
+//! ```
+//!
+//! Other handlers that spoil further columns have a race of their own, even if they share some.
+
+use super::{Case, Cause, Sample};
+use crate::{base::symbol::Symbol, checkers::serial::SERIAL};
+use std::collections::BTreeSet;
+
+#[derive(Default)]
+pub(super) struct Findings(Vec<Finding>);
+
+struct Finding {
+    case: Case,
+    cause: Cause,
+    /// The cases that have shown its subjects.
+    seen_in: Vec<Case>,
+}
+
+impl Finding {
+    fn has_subjects_of(&self, case: &Case, cause: &Cause, sample: &Sample) -> bool {
+        let handlers = |case: &Case| -> BTreeSet<Symbol> {
+            case.together.iter().map(|actor| sample.handler(*actor)).collect()
+        };
+        let shared = cause.subjects.iter().filter(|it| self.cause.subjects.contains(it)).count();
+        0 < shared
+            && (cause.property != SERIAL
+                || shared == cause.subjects.len()
+                || self.case.length() != case.length()
+                || handlers(&self.case) == handlers(case))
+    }
+
+    /// One race can spoil other columns when it starts from another state.
+    fn has_schedule_of(&self, case: &Case) -> bool {
+        let mut cases = self.seen_in.iter();
+        cases.any(|own| own.together == case.together && own.interference == case.interference)
+    }
+}
+
+impl Findings {
+    pub(super) fn add(&mut self, case: Case, cause: Cause, sample: &Sample) {
+        let is_same = |known: &&mut Finding| {
+            (known.cause.property, known.cause.follows_crash)
+                == (cause.property, cause.follows_crash)
+                && (known.has_subjects_of(&case, &cause, sample) || known.has_schedule_of(&case))
+        };
+        let Some(known) = self.0.iter_mut().find(is_same) else {
+            return self.0.push(Finding { seen_in: vec![case.clone()], case, cause });
+        };
+        known.seen_in.push(case.clone());
+        if case.length() < known.case.length() {
+            known.case = case;
+            known.cause = cause;
+        }
+    }
+
+    pub(super) fn into_list(self) -> Vec<(Case, Cause)> {
+        self.0.into_iter().map(|finding| (finding.case, finding.cause)).collect()
+    }
+}
