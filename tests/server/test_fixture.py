@@ -25,6 +25,8 @@ PYTEST = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider"]
 def environment(splitbrain):
     inherited = splitbrain.environment.items()
     kept = {name: value for name, value in inherited if not name.startswith("PYTEST_")}
+    # The tests start pytest many times, so its bytecode is cached, outside the sources.
+    kept.update(PYTHONDONTWRITEBYTECODE="", PYTHONPYCACHEPREFIX=str(ROOT / "target/python/bytecode"))
     return {**kept, "PATH": f"{Path(SPLITBRAIN).parent}:{kept['PATH']}", "COLUMNS": "300"}
 
 
@@ -125,7 +127,8 @@ def test_outside(race):
 
         server.setblocking(False)
         assert server.accept()[0].recv(100) == b"marathon"
-        pytest.raises(BlockingIOError, server.accept)
+        with pytest.raises(BlockingIOError):
+            server.accept()
 
 
 def test_a_machine_that_cannot_race_says_what_it_lacks(run, shop, environment):

@@ -17,6 +17,7 @@ use crate::{
     engine::observe::work::{ActionEffect, Input, Work, WorkNote},
     report::prelude::*,
 };
+use std::collections::BTreeSet;
 
 /// The distances of the steps: a key access, one to what differs, one that touches what another
 /// execution does, and any other.
@@ -24,8 +25,8 @@ const KEY: u32 = 1;
 const DECIDING: u32 = 2;
 const SHARED: u32 = 3;
 const OTHER: u32 = 5;
-/// The number of key steps that tell a story by themselves, if not all steps fit.
-const KEY_STEPS_MIN: usize = 5;
+/// The number of key accesses that tell a long story by themselves.
+const KEY_ACCESSES_MIN: usize = 3;
 
 pub(super) fn subject(run: &Run, property: &str) -> Subject {
     let activity = Activity::of(run);
@@ -39,6 +40,8 @@ pub(super) fn subject(run: &Run, property: &str) -> Subject {
     let is_involved = |index: &usize| racers.first().is_some_and(|first| first <= index);
 
     let keys = key_accesses(&activity, &racers, differing);
+    let is_long = run.catalog.blueprint().is_some_and(|system| system.code.has_program())
+        && STEPS_MAX < racers.iter().flat_map(|index| activity.places(*index)).count();
     let mut subject = Subject { is_complete: true, ..Subject::default() };
     for index in indexes.filter(is_involved) {
         let execution = &activity.executions[index];
@@ -58,6 +61,9 @@ pub(super) fn subject(run: &Run, property: &str) -> Subject {
         for place in activity.places(index) {
             let distance = match keys.contains(&place) {
                 true => Some(KEY),
+                false if is_long && activity.action(place).action.kind == ActionEffect::Read => {
+                    None
+                }
                 false => distance(&activity, place, &racers, differing),
             };
             let steps = activity.action_steps(place).into_iter();
@@ -87,31 +93,32 @@ pub(super) fn subject(run: &Run, property: &str) -> Subject {
             subject.handlers.push(execution.name);
         }
     }
-
-    let is_key = |candidate: &Candidate| candidate.distance <= KEY;
-    let has_many = run.catalog.blueprint().is_some_and(|system| system.code.has_program())
-        && STEPS_MAX < subject.candidates.len();
-    if has_many && KEY_STEPS_MIN <= subject.candidates.iter().filter(|it| is_key(it)).count() {
-        subject.candidates.retain(is_key);
+    if is_long && KEY_ACCESSES_MIN <= keys.len() {
+        subject.candidates.retain(|candidate| candidate.distance <= KEY);
     }
     subject
 }
 
 /// Returns the accesses that show how the executions met: around each hold, at each lock or error,
 /// and on the first store that differs.
-fn key_accesses(activity: &Activity<'_>, racers: &[usize], differing: &[Symbol]) -> Vec<Place> {
+fn key_accesses(
+    activity: &Activity<'_>,
+    racers: &[usize],
+    differing: &[Symbol],
+) -> BTreeSet<Place> {
     let uses = |place: &Place, wanted: &[Symbol]| {
         stores(activity, *place).iter().any(|store| wanted.contains(store))
     };
     let changes = |place: &Place| activity.action(*place).action.kind != ActionEffect::Read;
-    let first = &differing[..differing.len().min(1)];
+    let all = || racers.iter().flat_map(|index| activity.places(*index));
+    let first = differing.chunks(1).find(|store| all().any(|place| uses(&place, store)));
+    let first = first.unwrap_or_default();
 
-    let mut keys = Vec::new();
+    let mut keys = BTreeSet::new();
     for &index in racers {
         let execution = &activity.executions[index];
         let own = || activity.places(index);
-        let others =
-            || racers.iter().filter(|it| **it != index).flat_map(|it| activity.places(*it));
+        let others = || all().filter(|place| place.0 != index);
 
         // The latest access before the hold that another execution then overwrites or sees.
         for hold in holds(activity.run, execution) {

@@ -51,7 +51,10 @@ impl Findings {
             return self.0.push(Finding { seen_in: vec![case.clone()], case, cause });
         };
         known.seen_in.push(case.clone());
-        if case.length() < known.case.length() {
+        // A slight difference must not hide a later hold that does more damage.
+        let is_worse = known.cause.subjects.len() < cause.subjects.len()
+            && known.cause.subjects.iter().all(|subject| cause.subjects.contains(subject));
+        if case.length() < known.case.length() || is_worse && case.length() == known.case.length() {
             known.case = case;
             known.cause = cause;
         }

@@ -135,12 +135,11 @@ fn a_schedule_or_a_budget_that_misses_the_race_is_inconclusive() {
 #[test]
 fn a_pass_names_what_it_has_accepted_or_not_compared() {
     let optimistic = r#"Sql("SELECT balance FROM accounts"), Sql("UPDATE accounts SET balance = 0 - $balance WHERE balance = $balance"),
-        If(when: "$rows = 0", then: [Refuse("busy")]), Call(to: "psp.pay"), Publish("orders", "Placed")"#;
-    let more = r#"externals: {"psp": (operations: {"pay": ()})}, race: (allow: ["40001"]),
-        brokers: {"kafka": (preset: Kafka, topics: {"orders": (partitions: 1, key: "k")})}"#;
+        If(when: "$rows = 0", then: [Refuse("busy")]), Call(to: "psp.pay")"#;
+    let more = r#"externals: {"psp": (operations: {"pay": ()})}, race: (allow: ["40001"])"#;
     let file = Model { handlers: &request("act", optimistic), more, ..BANK }.save("accepted");
     let text = output(&format!("splitbrain race {file} --budget 300 --chaos"), 0);
-    let lines = ["allowed 40001", "app.act (busy)", "Placed, which no handler", "calls of psp.pay"];
+    let lines = ["allowed 40001", "app.act (busy)", "calls of psp.pay"];
     assert_says(&text, &lines);
 }
 
@@ -149,4 +148,46 @@ fn an_allowed_pair_of_answers_covers_its_triples() {
     let acceptance = BANK.race("to_allow")["findings"][0]["acceptance"].clone();
     let more = &format!("race: ({})", acceptance.as_str().unwrap());
     output(&format!("splitbrain race {}", Model { more, ..BANK }.save("allowed_pair")), 0);
+}
+
+#[test]
+fn an_event_that_no_handler_receives_is_an_effect() {
+    let actions = r#"Sql("SELECT balance FROM accounts"),
+        If(when: "$balance > 0", then: [Sql("UPDATE accounts SET balance = 0"), Publish("orders", "Closed")])"#;
+    let handlers = &request("act", actions);
+    let more =
+        r#"brokers: {"kafka": (preset: Kafka, topics: {"orders": (partitions: 1, key: "k")})},"#;
+    let report = Model { handlers, more, ..BANK }.race("unreceived");
+    assert_eq!(failures(&report), ["serial: orders.Closed"], "{report}");
+
+    let more = &format!(r#"{more} race: (ignore: ["orders.Closed"])"#);
+    assert_eq!(Model { handlers, more, ..BANK }.race("unreceived_ignored")["verdict"], "holds");
+}
+
+#[test]
+fn a_field_that_is_computed_for_a_call_counts_and_that_of_a_guard_does_not() {
+    let more = r#"externals: {"psp": (operations: {"pay": ()})}"#;
+    let guard = r#"If(when: "$balance < 0", then: [Refuse("overdrawn")]),"#;
+    for (name, guard, is_found) in [("computed", "", true), ("guarded", guard, false)] {
+        let actions = format!(
+            r#"Sql("SELECT balance FROM accounts"), {guard} Sql("UPDATE accounts SET balance = 0"), Call(to: "psp.pay")"#
+        );
+        let report = Model { handlers: &request("act", &actions), more, ..BANK }.race(name);
+        assert_eq!(report["verdict"], if is_found { "failed" } else { "holds" }, "{report}");
+    }
+}
+
+#[test]
+fn the_check_follows_each_schedule_and_does_not_race() {
+    let deposit = request("act", r#"Sql("UPDATE accounts SET balance = balance + 5")"#);
+    for (limit, expected) in [(105, &["final_check: app.other"][..]), (999, &[])] {
+        let audit = format!(
+            r#"Sql("SELECT balance FROM accounts"), If(when: "$balance > {limit}", then: [Refuse("rich")])"#
+        );
+        let handlers = &(request("other", &audit) + &deposit);
+        let model = Model { handlers, more: r#"race: (check: "app.other")"#, ..BANK };
+        let report = model.race(&format!("check_{limit}"));
+        assert_eq!(failures(&report), expected, "{report}");
+        assert_eq!(report["actors"], 2);
+    }
 }

@@ -1,6 +1,6 @@
 """Keeps the objects that fixtures have loaded from hiding a race.
 
-Each fork starts with the values that such an object had at the call. If an actor used them, it would
+Each fork starts with the values that such an object had at the call. An actor that used them would
 overwrite the others' updates even in a serial run, and no schedule would differ. So an actor first
 loads the objects that it refers to, as a request does, and SQLAlchemy's sessions forget all others.
 """

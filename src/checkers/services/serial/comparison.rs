@@ -479,8 +479,9 @@ fn differing_fields(one: Option<&Values>, other: Option<&Values>) -> Vec<String>
 }
 
 fn clipped(value: &str) -> String {
+    let value = value.replace(['\n', '\r'], " ");
     match value.char_indices().nth(VALUE_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &value[..end]),
-        None => value.to_owned(),
+        None => value,
     }
 }

@@ -26,6 +26,7 @@ def decline(request):
 def share(request):
     link = Link.objects.create(token=secrets.token_hex(8))
     Card.objects.update(points=F("points") + 1)
+    Link.objects.create(token=f"short-{link.token}")
     return HttpResponseRedirect(f"/links/{link.pk}/{link.token}/")
 
 
