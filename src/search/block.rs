@@ -11,14 +11,15 @@
 //!
 //! The rerun also rechecks witnesses, as `run` does. A failed recheck is a panic in splitbrain.
 //!
-//! The first seeds of a user's program are rerun in another process. On a real server, those and
-//! the 1 in 64 are rerun on a fresh copy of the database.
+//! The first seeds of a user's program are rerun in another process. On a real server, each rerun
+//! gets a fresh copy of the database.
 //!
 //! A block ends early if a stop is requested. It counts only completed seeds.
 //!
 //! For expected violations, only the first seed of each fingerprint in a block is rerun. Otherwise
 //! a sweep in which every seed fails would take twice as long for no benefit. Workers that share a
-//! block each rerun the first seed that they see, so those reruns are counted while merging.
+//! block each rerun the first seed that they see, so those reruns are counted while merging. On a
+//! real server, where a rerun costs several runs, the same holds for all failures.
 
 use super::{
     nondeterminism::{self, LIKELY_CAUSES, ReportHasher},
@@ -50,6 +51,10 @@ pub type PanicCatcher = dyn Fn(&mut dyn FnMut()) -> Result<(), String> + Sync;
 
 /// Seeds that are multiples of this are run twice to check determinism.
 const RERUN_INTERVAL: u64 = 64;
+
+fn reruns_every_failure(plan: &Plan) -> bool {
+    plan.catalog.server().is_none()
+}
 
 /// Runs batches of seeds for one scenario, with a second simulation for determinism checks.
 pub struct Worker<'p> {
@@ -86,11 +91,20 @@ impl SeenFailures {
 
     /// Counts the seeds of `part` that were rerun only as the first of a fingerprint in their
     /// batch. Parts must arrive in seed order.
-    pub(super) fn count_first_reruns(&mut self, batch: u64, part: &mut SeedBatchResult) {
+    pub(super) fn count_first_reruns(
+        &mut self,
+        plan: &Plan,
+        batch: u64,
+        part: &mut SeedBatchResult,
+    ) {
         self.enter(batch);
         let new = part.tally.failures.iter().filter(|(fingerprint, _)| self.insert(fingerprint));
-        let is_uncounted =
-            |seed: &u64| !seed.is_multiple_of(RERUN_INTERVAL) && !part.failed.contains(seed);
+        // A rerun has found the nondeterminism, so that was not its reason.
+        let new = new.filter(|(fingerprint, _)| fingerprint.property != NONDETERMINISM);
+        let is_uncounted = |seed: &u64| {
+            let is_rerun_as_failure = reruns_every_failure(plan) && part.failed.contains(seed);
+            !seed.is_multiple_of(RERUN_INTERVAL) && !is_rerun_as_failure
+        };
         let seeds: Set<u64> = new.map(|(_, first)| first.smallest).filter(is_uncounted).collect();
         part.tally.twice += seeds.len() as u64;
     }
@@ -123,7 +137,7 @@ impl<'p> Worker<'p> {
     pub fn block(&mut self, seeds: impl Iterator<Item = Seed>) -> SeedBatchResult {
         self.seen = SeenFailures::default();
         let mut block = self.run_part(0, seeds);
-        SeenFailures::default().count_first_reruns(0, &mut block);
+        SeenFailures::default().count_first_reruns(self.plan, 0, &mut block);
         block
     }
 
@@ -181,7 +195,8 @@ impl<'p> Worker<'p> {
             stats.record_failure(fingerprint, seed, hash, &message);
         }
         let is_sampled = seed.0.is_multiple_of(RERUN_INTERVAL);
-        if fails || is_new || self.uses_fresh_children || is_sampled {
+        let is_thorough = reruns_every_failure(self.plan);
+        if fails && is_thorough || is_new || self.uses_fresh_children || is_sampled {
             let (rerun_result, rerun_reports) = self.run_again(seed);
             let reports = [reports.map(ReportHasher::end), rerun_reports];
             if let (Ok(_), Err(panic)) = (&result, &rerun_result)
@@ -199,7 +214,7 @@ impl<'p> Worker<'p> {
                 stats.record_failure(fingerprint, seed, hash, &difference);
                 fails = true;
             }
-            let is_counted_here = fails || is_sampled || !is_new;
+            let is_counted_here = fails && is_thorough || is_sampled || !is_new;
             stats.twice += u64::from(is_counted_here && !is_stopped(&rerun_result));
             if rerun_result.is_err() {
                 self.rerun = self.plan.runner();
@@ -223,13 +238,9 @@ impl<'p> Worker<'p> {
         };
         let mut rerun =
             || run_catching_panics(self.catch, || self.rerun.judged_and_rechecked(seed, listener));
-        let result = if self.uses_fresh_children {
-            with_fresh_child(|| with_fresh_copies(rerun))
-        } else if seed.0.is_multiple_of(RERUN_INTERVAL) {
-            with_fresh_copies(rerun)
-        } else {
-            rerun()
-        };
+        let result = with_fresh_copies(|| {
+            if self.uses_fresh_children { with_fresh_child(rerun) } else { rerun() }
+        });
         (result, reports.map(ReportHasher::end))
     }
 

@@ -313,7 +313,8 @@ fn run_jobs(
     let mut result = SweepResult { tally, failed: Vec::new(), ending };
     let size = seeds_per_job(params, workers.parallelism());
     let jobs_per_block = SEEDS_PER_BLOCK / size;
-    let jobs_per_batch = if plan.catalog.uses_processes() { 1 } else { jobs_per_block };
+    let has_cheap_program = plan.catalog.runs_program && plan.catalog.server().is_none();
+    let jobs_per_batch = if has_cheap_program { 1 } else { jobs_per_block };
     let tallies = Tallies::default();
     let tallies = &|| tallies.lock().unwrap_or_else(PoisonError::into_inner);
     let make_worker = || -> JobFn<'_> {
@@ -333,7 +334,7 @@ fn run_jobs(
     let mut open_block: Option<(u64, SweepStats)> = None;
     let mut seen = SeenFailures::default();
     let mut fold = |job: u64, mut block: SeedBatchResult| {
-        seen.count_first_reruns(job / jobs_per_batch, &mut block);
+        seen.count_first_reruns(plan, job / jobs_per_batch, &mut block);
         let index = slice.block(job / jobs_per_block);
         open_block.get_or_insert((index, SweepStats::default())).1.add(block.tally.clone());
         if let Some((_, tally)) = open_block.take_if(|_| (job + 1).is_multiple_of(jobs_per_block)) {
