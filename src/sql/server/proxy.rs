@@ -17,7 +17,7 @@ pub(crate) use clients::Client;
 pub(super) use notifications::mentions_listen;
 
 use super::{
-    Answer, Backend, Database, Failure, FailureKind, Parameters, Role, SchemaChange,
+    Answer, Backend, Database, Failure, FailureKind, Parameters, Role, SchemaChange, Wait,
     connection::{Connection, Step},
     rewrite::has_lasting_setting,
     timeouts::Timeouts,
@@ -75,6 +75,8 @@ pub(crate) struct Proxy {
     pub(super) reuses_backends: bool,
     /// Whether later runs may have its backends, unless it stops reusing them itself.
     pub(super) keeps_backends: bool,
+    /// The parameters with which a connection has started without any timeout.
+    without_timeouts: Option<Parameters>,
     /// In the order in which they began to wait.
     waiters: Vec<Waiter>,
     connections_opened: u32,
@@ -100,6 +102,7 @@ impl Proxy {
             spare: Vec::new(),
             reuses_backends: true,
             keeps_backends: false,
+            without_timeouts: None,
             waiters: Vec::new(),
             connections_opened: 0,
             latest_users: BTreeMap::new(),
@@ -142,7 +145,7 @@ impl Proxy {
         self.connections.insert(id, Connection::new(backend, parameters, greeting, self.version));
         self.latest_users.insert(backend, id);
         self.publish_process_ids()?;
-        self.read_timeouts(id)?;
+        self.read_default_timeouts(id)?;
         Ok((Some(id), shown))
     }
 
@@ -314,21 +317,30 @@ impl Proxy {
     /// freed keep waiting with it.
     fn find_blockers(&mut self, victim: Option<ConnectionId>) -> Result<(), Failure> {
         let is_blocked = |waiter: &&Waiter| waiter.held_by.is_none();
-        let pid = |waiter: &Waiter| self.connections[&waiter.id].backend.0.to_string();
-        let pids: Vec<String> = self.waiters.iter().filter(is_blocked).map(pid).collect();
-        if pids.is_empty() {
+        let blocked: Vec<_> = self.waiters.iter().filter(is_blocked).map(|it| it.id).collect();
+        if blocked.is_empty() {
             return Ok(());
         }
+
+        // This follows every statement, and a query without `FROM` is the cheapest to plan.
         let prefix = if ModelVersion::V4 <= self.version { "real_" } else { "" };
-        let sql = format!(
-            "SELECT w, unnest({prefix}pg_blocking_pids(w) || {prefix}pg_safe_snapshot_blocking_pids(w))
-             FROM unnest('{{{}}}'::int[]) w",
-            pids.join(",")
-        );
-        let rows = self.own_query(&sql)?;
-        let id = |pid: &Option<String>| self.id_of(Backend(pid.as_deref()?.parse().ok()?));
-        let mut edges: Vec<_> =
-            rows.iter().filter_map(|row| id(&row[0]).zip(id(&row[1]))).collect();
+        let call = |id: &ConnectionId| {
+            let backend = self.connections[id].backend;
+            let function = match self.database.wait_of(backend) {
+                Some(Wait::Snapshot) => "pg_safe_snapshot_blocking_pids",
+                _ => "pg_blocking_pids",
+            };
+            format!("{prefix}{function}({})", backend.0)
+        };
+        let calls: Vec<String> = blocked.iter().map(call).collect();
+        let arrays = self.own_query(&format!("SELECT {}", calls.join(",")))?.concat();
+
+        let mut edges = Vec::new();
+        for (id, array) in blocked.into_iter().zip(arrays) {
+            let pids = array.iter().flat_map(|array| array.split(['{', ',', '}']));
+            let blockers = pids.filter_map(|pid| self.id_of(Backend(pid.parse().ok()?)));
+            edges.extend(blockers.map(|blocker| (id, blocker)));
+        }
         edges.sort_unstable();
         for waiter in self.waiters.iter_mut().filter(|waiter| waiter.held_by.is_none()) {
             let own = edges.iter().filter(|(blocked, _)| *blocked == waiter.id);
@@ -453,8 +465,11 @@ impl Proxy {
         self.database.set_clock(now, now)?;
         let mut messages = vec![Message::query("BEGIN READ ONLY")];
         messages.extend(Message::execute(sql, &[]));
-        let answer = self.control(&messages).map_err(|failure| failure.during(sql))?;
-        self.own_query("ROLLBACK")?;
+        messages.push(Message::query("ROLLBACK"));
+
+        let mut answer = self.control(&messages).map_err(|failure| failure.during(sql))?;
+        let rollback = answer.messages.iter().rposition(|it| it.kind == response::COMPLETE);
+        answer.messages.truncate(rollback.unwrap_or(usize::MAX));
         Ok(answer.outcome(1))
     }
 }

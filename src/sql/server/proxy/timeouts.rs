@@ -25,6 +25,24 @@ const CONDITIONS: [&str; 6] = [
 ];
 
 impl Proxy {
+    /// Reads the timeouts of a new connection, unless an equal one has shown that it has none.
+    pub(super) fn read_default_timeouts(&mut self, id: ConnectionId) -> Result<(), Failure> {
+        let parameters = Some(self.connections[&id].parameters.clone());
+        let are_defaults_fixed = self.keeps_backends && self.reuses_backends;
+        if are_defaults_fixed && self.without_timeouts == parameters {
+            let connection = self.connection(id);
+            connection.may_have_timeouts = false;
+            connection.timeouts.set(Timeouts::default(), false);
+            return Ok(());
+        }
+
+        self.read_timeouts(id)?;
+        if !self.connections[&id].may_have_timeouts {
+            self.without_timeouts = parameters;
+        }
+        Ok(())
+    }
+
     /// Reads a connection's timeouts, if it may have set any. `SHOW` takes no snapshot.
     pub(super) fn read_timeouts(&mut self, id: ConnectionId) -> Result<(), Failure> {
         let connection = &self.connections[&id];
