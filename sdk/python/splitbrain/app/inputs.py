@@ -14,7 +14,7 @@ from importlib.machinery import FileFinder
 from typing import Any
 
 from .. import patching
-from . import files, native_io
+from . import files, native_io, places
 
 #: The modules that list every folder of `sys.path`, but look only for some names.
 _SEARCHERS = ("importlib._bootstrap_external", "_frozen_importlib_external")
@@ -170,6 +170,12 @@ def _record_statuses(function: patching.Function) -> None:
         members.add(function)
 
 
+def _is_copied_for_cgi() -> bool:
+    """Django imports `wsgiref`, which copies all variables for a server that never runs here."""
+    frames = places.callers(sys._getframe())
+    return any(frame.f_globals.get("__name__") == "wsgiref.handlers" for frame in frames)
+
+
 def install() -> None:
     def find_spec(finder: FileFinder, fullname: str, target: Any = None) -> Any:
         if RECORDER.is_on:
@@ -177,7 +183,7 @@ def install() -> None:
         return find(finder, fullname, target)
 
     def get_variable(environment: Any, name: Any) -> Any:
-        if RECORDER.is_on and isinstance(name, str | bytes):
+        if RECORDER.is_on and isinstance(name, str | bytes) and not _is_copied_for_cgi():
             RECORDER.variables.add(os.fsdecode(name))
         return get(environment, name)
 
