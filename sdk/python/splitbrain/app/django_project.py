@@ -11,7 +11,7 @@ from types import ModuleType
 from typing import Any
 
 from .. import isolation, sources, wire
-from . import database, files
+from . import database, files, warm_up
 from .handlers import REGISTRY, Context
 from .models import Models
 
@@ -70,7 +70,7 @@ def configure(module: str, overrides: dict[str, Any]) -> None:
             _redirect(alias)
     isolation.on_import("django.test.client", _separate_clients)
     import_module("django").setup()
-    REGISTRY.before_forks.append(_warm_up)
+    REGISTRY.before_forks += [_warm_up, warm_up.fill_caches]
     REGISTRY.before_each.append(_take_connections)
     REGISTRY.after_each.append(_return_connections)
 
