@@ -1,37 +1,107 @@
 #!/usr/bin/env python3
 """Measures seeds per CPU second on a real server, and its memory and disk use over a long sweep.
 
-The CPU time includes every process. The start-up is measured with one seed, and subtracted.
+The CPU time includes every process. The start-up is measured with a short sweep, and subtracted.
+The time to the first seed is that of `check`, which imports the application and prepares its
+database. With `--baseline`, two programs take turns, and each figure is the median of the rounds.
 """
 
 from __future__ import annotations
 
 import argparse
+import contextlib
+import ctypes
 import os
 import re
 import resource
+import statistics
 import subprocess
 import tempfile
 import time
+from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+#: The first seeds of a sweep are all run twice, which belongs to its start-up.
+FIRST_SEEDS = 4
 
 
-def cpu_seconds(command: list[str], folder: Path) -> float:
+@dataclass
+class Build:
+    program: Path
+    #: Its source tree, for its own SDK.
+    source: Path
+
+
+@dataclass
+class Case:
+    folder: Path
+    #: The scenario, and its program.
+    arguments: list[str]
+    seeds: int
+
+
+@dataclass
+class Seconds:
+    cpu: float
+    wall: float
+
+
+def measure(build: Build, case: Case, command: list[str], cache: str) -> Seconds:
     def used() -> float:
         usage = resource.getrusage(resource.RUSAGE_CHILDREN)
         return usage.ru_utime + usage.ru_stime
 
-    before = used()
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
-    assert done.returncode in (0, 1), done.stderr
-    return used() - before
+    variables = {"PYTHONPATH": str(build.source / "sdk/python"), "SPLITBRAIN_CACHE": cache}
+    before = Seconds(used(), time.monotonic())
+    done = subprocess.run(
+        [str(build.program), *command, "--postgres", *case.arguments],
+        cwd=case.folder,
+        env=os.environ | variables,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    wall = time.monotonic() - before.wall
+    assert done.returncode in (0, 1), done.stdout + done.stderr
+    with contextlib.suppress(ChildProcessError):
+        while True:
+            os.wait()
+    return Seconds(used() - before.cpu, wall)
 
 
-def report_speed(name: str, command: list[str], folder: Path, seeds: int) -> None:
-    one, many = (cpu_seconds([*command, "-n", str(count)], folder) for count in (1, 1 + seeds))
-    print(f"{name}: {seeds / (many - one):.1f} seeds per CPU second, after {one:.1f} s", flush=True)
+def adopt_orphans() -> None:
+    """Makes the time of a process count even if its parent does not wait for it."""
+    set_child_subreaper = 36
+    ctypes.CDLL(None).prctl(set_child_subreaper, 1, 0, 0, 0)
+
+
+def figures(build: Build, case: Case) -> dict[str, float]:
+    with tempfile.TemporaryDirectory() as cache:
+        cold = measure(build, case, ["check"], cache)
+        warm = measure(build, case, ["check"], cache)
+        sweep = ["sweep", "-j", "1", "--out", f"{cache}/reports", "-n"]
+        short = measure(build, case, [*sweep, str(FIRST_SEEDS)], cache)
+        long = measure(build, case, [*sweep, str(FIRST_SEEDS + case.seeds)], cache)
+    return {
+        "seeds per CPU second": case.seeds / (long.cpu - short.cpu),
+        "CPU seconds to the first seed, first command": cold.cpu,
+        "CPU seconds to the first seed, second command": warm.cpu,
+        "seconds to the first seed, second command": warm.wall,
+        f"CPU seconds for a sweep of {FIRST_SEEDS} seeds": short.cpu,
+    }
+
+
+def report_speed(builds: list[Build], case: Case, rounds: int) -> None:
+    results = [[figures(build, case) for build in builds] for _ in range(rounds)]
+    print(case.arguments[0])
+    for name in results[0][0]:
+        ours, *others = (
+            statistics.median(one[name] for one in of_build)
+            for of_build in zip(*results, strict=True)
+        )
+        ratios = "".join(f", {ours / other:.2f} times {other:.2f}" for other in others)
+        print(f"  {name}: {ours:.2f}{ratios}", flush=True)
 
 
 def megabytes_in_use(pid: int, folder: Path) -> tuple[float, float]:
@@ -50,7 +120,7 @@ def megabytes_in_use(pid: int, folder: Path) -> tuple[float, float]:
 
 def report_growth(command: list[str], folder: Path, seeds: int) -> None:
     samples = []
-    environment = {**os.environ, "TMPDIR": str(folder)}
+    environment = {**os.environ, "TMPDIR": str(folder), "SPLITBRAIN_CACHE": "off"}
     command = [*command, "-n", str(seeds)]
     with subprocess.Popen(command, cwd=folder, env=environment, stdout=subprocess.DEVNULL) as sweep:
         while sweep.poll() is None:
@@ -66,41 +136,46 @@ def report_growth(command: list[str], folder: Path, seeds: int) -> None:
         )
 
 
+def write_banks(folder: Path) -> None:
+    bank = (ROOT / "README.md").read_text().split("// bank.ron")[1].split("```")[0]
+    (folder / "bank.ron").write_text(bank)
+    (folder / "repaired.ron").write_text(bank.replace('$account"),', '$account FOR UPDATE"),', 1))
+
+
 def main() -> None:
+    def absolute(path: str) -> Path:
+        return Path(path).absolute()
+
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", type=lambda path: str(Path(path).resolve()))
+    parser.add_argument("program", type=absolute)
+    parser.add_argument("--baseline", nargs=2, type=absolute, metavar=("PROGRAM", "SOURCE"))
     parser.add_argument("--brief", action="store_true", help="run few seeds")
-    parser.add_argument("--python", help="an interpreter with requirements.txt, for applications")
+    parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument(
+        "--python", type=absolute, help="an interpreter with requirements.txt, for applications"
+    )
     arguments = parser.parse_args()
+    builds = [Build(arguments.program, ROOT)]
+    if arguments.baseline:
+        builds.append(Build(*arguments.baseline))
+    scale = 2 if arguments.brief else 16
+
+    adopt_orphans()
     with tempfile.TemporaryDirectory() as name:
-        sweep = [arguments.program, "sweep", "--postgres", "-j", "1", "--out", f"{name}/reports"]
-        folder, scale = Path(name), 1 if arguments.brief else 20
+        folder = Path(name)
         folder.chmod(0o1777)
-        bank = (
-            "// bank.ron" + (ROOT / "README.md").read_text().split("// bank.ron")[1].split("```")[0]
-        )
-        (folder / "bank.ron").write_text(bank)
-        (folder / "repaired.ron").write_text(
-            bank.replace('$account"),', '$account FOR UPDATE"),', 1)
-        )
-        for scenario in ("bank.ron", "repaired.ron"):
-            report_speed(scenario, [*sweep, scenario], folder, 10 * scale)
+        write_banks(folder)
+        cases = [Case(folder, [scenario], 16 * scale) for scenario in ("bank.ron", "repaired.ron")]
         if arguments.python:
-            os.environ["PYTHONPATH"] = str(ROOT / "sdk/python")
-            starter, oscar = ROOT / "sdk/python/templates/app", ROOT / "tests/server/applications"
-            report_speed(
-                "starter",
-                [*sweep, "shop.ron", "--program", f"{arguments.python} sim.py"],
-                starter,
-                5 * scale,
-            )
-            report_speed(
-                "oscar",
-                [*sweep, "oscar.ron", "--program", f"{arguments.python} oscar_sim.py"],
-                oscar,
-                2 * scale,
-            )
-        report_growth([*sweep, "repaired.ron"], folder, 100 * scale)
+            starter = ["shop.ron", "--program", f"{arguments.python} sim.py"]
+            oscar = ["oscar.ron", "--program", f"{arguments.python} oscar_sim.py"]
+            cases.append(Case(ROOT / "sdk/python/templates/app", starter, 8 * scale))
+            cases.append(Case(ROOT / "tests/server/applications", oscar, 4 * scale))
+        for case in cases:
+            report_speed(builds, case, arguments.rounds)
+
+        sweep = [str(arguments.program), "sweep", "--postgres", "-j", "1", "repaired.ron"]
+        report_growth(sweep, folder, 125 * scale)
 
 
 if __name__ == "__main__":

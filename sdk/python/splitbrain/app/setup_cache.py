@@ -21,7 +21,7 @@ import zlib
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from .. import sources, wire
+from .. import debugger, sources, wire
 from . import files, inputs, places
 from .inputs import RECORDER
 
@@ -78,7 +78,7 @@ def _unrecorded_code() -> str | None:
 
 def install(workspace: str) -> None:
     """Starts to record the import. It must come before the clocks become virtual."""
-    if os.environ.get("SPLITBRAIN_CACHE") == "off":
+    if os.environ.get("SPLITBRAIN_CACHE") == "off" or debugger.IS_ENABLED:
         return
     _Process.started_at = _start_time()
     RECORDER.gap = _unrecorded_code()
