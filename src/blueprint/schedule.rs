@@ -88,6 +88,8 @@ crate::settings! {
         Warn,
         /// A failure.
         Fail,
+        /// None, because no crash is tried.
+        Off,
     }
 }
 

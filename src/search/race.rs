@@ -253,7 +253,10 @@ impl Search<'_> {
         }
     }
 
-    fn judge(&mut self, stage: Stage, groups: Vec<Group>) {
+    fn judge(&mut self, stage: Stage, mut groups: Vec<Group>) {
+        if self.bench.system().race.settings.crashes == CrashFindings::Off {
+            groups.retain(Group::has_holds);
+        }
         self.racing.extend(groups.iter().filter(|it| it.has_holds()).flat_map(|it| &it.together));
         let groups: Vec<Group> = groups.into_iter().flat_map(Group::into_jobs).collect();
         let bench = self.bench;

@@ -26,8 +26,10 @@ def environment(splitbrain):
     inherited = splitbrain.environment.items()
     kept = {name: value for name, value in inherited if not name.startswith("PYTEST_")}
     # The tests start pytest many times, so its bytecode is cached, outside the sources.
-    kept.update(PYTHONDONTWRITEBYTECODE="", PYTHONPYCACHEPREFIX=str(ROOT / "target/python/bytecode"))
-    return {**kept, "PATH": f"{Path(SPLITBRAIN).parent}:{kept['PATH']}", "COLUMNS": "300"}
+    kept.update(
+        PYTHONDONTWRITEBYTECODE="", PYTHONPYCACHEPREFIX=str(ROOT / "target/python/bytecode")
+    )
+    return {**kept, "PATH": f"{Path(SPLITBRAIN).parent}:{kept['PATH']}", "COLUMNS": "160"}
 
 
 @pytest.fixture

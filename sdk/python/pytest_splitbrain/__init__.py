@@ -114,10 +114,16 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
     """Says what each passing `race` has covered."""
-    for report in terminalreporter.stats.get("passed", []):
-        for name, summary in report.user_properties:
+    reports = terminalreporter.getreports("passed") + terminalreporter.getreports("failed")
+    notes = set()
+    for report in reports:
+        for name, text in getattr(report, "user_properties", ()):
             if name == racing.SUMMARY:
-                terminalreporter.write_line(f"{report.nodeid}: {summary}")
+                terminalreporter.write_line(f"{report.nodeid}: {text}")
+            elif name == racing.NOTE:
+                notes.add(text)
+    for note in sorted(notes):
+        terminalreporter.write_line(f"splitbrain: {note}")
 
 
 @pytest.fixture

@@ -13,6 +13,7 @@ from .messages import join
 _WIDTH = 100
 _LABEL_WIDTH = 10
 _LISTED_MAX = 8
+_NO_PAGE = "none, because values differ between runs, as when native code draws random numbers"
 
 
 def _paragraph(label: str, text: str) -> str:
@@ -37,10 +38,13 @@ def _finding(finding: Report) -> str:
     if "/" in finding["schedule"]:
         lines.append(_paragraph("actors", "; ".join(finding["actors"])))
     lines += [f"  {step}" for step in finding["story"]]
-    for setting, names in (finding["accepted_by"] or {}).items():
+    # What a crash leaves must not be ignored, because that would hide races too.
+    acceptance = finding["accepted_by"] if finding["property"] != "all_or_nothing" else None
+    for setting, names in (acceptance or {}).items():
         argument = f"{setting}={json.dumps(names, ensure_ascii=False)}"
         lines.append(_paragraph("accept", f"if this is intended, add {argument}"))
-    lines.append(f"{'report':{_LABEL_WIDTH}}{Path(finding['report']).as_uri()}")
+    page = Path(finding["report"]).as_uri() if finding["report"] else _NO_PAGE
+    lines.append(f"{'report':{_LABEL_WIDTH}}{page}")
     lines.append(f"{'again':{_LABEL_WIDTH}}{finding['command']}")
     return "\n".join(lines)
 
@@ -53,9 +57,9 @@ def _tried(report: Report) -> str:
     return f"{_count(sum(report['tried'].values()), 'schedule')} in {_count(report['runs'], 'run')}"
 
 
-def _limits(result: Result) -> list[str]:
+def _limits(report: Report) -> list[str]:
     """Returns the lines that say what was not tried or not compared."""
-    report = result.reports[0]
+    mocks = _listed(report["uncompared_mocks"])
     counts = {
         "schedule": sum(report["untried"].values()),
         "later state": report["unexamined_states"],
@@ -69,27 +73,27 @@ def _limits(result: Result) -> list[str]:
         "excused": _listed(report["excused"]),
         "raised": _listed([f"{one}, also one at a time" for one in report["raised"]], "; "),
         "unknown": _listed(report["remarks"], "; "),
-        "note": "; ".join(_messages(result, "note")),
+        "left out": mocks and f"the calls of these mocks, which seem to have no effect: {mocks}",
     }
     return [_paragraph(label, text) for label, text in lines.items() if text]
 
 
-def _messages(result: Result, kind: str) -> list[str]:
+def messages(result: Result, kind: str) -> list[str]:
     """Returns the warnings or the notes in the command's error output."""
     parts = (line.partition(": ") for line in result.stderr.splitlines())
     return [text for label, _, text in parts if label == kind]
 
 
 def summary(result: Result) -> str:
-    return "\n".join([f"no race in {_tried(result.reports[0])}", *_limits(result)])
+    return "\n".join([f"no race in {_tried(result.reports[0])}", *_limits(result.reports[0])])
 
 
 def warnings(result: Result) -> list[str]:
     """Returns the findings after crashes, and the warnings of the program."""
-    head = 'a crash leaves work half done; `crashes="fail"` makes this a failure'
+    head = 'a crash leaves work half done; `crashes="fail"` fails the test, "off" tries none'
     return [
         *(f"{head}\n{_finding(finding)}" for finding in result.reports[0]["findings"]),
-        *_messages(result, "warning"),
+        *messages(result, "warning"),
     ]
 
 
@@ -105,6 +109,6 @@ def failure(result: Result, lost_threads: Sequence[str]) -> str:
     if doubts and lost_threads:
         text = f"an actor's process lacks these threads of the fixtures: {_listed(lost_threads)}"
         doubts.append(_paragraph("", f"{text}. If it waits for one, start that in the actor"))
-    lines = [*doubts, _paragraph("tried", _tried(report)), *_limits(result)]
+    lines = [*doubts, _paragraph("tried", _tried(report)), *_limits(report)]
     errors_of_command = result.stderr if "error: " in result.stderr else ""
     return join(errors_of_command, *map(_finding, report["findings"]), "\n".join(lines))

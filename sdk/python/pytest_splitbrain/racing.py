@@ -26,8 +26,9 @@ from .outcomes import SetupError, SplitbrainWarning
 BUDGET_DEFAULT = 1000
 #: The plugin that runs the test inside the simulation.
 RUNNER = "splitbrain-race"
-#: The property of a test's report that says what its pass covers.
+#: The properties of a test's report: what its pass covers, and a note of the command.
 SUMMARY = "race"
+NOTE = "race_note"
 
 _PROGRAM = Path(__file__).resolve().parents[1] / "splitbrain/race/__main__.py"
 #: Loading this runs the test up to its call, which then writes the real scenario.
@@ -59,7 +60,7 @@ class Race(Protocol):
         ignore: Iterable[str] = (),
         allow: Iterable[str] = (),
         check: Callable[..., object] | None = None,
-        crashes: Literal["warn", "fail"] = "warn",
+        crashes: Literal["warn", "fail", "off"] = "warn",
     ) -> NoReturn: ...
 
 
@@ -103,6 +104,9 @@ class Search:
                 pytest.xfail(stop["message"])
             raise SetupError(stop["message"], pytrace=False)
 
+        self._item.user_properties += [(NOTE, one) for one in findings.messages(result, "note")]
+        for report in result.reports:
+            report["uncompared_mocks"] = sorted(one.stem for one in self._folder.glob("*.mock"))
         if not result.has_passed:
             lost_threads = (self._read("call.json") or {}).get("lost_threads", [])
             raise outcomes.failure(result, findings.failure(result, lost_threads))

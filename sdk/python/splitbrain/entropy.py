@@ -6,9 +6,11 @@ of `random.seed(1)` on every node therefore does not give them all the same UUID
 
 from __future__ import annotations
 
+import base64
 import os
 import random
-from types import ModuleType
+import string
+from types import FunctionType, ModuleType
 from typing import Any
 
 from . import isolation, patching
@@ -81,6 +83,21 @@ def _patch_uuid(module: ModuleType) -> None:
             _give_own_globals(getattr(module, name), {**vars(module), "_generate_time_safe": None})
 
 
+def _patch_bcrypt(module: ModuleType) -> None:
+    """Its native code draws salts from the kernel."""
+    gensalt = module.gensalt
+    characters = string.ascii_uppercase + string.ascii_lowercase + string.digits
+    to_own_alphabet = bytes.maketrans(f"{characters}+/".encode(), f"./{characters}".encode())
+
+    def seeded(*args: Any, **options: Any) -> Any:
+        salt = base64.b64encode(_urandom(16)).rstrip(b"=").translate(to_own_alphabet)
+        return gensalt(*args, **options)[: -len(salt)] + salt
+
+    # Before version 4, it uses `os.urandom`.
+    if not isinstance(gensalt, FunctionType):
+        vars(module)["gensalt"] = seeded
+
+
 def _node_address() -> int:
     multicast = 1 << 40  # Marks an address as random.
     return multicast | Sandbox.current.seed
@@ -114,3 +131,4 @@ def install() -> None:
     names = ("gauss", "seed", "getstate", "setstate")
     patching.rebind({getattr(random, name): getattr(_DEFAULT, name) for name in names})
     isolation.on_import("uuid", _patch_uuid)
+    isolation.on_import("bcrypt", _patch_bcrypt)

@@ -34,37 +34,37 @@ pub(crate) const CHECK: &str = "final_check";
 const SOURCE: &str = "Burckhardt, Dern, Musuvathi and Tan, Line-Up: A Complete and Automatic \
                       Linearizability Checker (PLDI 2010)";
 
+const NO_NEW_ERRORS_INFO: PropertyInfo = PropertyInfo {
+    name: NO_NEW_ERRORS,
+    demands: "No request or job finally fails or hangs, and no job is refused, unless it \
+              does so in a serial order of the same requests.",
+    exercised_by: "A `schedule` in which executions overlap.",
+    source: SOURCE,
+};
+const SERIAL_INFO: PropertyInfo = PropertyInfo {
+    name: SERIAL,
+    demands: "The answers, the final rows and the external effects equal those of some \
+              serial order of the same requests.",
+    exercised_by: "A `schedule` in which executions overlap.",
+    source: SOURCE,
+};
+const ALL_OR_NOTHING_INFO: PropertyInfo = PropertyInfo {
+    name: ALL_OR_NOTHING,
+    demands: "After a crash, the final rows and the external effects are those of the \
+              whole request or, if it was not answered, those of none of it.",
+    exercised_by: "A `schedule` whose `crash` interrupts an execution.",
+    source: "Haerder and Reuter, Principles of Transaction-Oriented Database Recovery (1983)",
+};
+const CHECK_INFO: PropertyInfo = PropertyInfo {
+    name: CHECK,
+    demands: "The handler that `race.check` names succeeds after the other requests.",
+    exercised_by: "A `schedule` that ends with a request of that handler.",
+    source: "The scenario's own handler",
+};
+
 pub(crate) const ENTRY: CheckEntry = CheckEntry {
     name: "Serial",
-    properties: &[
-        PropertyInfo {
-            name: NO_NEW_ERRORS,
-            demands: "No request or job finally fails or hangs, and no job is refused, unless it \
-                      does so in a serial order of the same requests.",
-            exercised_by: "A `schedule` in which executions overlap.",
-            source: SOURCE,
-        },
-        PropertyInfo {
-            name: SERIAL,
-            demands: "The answers, the final rows and the external effects equal those of some \
-                      serial order of the same requests.",
-            exercised_by: "A `schedule` in which executions overlap.",
-            source: SOURCE,
-        },
-        PropertyInfo {
-            name: ALL_OR_NOTHING,
-            demands: "After a crash, the final rows and the external effects are those of the \
-                      whole request or, if it was not answered, those of none of it.",
-            exercised_by: "A `schedule` whose `crash` interrupts an execution.",
-            source: "Haerder and Reuter, Principles of Transaction-Oriented Database Recovery (1983)",
-        },
-        PropertyInfo {
-            name: CHECK,
-            demands: "The handler that `race.check` names succeeds after the other requests.",
-            exercised_by: "A `schedule` that ends with a request of that handler.",
-            source: "The scenario's own handler",
-        },
-    ],
+    properties: &[NO_NEW_ERRORS_INFO, SERIAL_INFO, ALL_OR_NOTHING_INFO, CHECK_INFO],
     build: |text, named, catalog| {
         let NoSettings {} = named.decode(text)?;
         Ok(checker(catalog, None))
@@ -133,14 +133,12 @@ impl Checker for Serial {
 
     /// A schedule with a crash tests `all_or_nothing` instead of the first two properties.
     fn configured_properties(&self) -> Option<&'static [PropertyInfo]> {
-        const ALL: &[PropertyInfo] = ENTRY.properties;
-        const CHECKED_HOLDS: &[PropertyInfo] = &[ALL[0], ALL[1], ALL[3]];
         let race = &self.catalog.blueprint()?.race;
         Some(match (race.schedule.as_ref()?.crash, race.settings.check) {
-            (None, None) => &ALL[..2],
-            (None, Some(_)) => CHECKED_HOLDS,
-            (Some(_), None) => &ALL[2..3],
-            (Some(_), Some(_)) => &ALL[2..],
+            (None, None) => &[NO_NEW_ERRORS_INFO, SERIAL_INFO],
+            (None, Some(_)) => &[NO_NEW_ERRORS_INFO, SERIAL_INFO, CHECK_INFO],
+            (Some(_), None) => &[ALL_OR_NOTHING_INFO],
+            (Some(_), Some(_)) => &[ALL_OR_NOTHING_INFO, CHECK_INFO],
         })
     }
 

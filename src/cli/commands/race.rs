@@ -21,6 +21,7 @@ use crate::{
         Format,
         prelude::*,
         support::{
+            divergence::ensure_repeatable,
             embedded,
             loading::scenario_files,
             overrides::Overrides,
@@ -169,7 +170,8 @@ fn load_and_race(
     for (case, cause) in std::mem::take(&mut result.findings) {
         let (plan, run) = record(environment, &bench, &case, catch)?;
         let mut finding = Finding::new(&bench, case, cause, run);
-        if arguments.test.is_some() {
+        // A page runs its schedule again. Random values from native code keep only the verdict equal.
+        if arguments.test.is_some() && ensure_repeatable(&plan, &finding.run).is_ok() {
             let file = path.with_file_name(format!("finding-{}.html", findings.len() + 1));
             let written = write_page(&file, &finding.html(&plan, arguments));
             finding.page = Some(written.map_err(|error| environment.usage_error(&error))?);
@@ -274,7 +276,7 @@ impl Finding {
         };
         let result = run.judgements.iter().find(shows_it).cloned();
         let is_warning =
-            cause.follows_crash && bench.system().race.settings.crashes == CrashFindings::Warn;
+            cause.follows_crash && bench.system().race.settings.crashes != CrashFindings::Fail;
         Self { case, cause, is_warning, run, result, page: None }
     }
 

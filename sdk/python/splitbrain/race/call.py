@@ -37,8 +37,8 @@ class Race:
     ) -> NoReturn:
         self._check_position(sys._getframe(1))
         named = _name(actors)
-        if crashes not in ("warn", "fail"):
-            reject(f'`crashes` is {crashes!r}, and must be "warn" or "fail"')
+        if crashes not in ("warn", "fail", "off"):
+            reject(f'`crashes` is {crashes!r}, and must be "warn", "fail" or "off"')
         settings = scenario.Settings(
             _texts("ignore", ignore), _texts("allow", allow), crashes, check is not None
         )

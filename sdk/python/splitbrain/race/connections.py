@@ -156,6 +156,8 @@ class Listener(database.Listener):
         self.sessions: dict[int, Session] = {}
         #: The execution that all threads work for.
         self.task: int | None = None
+        #: What stories show instead of a line, for a statement that is not the application's.
+        self.label: str | None = None
 
     def uncommitted_write(self) -> str | None:
         return next(filter(None, (one.uncommitted for one in self.sessions.values())), None)
@@ -174,7 +176,7 @@ class Listener(database.Listener):
             super().send(effect)
             return
 
-        effect["task"] = self.task
+        effect.update(task=self.task, place=self.label or effect["place"])
         data = bytes.fromhex(effect["data"])
         if number not in self.sessions:
             self.sessions[number] = Session(data)

@@ -16,17 +16,19 @@ from types import ModuleType
 from typing import Any
 
 from .. import isolation
-from . import checking, host, values
+from . import checking, host, plugin, values
 from .host import Host
 
 _SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
 #: The transports of httpx that lead to the application itself.
 _OWN_TRANSPORTS = re.compile("ASGI|WSGI|TestClient")
-#: The names of functions that read, wait or log, and of constructors and special methods.
+#: The names of mocks that read, wait, log or measure, and those of classes and special methods.
 _HARMLESS = re.compile(
-    r"_*(get|list|fetch|retrieve|read|find|load|lookup|search|is|has|can|exists|check|verify"
-    r"|validate|json|raise_for_status|now|utcnow|today|time|sleep|random|uuid4|log|debug|info"
-    r"|warning|error|exception|close)(_|$)|__|[A-Z]"
+    r"(^|\.)_*(get|list|fetch|retrieve|read|find|load|lookup|search|is|has|can|exists|verify"
+    r"|validate|random|log)(_\w*)?$"
+    r"|(^|\.)(json|raise_for_status|now|utcnow|today|time|sleep|uuid4|close|timing|__\w+)$"
+    r"|(^|\.)_*(?i:log|logger|logging|statsd|metrics|tracer)\."
+    r"|^[A-Z]\w*$"
 )
 
 _IS_REPORTING = ContextVar("is_reporting", default=False)
@@ -116,6 +118,12 @@ def _watch_httpx(module: ModuleType) -> None:
         kind._send_single_request = watched(kind._send_single_request)
 
 
+@functools.cache
+def _note_uncompared(name: str) -> None:
+    if "__" not in name:
+        plugin.write(f"{name}.mock", "")
+
+
 def _watch_mocks(module: ModuleType) -> None:
     count = module.CallableMixin._increment_mock_call
 
@@ -124,8 +132,10 @@ def _watch_mocks(module: ModuleType) -> None:
         with _outermost() as is_reported:
             name = host.item_name(mock._extract_mock_name()).removeprefix("mock.")
             # A spy lets the real function run.
-            is_harmless = _HARMLESS.match(name.rpartition(".")[2]) or mock._mock_wraps is not None
-            if is_reported and not is_harmless:
+            is_harmless = _HARMLESS.search(name) or mock._mock_wraps is not None
+            if is_reported and is_harmless:
+                _note_uncompared(name)
+            elif is_reported:
                 fields = values.plain({"args": args, "kwargs": kwargs})
                 named = fields["kwargs"]
                 shown = [*map(values.brief, fields["args"])]

@@ -7,26 +7,16 @@ loads the objects that it refers to, as a request does, and SQLAlchemy's session
 
 from __future__ import annotations
 
-import collections
 import concurrent.futures
-import contextlib
-import dis
-import functools
+import gc
 import itertools
 import sys
-import types
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
-from .. import sources
 from . import scenario
-from .host import reject
-
-#: The limits of the search for the objects of one actor, which goes breadth first.
-_DEPTH_MAX = 7
-_OBJECTS_MAX = 20_000
-#: The packages whose objects refer to no row that an actor uses.
-_OPAQUE = {"_pytest", "asyncio", "logging", "pluggy", "splitbrain", "sqlalchemy", "threading"}
+from .host import Host, reject
+from .references import columns, is_of_django, stored_objects
 
 #: Returns the result of a call, or of the awaitable that it has returned.
 Complete = Callable[[Any], Any]
@@ -50,82 +40,6 @@ def pending_write() -> str | None:
     return None
 
 
-def _attributes(value: object) -> Mapping[str, Any]:
-    """Reads no attribute, because that would evaluate a lazy object."""
-    with contextlib.suppress(AttributeError):
-        if type(found := object.__getattribute__(value, "__dict__")) is dict:
-            return found
-    return {}
-
-
-def _is_of_django(value: object) -> bool:
-    module = sys.modules.get("django.db.models.base")
-    return module is not None and issubclass(type(value), module.Model)
-
-
-def _columns(value: Any) -> list[str]:
-    """Returns the attributes of a stored object that are columns, and for any other value none."""
-    if _is_of_django(value) and not value._state.adding and value.pk is not None:
-        return [field.attname for field in value._meta.concrete_fields]
-    state = _attributes(value).get("_sa_instance_state")
-    return list(state.mapper.column_attrs.keys()) if state and state.key else []
-
-
-def _uses(code: types.CodeType) -> Iterator[tuple[str, str | None]]:
-    """Yields each use of a variable, with the attribute that it reads."""
-    for load, use in itertools.pairwise(dis.get_instructions(code)):
-        if load.opname in ("LOAD_DEREF", "LOAD_GLOBAL"):
-            yield load.argval, use.argval if use.opname == "LOAD_ATTR" else None
-    for constant in code.co_consts:
-        if isinstance(constant, types.CodeType):
-            yield from _uses(constant)
-
-
-def _variables(function: types.FunctionType, is_test: bool) -> Iterator[Any]:
-    """A test's `item.pk` or `token.key` is a constant of its request, and needs no load."""
-    yield from function.__defaults__ or ()
-    cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
-    for name, attribute in _uses(function.__code__):
-        with contextlib.suppress(ValueError):
-            value = cells[name].cell_contents if name in cells else function.__globals__.get(name)
-            if not (is_test and (columns := _columns(value)) and attribute in (*columns, "pk")):
-                yield value
-
-
-def _referents(value: Any, has_constants: bool) -> Iterator[Any]:
-    kind = type(value)
-    if kind is types.FunctionType:
-        if sources.is_project(value.__code__.co_filename):
-            yield from _variables(value, has_constants)
-        yield vars(value).get("__wrapped__")
-    elif kind is types.MethodType:
-        yield from (value.__self__, value.__func__)
-    elif kind is functools.partial:
-        yield from (value.func, *value.args, *value.keywords.values())
-    elif issubclass(kind, dict):
-        yield from dict.values(value)
-    elif issubclass(kind, list | tuple | set):
-        yield from value
-    elif kind is not types.ModuleType and kind.__module__.partition(".")[0] not in _OPAQUE:
-        yield from _attributes(value).values()
-
-
-def _stored_objects(function: object, has_constants: bool) -> list[Any]:
-    found = []
-    seen = {id(function)}
-    pending = collections.deque([(function, 0)])
-    while pending and len(seen) < _OBJECTS_MAX:
-        value, depth = pending.popleft()
-        if _columns(value):
-            found.append(value)
-        elif depth < _DEPTH_MAX:
-            for referent in _referents(value, has_constants):
-                if id(referent) not in seen:
-                    seen.add(id(referent))
-                    pending.append((referent, depth + 1))
-    return found
-
-
 class _DjangoObject:
     def __init__(self, instance: Any) -> None:
         self._instance = instance
@@ -136,7 +50,7 @@ class _DjangoObject:
 
     def _row(self) -> dict[str, Any] | None:
         rows = type(self._instance)._base_manager.filter(pk=self._instance.pk).order_by()
-        return next(iter(rows.values(*_columns(self._instance))), None)
+        return next(iter(rows.values(*columns(self._instance))), None)
 
     def reload(self, _complete: Complete) -> bool:
         """Takes only what other actors have changed, so the test's unsaved assignments stay."""
@@ -178,24 +92,23 @@ class Loaded:
     """The objects of mappers at the call of `race`."""
 
     def __init__(self, actors: Mapping[str, object], check: object) -> None:
-        self._used = {name: _stored_objects(actor, True) for name, actor in actors.items()}
-        self._used[scenario.CHECK] = _stored_objects(check, False)
-        unique = {id(one): one for found in self._used.values() for one in found}
-        self._loaders = {
-            key: _DjangoObject(one) if _is_of_django(one) else _AlchemyObject(one)
-            for key, one in unique.items()
-        }
-        #: The objects of SQLAlchemy that have the values of the fixtures in this fork.
-        self._stale: list[Any] = []
-
         # A detached object cannot load even its key.
         for session in itertools.filterfalse(_is_async, _sessions()):
-            was_in_transaction = session.in_transaction()
-            for instance in list(session):
-                if (state := instance._sa_instance_state).expired:
-                    session.get(type(instance), state.identity)
-            if not was_in_transaction:
-                _commit_without_expiry(session)
+            _load_expired(session)
+
+        self._used = {
+            name: stored_objects(actor, skips_identifiers=True) for name, actor in actors.items()
+        }
+        self._used[scenario.CHECK] = stored_objects(check, skips_identifiers=False)
+        unique = {id(one): one for found in self._used.values() for one in found}
+        self._loaders = {
+            key: _DjangoObject(one) if is_of_django(one) else _AlchemyObject(one)
+            for key, one in unique.items()
+        }
+        #: The objects that have the values of the fixtures in this fork.
+        self._stale: list[Any] = []
+        if "django.db.models" in sys.modules:
+            self._watch_django(sys.modules["django.db.models"].Model)
 
     def reload(self, name: str, complete: Complete) -> bool:
         """Prepares a fork for a handler. Returns False if one of its rows has been deleted."""
@@ -205,20 +118,41 @@ class Loaded:
                 # `expunge` would cascade to the objects that are used.
                 session._expunge_states([instance._sa_instance_state])
                 self._watch(instance)
-        for instance in itertools.filterfalse(_is_of_django, used.values()):
+        for instance in itertools.filterfalse(is_of_django, used.values()):
             if instance._sa_instance_state.detached:
                 self._watch(instance)
 
-        # A missing row must not keep the others from loading.
-        results = [self._loaders[key].reload(complete) for key in used]
-        return all(results)
+        all_exist = True
+        for key, instance in used.items():
+            Host.own.listener.label = f"loading the fixture's {type(instance).__name__}"
+            all_exist &= self._loaders[key].reload(complete)
+            if is_of_django(instance):
+                self._forget(instance)
+        Host.own.listener.label = None
+        return all_exist
+
+    def _watch_django(self, model: Any) -> None:
+        """Refuses to save an object that the search has missed, unless it has been loaded again."""
+        instances = (one for one in gc.get_objects() if issubclass(type(one), model))
+        self._stale += [one for one in instances if "_state" in vars(one) and columns(one)]
+        refresh, save = model.refresh_from_db, model.save_base
+
+        def refresh_from_db(instance: Any, *arguments: Any, **options: Any) -> None:
+            self._forget(instance)
+            refresh(instance, *arguments, **options)
+
+        def save_base(instance: Any, *arguments: Any, **options: Any) -> None:
+            self._check_change(instance)
+            save(instance, *arguments, **options)
+
+        model.refresh_from_db, model.save_base = refresh_from_db, save_base
 
     def _watch(self, instance: Any) -> None:
         """Refuses a change of a detached object, unless it has been loaded again."""
         event = sys.modules["sqlalchemy.event"]
         if all(type(one) is not type(instance) for one in self._stale):
             event.listen(type(instance), "refresh", self._forget)
-            for column in _columns(instance):
+            for column in columns(instance):
                 event.listen(getattr(type(instance), column), "set", self._check_change)
         self._stale.append(instance)
 
@@ -230,7 +164,14 @@ class Loaded:
             _refuse_stale(f"changes a fixture's {type(instance).__name__}")
 
 
-def _commit_without_expiry(session: Any) -> None:
+def _load_expired(session: Any) -> None:
+    was_in_transaction = session.in_transaction()
+    for instance in list(session):
+        if (state := instance._sa_instance_state).expired:
+            session.get(type(instance), state.identity)
+    if was_in_transaction:
+        return
+
     expires = session.expire_on_commit
     session.expire_on_commit = False
     session.commit()
@@ -239,7 +180,7 @@ def _commit_without_expiry(session: Any) -> None:
 
 def _refuse_stale(predicate: str) -> None:
     reject(
-        f"an actor {predicate}. That object belongs to no session, because its old values would "
+        f"an actor {predicate}. That object has old values, which would "
         "hide a lost update: pass its id, and load it in the actor"
     )
 

@@ -1,6 +1,7 @@
 """The files that this program exchanges with the plugin in the user's pytest.
 
-test.json ──▶ which test to run        race.ron · call.json · runs.json · stop.json ◀──
+It reads the test from `test.json`. It writes the scenario to `race.ron`, the lost threads to
+`call.json`, its progress to `runs.json`, and an empty `NAME.mock` for each mock that is no effect.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ from typing import Any
 
 #: Further leaves, and longer texts and names, are compared by their digest.
 _LEAVES_MAX = 200
-_TEXT_LENGTH_MAX = 200
+_TEXT_LENGTH_MAX = 1000
 _NAME_LENGTH_MAX = 60
 _DEPTH_MAX = 12
 _PRINTABLE = (datetime.date, datetime.time, datetime.timedelta, decimal.Decimal, uuid.UUID)
@@ -94,10 +94,12 @@ def segments(url: str | None) -> list[str] | None:
 
 
 def _shortened(text: str, length_max: int) -> str:
-    if len(text) <= length_max:
+    """The length is in bytes."""
+    data = text.encode(errors="replace")
+    if len(data) <= length_max:
         return text
-    digest = hashlib.sha256(text.encode(errors="replace")).hexdigest()[:12]
-    return f"{text[: length_max - len(digest) - 1]}#{digest}"
+    digest = hashlib.sha256(data).hexdigest()[:12]
+    return f"{data[: length_max - len(digest) - 1].decode(errors='ignore')}#{digest}"
 
 
 def _walk(name: str, data: Any) -> Iterator[tuple[str, Any]]:

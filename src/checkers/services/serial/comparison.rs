@@ -4,40 +4,27 @@
 //!   Outcome ──drop the ignored──▶ mask the generated ──▶ a multiset of items ──▶ Difference
 //! ```
 //!
-//! A value is masked by experiment, and never by its type: a column is generated if it differs
-//! between two serial runs of the same requests that have other seeds, times and sequence values.
-//! So a lost `due = due + 7 days` shows, while ids, tokens and the current time do not.
-//!
-//! A masked value still counts if it is NULL, if its row had it at the start, or if it is a foreign
-//! key, which stands for the contents of the row that it names. For one in an answer or an effect,
-//! it counts whether a row stores it.
-//!
 //! A cache may lose any entry, so only an entry that the reference does not have is a difference.
 //!
 //! A model's call carries all fields of its handler, including those that only hold what it has read.
 //! So only some fields of its effects count. A program chooses the fields of its calls, and all count.
 
+mod masks;
+
 use super::outcome::{Execution, Outcome, Role, Values, WrittenRow};
 use crate::{
-    base::{digest::hash_text, order::Order as _, symbol::Symbol, text::plural::plural},
+    base::{order::Order as _, symbol::Symbol, text::plural::plural},
     blueprint::{Blueprint, events::EventKind},
     checkers::prelude::*,
     sql::ColumnReference,
     vocabulary::sentences::describe_event,
 };
+use masks::{MASK, shown};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Django writes these tables on the side of many requests.
 pub(crate) const IGNORED_BY_DEFAULT: [&str; 2] = ["django_session", "django_admin_log"];
 
-/// Stands for a generated value.
-const MASK: &str = "…";
-/// Stands for a generated value in an answer or an effect that a row has too.
-const STORED_MASK: &str = "…stored";
-/// A shorter generated value, such as an id, may equal that of some row by chance.
-const UNIQUE_CHARS_MIN: usize = 6;
-/// The number of foreign keys that are followed from one row. It ends a cycle.
-const REFERENCE_DEPTH_MAX: u32 = 3;
 /// The number of values that a description gives of a row, and the length of each.
 const VALUES_SHOWN_MAX: usize = 4;
 const VALUE_CHARS_MAX: usize = 40;
@@ -48,6 +35,8 @@ pub(crate) struct Comparison<'a> {
     references: Vec<ColumnReference>,
     /// Names such as `orders.id`.
     pub(crate) masked: BTreeSet<String>,
+    /// Those of them whose values are no times, or differ even in their dates.
+    undated: BTreeSet<String>,
     /// The names that are ignored besides those of the scenario.
     ignored: BTreeSet<String>,
     /// The entries of a cache whose keys are not generated, once some masks are known.
@@ -112,7 +101,14 @@ impl<'a> Comparison<'a> {
         let schemas = system.tables.iter().filter_map(|database| database.schema.as_deref());
         let references = schemas.flat_map(crate::sql::Schema::column_references).collect();
         let ignored = IGNORED_BY_DEFAULT.map(str::to_owned).into_iter().collect();
-        Self { system, references, masked: BTreeSet::new(), ignored, stable_entries: None }
+        Self {
+            system,
+            references,
+            masked: BTreeSet::new(),
+            undated: BTreeSet::new(),
+            ignored,
+            stable_entries: None,
+        }
     }
 
     /// Ignores the columns and fields that only one of two versions of a system has.
@@ -128,43 +124,6 @@ impl<'a> Comparison<'a> {
             let unshared =
                 other.get(source).into_iter().flat_map(|it| it.symmetric_difference(own));
             self.ignored.extend(unshared.map(|field| format!("{source}.{field}")));
-        }
-    }
-
-    /// Masks the values that differ between a serial run and its shifted repetition.
-    pub(crate) fn learn_masks(&mut self, run: &Outcome, shifted: &Outcome) {
-        // A request that names a generated id takes another path, and then everything differs.
-        let [answers, shifted_answers] = [run, shifted].map(|outcome| {
-            let requests = outcome.executions.iter().filter(|it| it.role == Role::Request);
-            requests.map(Execution::answer).collect::<Vec<_>>()
-        });
-        if answers != shifted_answers {
-            return;
-        }
-
-        let stable = run.entries.keys().filter(|key| shifted.entries.contains_key(*key));
-        self.stable_entries.get_or_insert_default().extend(stable);
-
-        let masked = std::mem::take(&mut self.masked);
-        let [one, other] = [run, shifted].map(|outcome| {
-            let mut counts = BTreeMap::<&str, usize>::new();
-            let mut values = BTreeMap::<(&str, String), Vec<String>>::new();
-            for item in self.all_items(outcome) {
-                *counts.entry(item.source).or_default() += item.signals.len();
-                for (field, value) in item.values.into_iter().flatten() {
-                    values.entry((item.source, field)).or_default().push(value);
-                }
-            }
-            values.values_mut().for_each(|column| column.order());
-            (counts, values)
-        });
-        self.masked = masked;
-
-        for key @ (source, field) in one.1.keys().chain(other.1.keys()) {
-            // With other numbers of writes, any column would differ.
-            if one.0.get(source) == other.0.get(source) && one.1.get(key) != other.1.get(key) {
-                self.masked.insert(format!("{source}.{field}"));
-            }
         }
     }
 
@@ -310,10 +269,7 @@ impl<'a> Comparison<'a> {
                     let [found, expected] =
                         [found, expected].map(|values| match values.get(field) {
                             None => "NULL".to_owned(),
-                            Some(value) if value == MASK => "a generated value".to_owned(),
-                            Some(value) if value == STORED_MASK => "a stored value".to_owned(),
-                            Some(value) if value.starts_with(MASK) => "a new row".to_owned(),
-                            Some(value) => clipped(value),
+                            Some(value) => shown(value),
                         });
                     match found == expected {
                         true => format!("{field} has another value"),
@@ -331,9 +287,14 @@ impl<'a> Comparison<'a> {
     /// Describes a row or an effect that the outcome, whose items are `all`, has too often or too seldom.
     fn miscounted(item: &Item<'_>, all: &[Item<'_>], expected: usize) -> Difference {
         let equal: Vec<&Item<'_>> = all.iter().filter(|it| it.equals(item)).collect();
-        let values = item.values.iter().flatten().filter(|(_, value)| !value.starts_with(MASK));
-        let values =
-            || values.clone().take(VALUES_SHOWN_MAX).map(|(name, value)| (name, clipped(value)));
+        let values = item.values.iter().flatten().filter(|(_, value)| *value != MASK);
+        let values = || {
+            values
+                .clone()
+                .filter(|(_, value)| !masks::is_time(value))
+                .take(VALUES_SHOWN_MAX)
+                .map(|(name, value)| (name, shown(value)))
+        };
         let source = item.source;
         let text = match item.kind {
             Kind::Effect => {
@@ -393,26 +354,13 @@ impl<'a> Comparison<'a> {
         let entries = entries.map(|it| (it.name, Kind::Entry, &it.values, &it.signal));
         for (source, kind, unmasked, signal) in effects.chain(reads).chain(entries) {
             let mut values = self.comparable(outcome, source, unmasked, None, 0);
-            for (field, value) in values.iter_mut().filter(|(_, value)| *value == MASK) {
-                if self.is_stored(outcome, &unmasked[field]) {
-                    STORED_MASK.clone_into(value);
-                }
-            }
+            self.mark_stored(outcome, unmasked, &mut values);
             let values = Some(values);
             let signals = std::slice::from_ref(signal);
             items.push(Item { source, kind, values, first: None, unmasked, signals });
         }
         items.retain(|item| !self.is_ignored(item.source));
         items
-    }
-
-    /// A model's fields include the times that it has read, which a later request overwrites.
-    fn is_stored(&self, outcome: &Outcome, value: &String) -> bool {
-        let rows = outcome.rows.iter().filter(|((table, _), _)| !self.is_ignored(table));
-        let mut stored = rows.flat_map(|(_, row)| row.last.iter().flat_map(Values::values));
-        self.system.code.has_program()
-            && UNIQUE_CHARS_MIN <= value.len()
-            && stored.any(|own| own == value)
     }
 
     /// Drops the ignored values, and masks the generated ones. `depth` counts the foreign keys that
@@ -441,33 +389,6 @@ impl<'a> Comparison<'a> {
             comparable.insert(field.clone(), value);
         }
         comparable
-    }
-
-    fn mask(
-        &self,
-        outcome: &Outcome,
-        table: &str,
-        column: &str,
-        value: &String,
-        depth: u32,
-    ) -> String {
-        let mut references = self.references.iter().filter(|_| depth < REFERENCE_DEPTH_MAX);
-        let Some(reference) =
-            references.find(|it| (it.table.as_str(), it.column.as_str()) == (table, column))
-        else {
-            return MASK.to_owned();
-        };
-        let parent = reference.parent.as_str();
-        let rows =
-            outcome.rows.iter().filter(|((table, _), row)| *table == parent && row.first.is_none());
-        let mut new_rows = rows.filter_map(|(_, row)| row.last.as_ref());
-        match new_rows.find(|row| row.get(reference.parent_column.as_str()) == Some(value)) {
-            Some(row) => {
-                let contents = self.comparable(outcome, parent, row, None, depth + 1);
-                format!("{MASK}{:x}", hash_text(&format!("{contents:?}")))
-            }
-            None => value.clone(),
-        }
     }
 }
 

@@ -246,19 +246,30 @@ impl<'a> Judge<'a, '_> {
             let mut executions = reference.executions.iter();
             executions.any(|own| own.handler == request.handler && own.answer() == Some(answer))
         };
-        match answer.kind {
-            EventKind::Succeeded => self.is_turned_away(request),
-            _ => Ok(!self.is_in_a_full_order(&gives_it)?),
+        if answer.kind == EventKind::Succeeded {
+            return self.is_turned_away(request);
         }
+        if !self.is_in_a_full_order(&gives_it)? {
+            return Ok(true);
+        }
+
+        // A program may give one status for a busy lock, and for a limit that only three reach.
+        let may_be_busy = 0 < actor && self.is_idle_program(request);
+        Ok(may_be_busy
+            && !gives_it(&*self.reference(&[0, actor], false)?)
+            && !gives_it(&*self.reference(&[actor, 0], false)?))
+    }
+
+    fn is_idle_program(&self, request: &Execution) -> bool {
+        self.system.runs_in_program(request.handler)
+            && !request.request.is_some_and(|it| self.comparison.has_changes(self.outcome, it))
     }
 
     /// Returns whether a program's request has changed nothing, although it does in a serial order,
     /// and has said so: no serial order gives its answer.
     fn is_turned_away(&mut self, request: &Execution) -> Result<bool, String> {
         let number = request.request.expect("it answers a client");
-        if !self.system.runs_in_program(request.handler)
-            || self.comparison.has_changes(self.outcome, number)
-        {
+        if !self.is_idle_program(request) {
             return Ok(false);
         }
 

@@ -2,9 +2,11 @@
 
 import contextlib
 import sqlite3
+import ssl
 import subprocess
 import threading
 import time
+from datetime import timedelta
 from unittest import mock
 
 import pytest
@@ -13,6 +15,8 @@ from django.core import mail
 from django.core.cache import cache
 from django.db import connection, transaction
 from django.db.models import F
+from django.http import HttpResponse
+from django.utils.timezone import now
 from library.models import Card, Link, Tag
 
 from pytest_splitbrain import Violation
@@ -63,7 +67,7 @@ def test_an_exception_that_counts(race, card):
 
 
 def test_a_token_that_is_generated_twice(race, client, card):
-    """Violation | body.token is a generated value instead of a stored value"""
+    """Violation | body.link is a generated value instead of a stored value"""
     race(lambda: client.post("/token/"))
 
 
@@ -86,6 +90,29 @@ def test_a_lock_of_one_process(race, card):
 def test_an_object_of_a_fixture(race, card):
     """Violation | points is 1 instead of 2"""
     race(card.award)
+
+
+def test_a_column_of_a_fixture(race, card):
+    """Violation | points is 1 instead of 2 | [loading the fixture's Card]"""
+    race(lambda: Card.objects.filter(pk=card.pk).update(points=card.points + 1))
+
+
+def test_a_renewal_from_now(race, card):
+    """Violation | due is a time on 2026-01-08 instead of a time on 2026-01-15"""
+    Card.objects.update(due=None)
+    race(lambda: Card.objects.update(due=(Card.objects.get().due or now()) + timedelta(days=7)))
+
+
+def test_salts_of_bcrypt(race, card):
+    """Violation | points is 1 instead of 2 | report file://"""
+    import bcrypt
+
+    race(lambda: award() or Card.objects.update(token=bcrypt.hashpw(b"a", bcrypt.gensalt(4)).hex()))
+
+
+def test_random_values_of_native_code(race, card):
+    """Violation | points is 1 instead of 2 | report none"""
+    race(lambda: award() or Card.objects.update(token=ssl.RAND_bytes(8).hex()))
 
 
 def test_slow_and_monotonous_work(race, card):
@@ -199,6 +226,19 @@ def test_a_lock_in_the_cache(race, card, waits):
     race(locked, crashes="fail")
 
 
+def test_one_status_for_a_lock_and_a_limit(race, card):
+    """passed | excused actor.locked (409)"""
+
+    def locked():
+        if not cache.add("lock", 1):
+            return HttpResponse(status=409)
+        count = Card.objects.filter(points__lt=2).update(points=F("points") + 1)
+        cache.delete("lock")
+        return HttpResponse(status=200 if count else 409)
+
+    race(locked, crashes="off")
+
+
 def test_a_lock_that_is_read_first(race, card):
     """Violation | cache.get('done') → None"""
 
@@ -229,9 +269,9 @@ def test_a_second_mail(race, card):
 
 
 def test_a_second_call_of_a_mock(race, card):
-    """Violation | called gateway.charge(5) | ignore=["mock.gateway.charge"]"""
+    """Violation | called gateway.Charge(5) | ["mock.gateway.Charge"] | gateway.Charge.json"""
     gateway = mock.Mock(name="gateway")
-    race(once(lambda: gateway.charge(5).json()))
+    race(once(lambda: gateway.Charge(5).json()))
 
 
 @pytest.fixture
@@ -382,6 +422,12 @@ def test_a_result_instead_of_a_function(race, card):
 def test_an_unknown_name(race, card):
     """SetupError | library_card.points"""
     race(award, ignore=['library_card."pionts'])
+
+
+def test_a_hidden_object_of_a_fixture(race, card):
+    """SetupError | changes a fixture's Card"""
+    cards = iter([card])
+    race(lambda: next(cards).award())
 
 
 def test_sqlite(race):

@@ -35,7 +35,7 @@ def token(request):
     if not card.token:
         card.token = secrets.token_hex(8)
         card.save()
-    return JsonResponse({"token": card.token})
+    return JsonResponse({"link": f"/cards/{card.token}"})
 
 
 def tag(request):
