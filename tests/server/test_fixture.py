@@ -139,7 +139,7 @@ def test_a_machine_that_cannot_race_says_what_it_lacks(run, shop, environment):
         shop
     )
 
-    edit(shop / "test_shop.py", ("def test_", "import sys; sys.platform = 'darwin'\ndef test_"))
+    edit(shop / "test_shop.py", ("def test_", "import sys; sys.platform = 'freebsd14'\ndef test_"))
     assert "SetupError: `race` needs Linux" in run(shop)
 
 

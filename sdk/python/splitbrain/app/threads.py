@@ -132,6 +132,8 @@ def _start(thread: Any, ident: int | None = None) -> None:
 def start_again(thread: Any, ident: int) -> None:
     """Runs a thread from its beginning, after a fork has ended it."""
     thread._started.clear()
+    if isinstance(getattr(thread, "_context", None), contextvars.Context):
+        thread._context = thread._context.copy()  # The original still counts as entered.
     _start(thread, ident)
 
 

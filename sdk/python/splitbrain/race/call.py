@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import contextlib
 import functools
 import gc
 import inspect
@@ -48,7 +49,9 @@ class Race:
         SCHEDULER.park(deadline_after(0.001))
         _check_database()
         if plugin.TEST["has_django"]:
-            django_project._warm_up()
+            # A test that needs a broken URL or middleware meets the error itself.
+            with contextlib.suppress(Exception):
+                django_project._warm_up()
         loaded = objects.Loaded(named, check)
         jobs = tasks.name_jobs()
         drivers.Databases.is_final = True

@@ -67,6 +67,7 @@ def _send(application: Any, name: str, args: Any = None, kwargs: Any = None, **o
     if options.get("chord") or name.startswith("celery.chord"):
         reject(f"the task {name} is part of a chord, which is not simulated: mock that call")
 
+    task = application.tasks[name]
     as_list = import_module("celery.utils.functional").maybe_list
     request = {
         "id": task_id,
@@ -80,9 +81,9 @@ def _send(application: Any, name: str, args: Any = None, kwargs: Any = None, **o
     message = import_module("kombu.serialization").dumps((args, kwargs, request), serializer)
     number = next(one for one in itertools.count(1) if not os.path.exists(_message_file(one)))
     with os.fdopen(os.open(_message_file(number), os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
-        pickle.dump((_applications.index(application), name, message), file)
+        pickle.dump((_applications.index(application), task.__module__, name, message), file)
 
-    is_late = bool(application.tasks[name].acks_late)
+    is_late = bool(task.acks_late)
     job = _jobs.get((name, is_late), _jobs[None, is_late])
     delay = min(celery_tasks.delay_of(application, options) or 0, _DELAY_MAX)
     # No comparison counts the field `token`.
@@ -96,8 +97,9 @@ def _message_file(number: int) -> str:
 
 def run(job: Context) -> None:
     with os.fdopen(os.open(_message_file(job.fields["token"]), os.O_RDONLY), "rb") as file:
-        index, name, (kind, encoding, data) = pickle.load(file)
+        index, module, name, (kind, encoding, data) = pickle.load(file)
     args, kwargs, request = import_module("kombu.serialization").loads(data, kind, encoding, [kind])
+    import_module(module)  # An actor may have been the first to import it.
     request.update(hostname=job.instance, delivery_info={})
     error = celery_tasks.trace(_applications[index].tasks[name], args or (), kwargs or {}, request)
     if error is not None:
@@ -105,6 +107,8 @@ def run(job: Context) -> None:
 
 
 def _replace_broker(module: ModuleType) -> None:
+    if Host.observed is not None:
+        reject("Celery is first imported by an actor: import your tasks at the top of the test")
     module.Celery.send_task = _send
 
 

@@ -7,6 +7,7 @@ import subprocess
 import threading
 import time
 from datetime import timedelta
+from importlib import import_module
 from unittest import mock
 
 import pytest
@@ -321,6 +322,11 @@ def test_a_task_on_commit(race, tasks):
 def test_a_task_that_retries(race, tasks):
     """passed"""
     race(creating(tasks.publish_patiently.delay))
+
+
+def test_celery_that_only_an_actor_imports(race, card):
+    """SetupError | import your tasks"""
+    race(lambda: import_module("library.tasks").award.delay())
 
 
 def test_tasks_in_a_chain(race, tasks, card):
