@@ -140,7 +140,8 @@ pub(crate) trait Database {
     /// Only `release` may follow this.
     fn seal(&mut self) -> Result<Arc<dyn Template>, Failure>;
 
-    /// Frees the cluster for another run. `DISCARD ALL` makes the `reusable` backends like new ones.
+    /// Frees the cluster for another run. The `reusable` backends have no uncommitted write, and
+    /// `ROLLBACK` and `DISCARD ALL` make them like new ones.
     fn release(&mut self, reusable: &[Backend]);
 }
 

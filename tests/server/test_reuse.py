@@ -75,23 +75,42 @@ import psycopg
 @app.handler("web.work")
 def work(ctx):
     reader, writer = (psycopg.connect(app.database_url(), autocommit=True) for _ in range(2))
+    {first}
     reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
     writer.execute("UPDATE wide SET id = id WHERE id = 1")
     last = psycopg.connect(app.database_url(), autocommit=True)
     reader.execute("COMMIT")
-    last.execute("UPDATE wide SET id = id WHERE id = 2 RETURNING ctid")
+    {meanwhile}
+    last.execute("UPDATE wide SET id = id WHERE id = 2 + sign(0) RETURNING ctid; COMMIT")
 
 app.main()
 """
+#: A new backend takes another snapshot to look `sign` up, and an old one has it in its cache.
+LOOKUP = """last.execute("UPDATE wide SET id = id WHERE false")
+    last.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT")
+    writer.execute("INSERT INTO parent VALUES (1, 1)")"""
 
 
-def test_an_old_and_a_new_backend_prune_a_page_alike(splitbrain: Simulator) -> None:
+@pytest.mark.parametrize(
+    ("first", "meanwhile"),
+    [
+        ("", LOOKUP),
+        ('for _ in range(300): reader.execute("")', LOOKUP),
+        ('reader.execute("SELECT 1 AS index")', ""),
+    ],
+    ids=["held_horizon", "moved_horizon", "released_horizon"],
+)
+def test_an_old_and_a_new_backend_prune_a_page_alike(
+    splitbrain: Simulator, first: str, meanwhile: str
+) -> None:
     wide = "CREATE TABLE wide AS SELECT id, repeat('x', 700) FROM generate_series(1, 30) id"
     splitbrain.write("history.sql", "CREATE TABLE parent (id int, n int)")
     splitbrain.write("more.sql", wide)
     splitbrain.write("s.ron", SCENARIO.replace("clients: 3", "clients: 1"))
-    report = splitbrain.sweep("s.ron", "-n", 4, program=splitbrain.write("sim.py", PRUNING))
-    assert (report["counts"]["twice"], report["failures"]) == (4, [])
+    splitbrain.write("sim.py", PRUNING.format(first=first, meanwhile=meanwhile))
+    # Seed 64 follows several others on its backends, and is rerun on new ones.
+    report = splitbrain.sweep("s.ron", "--start", 57, "-n", 8, "-j", 1, program="sim.py")
+    assert (report["counts"]["twice"], report["failures"]) == (5, [])
 
 
 def test_only_the_first_failure_of_a_kind_is_rerun(splitbrain: Simulator) -> None:

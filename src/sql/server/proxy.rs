@@ -10,6 +10,7 @@
 //! finds a deadlock at once; the proxy holds its outcome back until the host's timer has passed.
 
 mod clients;
+mod horizon;
 mod notifications;
 mod timeouts;
 
@@ -27,6 +28,7 @@ use crate::{
     base::model_version::ModelVersion,
     sql::{Error, Outcome},
 };
+use horizon::Horizon;
 use std::collections::BTreeMap;
 
 /// Nothing else runs beside our own queries, so any wait would last for ever. A policy that still
@@ -68,6 +70,7 @@ pub(crate) struct Proxy {
     pub(super) holds_commits: bool,
     /// The connection for our own queries.
     control: Option<Backend>,
+    horizon: Horizon,
     connections: BTreeMap<ConnectionId, Connection>,
     /// Backends that clients have left. Starting one costs more than a short run.
     spare: Vec<Connection>,
@@ -98,6 +101,7 @@ impl Proxy {
             version,
             holds_commits: false,
             control: None,
+            horizon: Horizon::BeforeFirstRequest,
             connections: BTreeMap::new(),
             spare: Vec::new(),
             reuses_backends: true,
@@ -214,8 +218,9 @@ impl Proxy {
         now: i64,
     ) -> Result<Option<Answer>, Failure> {
         assert!(!self.is_waiting(id), "a waiting connection sends nothing");
-        if ModelVersion::V4 <= self.version
-            && messages.iter().filter_map(Message::sql).any(|sql| has_lasting_setting(&sql))
+        let statements: Vec<String> = messages.iter().filter_map(Message::sql).collect();
+        self.move_horizon(&statements)?;
+        if ModelVersion::V4 <= self.version && statements.iter().any(|sql| has_lasting_setting(sql))
         {
             self.reuses_backends = false;
             self.close_spare()?;
@@ -436,13 +441,17 @@ impl Proxy {
         Ok(answer)
     }
 
+    fn connect_observer(&mut self, parameters: Parameters) -> Result<Backend, Failure> {
+        let (backend, greeting) = self.database.connect(Role::Observer, &parameters)?;
+        backend.ok_or_else(|| refused(&greeting))
+    }
+
     /// Sends messages on the control connection.
     pub(super) fn control(&mut self, messages: &[Message]) -> Result<Answer, Failure> {
         if self.control.is_none() {
             let parameters =
                 CONTROL_PARAMETERS.map(|(name, value)| (name.to_owned(), value.to_owned()));
-            let (backend, greeting) = self.database.connect(Role::Observer, &parameters.into())?;
-            let backend = backend.ok_or_else(|| refused(&greeting))?;
+            let backend = self.connect_observer(parameters.into())?;
             self.exchange(backend, &[Message::query("SELECT setseed(0)")])?;
             self.control = Some(backend);
         }
@@ -477,7 +486,8 @@ impl Proxy {
 impl Drop for Proxy {
     fn drop(&mut self) {
         let idle = self.connections.values().chain(&self.spare).filter(|it| it.is_idle());
-        let backends: Vec<Backend> = idle.map(|it| it.backend).chain(self.control).collect();
+        let own = self.control.into_iter().chain(self.horizon.backend());
+        let backends: Vec<Backend> = idle.map(|it| it.backend).chain(own).collect();
         let are_reusable = self.keeps_backends && self.reuses_backends;
         self.database.release(if are_reusable { &backends } else { &[] });
     }

@@ -1,4 +1,4 @@
-"""Sends random statements to history.sql. Their answers show all that an earlier run could leave."""
+"""Sends random statements to history.sql. Their answers show all that earlier runs left."""
 
 from splitbrain import app
 
@@ -58,6 +58,7 @@ LASTING = [
     "TRUNCATE scratch",
     "ALTER TABLE child ADD COLUMN extra int DEFAULT 1",
     "CREATE INDEX ON parent (n)",
+    "CREATE INDEX CONCURRENTLY ON scratch (n)",
     "REFRESH MATERIALIZED VIEW total",
     "CREATE TEMPORARY TABLE temporary (id int PRIMARY KEY)",
     "SELECT lo_create({k})",

@@ -152,7 +152,7 @@ impl WorkingCopy {
 
         // Without a temporary table, which changes a catalog, this writes nothing.
         while let Some(session) = self.used.pop() {
-            server.execute_on(session.backend, &["DISCARD ALL"])?;
+            server.execute_on(session.backend, &["ROLLBACK", "DISCARD ALL"])?;
             self.idle.push(session);
         }
 
