@@ -146,3 +146,29 @@ def test_a_machine_that_cannot_race_says_what_it_lacks(run, shop, environment):
 def test_a_project_on_sqlite_is_refused(run, shop):
     edit(shop / "shop/settings.py", ("backends.postgresql", "backends.sqlite3"))
     assert "SetupError: the test uses SQLite" in run(shop)
+
+
+@pytest.mark.parametrize(
+    ("stock", "schedule", "difference"),
+    [
+        ("last_item", "1,2@actor.checkout:1:24", "num_allocated is 2 instead of 1"),
+        ("in_stock", "1,2@actor.checkout:1:6", "num_applications is 1 instead of 2"),
+        ("in_stock", "1,3@actor.checkout:1:24", "quantity is 2 instead of 1"),
+        ("in_stock", "1,4@actor.checkout:1:24", "num_orders is 0 instead of 1"),
+        ("in_stock", "3,3@actor.add:1:31", "quantity is 2 instead of 3"),
+        ("in_stock", "1,3@actor.checkout:1:51", "fails (TransactionManagementError, 23505)"),
+    ],
+)
+def test_a_race_of_oscar_ends_at_serializable(run, stock, schedule, difference):
+    """The whole search takes minutes, so these are the schedules that it reports."""
+    options = (
+        RACING / "oscar_shop",
+        "-p",
+        "pytest_splitbrain",
+        f"--splitbrain-schedule={schedule}",
+    )
+    assert difference in run(*options, f"cases.py::test_read_committed[{stock}]")
+    output = run(*options, f"cases.py::test_serializable[{stock}]")
+    assert "1 schedule in" in output
+    assert "VIOLATED serial" not in output
+    assert re.search("set-up.* came from the cache", output)

@@ -16,7 +16,7 @@ def main() -> None:
 
     assert wire.WIRE is not None, "splitbrain starts this program"
     if os.path.exists(relay.ADDRESS):
-        relay.serve(wire.WIRE, iter(wire.WIRE))
+        relay.serve(wire.WIRE)
     else:
         from splitbrain.race import program
 

@@ -1,16 +1,15 @@
-"""The first process of the program. Its set-up is the test, and afterwards it is a relay."""
+"""The first process of the program. Its set-up is the test, and it takes no part in any run."""
 
 from __future__ import annotations
 
 import contextlib
 import ctypes
-import itertools
 import os
 from collections.abc import Iterator
 from typing import Any, NoReturn
 
 from .. import wire
-from ..app import containment, files, server
+from ..app import containment, server
 from ..app.handlers import REGISTRY
 from . import caches, drivers, effects, plugin, relay, runner, tasks
 from .host import Host
@@ -29,17 +28,11 @@ def serve(connection: wire.Wire) -> NoReturn:
 
     # The frozen test outlives its parent. This process adopts it, so that its time is accounted.
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-    server.serve(connection, _events_of_setup(connection), Host)
+    server.serve(connection, _events(connection), Host)
 
 
-def _events_of_setup(connection: wire.Wire) -> Iterator[dict[str, Any]]:
-    """Yields the events up to the first run, and relays all others."""
-    events = iter(connection)
-    for event in events:
-        if event["on"] == "boot" and event["run"] != files.SETUP_RUN:
-            relay.serve(connection, itertools.chain([event], events))
-            break
-        yield event
-
+def _events(connection: wire.Wire) -> Iterator[dict[str, Any]]:
+    """Yields the events of the set-up, and ends the frozen test when the command ends."""
+    yield from connection
     with contextlib.suppress(OSError, ValueError):
         os.waitpid(int(relay.Channel().exchange({"on": "exit"})), 0)

@@ -1,7 +1,7 @@
 """Passes the events of one of splitbrain's threads to forks of the frozen test.
 
-Each thread starts a process of the program. All but the first run only this module, and so never
-import the application.
+Each thread starts a process of the program, which runs only this module and so never imports the
+application.
 """
 
 from __future__ import annotations
@@ -9,16 +9,12 @@ from __future__ import annotations
 import contextlib
 import os
 import socket
-from collections.abc import Iterator
 from typing import Any
 
 from .. import wire
 
 #: The socket of the frozen test. The folder's own path may be too long for an address.
 ADDRESS = f"/proc/self/fd/{os.open(os.environ['SPLITBRAIN_SCRATCH'], os.O_PATH)}/frozen-test"
-#: It is read before process ids become virtual.
-_GROUP = os.getpgrp()
-_PROCESS = os.getpid()
 
 _GREETING = wire.encode(
     {
@@ -52,9 +48,9 @@ class Channel:
             self._lines.close()
 
 
-def serve(connection: wire.Wire, events: Iterator[dict[str, Any]]) -> None:
+def serve(connection: wire.Wire) -> None:
     channels: dict[int, Channel] = {}
-    for event in events:
+    for event in connection:
         kind = event["on"]
         if kind in ("hello", "inspect"):
             connection.send(_GREETING if kind == "hello" else "{}")
@@ -66,7 +62,7 @@ def serve(connection: wire.Wire, events: Iterator[dict[str, Any]]) -> None:
                 channels[number].close()
             channels[number] = Channel(event["run"])
             live_runs = [channel.run for channel in channels.values()]
-            event.update(relay=_PROCESS, group=_GROUP, live_runs=live_runs)
+            event.update(relay=os.getpid(), group=os.getpgrp(), live_runs=live_runs)
         connection.send(channels[number].exchange(event))
 
     for channel in channels.values():
