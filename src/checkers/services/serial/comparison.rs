@@ -178,7 +178,7 @@ impl<'a> Comparison<'a> {
         differences
     }
 
-    /// Returns whether a request has written a row or had an effect that is not ignored.
+    /// Returns whether a request has changed a row or had an effect that is not ignored.
     pub(super) fn has_changes(&self, outcome: &Outcome, request: u32) -> bool {
         outcome.changes.iter().any(|(own, source)| *own == request && !self.is_ignored(source))
     }
@@ -289,11 +289,12 @@ impl<'a> Comparison<'a> {
         let equal: Vec<&Item<'_>> = all.iter().filter(|it| it.equals(item)).collect();
         let values = item.values.iter().flatten().filter(|(_, value)| *value != MASK);
         let values = || {
-            values
-                .clone()
-                .filter(|(_, value)| !masks::is_time(value))
-                .take(VALUES_SHOWN_MAX)
-                .map(|(name, value)| (name, shown(value)))
+            values.clone().filter(|(_, value)| !masks::is_time(value)).take(VALUES_SHOWN_MAX).map(
+                |(name, value)| {
+                    let arrow = if value.starts_with(MASK) { "→ " } else { "" };
+                    (name, format!("{arrow}{}", shown(value)))
+                },
+            )
         };
         let source = item.source;
         let text = match item.kind {

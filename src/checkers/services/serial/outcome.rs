@@ -43,7 +43,7 @@ pub(crate) struct Outcome {
     pub(super) effects: Vec<Effect>,
     /// The latest write of each entry of a program's cache, unless that has removed it.
     pub(super) entries: BTreeMap<&'static str, Option<Effect>>,
-    /// Each client request, with each table that it has written and each effect that it has had.
+    /// Each client request, with each table that it has changed and each effect that it has had.
     pub(super) changes: BTreeSet<(u32, &'static str)>,
     /// Whether its schedule has ended with a quiet system.
     pub(crate) is_complete: bool,
@@ -178,6 +178,8 @@ impl Outcome {
             system,
             outcome,
             row_event: None,
+            row_request: None,
+            edits: BTreeMap::new(),
             parts: Vec::new(),
             first_rows: BTreeMap::new(),
         };
@@ -190,6 +192,10 @@ impl Outcome {
                 reader.read(&value);
             }
         }
+
+        // A request that has undone its own write has changed nothing.
+        let changed = reader.edits.iter().filter(|(_, [before, after])| before != after);
+        reader.outcome.changes.extend(changed.map(|((request, table, _), _)| (*request, *table)));
         reader.outcome
     }
 
@@ -232,6 +238,9 @@ struct Reader<'a> {
     outcome: Outcome,
     /// The latest event of a row, which directly precedes its facts.
     row_event: Option<(EventKind, Signal)>,
+    row_request: Option<u32>,
+    /// Each row before the first and after the latest write of a request, by request, table and id.
+    edits: BTreeMap<(u32, &'static str, String), [Option<Values>; 2]>,
     /// The earlier parts of a long row.
     parts: Vec<i64>,
     /// The first rows of each written SQL table, by their hidden ids.
@@ -276,7 +285,7 @@ impl Reader<'_> {
         match (component.map(|component| component.kind), kind) {
             (_, Inserted | Updated | Deleted) => {
                 self.row_event = Some((kind, signal));
-                self.outcome.changes.extend(request_of(event).map(|request| (request, owner)));
+                self.row_request = request_of(event);
             }
             (Some(Service), Started) => self.start(owner, event, node, signal),
             (Some(Service), Succeeded | Refused | Failed) => {
@@ -424,7 +433,13 @@ impl Reader<'_> {
     ) {
         let (_, signal) = self.row_event.expect("a row's event precedes its facts");
         let unwritten = || WrittenRow { first: first(), last: None, writes: Vec::new() };
-        let row = self.outcome.rows.entry((table.as_str(), id)).or_insert_with(unwritten);
+        let row = self.outcome.rows.entry((table.as_str(), id.clone())).or_insert_with(unwritten);
+        if let Some(request) = self.row_request {
+            let before = if row.writes.is_empty() { &row.first } else { &row.last };
+            let edit = self.edits.entry((request, table.as_str(), id));
+            let [_, after] = edit.or_insert_with(|| [before.clone(), None]);
+            after.clone_from(&last);
+        }
         row.last = last;
         row.writes.push(signal);
     }

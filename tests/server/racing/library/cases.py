@@ -204,6 +204,19 @@ def test_a_setting_of_the_session(race, card):
     race(transaction.atomic(award), allow="40001")
 
 
+def test_a_request_that_gives_up_and_undoes_its_write(race, card):
+    """passed | excused actor.try_once (another answer)"""
+
+    def try_once():
+        draft = Link.objects.create()
+        points = Card.objects.get().points
+        if not Card.objects.filter(points=points).update(points=points + 1):
+            draft.delete()
+            return "try again"
+
+    race(try_once, crashes="off")
+
+
 def test_an_intended_difference(race, card):
     """passed | ignored library_card.points"""
     race(award, ignore=["library_card.points"])
