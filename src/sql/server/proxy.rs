@@ -10,6 +10,7 @@
 //! finds a deadlock at once; the proxy holds its outcome back until the host's timer has passed.
 
 mod clients;
+mod control;
 mod horizon;
 mod notifications;
 mod timeouts;
@@ -30,10 +31,6 @@ use crate::{
 };
 use horizon::Horizon;
 use std::collections::BTreeMap;
-
-/// Nothing else runs beside our own queries, so any wait would last for ever. A policy that still
-/// applies to them, as through a view, is an error instead of a filter.
-const CONTROL_PARAMETERS: [(&str, &str); 2] = [("lock_timeout", "1ms"), ("row_security", "off")];
 
 /// Counts the connections of a run from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -439,47 +436,6 @@ impl Proxy {
             answer.messages.push(message);
         }
         Ok(answer)
-    }
-
-    fn connect_observer(&mut self, parameters: Parameters) -> Result<Backend, Failure> {
-        let (backend, greeting) = self.database.connect(Role::Observer, &parameters)?;
-        backend.ok_or_else(|| refused(&greeting))
-    }
-
-    /// Sends messages on the control connection.
-    pub(super) fn control(&mut self, messages: &[Message]) -> Result<Answer, Failure> {
-        if self.control.is_none() {
-            let parameters =
-                CONTROL_PARAMETERS.map(|(name, value)| (name.to_owned(), value.to_owned()));
-            let backend = self.connect_observer(parameters.into())?;
-            self.exchange(backend, &[Message::query("SELECT setseed(0)")])?;
-            self.control = Some(backend);
-        }
-        self.exchange(self.control.expect("the control connection is open"), messages)
-    }
-
-    /// Runs SQL of our own, which must succeed.
-    pub(super) fn own_query(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, Failure> {
-        let answer = self.control(&[Message::query(sql)])?;
-        let Some(error) = answer.error() else { return Ok(answer.texts()) };
-        let message = format!("PostgreSQL rejected a query of the simulator with {error}");
-        let help =
-            "check that the scenario leaves the schema `splitbrain` and its own rights alone";
-        Err(Failure::new(FailureKind::Server, message, help).during(sql))
-    }
-
-    /// Runs a rule's query on the committed rows, at the time `now`.
-    pub(super) fn read_only(&mut self, sql: &str, now: i64) -> Result<QueryResult, Failure> {
-        self.keeps_backends &= !has_lasting_setting(sql);
-        self.database.set_clock(now, now)?;
-        let mut messages = vec![Message::query("BEGIN READ ONLY")];
-        messages.extend(Message::execute(sql, &[]));
-        messages.push(Message::query("ROLLBACK"));
-
-        let mut answer = self.control(&messages).map_err(|failure| failure.during(sql))?;
-        let rollback = answer.messages.iter().rposition(|it| it.kind == response::COMPLETE);
-        answer.messages.truncate(rollback.unwrap_or(usize::MAX));
-        Ok(answer.outcome(1))
     }
 }
 
