@@ -48,15 +48,21 @@ class Seconds:
 
 
 def measure(build: Build, case: Case, command: list[str], cache: str) -> Seconds:
+    words = [str(build.program), *command, "--postgres", *case.arguments]
+    return time_command(build, case.folder, words, cache)
+
+
+def time_command(build: Build, folder: Path, command: list[str], cache: str) -> Seconds:
     def used() -> float:
         usage = resource.getrusage(resource.RUSAGE_CHILDREN)
         return usage.ru_utime + usage.ru_stime
 
     variables = {"PYTHONPATH": str(build.source / "sdk/python"), "SPLITBRAIN_CACHE": cache}
+    variables["PATH"] = f"{build.program.parent}:{os.environ['PATH']}"
     before = Seconds(used(), time.monotonic())
     done = subprocess.run(
-        [str(build.program), *command, "--postgres", *case.arguments],
-        cwd=case.folder,
+        command,
+        cwd=folder,
         env=os.environ | variables,
         capture_output=True,
         text=True,
@@ -102,6 +108,15 @@ def report_speed(builds: list[Build], case: Case, rounds: int) -> None:
         )
         ratios = "".join(f", {ours / other:.2f} times {other:.2f}" for other in others)
         print(f"  {name}: {ours:.2f}{ratios}", flush=True)
+
+
+def report_race(build: Build, python: Path) -> None:
+    """Times the starter's test, which finds both of its bugs."""
+    command = [str(python), "-m", "pytest", "-p", "no:cacheprovider"]
+    with tempfile.TemporaryDirectory() as cache:
+        for name in ("first", "second"):
+            seconds = time_command(build, ROOT / "sdk/python/templates/app", command, cache)
+            print(f"the starter's test, {name} command: {seconds.cpu:.1f} CPU seconds", flush=True)
 
 
 def megabytes_in_use(pid: int, folder: Path) -> tuple[float, float]:
@@ -167,6 +182,7 @@ def main() -> None:
         write_banks(folder)
         cases = [Case(folder, [scenario], 16 * scale) for scenario in ("bank.ron", "repaired.ron")]
         if arguments.python:
+            report_race(builds[0], arguments.python)
             starter = ["shop.ron", "--program", f"{arguments.python} sim.py"]
             oscar = ["oscar.ron", "--program", f"{arguments.python} oscar_sim.py"]
             cases.append(Case(ROOT / "sdk/python/templates/app", starter, 8 * scale))

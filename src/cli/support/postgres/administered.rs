@@ -1,4 +1,6 @@
 //! A running cluster, and the statements that splitbrain runs on it as the superuser.
+//!
+//! Its own connection is to another database than the scenario's, so that it can drop that one.
 
 use super::cluster::{Cluster, Received, failure, start_failure};
 use crate::sql::server::{

@@ -1,4 +1,6 @@
 //! What all clusters of a command share: the server's programs, a temporary folder and the cache.
+//!
+//! It starts each cluster in a subfolder, so removing the folder removes the files of all.
 
 use super::{
     administered::Administered,
