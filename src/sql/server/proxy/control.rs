@@ -1,4 +1,6 @@
 //! The proxy's own connection, on which it reads changed rows and locks, and runs the rules.
+//!
+//! It is opened at its first use, and its random numbers are the same in every run.
 
 use super::{Proxy, QueryResult, refused};
 use crate::sql::server::{
