@@ -10,8 +10,13 @@ import json
 import os
 from typing import Any
 
+from ..app.inputs import RECORDER
+
+_PATH = os.environ["SPLITBRAIN_RACE_FOLDER"]
+# Each command has another folder, which must not make cached migrations stale.
+RECORDER.skip(_PATH)
 #: A descriptor still leads to the real folder after a run has covered it with an overlay.
-_FOLDER = os.open(os.environ["SPLITBRAIN_RACE_FOLDER"], os.O_RDONLY | os.O_DIRECTORY)
+_FOLDER = os.open(_PATH, os.O_RDONLY | os.O_DIRECTORY)
 
 with open(os.open("test.json", os.O_RDONLY, dir_fd=_FOLDER), encoding="utf-8") as _file:
     TEST: dict[str, Any] = json.load(_file)

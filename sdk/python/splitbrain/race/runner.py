@@ -20,6 +20,7 @@ import pytest
 
 from .. import debugger, isolation
 from ..app import django_project, files, places
+from ..app.inputs import RECORDER
 from ..isolation import Sandbox
 from . import call, plugin
 from .host import halt
@@ -63,6 +64,8 @@ def migrate() -> None:
     _prepare_process()
     with contextlib.suppress(Exception):
         config = import_module("_pytest.config")._prepareconfig(plugin.TEST["arguments"])
+        # Pytest has only looked for the test's file, so an edit of it must keep the cache valid.
+        RECORDER.statuses.pop(plugin.TEST["file"], None)
         _turn_options_off(config)
         config._do_configure()
         config.stash[import_module("pytest_django.plugin").blocking_manager_key].unblock()
