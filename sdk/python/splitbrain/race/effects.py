@@ -22,13 +22,13 @@ from .host import Host
 _SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
 #: The transports of httpx that lead to the application itself.
 _OWN_TRANSPORTS = re.compile("ASGI|WSGI|TestClient")
-#: The names of mocks that read, wait, log or measure, and those of classes and special methods.
+#: The names of mocks that read, wait, log, measure or create a client, and of special methods.
 _HARMLESS = re.compile(
     r"(^|\.)_*(get|list|fetch|retrieve|read|find|load|lookup|search|is|has|can|exists|verify"
     r"|validate|random|log)(_\w*)?$"
     r"|(^|\.)(json|raise_for_status|now|utcnow|today|time|sleep|uuid4|close|timing|__\w+)$"
     r"|(^|\.)_*(?i:log|logger|logging|statsd|metrics|tracer)\."
-    r"|^[A-Z]\w*$"
+    r"|^(?!Create|Update|Delete)([A-Z]\w*)?(API|Api|Client|Gateway|Service|Session|Stub)$"
 )
 
 _IS_REPORTING = ContextVar("is_reporting", default=False)

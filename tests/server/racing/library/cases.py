@@ -283,8 +283,8 @@ def test_a_second_mail(race, card):
 
 
 def test_a_second_call_of_a_mock(race, card):
-    """Violation | called gateway.Charge(5) | ["mock.gateway.Charge"] | gateway.Charge.json"""
-    gateway = mock.Mock(name="gateway")
+    """Violation | called Charge(5) | ["mock.Charge"] | no effect: Charge.json"""
+    gateway = mock.Mock()
     race(once(lambda: gateway.Charge(5).json()))
 
 
