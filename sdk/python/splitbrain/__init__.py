@@ -3,7 +3,8 @@
     splitbrain sweep register.ron --program 'python3 node.py'
 
 `node` has the classes for the protocol `Process`, and `service` those for the services of a
-`System`. `app` runs an existing application instead, and is not imported here.
+`System`. `app` runs an existing application instead, and `race` a pytest test of one. Neither is
+imported here.
 
 The other modules run nodes and services: `loop` is the event loop on virtual time, `isolation`
 keeps nodes apart, `wire` talks to splitbrain, and `runtime` joins these. `clocks`, `entropy`,

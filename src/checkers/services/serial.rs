@@ -1,7 +1,7 @@
 //! Serial: the run of a system's `schedule` has the outcome of one of its serial orders.
 //!
 //! ```text
-//!   the run's signals ──▶ Outcome ──judge──▶ serial · no_new_errors · all_or_nothing
+//!   the run's signals ──▶ Outcome ──judge──▶ serial · no_new_errors · all_or_nothing · final_check
 //!   serial runs ────────▶ Outcome ──┘
 //! ```
 //!

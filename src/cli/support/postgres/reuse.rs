@@ -37,7 +37,7 @@ const RENEWAL: [&str; 3] = [
 const PROPERTIES: &str = "SELECT concat(ARRAY(SELECT d FROM pg_database d ORDER BY oid),
     ARRAY(SELECT s FROM pg_db_role_setting s), ARRAY(SELECT c FROM pg_shdescription c))";
 /// A backend remembers which old row versions it may prune, and updates that only now and then.
-/// Analyzing an empty table updates it, so that an old and a new backend place rows alike.
+/// Analyzing an empty table updates it, so that old and new backends put rows in the same places.
 const UPDATE_HORIZON: &str = "ANALYZE (SKIP_LOCKED) pg_catalog.pg_seclabel";
 
 #[derive(Debug)]
