@@ -9,7 +9,7 @@ import traceback
 from collections.abc import Callable, Mapping
 from typing import Any, NoReturn
 
-from .. import runtime
+from .. import runtime, wire
 from ..app import errors, places
 from ..app.handlers import Context
 from ..app.scheduler import SCHEDULER, deadline_after
@@ -146,3 +146,8 @@ class Executor:
             else:
                 loop.call_later(seconds, loop.stop)
                 loop.run_forever()
+        if not self._background_work() <= earlier_work:
+            wire.warn(
+                f"a thread or a task still runs {sum(_PAUSES):.0f} s after its actor has returned, "
+                "so the rest of its work is not tested: wait for it in the actor"
+            )

@@ -465,6 +465,11 @@ def test_a_caught_subprocess(race, card):
     race(convert)
 
 
+def test_a_thread_that_acts_much_later(race, card):
+    """passed | still runs 8 s after its actor has returned"""
+    race(lambda: award_safely() or threading.Timer(600, award).start())
+
+
 def test_a_wrong_address(race, client, card):
     """Inconclusive | it is refused (404)"""
     race(award_safely, lambda: client.post("/missing/"))
