@@ -7,6 +7,10 @@
 use super::events::EventKind;
 use crate::base::{symbol::Symbol, text::source::Span, time::Duration};
 
+/// The name of an application's Redis server, and the field of its events that names their key.
+pub(crate) const REDIS: &str = "redis";
+pub(crate) const REDIS_KEY: &str = "key";
+
 /// A directed graph of components.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Architecture {

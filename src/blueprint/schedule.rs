@@ -105,6 +105,8 @@ pub(crate) const EXCEPTION: &str = "race.exception";
 pub(crate) const ITEM: &str = "race.item";
 /// An emitted event with this field reports an entry of a cache: whether it is stored or removed.
 pub(crate) const STORED: &str = "race.stored";
+/// An entry with this field is no copy of other data, so its absence is a difference too.
+pub(crate) const ORIGINAL: &str = "race.original";
 
 /// What the comparison with serial orders needs to know of a system.
 #[derive(Clone, Debug, Default)]
@@ -114,6 +116,7 @@ pub(crate) struct RaceOutline {
     pub(crate) operations: Vec<ProviderOperation>,
     /// The events and jobs that no handler receives, such as `orders.Placed`. They count as effects.
     pub(crate) unreceived: Vec<Symbol>,
+    pub(crate) has_redis: bool,
     /// The reasons that components give, as opposed to those that a scenario writes.
     pub(crate) built_in_reasons: Vec<&'static str>,
 }

@@ -4,7 +4,7 @@
 //!   scenario ──ServerRequest──▶ compiler ──ServerRule──▶ the database node runs it ──fact──▶ checker
 //! ```
 
-pub(crate) use crate::sql::server::{Server, with_fresh_copies};
+pub(crate) use crate::sql::server::{Server, independently, with_fresh_copies};
 
 use crate::{
     base::symbol::Symbol,

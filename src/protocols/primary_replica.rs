@@ -48,6 +48,8 @@ use crate::{
         api::{
             card::{Card, CardContext},
             context,
+            declarations::Attachment,
+            fault_hints::AutomaticFailover,
             protocol::{FaultTolerance, LivenessQuorum, Protocol},
         },
         events::{
@@ -426,8 +428,13 @@ impl Protocol for PrimaryReplica {
     }
 
     fn declarations(config: &Config) -> Declarations {
-        crate::vocabulary::declare(events::PRIMARY_REPLICA)
-            .with_placement(Placement::full(config.replicas))
+        let mut declarations = crate::vocabulary::declare(events::PRIMARY_REPLICA)
+            .with_placement(Placement::full(config.replicas));
+        if matches!(config.failover, Failover::Monitors { .. }) {
+            let replicas = (0..config.replicas).map(NodeId).collect();
+            declarations.attachment = Attachment::new(AutomaticFailover(replicas));
+        }
+        declarations
     }
 
     fn topology(config: &Config) -> Vec<NodeSpec> {

@@ -472,7 +472,10 @@ impl Loader<'_> {
             );
         }
         let text = self.text;
-        let node = self.root.field(text, "workload")?;
+        let Some(node) = self.root.field(text, "workload") else {
+            self.errors.extend(missing_workload(text, self.root));
+            return requests::from_list(std::iter::empty());
+        };
         let named = self.collect_errors(decode_named(text, node).map_err(|error| vec![error]))?;
         let registry = self.registry;
         let Some(entry) = registry.workloads().iter().find(|known| known.name == named.name) else {
@@ -743,4 +746,22 @@ fn service(
         }
     }
     services
+}
+
+/// Returns the error for a scenario without a workload, unless it has a handler that starts by itself.
+fn missing_workload(text: &str, root: &SyntaxNode) -> Option<Diagnostic> {
+    let mut nodes = vec![root];
+    while let Some(node) = nodes.pop() {
+        let trigger = node.field(text, "on").and_then(|trigger| trigger.name(text));
+        if matches!(trigger, Some("Boot" | "Timer")) {
+            return None;
+        }
+        nodes.extend(node.children());
+    }
+    let error = Diagnostic::error(
+        Code::MissingField,
+        root.anchor(),
+        "missing field `workload` in `Scenario`",
+    );
+    Some(error.label("incomplete").help("add `workload: …` between its parentheses"))
 }

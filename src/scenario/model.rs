@@ -61,7 +61,8 @@ crate::settings! {
         /// The service times of nodes.
         #[serde(default)]
         pub service: Vec<Service>,
-        /// The client workload and its settings.
+        /// The client workload and its settings. A `System` whose services only run workers needs none.
+        #[serde(default = "no_workload")]
         pub workload: DeferredValue,
         /// The total time that a client waits for an operation, including retries.
         #[serde(default = "patience")]
@@ -148,6 +149,10 @@ pub const SECTIONS: &[ArgumentSchema] = &[
     ArgumentSchema::of::<TieBreak>("ties"),
     ArgumentSchema::of::<Expect>("expect"),
 ];
+
+const fn no_workload() -> DeferredValue {
+    DeferredValue
+}
 
 /// A placeholder for a value that serde skips and a registry entry parses later.
 #[derive(Clone, Copy, Debug)]

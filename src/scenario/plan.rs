@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     base::{ids::EventId, text::decode::decode_named},
+    blueprint::server::independently,
     checkers::{
         BuildCheck, EndOfRun, PropertyInfo, UnmetObligations, serial,
         support::verdicts::assert_valid_witness,
@@ -289,21 +290,18 @@ impl Runner<'_> {
 
     /// Runs a seed and records its checker events but no trace. Witnesses are still rechecked.
     pub(crate) fn run_with_signals(&mut self, seed: Seed) -> Run {
-        self.reset(seed, Recording::HashOnly);
-        self.checks.signals = Some(Vec::new());
-        let end = self.simulation.run(&mut self.checks);
-        let output = self.finish(end);
+        let output = self.execute_with_signals(seed);
         self.recheck_and_build(seed, output)
     }
 
     /// Runs a seed and records only what its summary needs, with all texts from `text_from` on. A
     /// run with more than [`OUTLINE_SIGNALS_MAX`] checker events keeps none of them.
     pub(crate) fn run_outlined(&mut self, seed: Seed, text_from: EventId) -> Run {
-        self.reset(seed, Recording::Full);
-        self.simulation.start_outline(text_from);
-        self.checks.signals_max = OUTLINE_SIGNALS_MAX;
-        let end = self.simulation.run(&mut self.checks);
-        let output = self.finish(end);
+        let output = self.execute_after(|runner| {
+            runner.reset(seed, Recording::Full);
+            runner.simulation.start_outline(text_from);
+            runner.checks.signals_max = OUTLINE_SIGNALS_MAX;
+        });
         self.recheck_and_build(seed, output)
     }
 
@@ -407,10 +405,7 @@ impl Runner<'_> {
         seed: Seed,
         listener: &mut dyn SignalSink,
     ) -> CheckedRun {
-        self.reset(seed, Recording::HashOnly);
-        self.checks.signals = Some(Vec::new());
-        let end = self.simulation.run(&mut self.checks);
-        let (end, _, results) = self.finish(end);
+        let (end, _, results) = self.execute_with_signals(seed);
         let signals = self.checks.signals.take().unwrap_or_default();
         listener.on_signals(&signals);
         self.recheck(&results, &signals);
@@ -419,6 +414,10 @@ impl Runner<'_> {
 
     /// Like [`Self::judged`], but passes every checker event to `listener` after the checkers.
     pub fn judged_before(&mut self, seed: Seed, listener: &mut dyn SignalSink) -> CheckedRun {
+        // A run on a real server may be repeated, and the listener must get only the final one.
+        if self.plan.catalog.server().is_some() {
+            return self.judged_and_rechecked(seed, listener);
+        }
         self.reset(seed, Recording::HashOnly);
         let end = self.simulation.run(&mut Tee(&mut self.checks, listener));
         let (end, _, results) = self.finish(end);
@@ -427,8 +426,21 @@ impl Runner<'_> {
 
     /// Runs a seed to completion and collects the check results.
     fn execute(&mut self, seed: Seed, recording: Recording) -> RunOutput {
-        self.reset(seed, recording);
-        let end = self.simulation.run(&mut self.checks);
+        self.execute_after(|runner| runner.reset(seed, recording))
+    }
+
+    fn execute_with_signals(&mut self, seed: Seed) -> RunOutput {
+        self.execute_after(|runner| {
+            runner.reset(seed, Recording::HashOnly);
+            runner.checks.signals = Some(Vec::new());
+        })
+    }
+
+    fn execute_after(&mut self, prepare: impl Fn(&mut Self)) -> RunOutput {
+        let end = independently(|| {
+            prepare(self);
+            self.simulation.run(&mut self.checks)
+        });
         self.finish(end)
     }
 

@@ -9,7 +9,7 @@
 use super::{load::Override, plan::Plan};
 use crate::{
     base::{table::Table, text::source::SyntaxKind},
-    blueprint::schedule::Schedule,
+    blueprint::{schedule::Schedule, server::independently},
     checkers::serial::{Outcome, References, orders},
     engine::{
         api::{
@@ -136,17 +136,19 @@ impl Plan {
     /// Runs a schedule without checks. An error is a clause about the exception of a program.
     pub(crate) fn outcome(&self, setup: &RunSetup, schedule: Schedule) -> Result<Outcome, String> {
         let seed = seed(schedule.shifted);
-        let mut signals = SignalList(Vec::new());
+        let setup = setup.following(schedule);
         let run = || {
-            let mut simulation = self.configured.simulation(setup.following(schedule));
+            let mut signals = SignalList(Vec::new());
+            let mut simulation = self.configured.simulation(setup.clone());
             simulation.limit(EVENTS_MAX);
             simulation.reset(seed, Recording::HashOnly);
             simulation.run(&mut signals);
+            signals
         };
-        match catch_unwind(AssertUnwindSafe(run))
+        match catch_unwind(AssertUnwindSafe(|| independently(run)))
             .map_err(Box::<dyn Any + Send>::downcast::<ProgramFailure>)
         {
-            Ok(()) => Ok(Outcome::of(&signals.0, &self.catalog)),
+            Ok(signals) => Ok(Outcome::of(&signals.0, &self.catalog)),
             Err(Ok(failure)) => Err(describe_exception(&failure.0)),
             Err(Err(other)) => resume_unwind(other),
         }

@@ -32,8 +32,8 @@ pub(crate) use self::{
     display::{ClientRequest, RequestReader, equalities},
     dump::ScriptSource,
     proxy::{Client, ConnectionId, Proxy, QueryResult},
-    reuse::{Reset, with_fresh_copies},
-    statement::{Describer, ServerQuery, ServerStatement},
+    reuse::{Reset, independently, with_fresh_copies},
+    statement::{Describer, ServerQuery, ServerStatement, without_qualifier},
 };
 
 use crate::base::model_version::ModelVersion;

@@ -88,8 +88,9 @@ pub(super) fn compile(settings: &mut Settings, context: &mut LoadContext<'_>) ->
     let request = context.request.clone();
     let application =
         greeting.as_ref().and_then(|greeting| Some((greeting, greeting.application.as_ref()?)));
-    let application =
-        application.map(|(greeting, it)| Application::of(greeting, it, settings, request.get()));
+    let application = application.map(|(greeting, it)| {
+        Application::of(greeting, it, settings, request.get(), context.version)
+    });
     let application = application.transpose().map_err(|error| context.errors.push(error)).ok()?;
     presets::apply(settings, root, context.version);
     let mut compiler = Compiler {

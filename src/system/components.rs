@@ -16,6 +16,7 @@ pub(super) mod external;
 pub(super) mod gateway;
 pub(super) mod lease;
 pub(super) mod queue;
+pub(super) mod redis;
 pub(super) mod relay;
 pub(super) mod replicated;
 pub(super) mod service;

@@ -6,6 +6,7 @@ mod guarantees;
 
 use crate::{
     base::settings::Described as _,
+    blocks::program::begin_run,
     engine::{
         api::{
             card::{Card, CardContext},
@@ -22,7 +23,7 @@ use crate::{
             card::Context,
             counting, database,
             director::{self, Backlog},
-            external, gateway, lease, model, queue, relay, service, view,
+            external, gateway, lease, model, queue, redis, relay, service, view,
         },
         mechanisms::replicated_log::{self, Monitor},
         model::{
@@ -55,6 +56,7 @@ pub(crate) enum System {
     Lease(lease::LeaseService),
     View(Box<view::View>),
     Queue(Box<queue::Queue>),
+    Redis(Box<redis::Redis>),
 }
 
 /// Shows the component's own fields.
@@ -72,6 +74,7 @@ impl fmt::Debug for System {
             Self::Lease(state) => state.fmt(f),
             Self::View(state) => state.fmt(f),
             Self::Queue(state) => state.fmt(f),
+            Self::Redis(state) => state.fmt(f),
         }
     }
 }
@@ -131,6 +134,7 @@ impl Protocol for System {
                 Self::External(Box::new(external::External::new(index, model)))
             }
             Component::Queue(index) => Self::Queue(Box::new(queue::Queue::new(index))),
+            Component::Redis => Self::Redis(Box::default()),
             Component::Cache(index) => Self::Cache(cache::Cache::new(index)),
             Component::Lease(index) => Self::Lease(lease::LeaseService::new(index)),
             Component::View(index) => Self::View(Box::new(view::View::new(index, model))),
@@ -151,7 +155,7 @@ impl Protocol for System {
             Self::Queue(queue) => queue.on_boot(ctx),
             Self::External(api) => api.on_boot(ctx),
             Self::Gateway => director::on_boot(ctx),
-            Self::Cache(_) | Self::Lease(_) => {}
+            Self::Cache(_) | Self::Lease(_) | Self::Redis(_) => {}
         }
         self.report_backlog(ctx);
     }
@@ -188,6 +192,10 @@ impl Protocol for System {
                 service.on_session_message(from, message, ctx);
             }
             (Self::Service(service), Message::Cue(cue)) => service.on_cue(cue, ctx),
+            (Self::Redis(redis), Message::Redis(packet)) => redis.on_packet(from, &packet, ctx),
+            (Self::Service(service), Message::RedisReply(packet)) => {
+                service.on_redis_reply(&packet, ctx)
+            }
             (state, Message::Response(attempt, _, response)) => {
                 if !state.is_late(attempt, ctx) {
                     state.on_response(from, attempt.call, response, ctx);
@@ -215,6 +223,7 @@ impl Protocol for System {
             (Self::View(view), timer) => view.on_timer(timer, ctx),
             (Self::External(api), timer) => api.on_timer(timer, ctx),
             (Self::Queue(queue), timer) => queue.on_timer(timer, ctx),
+            (Self::Redis(redis), Timer::Sleep(id)) => redis.on_timer(id, ctx),
             _ => unreachable!("a component gets only its own timers"),
         }
         self.report_backlog(ctx);
@@ -246,8 +255,10 @@ impl Protocol for System {
     }
 
     fn on_reset(&mut self) {
-        if let Self::Database(database) = self {
-            database.leave_server();
+        match self {
+            Self::Gateway => begin_run(),
+            Self::Database(database) => database.leave_server(),
+            _ => {}
         }
     }
 
@@ -395,7 +406,7 @@ impl replicated_log::Host<Shared<BrokerEntry>> for System {
 fn card_of(node: &System, context: &Context<'_>) -> Card {
     let model: &Model = &context.config().model;
     match node {
-        System::Gateway | System::Monitor(_) => Card::new(),
+        System::Gateway | System::Monitor(_) | System::Redis(_) => Card::new(),
         System::Database(database) => database.card(model, context),
         System::Broker(broker) => broker.card(model),
         System::Relay(relay) => relay.card(),

@@ -28,8 +28,8 @@ use crate::{
         prelude::*,
         settings::{
             BrokerSettings, CacheSettings, ConsumerSettings, DatabaseSettings, ExternalSettings,
-            LeaseSettings, OffsetReset, OnGap, QueueSettings, ServiceSettings, TopicSettings,
-            Trigger, Version,
+            LeaseSettings, OffsetReset, OnGap, QueueSettings, RedisSettings, ServiceSettings,
+            TopicSettings, Trigger, Version,
         },
     },
 };
@@ -60,6 +60,7 @@ pub(crate) enum Component {
     Lease(usize),
     View(usize),
     Queue(usize),
+    Redis,
 }
 
 /// A compiled system.
@@ -82,6 +83,7 @@ pub(crate) struct Model {
     pub(crate) caches: Vec<Named<CacheSettings>>,
     pub(crate) leases: Vec<Named<LeaseSettings>>,
     pub(crate) views: Vec<Named<Shared<ViewSettings>>>,
+    pub(crate) redis: Option<(NodeId, RedisSettings)>,
     /// Tables and streams.
     pub(crate) tables: Table<Symbol, TableModel>,
     /// Topics and queues.
@@ -125,6 +127,7 @@ impl Default for Model {
             caches: Vec::new(),
             leases: Vec::new(),
             views: Vec::new(),
+            redis: None,
             tables: Table::new(),
             topics: Table::new(),
             operations: Table::new(),

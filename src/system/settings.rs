@@ -22,6 +22,7 @@ pub(crate) use actions::ACTION_ARGUMENTS;
 pub(super) use actions::{Action, Assignments, Condition, Operand, SagaStep};
 pub(super) use components::{
     CacheSettings, ExternalOperation, ExternalPreset, ExternalSettings, KeyScope, LeaseSettings,
+    RedisSettings,
 };
 pub(super) use consumer::{
     ConsumerPreset, ConsumerSettings, OffsetCommit, OffsetReset, OnError, OnRevocation,
@@ -67,6 +68,8 @@ crate::settings! {
         pub(super) caches: NameMap<CacheSettings>,
         /// Lease services.
         pub(super) leases: NameMap<LeaseSettings>,
+        /// The Redis server of an application. One that imports `redis` has it without this setting.
+        pub(super) redis: Option<RedisSettings>,
         /// Read models that are projected from topics.
         pub(super) views: NameMap<ViewSettings>,
         /// The handlers, steps, rules, schemas and restores whose findings are no mistakes, such as a

@@ -41,9 +41,10 @@ lint() {
     for template in sdk/python/templates/*/; do
         "$bin/mypy" --config-file "$CONFIG" --exclude app/test_ "$template"
     done
-    "$bin/ruff" check --no-cache --config "$CONFIG" tests/server book/recipes/http_clients
-    "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/server book/recipes/http_clients
-    "$bin/mypy" --config-file "$CONFIG" tests/server/benchmark.py book/recipes/http_clients
+    "$bin/ruff" check --no-cache --config "$CONFIG" tests/server book/recipes/{http_clients,fastapi}
+    "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/server book/recipes/{http_clients,fastapi}
+    "$bin/mypy" --config-file "$CONFIG" tests/server/benchmark.py
+    "$bin/mypy" --config-file "$CONFIG" --allow-untyped-decorators book/recipes/{http_clients,fastapi}
     "$bin/ruff" check --no-cache --config "$CONFIG" --config "src = ['tests/conformance']" tests/conformance
     "$bin/ruff" format --no-cache --config "$CONFIG" --check tests/conformance
     "$bin/mypy" --config-file "$CONFIG" --ignore-missing-imports tests/conformance

@@ -130,7 +130,7 @@ def celery_scenario(acknowledge="Before"):
     ("options", "acknowledge", "message"),
     [
         ("", "Before", None),
-        ("expires=5", "Before", "the option `expires`"),
+        ("priority=5", "Before", "the option `priority`"),
         ("", "After", "`acks_late=False`"),
     ],
 )
@@ -189,6 +189,26 @@ def test_a_retry_after_the_clients_own_timeout_charges_twice(splitbrain, client)
     }
 
 
+@pytest.mark.parametrize("client", CLIENTS)
+def test_a_client_gives_up_after_its_own_timeout(splitbrain, client):
+    route, post, timeout = CLIENTS[client]
+    splitbrain.environment["PYTHONPATH"] += f":{ROOT}/book/recipes/http_clients"
+    work = f"""
+        started = time.monotonic()
+        with pytest.raises({timeout}):
+            {post}("{URL}", json={{}}, timeout=0.1)
+        assert time.monotonic() - started == pytest.approx(0.1)
+        {post}("{URL}", json={{}}, timeout=0.5)"""
+    top = f"import httpx, pytest, requests, time, with_httpx, with_requests\n{route}"
+    text = scenario(
+        system='externals: {"psp": (operations: {"charge": (latency: Fixed("300ms"))})},',
+        action='Program(calls: ["psp.charge"])',
+        rules='"runs": Sometimes(event: "web.work.succeeded")',
+    )
+    written = program(splitbrain, work, top=top, is_async=client == "httpx_async")
+    splitbrain("run", splitbrain.write("s.ron", text), program=written)
+
+
 @pytest.fixture
 def servers(tmp_path):
     """A port on loopback and a folder with a Unix socket, neither of which may get a connection."""
@@ -209,13 +229,11 @@ ESCAPES = {
     "psycopg2": "psycopg2.connect(host='{folder}')",
     "PGHOST": "os.environ['PGHOST'] = '{folder}'; psycopg.connect()",
     "asyncpg": "asyncio.run(asyncpg.connect(host='{folder}'))",
-    "redis": "redis.Redis('127.0.0.1', {port}).ping()",
-    "unix_redis": "redis.Redis(unix_socket_path='{folder}/.s.PGSQL.5432').ping()",
     "mail": "mail.send_mail('s', 'm', 'a@example.com', ['b@example.com'])",
     "http": "urllib.request.urlopen('http://127.0.0.1:{port}')",
 }
 ESCAPE = """
-import asyncio, os, urllib.request, asyncpg, psycopg, psycopg2, redis
+import asyncio, os, urllib.request, asyncpg, psycopg, psycopg2
 alias = {{"ENGINE": "django.db.backends.postgresql", "NAME": "real"}}
 aliases = {{"tcp": {{**alias, "HOST": "127.0.0.1", "PORT": {port}}}, "unix": {{**alias, "HOST": "{folder}"}}}}
 app.django("settings", DATABASES=aliases, EMAIL_HOST="127.0.0.1", EMAIL_PORT={port})
@@ -243,6 +261,13 @@ def test_nothing_outside_is_reached(splitbrain, servers, name, when):
         code=1 if when == "handler" else 2,
     )
     assert "which is outside the simulation" in output
+
+
+def test_a_refusal_names_the_address_and_the_library(splitbrain, servers):
+    work = f"await asyncpg.connect(host='127.0.0.1', port={servers['port']})"
+    written = program(splitbrain, work, top="import asyncpg", is_async=True)
+    output = splitbrain("run", splitbrain.write("s.ron", scenario()), program=written, code=1)
+    assert f"reach 127.0.0.1:{servers['port']} through asyncpg" in output
 
 
 def test_the_kernel_stops_a_c_library(splitbrain, servers):

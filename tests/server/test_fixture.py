@@ -54,7 +54,7 @@ def shop(starter, environment):  # noqa: F811
 
 
 def cases():
-    for project in ("library", "store"):
+    for project in ("library", "store", "with_redis"):
         for node in ast.parse((RACING / project / "cases.py").read_text()).body:
             if getattr(node, "name", "").startswith("test_"):
                 expected = ast.get_docstring(node).split(" | ")

@@ -38,6 +38,14 @@ def test_a_crash_leaves_a_task_of_django_tasks_running(splitbrain):
     assert (output.count("crashed"), "requests 1 sent" in output) == (1, True), output
 
 
+def test_aimed_chaos_finds_the_job_that_pgqueuer_never_reclaims(splitbrain):
+    scenario, program = PROJECTS / "pgqueuer.ron", PROJECTS / "pgqueuer_sim.py"
+    splitbrain("run", scenario, program=program)
+    report = splitbrain.sweep(scenario, "-n", 40, "--chaos=aimed", program=program)
+    assert violated(report) == {"rules.none_stays_picked"}
+    assert sum(one["seeds"] for one in report["failures"]) >= 8
+
+
 def test_the_worker_of_procrastinate_listens(splitbrain):
     program = PROJECTS / "procrastinate_sim.py"
     splitbrain("sweep", PROJECTS / "procrastinate.ron", "-n", 10, program=program)

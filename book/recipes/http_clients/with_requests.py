@@ -13,8 +13,10 @@ def route(method: str, url: str, operation: str) -> None:
 
     def respond(request: requests.PreparedRequest) -> tuple[int, dict[str, str], str]:
         key, fields = request.headers.get("Idempotency-Key"), json.loads(request.body or "{}")
+        timeout = request.req_kwargs["timeout"]
+        context = app.context().within(timeout[1] if isinstance(timeout, tuple) else timeout)
         try:
-            answer = app.context().call(operation, idempotency_key=key, **fields)
+            answer = context.call(operation, idempotency_key=key, **fields)
         except app.OutcomeUnknown as error:
             raise requests.ReadTimeout(request=request) from error
         except app.Conflict:

@@ -15,6 +15,7 @@ from __future__ import annotations
 import argparse
 import os
 import shlex
+import site
 import sys
 import warnings
 from collections.abc import Generator, Sequence
@@ -44,7 +45,30 @@ Argument = str | os.PathLike[str] | int
 SEEDS_DEFAULT = 100
 
 
+def _import_paths(config: pytest.Config, folder: Path) -> list[Path]:
+    """Returns pytest's `pythonpath`, and the project's other folders that the test imports from.
+    `python -m pytest` and a `conftest.py` add those."""
+    configured: list[Path] = config.getini("pythonpath")
+    roots = (config.rootpath, config.invocation_params.dir)
+    installations = (sys.prefix, sys.base_prefix, site.getuserbase())
+    inherited = [
+        Path(one).resolve() for one in os.getenv("PYTHONPATH", "").split(os.pathsep) if one
+    ]
+
+    def is_needed(path: Path) -> bool:
+        is_installed = any(map(path.is_relative_to, installations))
+        is_own = any(map(path.is_relative_to, roots)) and not is_installed
+        return (is_own or path in folder.parents) and path not in (folder, *configured, *inherited)
+
+    return [*configured, *filter(is_needed, dict.fromkeys(Path(one).resolve() for one in sys.path))]
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addini(
+        "splitbrain_commands",
+        "the commands that imports and fixtures may run under `race`, one per line",
+        type="linelist",
+    )
     group = parser.getgroup("splitbrain", "deterministic simulation")
     group.addoption(
         "--splitbrain-seeds",
@@ -159,7 +183,7 @@ class Sweep:
             executable,
             folder=request.path.parent,
             shell_folder=config.invocation_params.dir,
-            import_paths=config.getini("pythonpath"),
+            import_paths=_import_paths(config, request.path.parent),
         )
 
     def __call__(

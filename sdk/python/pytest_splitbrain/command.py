@@ -69,7 +69,7 @@ class Simulator:
     folder: Path
     #: The directory in which the user started pytest, and will paste a command.
     shell_folder: Path
-    #: pytest's `pythonpath`, which the program needs for the same imports as the test.
+    #: The folders that the program needs for the same imports as the test.
     import_paths: Sequence[Path]
 
     def execute(self, arguments: Sequence[str], *, scratch: Path, debug: bool = False) -> Result:

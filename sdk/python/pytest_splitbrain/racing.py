@@ -130,6 +130,7 @@ class Search:
             "path": list(map(str, sys.path)),
             "file": str(self._item.path),
             "names": self._names,
+            "commands": self._item.config.getini("splitbrain_commands"),
             "has_django": migrations.has_django(self._item),
             "migrates_first": migrations.can_run_first(self._item),
         }

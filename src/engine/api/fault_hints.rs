@@ -19,6 +19,8 @@ pub(crate) struct FaultHints {
     pub(crate) durations: Vec<(Duration, Span)>,
     /// The nodes that run the user's handlers.
     pub(crate) handlers: NodeSet,
+    /// The steps at which a worker of an application has just claimed a job, or may have.
+    pub(crate) claims: Vec<u16>,
     /// The nodes whose handlers read the wall clock.
     pub(crate) clock_readers: NodeSet,
     /// The nodes that only forward the requests of clients.
@@ -30,6 +32,10 @@ pub(crate) struct FaultHints {
     /// does not use it, so that a new component changes no released hash.
     pub(crate) type_groups: &'static [[&'static str; 2]],
 }
+
+/// The attachment of a protocol whose settings replace a failed primary. It has the replicas, of which
+/// the first is the initial primary.
+pub(crate) struct AutomaticFailover(pub(crate) NodeSet);
 
 /// A step at which a handler has unfinished work.
 #[derive(Clone, Debug)]

@@ -162,6 +162,20 @@ impl<P: Protocol> Ctx<'_, P> {
         self.probe(node).filter(|_| is_known)
     }
 
+    pub(crate) fn is_down(&mut self, node: NodeId) -> bool {
+        matches!(self.liveness(node), Liveness::Killed | Liveness::Off)
+    }
+
+    /// Returns whether this boot of a node has ended, even behind a partition.
+    pub(crate) fn has_process_ended(&mut self, node: NodeId, boot: u16) -> bool {
+        self.is_down(node) || self.core().runtime(node).incarnation != boot
+    }
+
+    /// Tells aimed chaos of a lease whose lifetime only a run shows.
+    pub(crate) fn note_expiry(&mut self, lifetime: Duration) {
+        self.core().observer.counters_mut().expiries.push(lifetime);
+    }
+
     /// Returns the state of a node's process. The model checker treats every node as running.
     pub(crate) fn liveness(&mut self, node: NodeId) -> Liveness {
         if self.core().capture.is_some() {

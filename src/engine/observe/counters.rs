@@ -138,6 +138,8 @@ pub struct Counters {
     pub(crate) details: Option<Arc<RunDetails>>,
     /// Empty unless the run is recorded in full.
     pub(crate) work: Vec<super::work::WorkNote>,
+    /// The lifetimes of a program's leases.
+    pub(crate) expiries: Vec<crate::base::time::Duration>,
     pub(crate) tally: super::tally::Tally,
 }
 
@@ -163,6 +165,7 @@ impl Counters {
         self.operations = OperationCounts::default();
         self.events = 0;
         self.work.clear();
+        self.expiries.clear();
         self.tally.clear();
     }
 

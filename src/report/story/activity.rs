@@ -12,7 +12,7 @@ use super::{
 use crate::{
     base::{fields::Fields, ids::OpId, symbol::Symbol},
     blueprint::{
-        architecture::ComponentKind,
+        architecture::{ComponentKind, REDIS},
         events::{EventKind, is_data},
     },
     engine::{
@@ -143,6 +143,12 @@ impl<'a> Activity<'a> {
 
     pub(super) fn action(&self, (execution, action): Place) -> &Performed<'a> {
         &self.executions[execution].actions[action]
+    }
+
+    pub(super) fn is_of_redis(&self, place: Place) -> bool {
+        let target = self.action(place).action.target;
+        self.run.catalog.blueprint().is_some_and(|system| system.race.has_redis)
+            && target.is_some_and(|node| role_of(self.run, node) == REDIS)
     }
 
     /// Returns the executions that a request caused, or with `None` those that timers caused.

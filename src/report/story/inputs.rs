@@ -21,6 +21,8 @@ use crate::{
 
 /// The number of actions before a step of a `Boot` handler that may feed it.
 const LOOP_ACTIONS_MAX: usize = 4;
+/// The number of commands to Redis that may guard a step.
+const GUARDS_MAX: usize = 2;
 
 /// The step of an execution whose inputs are wanted.
 #[derive(Clone, Copy)]
@@ -191,6 +193,15 @@ fn is_guard(code: &Code, action: usize) -> bool {
     }
 }
 
+/// Returns whether a command uses a key of Redis that another execution writes, such as a lock.
+fn is_contended(activity: &Activity<'_>, place: Place) -> bool {
+    let has_other_writer = |selection| {
+        let mut versions = activity.split_at_read(place, selection).into_iter().flatten();
+        versions.any(|version| activity.writer(version).is_some_and(|(other, _)| other != place.0))
+    };
+    activity.is_of_redis(place) && activity.action(place).action.reads.iter().any(has_other_writer)
+}
+
 fn opaque_inputs(
     activity: &Activity<'_>,
     index: usize,
@@ -223,8 +234,12 @@ fn opaque_inputs(
     let earlier =
         || (0..count).rev().take(reach).map(|action| (action, &execution.actions[action]));
     let named = earlier().filter(|(_, performed)| performed.action.tables.iter().any(is_named));
-    let named: Vec<usize> = named.map(|(action, _)| action).collect();
-    if named.iter().any(|action| !execution.actions[*action].is_write()) {
+    let mut named: Vec<usize> = named.map(|(action, _)| action).collect();
+    let has_read = named.iter().any(|action| !execution.actions[*action].is_write());
+    let guards =
+        earlier().map(|(action, _)| action).filter(|it| is_contended(activity, (index, *it)));
+    named.extend(guards.take(GUARDS_MAX));
+    if has_read {
         return named;
     }
     let is_stale = |(action, performed): &(usize, &Performed<'_>)| {

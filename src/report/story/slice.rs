@@ -346,6 +346,10 @@ impl Slicer<'_> {
             let [seen, missed] = activity.split_at_read(place, selection);
             let is_read =
                 !performed.is_write() || performed.rows() == Some(0) || performed.has_failed();
+            if activity.is_of_redis(place) {
+                let events = activity.expiry_before(place, selection).into_iter().flatten();
+                edges.extend(events.map(|event| edge(Item::Event(event), 0)));
+            }
             let is_changed = |column: &Symbol| selection.fixed.get(*column).is_none();
             if is_read {
                 edges.extend(seen.last().map(|version| version_edge(*version, 2, false)));

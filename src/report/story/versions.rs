@@ -190,11 +190,12 @@ fn effect_version(activity: &Activity<'_>, event: &Event) -> Option<Version> {
         ComponentKind::External if event.kind == EventKind::Other => {
             Some(Version::new(event.name, None, event.fields.clone()))
         }
-        ComponentKind::Cache | ComponentKind::Lease => {
+        ComponentKind::Cache | ComponentKind::Lease if event.kind != EventKind::Expired => {
             let version = Version::new(event.owner.into(), None, event.fields.clone());
             let write = (activity.writes_of(&version, event).map(|place| activity.action(place)))
                 .find(|write| event.at <= write.end())?;
-            let item = write.action.writes[0].fixed.iter().next().map(|(_, key)| key.into());
+            let written = write.action.writes.iter().find(|it| version.is_in(it))?;
+            let item = written.fixed.iter().next().map(|(_, key)| key.into());
             Some(Version { item, ..version })
         }
         _ => None,
@@ -320,6 +321,21 @@ impl Activity<'_> {
             counts.find(|count| has_returned(read, selection, state(count))).unwrap_or(by_time);
         let missed = seen.split_off(count);
         [seen, missed]
+    }
+
+    /// Returns the event of the expiry after which an action found its item missing, and that of the
+    /// version which expired.
+    pub(super) fn expiry_before(&self, place: Place, selection: &Selection) -> Option<[usize; 2]> {
+        let served_at = self.served_at(place);
+        let is_earlier_change = |index: &usize| {
+            let event = &self.events[*index];
+            event.at < served_at
+                && event.owner == selection.store.as_str()
+                && is_selected(&event.fields, selection)
+        };
+        let mut changes = (0..self.events.len()).rev().filter(is_earlier_change);
+        let expiry = changes.next().filter(|it| self.events[*it].kind == EventKind::Expired)?;
+        Some([expiry, changes.next().unwrap_or(expiry)])
     }
 
     /// Returns the time at which a store sent the answer to an action.

@@ -11,9 +11,9 @@
 
 use super::{ChaosSettings, profile::Measurement};
 use crate::{
-    base::{draws::Draws, ids::NodeSet, order::Order as _},
+    base::{draws::Draws, ids::NodeSet, model_version::ModelVersion, order::Order as _},
     engine::{
-        api::fault_hints::{FaultHints, Timeout},
+        api::fault_hints::{AutomaticFailover, FaultHints, Timeout},
         clients::{NextTiming, OperationRng},
         faults::{
             TriggerEvent,
@@ -44,7 +44,7 @@ pub(super) fn prepare(
     // A shorter duration is a latency or an interval.
     hints.timeouts.retain(|timeout| profile.outages.0 * 8 < timeout.length);
     let outage_max = settings.outage_max.unwrap_or(profile.until.saturating_since(Time::ZERO));
-    add_durations(&mut hints, profile.outages.0 * 8, outage_max);
+    add_durations(&mut hints, &measured.counters.expiries, profile.outages.0 * 8, outage_max);
     let roles = profile.roles.iter().map(|role| role.iter().copied().collect::<NodeSet>());
     let roles: Vec<NodeSet> = roles.collect();
     let is_target = |role: &NodeSet| !role.minus(hints.proxies).is_empty();
@@ -60,8 +60,12 @@ pub(super) fn prepare(
     let work = profile.busy_until.saturating_since(Time::ZERO);
     let recovery = hints.recoveries.iter().copied().filter(|it| *it <= RECOVERY_MAX).max();
     lengthen_quiet_tail(setup, deadline.max(recovery.unwrap_or(Duration::ZERO) + work));
+    let sites = sites(&measured.counters, catalog, &roles, &hints);
+    let failover = catalog.attachment.get::<AutomaticFailover>();
     Aim {
-        sites: sites(&measured.counters, catalog, &roles, &hints),
+        claims: claims(&sites, &measured.counters, catalog, &hints),
+        sites,
+        failover: failover.filter(|_| ModelVersion::V4 <= setup.script.version).map(|it| it.0),
         roles: if targets.is_empty() { roles } else { targets },
         outage_max: outage_max.max(profile.outages.1),
         selects_latencies: root.field(&plan.text, "weather").is_none(),
@@ -72,8 +76,13 @@ pub(super) fn prepare(
 
 /// Treats each duration of the handlers that an outage can outlast as the expiry of a claim, which
 /// any handler may hold.
-fn add_durations(hints: &mut FaultHints, min: Duration, outage_max: Duration) {
-    let lengths = hints.durations.iter().map(|(length, _)| *length);
+fn add_durations(
+    hints: &mut FaultHints,
+    measured: &[Duration],
+    min: Duration,
+    outage_max: Duration,
+) {
+    let lengths = hints.durations.iter().map(|(length, _)| *length).chain(measured.iter().copied());
     for length in lengths.filter(|length| min < *length && *length < outage_max) {
         let timeout = Timeout { nodes: hints.handlers, length };
         if !hints.timeouts.contains(&timeout) {
@@ -168,6 +177,22 @@ fn sites(
         }
     }
     sites
+}
+
+/// Lists the sites between a worker's claim of a job and the job's completion: the declared steps, and
+/// the calls of those workers.
+fn claims(sites: &[Site], counters: &Counters, catalog: &Catalog, hints: &FaultHints) -> Vec<Site> {
+    let is_claim = |it: &&Site| it.event == TriggerEvent::Step && hints.claims.contains(&it.label);
+    let counted =
+        |site: &Site| Site { count: counters.steps[usize::from(site.label)], ..site.clone() };
+    let steps: Vec<Site> = sites.iter().filter(is_claim).map(counted).collect();
+
+    let is_call = |site: &&Site| {
+        site.event == TriggerEvent::Send
+            && catalog.messages.names()[usize::from(site.label)] == "Call"
+            && steps.iter().any(|step| step.nodes == site.nodes)
+    };
+    steps.iter().chain(sites.iter().filter(is_call)).cloned().collect()
 }
 
 /// Lets closed-loop clients without retries give up soon after the slowest fault-free operation.

@@ -8,7 +8,7 @@ use super::{
     Answer, Failure, FailureKind, Proxy, Server, Template,
     autocommit::may_end_transaction,
     proxy::mentions_listen,
-    reuse::{Reset, leaves_state_in_backends},
+    reuse::{Reset, ReusePolicy, leaves_state_in_backends},
     rewrite::{Rewritten, has_lasting_setting},
     statement::Descriptions,
     usage::Names,
@@ -48,6 +48,7 @@ pub(crate) struct ServerSchema {
     may_procedures_commit: bool,
     reuses_backends: bool,
     keeps_backends: bool,
+    reuse: ReusePolicy,
     /// Whether the user has defined a routine whose statements each take a snapshot.
     pub(crate) has_routines: bool,
     /// The foreign keys of one column.
@@ -64,8 +65,9 @@ pub(crate) struct ServerSchema {
 impl ServerSchema {
     /// Returns a copy of the template.
     pub(crate) fn open(&self) -> Result<Proxy, Failure> {
-        let database = self.template.copy(Reset::current(self.version))?;
-        let mut proxy = Proxy::new(database, self.version);
+        let reset = self.reuse.reset(self.version);
+        let mut proxy = Proxy::new(self.template.copy(reset)?, self.version);
+        proxy.restored_by = (reset == Reset::Restore).then(|| self.reuse.clone());
         proxy.keeps_backends = self.keeps_backends;
         proxy.holds_commits = true;
         proxy.may_listen_in_routines = self.may_listen_in_routines;
@@ -172,8 +174,9 @@ impl TemplateBuilder {
         self.proxy.database.save(source, &note)
     }
 
-    /// Reads the tables, and makes them report their changes.
-    pub(crate) fn finish(self) -> Result<Loaded, Failure> {
+    /// Reads the tables, and makes them report their changes. `name_of` gives the name of a table in
+    /// events and rules.
+    pub(crate) fn finish(self, name_of: &dyn Fn(Symbol) -> Symbol) -> Result<Loaded, Failure> {
         let Self { server, mut proxy, warnings, .. } = self;
         proxy.disconnect()?;
         let mut names = Names::default();
@@ -200,6 +203,9 @@ impl TemplateBuilder {
             sql_names.push(found.sql);
             tables.push(found.table);
             types.push(found.types);
+        }
+        for table in &mut tables {
+            table.name = name_of(table.name);
         }
         names.table_count = tables.len();
         let references = read_references(&mut proxy, &tables, &sql_names)?;
@@ -232,6 +238,7 @@ impl TemplateBuilder {
                 .values()
                 .any(|source| may_end_transaction(source)),
             keeps_backends,
+            reuse: ReusePolicy::default(),
             has_routines,
             references,
             names,

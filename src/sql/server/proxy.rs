@@ -21,6 +21,7 @@ pub(super) use notifications::mentions_listen;
 use super::{
     Answer, Backend, Database, Failure, FailureKind, Parameters, Role, SchemaChange, Wait,
     connection::{Connection, Step},
+    reuse::ReusePolicy,
     rewrite::has_lasting_setting,
     timeouts::Timeouts,
     wire::{self, Message, request, response},
@@ -75,6 +76,8 @@ pub(crate) struct Proxy {
     pub(super) reuses_backends: bool,
     /// Whether later runs may have its backends, unless it stops reusing them itself.
     pub(super) keeps_backends: bool,
+    /// `None` on a fresh copy.
+    pub(super) restored_by: Option<ReusePolicy>,
     /// The parameters with which a connection has started without any timeout.
     without_timeouts: Option<Parameters>,
     /// In the order in which they began to wait.
@@ -103,6 +106,7 @@ impl Proxy {
             spare: Vec::new(),
             reuses_backends: true,
             keeps_backends: false,
+            restored_by: None,
             without_timeouts: None,
             waiters: Vec::new(),
             connections_opened: 0,

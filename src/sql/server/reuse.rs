@@ -6,7 +6,13 @@
 
 use super::{Failure, Proxy, catalog::OWN_SCHEMAS, rewrite::PREFIX};
 use crate::base::model_version::ModelVersion;
-use std::cell::Cell;
+use std::{
+    cell::Cell,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 /// How a run gets the template's contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,13 +25,34 @@ pub(crate) enum Reset {
 
 std::thread_local! {
     static RESET: Cell<Reset> = const { Cell::new(Reset::Restore) };
+    static MUST_REPEAT: Cell<bool> = const { Cell::new(false) };
 }
 
-impl Reset {
+/// Whether the runs of one schema may restore their copies.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ReusePolicy {
+    is_revoked: Arc<AtomicBool>,
+}
+
+impl ReusePolicy {
     /// Only from version 4 on does the proxy notice the settings that outlast `DISCARD ALL`.
-    pub(super) fn current(version: ModelVersion) -> Self {
-        if ModelVersion::V4 <= version { RESET.get() } else { Self::Fresh }
+    pub(super) fn reset(&self, version: ModelVersion) -> Reset {
+        let is_allowed = ModelVersion::V4 <= version && !self.is_revoked.load(Ordering::Relaxed);
+        if is_allowed { RESET.get() } else { Reset::Fresh }
     }
+
+    /// Reports that the current run, on a restored copy, may depend on earlier ones.
+    pub(super) fn revoke(&self) {
+        self.is_revoked.store(true, Ordering::Relaxed);
+        MUST_REPEAT.set(true);
+    }
+}
+
+/// Performs a run, and repeats it on fresh copies if it may have depended on earlier ones.
+pub(crate) fn independently<T>(mut run: impl FnMut() -> T) -> T {
+    MUST_REPEAT.set(false);
+    let result = run();
+    if MUST_REPEAT.get() { with_fresh_copies(run) } else { result }
 }
 
 /// Calls `function`, whose runs take over nothing. A rerun thus shows what a restore has missed.

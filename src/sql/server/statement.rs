@@ -385,3 +385,20 @@ fn find_types(
     }
     Ok((types, answer))
 }
+
+/// Replaces the name of a database before a table with spaces, which keeps all positions.
+pub(crate) fn without_qualifier(sql: &str, database: &str) -> String {
+    let lexemes: Vec<_> = Lexer::new(sql).collect();
+    let mut text = sql.to_owned();
+    for three in lexemes.windows(3) {
+        let [before, name, dot] = three else { unreachable!("a window has three lexemes") };
+        if before.is_any(&["FROM", "JOIN", "TABLE", ","])
+            && name.name().as_deref() == Some(database)
+            && dot.is(".")
+        {
+            let range = name.start..dot.range().end;
+            text.replace_range(range.clone(), &" ".repeat(range.len()));
+        }
+    }
+    text
+}

@@ -7,12 +7,14 @@
 //!
 //! Only the program knows what its set-up reads, so it decides whether a cached database is current.
 
+mod additions;
 mod setup;
 
 use super::program::Greeting;
 use crate::{
     base::{
         model_version::ModelVersion,
+        symbol::Symbol,
         text::diagnostic::{Code, Diagnostic},
     },
     blocks::program::Setup,
@@ -21,7 +23,7 @@ use crate::{
     system::settings::{Action, HandlerSettings, Isolation, Settings},
 };
 use serde::Deserialize;
-use setup::{Caching, FIXTURES, SETUP};
+use setup::{Caching, Phase};
 use std::sync::Arc;
 
 /// The steps of an application's handler, which follow from its requests. Each has its description.
@@ -33,11 +35,27 @@ pub(super) const APPLICATION_STEPS: [(&str, &str); 5] = [
     ("Enqueue", "An application is about to enqueue a job."),
 ];
 
+/// Its further steps in a system with Redis.
+pub(super) const REDIS_STEPS: [(&str, &str); 2] = [
+    ("Redis", "An application is about to send a command to Redis."),
+    ("AfterRedis", "An application has changed a key of Redis, and its code is about to continue."),
+];
+
 /// The member `application` of the reply to `hello`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ApplicationGreeting {
+    /// Whether it has a set-up for its only database.
     setup: bool,
+    /// The databases that have a set-up under their name.
+    #[serde(default)]
+    setups: Vec<String>,
+    /// The `Boot` handlers for which the other handlers of their service wait.
+    #[serde(default)]
+    startups: Vec<String>,
+    /// Whether it has imported a Redis client.
+    #[serde(default)]
+    redis: bool,
     /// Identifies the program, its arguments and its environment, if its set-up may be cached.
     setup_key: Option<String>,
     /// Whether the set-up has a second phase, which is never cached.
@@ -50,8 +68,8 @@ pub(super) struct ApplicationGreeting {
 pub(super) struct Application<'a> {
     greeting: &'a Greeting,
     declared: &'a ApplicationGreeting,
-    /// The index of its database.
-    pub(super) database: usize,
+    /// Those of the services that run it.
+    pub(super) databases: Vec<Symbol>,
 }
 
 fn error(greeting: &Greeting, message: &str, help: &str) -> Diagnostic {
@@ -61,68 +79,92 @@ fn error(greeting: &Greeting, message: &str, help: &str) -> Diagnostic {
 }
 
 impl<'a> Application<'a> {
-    /// Finds the application's database, and makes its transactions concurrent.
+    /// Finds the application's databases, and makes their transactions concurrent.
     pub(super) fn of(
         greeting: &'a Greeting,
-        application: &'a ApplicationGreeting,
+        declared: &'a ApplicationGreeting,
         settings: &mut Settings,
         server: Option<&ServerRequest>,
+        version: ModelVersion,
     ) -> Result<Self, Diagnostic> {
-        if server.is_none() {
-            return Err(error(
-                greeting,
-                "an application needs a real PostgreSQL server",
-                "add `--postgres`",
-            ));
-        }
+        additions::apply(declared, settings, version);
         let runs_it = |handler: &HandlerSettings| {
             handler.r#do.iter().any(|it| matches!(it, Action::Program { .. }))
         };
         let services =
             settings.services.iter().filter(|(_, service)| service.handlers.iter().any(runs_it));
-        let mut used: Vec<_> = services.map(|(_, service)| service.database).collect();
-        used.dedup();
-        let found = settings
-            .databases
-            .0
-            .iter_mut()
-            .enumerate()
-            .find(|(_, (name, _))| used == [Some(*name)]);
-        let Some((database, (_, own))) = found else {
-            let help = "write `databases: {\"db\": ()}`, and give each service with a `Program` `database: \"db\"`";
-            return Err(error(greeting, "an application needs exactly one database", help));
-        };
-        if *own.isolation.get_or_insert(Isolation::ReadCommitted) == Isolation::Serial {
-            return Err(error(
-                greeting,
-                "`isolation: Serial` is not supported for an application",
-                "use `Serializable`",
-            ));
+        let used: Vec<Symbol> = services.filter_map(|(_, service)| service.database).collect();
+        if server.is_none() && !used.is_empty() {
+            let message = "an application needs a real PostgreSQL server";
+            return Err(error(greeting, message, "add `--postgres`"));
         }
-        Ok(Self { greeting, declared: application, database })
+
+        let mut databases = Vec::new();
+        for (name, own) in settings.databases.0.iter_mut().filter(|(name, _)| used.contains(name)) {
+            if *own.isolation.get_or_insert(Isolation::ReadCommitted) == Isolation::Serial {
+                let message = "`isolation: Serial` is not supported for an application";
+                return Err(error(greeting, message, "use `Serializable`"));
+            }
+            databases.push(*name);
+        }
+        let application = Self { greeting, declared, databases };
+        application.check_setups()?;
+        Ok(application)
+    }
+
+    /// Checks that each set-up has its database.
+    fn check_setups(&self) -> Result<(), Diagnostic> {
+        let Self { greeting, declared, databases } = self;
+        let names = || databases.iter().map(|name| name.as_str());
+        if let Some(name) = declared.setups.iter().find(|it| names().all(|own| own != *it)) {
+            let message =
+                format!("the application sets up {name:?}, which none of its services uses");
+            return Err(error(greeting, &message, "").suggest(name, "databases", names()));
+        }
+        match databases[..] {
+            [] if declared.setup => Err(error(
+                greeting,
+                "the application's set-up needs a database",
+                r#"write `databases: {"db": ()}`, and give its services `database: "db"`"#,
+            )),
+            [first, _, ..] if declared.setup => Err(error(
+                greeting,
+                &format!(
+                    "the application has {} databases, and its set-up names none",
+                    databases.len()
+                ),
+                &format!(r#"write one for each database, such as `@app.setup("{first}")`"#),
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the database after the set-up and the fixtures. `load_schema` returns it before them,
     /// and `schema` identifies that state.
     pub(super) fn set_up(
         &self,
+        database: Symbol,
         server: &Arc<dyn Server>,
         version: ModelVersion,
         schema: &str,
         load_schema: &dyn Fn() -> Result<TemplateBuilder, Diagnostic>,
     ) -> Result<TemplateBuilder, Diagnostic> {
-        let key = self.declared.setup_key.as_ref().filter(|_| self.declared.setup);
+        let phase = match self.declared.setups.iter().any(|name| name == database.as_str()) {
+            true => Some(Phase::setup_of(database)),
+            false => self.declared.setup.then(Phase::setup),
+        };
+        let key = self.declared.setup_key.as_ref().filter(|_| phase.is_some());
         let source = key.map(|key| format!("{key:?} {schema}"));
         let cached = source.as_ref().and_then(|source| {
             let is_current = |inputs: &str| self.are_unchanged(inputs);
             TemplateBuilder::load(Arc::clone(server), version, source, &is_current)
         });
 
-        let needs_setup = self.declared.setup && cached.is_none();
+        let needed = phase.filter(|_| cached.is_none());
         let mut builder = cached.map_or_else(load_schema, Ok)?;
-        if needs_setup {
+        if let Some(phase) = needed {
             let caching = Setup::start(&self.greeting.link)
-                .and_then(|setup| SETUP.run(&setup, &mut builder.proxy, version))
+                .and_then(|setup| phase.run(&setup, &mut builder.proxy, version))
                 .map_err(|reason| self.failure(&reason))?;
             match (caching, source) {
                 (Caching::Inputs(inputs), Some(source)) => builder
@@ -160,7 +202,7 @@ impl<'a> Application<'a> {
                 .to_owned());
         }
         let setup = Setup::start(&self.greeting.link)?;
-        let result = FIXTURES.run(&setup, proxy, version);
+        let result = Phase::fixtures().run(&setup, proxy, version);
         setup.retire();
         result.map(drop)
     }

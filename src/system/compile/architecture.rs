@@ -86,7 +86,7 @@ fn components(model: &Model) -> Vec<architecture::Component> {
             Component::Monitor => ComponentKind::Monitor,
             Component::Service(_) => ComponentKind::Service,
             Component::Database(_) => ComponentKind::Database,
-            Component::Cache(_) => ComponentKind::Cache,
+            Component::Cache(_) | Component::Redis => ComponentKind::Cache,
             Component::Lease(_) => ComponentKind::Lease,
             Component::External(_) => ComponentKind::External,
             Component::View(_) => ComponentKind::View,
@@ -160,6 +160,9 @@ impl Graph<'_> {
     fn add_program(&mut self, service: usize, program: &ProgramModel) {
         if let Some((_, route)) = program.database {
             self.link(service, self.host(route.nodes), LinkKind::Transaction, None);
+        }
+        if let Some((node, _)) = self.model.redis {
+            self.link(service, self.host(NodeSet::of(node)), LinkKind::Call, None);
         }
         program.calls.iter().for_each(|callee| self.call(service, callee.operation));
         let published = program.publishes.iter().filter(|_| program.feed.is_none());

@@ -19,6 +19,7 @@ use crate::{
         },
     },
     blocks::rpc,
+    blueprint::architecture::REDIS,
     system::{
         mechanisms::replicated_log::{self, CommitRule, Group},
         model::{
@@ -86,6 +87,7 @@ impl Compiler<'_> {
             self.check_bounds(lease, root.field("leases").entry(name));
             self.model.leases.push(Named { name, settings: lease.clone() });
         }
+        self.model.redis = self.nodes_of(REDIS.into()).iter().next().zip(settings.redis);
         if self.errors.is_empty() {
             self.add_feeds();
             self.add_views();
@@ -136,6 +138,11 @@ impl Compiler<'_> {
             .chain(
                 needs_monitor
                     .then(|| Planned("monitor".into(), 1, Component::Monitor, root.span())),
+            )
+            .chain(
+                settings.redis.map(|_| {
+                    Planned(REDIS.into(), 1, Component::Redis, root.field("redis").span())
+                }),
             )
             .collect()
     }

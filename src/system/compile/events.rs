@@ -11,6 +11,7 @@
 use super::flow::Sink;
 use crate::{
     base::{symbol::Symbol, table::Set},
+    blueprint::architecture::{REDIS, REDIS_KEY},
     blueprint::tables::{DeclaredTables, KeyedTable},
     engine::events::named::EventSchema,
     system::{
@@ -274,6 +275,15 @@ fn declare_components(model: &Model, sinks: &BTreeMap<Sink, FieldSet>, events: &
             ("invalidated", "The cache acknowledges an invalidation."),
         ];
         events.add_all(cache.name, &verbs, &fields_at(sinks, Sink::Store(cache.name)));
+    }
+    if model.redis.is_some() {
+        let verbs = [
+            ("written", "A command changes the value or the lifetime of a key."),
+            ("removed", "A command removes a key."),
+            ("expired", "The lifetime of a key ends."),
+        ];
+        let fields = FieldSet::of([REDIS_KEY, "value", "request"].map(Symbol::new));
+        events.add_all(REDIS.into(), &verbs, &fields);
     }
     for lease in &model.leases {
         let verbs = [

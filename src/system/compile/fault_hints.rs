@@ -198,6 +198,22 @@ impl Builder<'_> {
             }
         }
         self.add_window(handler.end_step, nodes, &held);
+        if self.model.has_application && ModelVersion::V4 <= self.model.version {
+            self.add_claims(handler);
+        }
+    }
+
+    /// Most statements of a `Boot` handler are polls that find nothing. Only a write claims a job.
+    fn add_claims(&mut self, handler: &Handler) {
+        let is_within_job = |step: &str| match handler.trigger {
+            Trigger::Job(..) => true,
+            Trigger::Boot(_) => matches!(step, "AfterCommit" | "AfterRedis"),
+            _ => false,
+        };
+        let programs = self.model.programs.iter().filter(|it| it.handler == handler.name);
+        let steps = programs.flat_map(|program| &program.steps.0);
+        let claims = steps.filter(|(name, _)| is_within_job(name.as_str()));
+        self.hints.claims.extend(claims.map(|(_, step)| *step));
     }
 
     fn add_window(&mut self, step: u16, nodes: NodeSet, held: &Held) {

@@ -10,7 +10,7 @@
 
 use super::{
     Compiler, STORAGE_ATTEMPTS,
-    application::{APPLICATION_STEPS, ApplicationGreeting},
+    application::{APPLICATION_STEPS, ApplicationGreeting, REDIS_STEPS},
     handlers::Scope,
 };
 use crate::{
@@ -31,6 +31,10 @@ use crate::{
         settings::{Action, HandlerSettings, Trigger, place::Place},
     },
 };
+
+/// The additions to the interface that a system offers in `hello`.
+const FEATURES: &[&str] =
+    &["savepoints", "standby_sql", "setup_cache", "fixtures", "redis", "setups", "startups"];
 
 impl Compiler<'_> {
     pub(super) fn program(
@@ -77,8 +81,10 @@ impl Compiler<'_> {
         let doc = "A handler's program marks this place.";
         let step = |&name| (name, self.step(&format!("{handler}.{name}"), doc, place.span()));
         let mut steps = NameMap(steps.iter().map(step).collect());
+        let of_application = self.application.as_ref().map(|_| APPLICATION_STEPS);
+        let of_redis = self.model.redis.map(|_| REDIS_STEPS);
         for (name, doc) in
-            APPLICATION_STEPS.into_iter().filter(|_| self.application.is_some()).collect::<Vec<_>>()
+            of_application.into_iter().flatten().chain(of_redis.into_iter().flatten())
         {
             steps.0.push((name.into(), self.step(&format!("{handler}.{name}"), doc, place.span())));
         }
@@ -185,12 +191,10 @@ pub(super) fn greet(context: &mut LoadContext<'_>) -> Option<Option<Greeting>> {
     let mut nodes = vec![context.node];
     while let Some(node) = nodes.pop().filter(|_| context.launcher.is_some()) {
         if node.name(context.text) == Some("Program") {
-            let (link, (handlers, application)) = Program::greet(
-                context,
-                ("System", &["savepoints", "standby_sql", "setup_cache", "fixtures"]),
-                node.anchor(),
-                |hello| Ok((hello.required("handlers")?, hello.optional("application")?)),
-            )?;
+            let (link, (handlers, application)) =
+                Program::greet(context, ("System", FEATURES), node.anchor(), |hello| {
+                    Ok((hello.required("handlers")?, hello.optional("application")?))
+                })?;
             return Some(Some(Greeting { link, span: node.anchor(), handlers, application }));
         }
         nodes.extend(node.children().into_iter().rev());

@@ -11,6 +11,7 @@ use crate::{
     },
     blueprint::{
         Blueprint,
+        architecture::REDIS,
         schedule::{
             ANSWER_SEPARATOR, Actor, ProviderOperation, RaceOutline, Schedule, TOGETHER_MAX,
         },
@@ -40,6 +41,7 @@ pub(super) fn outline(settings: &Settings, model: &Model) -> RaceOutline {
         settings: settings.race.clone(),
         operations: operations.collect(),
         unreceived: unreceived(model),
+        has_redis: model.redis.is_some(),
         built_in_reasons: Reason::BUILT_IN.map(Reason::as_str).to_vec(),
     }
 }
@@ -145,6 +147,7 @@ fn ignored_errors(system: &Blueprint, place: Place<'_>) -> Vec<Diagnostic> {
     let operations = system.race.operations.iter().map(|operation| operation.name);
     let keyed = system.tables.iter().flat_map(|database| &database.keyed).map(|table| table.name);
     let emitted = system.user_events.iter().chain(&system.race.unreceived).copied();
+    let emitted = emitted.chain(system.race.has_redis.then(|| REDIS.into()));
     let open: Vec<Symbol> =
         operations.chain(keyed).chain(emitted).chain(handlers(system)).collect();
 

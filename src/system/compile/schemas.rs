@@ -14,10 +14,13 @@ use crate::{
     blueprint::server::{RuleText, ServerAnswer, ServerRequest, ServerRule},
     sql::{
         Problem, Schema,
-        server::{ScriptSource, TemplateBuilder, problem_of},
+        server::{ScriptSource, TemplateBuilder, problem_of, without_qualifier},
     },
     system::{
-        model::{SchemaTable, values::id_of},
+        model::{
+            SchemaTable,
+            values::{id_of, qualified},
+        },
         settings::{DatabaseSettings, place::Place},
     },
 };
@@ -93,7 +96,9 @@ impl<'a> Compiler<'a> {
             return self.model.schemas.push(None);
         }
         let source = self.source(settings, place);
-        let is_applications = self.application.as_ref().is_some_and(|it| it.database == database);
+        let name = self.settings.databases.0[database].0;
+        let is_applications =
+            self.application.as_ref().is_some_and(|it| it.databases.contains(&name));
         let (schema, warnings) =
             match self.server.filter(|_| settings.has_schema() || is_applications) {
                 Some(request) => {
@@ -101,7 +106,7 @@ impl<'a> Compiler<'a> {
                     let loaded = self
                         .errors
                         .is_empty()
-                        .then(|| self.load_on_server(request, &source, is_applications));
+                        .then(|| self.load_on_server(request, name, &source, is_applications));
                     loaded
                         .transpose()
                         .map_err(|error| self.errors.push(error))
@@ -112,9 +117,9 @@ impl<'a> Compiler<'a> {
                 None => {
                     let (mut schema, mut warnings, errors) =
                         Schema::read(&source.text, self.model.version);
-                    let name = self.settings.databases.0[database].0.as_str();
-                    warnings
-                        .extend(schema.qualify_dumped_tables(name, &|table| self.is_taken(table)));
+                    warnings.extend(
+                        schema.qualify_dumped_tables(name.as_str(), &|table| self.is_taken(table)),
+                    );
                     let errors = errors.into_iter().map(Problem::naming_the_server);
                     self.schema_errors
                         .extend(errors.map(|problem| source.locate(&problem, Problem::to_error)));
@@ -171,6 +176,7 @@ impl<'a> Compiler<'a> {
     fn load_on_server(
         &self,
         request: &ServerRequest,
+        name: Symbol,
         source: &Source<'_>,
         is_applications: bool,
     ) -> Result<(Arc<Schema>, Vec<Problem>), Diagnostic> {
@@ -180,7 +186,7 @@ impl<'a> Compiler<'a> {
         let parts: Vec<&str> =
             source.parts.iter().map(|(part, _)| &source.text[part.clone()]).collect();
         let version = self.model.version;
-        let identity = (parts, source.file_count, is_applications, version);
+        let identity = (name.as_str(), parts, source.file_count, is_applications, version);
         let load_schema = || {
             let mut builder =
                 TemplateBuilder::new(Arc::clone(&request.server), version).map_err(failed)?;
@@ -194,11 +200,23 @@ impl<'a> Compiler<'a> {
             }
             Ok(builder)
         };
-        request.server.schemas().get_or_load(id_of(&identity), || {
+        // Each database of an application has its own table of migrations, for example.
+        let name_of = |table| match self.model.schema_tables.contains_key(&table) {
+            true => qualified(name, table),
+            false => table,
+        };
+        let taken: Vec<Symbol> = self.model.schema_tables.iter().map(|(table, _)| *table).collect();
+        request.server.schemas().get_or_load(id_of(&(&identity, taken)), || {
             let builder = application.map_or_else(load_schema, |application| {
-                application.set_up(&request.server, version, &format!("{identity:?}"), &load_schema)
+                application.set_up(
+                    name,
+                    &request.server,
+                    version,
+                    &format!("{identity:?}"),
+                    &load_schema,
+                )
             });
-            builder?.finish().map_err(failed)
+            builder?.finish(&name_of).map_err(failed)
         })
     }
 
@@ -209,15 +227,33 @@ impl<'a> Compiler<'a> {
                 .filter_map(|index| Some((index, self.model.server(index)?)))
         };
         let offer = |text: &RuleText| {
-            let mut answer = ServerAnswer::Elsewhere;
+            let name_of = |index: usize| self.model.databases[index].name;
+            let mut accepted = Vec::new();
+            let mut otherwise = ServerAnswer::Elsewhere;
             for (index, schema) in databases() {
-                match self.describers[index].borrow_mut().query(&text.sql, schema) {
-                    Ok(query) => return ServerAnswer::Accepted(index, Box::new(query)),
-                    Err((problem, false)) => answer = ServerAnswer::Rejected(problem),
+                let describe = |sql: &str| self.describers[index].borrow_mut().query(sql, schema);
+                let described = match describe(&text.sql) {
+                    Err((_, true)) => {
+                        describe(&without_qualifier(&text.sql, name_of(index).as_str()))
+                    }
+                    other => other,
+                };
+                match described {
+                    Ok(query) => accepted.push((index, query)),
+                    Err((problem, false)) => otherwise = ServerAnswer::Rejected(problem),
                     Err((_, true)) => {}
                 }
             }
-            answer
+
+            if let [(one, _), (other, _), ..] = accepted[..] {
+                let [one, other] = [one, other].map(name_of);
+                let message = format!("both `{one}` and `{other}` have the tables of this query");
+                let help = format!("name the database before a table, as in `{one}.TABLE`");
+                return ServerAnswer::Rejected(Problem::new(0..text.sql.len(), message, &help));
+            }
+            accepted
+                .pop()
+                .map_or(otherwise, |(index, it)| ServerAnswer::Accepted(index, Box::new(it)))
         };
         let queries = self
             .server

@@ -89,6 +89,13 @@ pub(super) fn expect_work(time: Duration, ctx: &mut Ctx<'_>) {
     }
 }
 
+/// Keeps later holds shorter than a lease or a timeout that a program has set.
+pub(super) fn limit_holds(expiry: Duration, ctx: &mut Ctx<'_>) {
+    if let Some(board) = board(ctx) {
+        board.expiry_min = Some(board.expiry_min.map_or(expiry, |known| known.min(expiry)));
+    }
+}
+
 /// Tells the director what a node still has to do.
 pub(crate) fn report(backlog: Backlog, ctx: &mut Ctx<'_>) {
     let me = ctx.me();

@@ -51,7 +51,7 @@ use crate::{
 use actions::Task;
 use connections::Connections;
 use process::Process;
-pub(super) use program::Input as ProgramInput;
+pub(super) use program::{Input as ProgramInput, application_members, change_timer, intern};
 use sagas::RunningSaga;
 use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
@@ -255,6 +255,7 @@ impl Service {
             }
             Timer::Compute(task) => self.resume(task, Response::Ok, ctx),
             Timer::ResendStatement(session) => self.resend_statement(session, ctx),
+            Timer::ResendRedis(connection) => self.resend_to_redis(connection, ctx),
             Timer::Sleep(id) => self.on_sleep_elapsed(id),
             Timer::RenewLease(task) => self.renew_leases(task, ctx),
             Timer::Tick(handler) => self.on_tick(handler, ctx),

@@ -14,6 +14,7 @@ pub(crate) mod database;
 pub(crate) mod database_log;
 pub(crate) mod external;
 pub(crate) mod queue;
+pub(crate) mod redis;
 pub(crate) mod session;
 pub(crate) mod stores;
 pub(crate) mod view;
@@ -137,6 +138,8 @@ messages! {
         /// The idle connection of this session has notifications, which its next request gets.
         Notified(u64),
         Cue(Cue),
+        Redis(Shared<redis::Packet<redis::Batch>>),
+        RedisReply(Shared<redis::Packet<redis::Output>>),
     }
 }
 
@@ -168,6 +171,8 @@ debug_text!(Message {
     Self::Notified(session) => "Notified(session {})", rpc::id_text(*session);
     Self::Cue(Cue::Resume(task)) => "Cue(resume task {})", rpc::id_text(*task);
     Self::Cue(Cue::Tick { handler, tick }) => "Cue(tick {tick:?} of {handler:?})";
+    Self::Redis(packet) => "Redis({packet:?})";
+    Self::RedisReply(packet) => "RedisReply({packet:?})";
     Self::Connect => "Connect";
     Self::Connected(_, term) => "Connected(term {term:?})";
     Self::Reset { session, .. } => "Reset(session {})", rpc::id_text(*session);
@@ -382,6 +387,8 @@ pub(crate) enum Timer {
     Direct,
     /// An instance crashes, as its schedule says.
     Crash,
+    /// A service sends the packet of this connection again.
+    ResendRedis(u64),
 }
 
 debug_text!(Timer {
@@ -421,6 +428,7 @@ debug_text!(Timer {
     Self::Exit => "Exit";
     Self::Direct => "Direct";
     Self::Crash => "Crash";
+    Self::ResendRedis(id) => "ResendRedis(connection {})", rpc::id_text(*id);
     Self::SyncLog => "SyncLog";
     Self::LockTimeout(txn) => "LockTimeout(transaction {txn:?})";
     Self::ResumeStatement(txn) => "ResumeStatement(transaction {txn:?})";

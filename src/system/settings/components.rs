@@ -1,4 +1,4 @@
-//! The settings of external APIs, caches and lease services.
+//! The settings of external APIs, caches, lease services and Redis.
 //!
 //! ```text
 //!   externals: {"psp": (operations: {"charge": (refuses: "5%")}, idempotency_keys: "24h")}
@@ -124,6 +124,25 @@ crate::settings! {
         /// Whether a handler renews its lease, three times per lifetime, while it runs.
         #[serde(default)]
         pub(crate) renew: bool,
+    }
+
+    /// The node `redis1`, which every Redis client of an application reaches.
+    #[derive(Clone, Copy, Debug, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub(crate) struct RedisSettings {
+        /// The writes that survive a crash.
+        pub(crate) persistence: Persistence = Persistence::Always,
+    }
+
+    /// What Redis keeps on its disk.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+    pub(crate) enum Persistence {
+        /// Every write, as with `appendfsync always`.
+        Always,
+        /// A crash loses up to a second of writes, as with `appendfsync everysec`.
+        EverySecond,
+        /// A crash loses all keys.
+        Off,
     }
 }
 

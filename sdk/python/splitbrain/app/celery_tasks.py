@@ -1,40 +1,46 @@
 """Sends Celery's tasks to simulated queues, and runs their functions for the jobs.
 
 A job has the task's arguments as JSON, and each simple argument as a field of its own for rules.
+Celery's whole message waits in a file of the run.
 """
 
 from __future__ import annotations
 
 import contextlib
 import functools
+import hashlib
 import inspect
+import json
+import math
+import pickle
+import time
 import uuid
 from collections import Counter
-from datetime import datetime, timezone
+from collections.abc import Mapping
 from importlib import import_module
 from typing import Any
 
 from .. import guards, sources
 from ..service import Conflict, OutcomeUnknown, Refused
+from . import celery_messages, files, values
+from .celery_messages import Message
 from .handlers import REGISTRY, Context, context
+from .models import Models
 
-#: The options of `apply_async` that are simulated, or that cannot change a run.
-_ACCEPTED = {
-    *("countdown", "eta", "queue", "retries", "task_id", "task_type", "result_cls"),
-    *("compression", "headers", "ignore_result", "origin", "parent_id", "reply_to", "root_id"),
-    *("serializer", "shadow", "stamped_headers", "stamps", "argsrepr", "kwargsrepr", "producer"),
-}
 #: The fields of a job that the simulator or this module sets.
 _RESERVED = {"arguments", "task_id", "retries", "request", "version", "attempt", "reason"}
 #: The most bytes of a text that gets a field of its own.
 _TEXT_MAX = 64
+_FIELD_BYTES_MAX = 4096
 
 
 def configure(path: str, default_queue: str) -> None:
     module, _, name = path.partition(":")
     celery = getattr(import_module(module), name or "app")
     sources.claim(module)
-    celery.send_task = functools.partial(_send, celery, default_queue)
+    celery.send_task = functools.partial(_send_task, celery, default_queue)
+    send = functools.partial(_send, default_queue)
+    celery_messages.replace_broker(import_module("celery.app.base"), send)
     REGISTRY.before_forks.append(functools.partial(_register, celery))
 
 
@@ -49,6 +55,7 @@ def _register(celery: Any) -> None:
     if celery.conf.task_always_eager:
         guards.refuse("with `task_always_eager`, no task reaches a queue: turn that setting off")
     tasks = [task for name, task in celery.tasks.items() if not name.startswith("celery.")]
+    celery_messages.warm_up(celery)
     counts = Counter(_job_name(task.name) for task in tasks)
     for task in tasks:
         if counts[_job_name(task.name)] == 1:
@@ -74,44 +81,66 @@ def _named_arguments(task: Any, args: Any, kwargs: Any) -> dict[str, Any]:
     }
 
 
-def _send(
-    celery: Any, default_queue: str, name: str, args: Any = None, kwargs: Any = None, **options: Any
-) -> Any:
-    args, kwargs, task = args or (), kwargs or {}, celery.tasks.get(name)
+def _send(default_queue: str, celery: Any, message: Message) -> None:
+    name = message.request["task"]
+    task = celery.tasks.get(name)
     if task is None or _job_name(name) not in REGISTRY.jobs:
         guards.refuse(f"the task {name} is unknown, or another one is called {_job_name(name)}")
-    limits = {"rate_limit": task.rate_limit, "task_time_limit": celery.conf.task_time_limit}
-    limits["task_soft_time_limit"] = celery.conf.task_soft_time_limit
-    for option, value in {**limits, **options}.items():
-        if option not in _ACCEPTED and value not in (None, False, [], {}):
+    priority = message.request.get("delivery_info", {}).get("priority")
+    for option, value in {"rate_limit": task.rate_limit, "priority": priority}.items():
+        if value:
             guards.refuse(f"the option `{option}` of the task {name} is not simulated: unset it")
-    routed = celery.amqp.router.route({"queue": options.get("queue")}, name, args, kwargs, task)
-    queue = routed["queue"].name
-    delay = delay_of(celery, options)
-    task_id = options.get("task_id") or str(uuid.uuid4())
+
+    args, kwargs, _ = message.load()
+    task_id = str(message.request["id"])
     fields = {
         **_named_arguments(task, args, kwargs),
-        "arguments": import_module("kombu.utils.json").dumps([args, kwargs]),
+        "arguments": _arguments_text(args, kwargs),
         "task_id": uuid.UUID(task_id) if _is_uuid(task_id) else task_id,
-        "retries": options.get("retries") or 0,
+        "retries": message.request["retries"],
     }
-    is_default = queue == celery.conf.task_default_queue
+    if Models.since_4:
+        files.write_shared(_file_name(task, fields), pickle.dumps(message))
+
+    queue = default_queue if message.queue == celery.conf.task_default_queue else message.queue
+    delay = message.request.get("countdown", message.seconds_until("eta", celery))
     try:
-        context().enqueue(
-            default_queue if is_default else queue, _job_name(name), fields, after=delay
-        )
+        context().enqueue(queue, _job_name(name), fields, after=delay)
     except (Conflict, OutcomeUnknown) as error:
         raise import_module("kombu.exceptions").OperationalError(error.reason) from error
-    return celery.AsyncResult(task_id)
 
 
-def delay_of(celery: Any, options: dict[str, Any]) -> float | None:
-    """Returns the seconds that a task's `countdown` or `eta` asks for."""
-    seconds: float | None = options.get("countdown")
-    if seconds is None and (eta := options.get("eta")) is not None:
-        eta = eta if eta.tzinfo else eta.replace(tzinfo=celery.timezone)
-        seconds = (eta - datetime.now(timezone.utc)).total_seconds()
-    return seconds
+def _send_task(
+    celery: Any, default_queue: str, name: str, args: Any = None, kwargs: Any = None, **options: Any
+) -> Any:
+    """Up to version 3 of the models, a message has no headers and causes no signals."""
+    if Models.since_4:
+        return type(celery).send_task(celery, name, args, kwargs, **options)
+
+    args, kwargs, task = args or (), kwargs or {}, celery.tasks.get(name)
+    routed = celery.amqp.router.route({"queue": options.get("queue")}, name, args, kwargs, task)
+    request = {"task": name, "id": options.get("task_id") or str(uuid.uuid4())}
+    request["retries"] = options.get("retries") or 0
+    if options.get("countdown") is not None:
+        request["countdown"] = options["countdown"]
+    elif options.get("eta") is not None:
+        request["eta"] = options["eta"].isoformat()
+    body = import_module("kombu.serialization").dumps((args, kwargs, {}), "json")
+    _send(default_queue, celery, Message(routed["queue"].name, body, request))
+    return celery.AsyncResult(request["id"])
+
+
+def _arguments_text(args: Any, kwargs: Any) -> str:
+    try:
+        text = import_module("kombu.utils.json").dumps([args, kwargs])
+    except (TypeError, ValueError):  # The task has another serializer.
+        text = json.dumps(values.plain([args, kwargs]))
+    return values.shortened(text, _FIELD_BYTES_MAX)
+
+
+def _file_name(task: Any, fields: Mapping[str, Any]) -> str:
+    identity = f"{task.name} {fields['task_id']} {fields['retries']} {fields['arguments']}"
+    return f"task-{hashlib.sha256(identity.encode()).hexdigest()}"
 
 
 def _is_uuid(text: str) -> bool:
@@ -127,26 +156,28 @@ def _run(task: Any, job: Context) -> None:
             f"the task {task.name} has `acks_late={bool(task.acks_late)}`: "
             f"give its queue `acknowledge: {needed}`"
         )
-    args, kwargs = import_module("kombu.utils.json").loads(job.fields["arguments"])
-    task_id = str(job.fields["task_id"])
-    request = {"id": task_id, "retries": job.fields["retries"], "hostname": job.instance}
-    error = trace(task, args, kwargs, request)
+    if stored := files.read_shared(_file_name(task, job.fields)):
+        error = _run_message(task, pickle.loads(stored), job.instance)
+    else:
+        args, kwargs = import_module("kombu.utils.json").loads(job.fields["arguments"])
+        task_id = str(job.fields["task_id"])
+        request = {"id": task_id, "retries": job.fields["retries"], "hostname": job.instance}
+        error = celery_messages.trace(task, args, kwargs, request, has_backend=False)
     if isinstance(error, tuple(task.throws)):
         raise Refused from error
     if error is not None:
         raise error
 
 
-def trace(task: Any, args: Any, kwargs: Any, request: dict[str, Any]) -> BaseException | None:
-    """Runs a task as a worker does, and returns the exception with which it has finally failed."""
-    # `eager` only keeps the result out of the backend.
-    tracer = import_module("celery.app.trace").build_tracer(
-        task.name, task, eager=True, app=task.app
-    )
-    outcome = tracer(request["id"], args, kwargs, request).info
-    if outcome is None or outcome.state in ("RETRY", "IGNORED"):
-        return None
-    if outcome.state == "REJECTED":
-        guards.refuse(f"the task {task.name} raises `Reject`, which is not simulated")
-    error: BaseException = outcome.retval
+def _run_message(task: Any, message: Message, instance: str) -> BaseException | None:
+    settings = task.app.conf
+    hard, soft = message.request["timelimit"]
+    limits = (hard or settings.task_time_limit, soft or settings.task_soft_time_limit)
+    started = time.monotonic()
+    error = celery_messages.run(task, message, instance)
+    if min(filter(None, limits), default=math.inf) < time.monotonic() - started:
+        guards.refuse(
+            f"the task {task.name} has outlasted its `time_limit` or `soft_time_limit`, and its "
+            "interruption is not simulated: raise the limit"
+        )
     return error

@@ -14,9 +14,9 @@ from collections.abc import Mapping
 from types import ModuleType
 from typing import Any
 
-from .. import guards, isolation, patching
+from .. import guards, isolation, patching, sources
 from ..isolation import Sandbox
-from . import database, seccomp
+from . import commands, database, places, seccomp
 from .processes import Identity
 
 _PROCESS_EVENTS = {"os.exec", "os.fork", "os.forkpty", "os.posix_spawn", "os.system"}
@@ -38,17 +38,44 @@ class Policy:
 
 
 def _refuse_address(address: object) -> None:
+    library = _calling_library()
+    through = f" through {library}" if library else ""
     guards.refuse(
-        f"the application tries to reach {address}, which is outside the simulation: "
+        f"the application tries to reach {address}{through}, which is outside the simulation: "
         + Policy.advice
     )
 
 
+def _calling_library() -> str | None:
+    """Returns the package that the project's own code has called."""
+    library = None
+    for frame in places.callers(sys._getframe()):
+        if sources.is_project(frame.f_code.co_filename):
+            break
+        package = frame.f_globals.get("__name__", "").partition(".")[0]
+        if package not in ("asyncio", "concurrent", "socket", "splitbrain", "threading"):
+            library = package
+    return library
+
+
+def _intended_address() -> str:
+    """A socket is refused before it has an address, so only its callers' variables tell."""
+    for frame in places.callers(sys._getframe()):
+        variables = frame.f_locals
+        pair = variables.get("host"), variables.get("port")
+        for one in (pair, variables.get("address"), variables.get("addr")):
+            if type(one) is tuple and [type(part) for part in one[:2]] == [str, int]:
+                return f"{one[0]}:{one[1]}"
+    return "the network"
+
+
 def _is_called_by(*modules: str) -> bool:
-    frame: Any = sys._getframe(1)
-    while frame is not None and frame.f_globals.get("__name__") not in modules:
-        frame = frame.f_back
-    return frame is not None
+    return any(one.f_globals.get("__name__") in modules for one in places.callers(sys._getframe(1)))
+
+
+def _is_declared() -> bool:
+    code = commands.start_declared.__code__
+    return any(frame.f_code is code for frame in places.callers(sys._getframe()))
 
 
 def _is_own_process() -> bool:
@@ -63,13 +90,15 @@ def _audit(event: str, arguments: tuple[Any, ...]) -> None:
     if event == "socket.__new__":
         # Libraries test for IPv6 while they are imported. The kernel denies that socket.
         if arguments[1] not in (-1, socket.AF_UNIX) and not _is_called_by("importlib._bootstrap"):
-            _refuse_address("the network")
+            _refuse_address(_intended_address())
     elif event in _LOOKUP_EVENTS:
         _refuse_address(":".join(str(part) for part in arguments[:2]))
     elif event in _ADDRESS_EVENTS:
         if arguments[1] is not None and str(arguments[1]) not in Policy.own_sockets:
             _refuse_address(arguments[1])
-    elif not _is_called_by("ctypes.util", "platform") and not _is_own_process():
+    elif not (_is_called_by("ctypes.util", "platform") or _is_own_process() or _is_declared()):
+        if event == "subprocess.Popen":
+            guards.refuse(commands.advice(arguments[1]))
         guards.refuse("subprocesses are not available in a simulation: replace the command")
 
 

@@ -133,11 +133,9 @@ def _is_timeout(error: BaseException) -> bool:
 def _follows_loss(error: BaseException, losses_before: int) -> bool:
     """Returns whether the end of a connection explains an error that has no SQLSTATE."""
     names = _names(error)
-    is_of_driver = (
-        isinstance(error, ConnectionError)
-        or bool(names & {"OperationalError", "InterfaceError"})
-        or type(error).__name__ in ("DatabaseError", "InternalClientError")
-    )
+    is_of_driver = bool(names & {"ConnectionError", "OperationalError", "InterfaceError"}) or type(
+        error
+    ).__name__ in ("DatabaseError", "InternalClientError")
     if not is_of_driver or names & _MISTAKES or Listener.losses == 0:
         return False
     if Listener.losses > losses_before:

@@ -8,6 +8,7 @@ to any other place is real, and gets a warning.
 from __future__ import annotations
 
 import contextlib
+import io
 import itertools
 import os
 import random
@@ -63,6 +64,23 @@ def _point_at(folder: str) -> None:
 
 def _copy(source: str, target: str) -> None:
     shutil.copytree(source, target, symlinks=True)
+
+
+def shared(name: str) -> str:
+    """Returns the path of a file of the SDK's own, which the instances of one run share."""
+    return f"{_ROOT}/{name}"
+
+
+def read_shared(name: str) -> bytes:
+    """A missing file is empty. `FileIO` also works in a test that mocks `open`."""
+    with contextlib.suppress(FileNotFoundError), io.FileIO(shared(name)) as file:
+        return file.readall()
+    return b""
+
+
+def write_shared(name: str, data: bytes, mode: str = "wb") -> None:
+    with io.BufferedWriter(io.FileIO(shared(name), mode)) as file:
+        file.write(data)
 
 
 def changed_name(event: str, arguments: tuple[Any, ...]) -> str | None:
@@ -174,8 +192,13 @@ class Store:
         self._left_by_setup = os.path.realpath(_ROOT)
         self._runs.clear()
 
-    def publish(self) -> None:
-        """Makes the calling fork's files the start of all runs. A command's first set-up wins."""
+    def publish(self, database: str | None) -> None:
+        """Makes the calling fork's files the start of all runs. A command's first set-up of each
+        database wins, and continues with the files of the one before it."""
+        mark = f"{self._left_by_setup}.{database}"
+        if database is not None and not os.path.exists(mark):
+            os.mkdir(mark)
+            shutil.rmtree(self._left_by_setup, ignore_errors=True)
         draft = f"{self._left_by_setup}-{os.readlink('/proc/self')}"
         _copy(_ROOT, draft)
         try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import dataclasses
 from collections.abc import Callable, Mapping
 from datetime import timedelta
@@ -16,9 +17,15 @@ from .scheduler import DELAY_MAX, ORIGIN
 @dataclasses.dataclass
 class Registry:
     setup: Callable[[], Any] | None = None
+    #: The set-ups of an application with several databases, by their database.
+    setups: dict[str, Callable[[], Any]] = dataclasses.field(default_factory=dict)
     #: The second phase of the set-up, which is never cached.
     fixtures: Callable[[], Any] | None = None
     handlers: dict[str, Callable[[Context], Any]] = dataclasses.field(default_factory=dict)
+    #: The `Boot` handlers for which the others of their service wait, in order.
+    startups: list[str] = dataclasses.field(default_factory=list)
+    #: Whether a `Boot` handler starts again after it has returned, where the application says so.
+    restarts: dict[str, bool] = dataclasses.field(default_factory=dict)
     #: The handlers of jobs, in whichever service.
     jobs: dict[str, Callable[[Context], Any]] = dataclasses.field(default_factory=dict)
     #: The functions to call once before the first fork, and in its thread around each execution.
@@ -35,7 +42,7 @@ class Host(Protocol):
 
     def add(self, effect: dict[str, Any]) -> None: ...
 
-    def request(self, effect: dict[str, Any]) -> dict[str, Any]:
+    def request(self, effect: dict[str, Any], timeout: float | None = None) -> dict[str, Any]:
         """Adds an effect, and waits for its result."""
 
 
@@ -54,6 +61,14 @@ class Context:
         self._is_served = start["on"] == "start" and not start.get("boot")
         #: In seconds. It is counted only in a schedule.
         self._slept = 0.0
+        self._timeout: float | None = None
+
+    def within(self, seconds: float | None, /) -> Context:
+        """Returns a context whose calls raise `OutcomeUnknown` after this time, as an HTTP client's
+        own timeout does. The call itself goes on."""
+        limited = copy.copy(self)
+        limited._timeout = seconds
+        return limited
 
     def call(
         self, to: str, /, *, idempotency_key: Value | None = None, **fields: SqlValue
@@ -91,7 +106,7 @@ class Context:
         return {"do": kind, "task": self._start["task"], "fields": encoded, **members}
 
     def _request(self, effect: dict[str, Any]) -> dict[str, Any]:
-        result = self._host.request(effect)
+        result = self._host.request(effect, self._timeout)
         if result["outcome"] != "done":
             raise service.Context._error(result)
         return result

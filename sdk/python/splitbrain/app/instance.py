@@ -11,13 +11,15 @@ import threading
 import time
 import traceback
 from collections.abc import Callable, Iterable
+from importlib import import_module
 from types import FrameType
 from typing import Any
 
-from .. import isolation, runtime
+from .. import isolation, runtime, wire
 from ..isolation import Sandbox
 from . import (
     addresses,
+    asgi_server,
     background,
     database,
     failures,
@@ -29,8 +31,10 @@ from . import (
 )
 from .errors import reason_of
 from .handlers import REGISTRY, Context
+from .inputs import RECORDER
 from .models import Models
-from .scheduler import ORIGIN, SCHEDULER, Blocked, Worker
+from .redis import links
+from .scheduler import ORIGIN, SCHEDULER, Blocked, Worker, deadline_after, has_passed
 
 #: The cycle collector runs only after this many events, so that finalizers run at repeatable times.
 EVENTS_PER_COLLECTION = 512
@@ -40,8 +44,8 @@ RESTART_SECONDS = 1.0
 SLEEP_SECONDS_MAX = 120
 
 _BLOCKED = (
-    "a thread blocks outside the simulation: only the database, and the standard library's locks, "
-    "sleeps and `select`, can wait"
+    "a thread blocks outside the simulation: only the database, Redis, and the standard library's "
+    "locks, sleeps and `select`, can wait"
 )
 
 
@@ -50,10 +54,20 @@ def _collect() -> None:
     gc.collect()
 
 
+async def _exit_as_result(coroutine: Any) -> Any:
+    """Otherwise `sys.exit` would end the loop that all handlers share."""
+    try:
+        return await coroutine
+    except SystemExit as request:
+        return request
+
+
 class Instance:
     listener_type = database.Listener
 
-    def __init__(self, boot: dict[str, Any], folder: str, after_setup: Callable[[], None]) -> None:
+    def __init__(
+        self, boot: dict[str, Any], folder: str, after_setup: Callable[[str | None], None]
+    ) -> None:
         self._after_setup = after_setup
         self.watcher = background.Watcher()
         self.boot(boot, folder)
@@ -77,6 +91,11 @@ class Instance:
         #: The uptime at which the simulator's one timer fires.
         self._timer: int | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
+        own = [name for name in REGISTRY.startups if name.partition(".")[0] == boot["role"]]
+        self._startups = {name: threading.Event() for name in own}
+        #: Only the instance that is the Redis server has it. It runs none of the application.
+        self._redis: Any = None
+        links.boot(boot)
         if "schedule" in boot:
             threads.observe_sleeps(self._announce_sleep)
 
@@ -86,12 +105,9 @@ class Instance:
         sandbox.now, sandbox.uptime = event["now"] + sandbox.clock_offset, event["uptime"]
         self.listener.budget = database.BYTES_PER_EVENT_MAX
         try:
-            self._dispatch(event)
-            SCHEDULER.run(self._after_thread)
-            if self.watcher.needs_review():
-                SCHEDULER.spawn(self.watcher.review)
-                SCHEDULER.run(self._after_thread)
-            self._set_timer()
+            if event["on"] == "boot" and "redis" in event:
+                self._redis = import_module(".redis.node", __package__).Node(event, self.add)
+            (self._redis.handle if self._redis else self._handle)(event)
         except Blocked as blocked:
             if blocked.frame is not None:
                 sandbox.refusal = isolation.Refusal(RuntimeError(_BLOCKED), blocked.frame)
@@ -103,15 +119,27 @@ class Instance:
             failure = failures.describe(SCHEDULER.error, SCHEDULER.error_origin)
         return sandbox.effects.take(failure)
 
+    def _handle(self, event: dict[str, Any]) -> None:
+        self._dispatch(event)
+        SCHEDULER.run(self._after_thread)
+        if self.watcher.needs_review():
+            SCHEDULER.spawn(self.watcher.review)
+            SCHEDULER.run(self._after_thread)
+        self._set_timer()
+
     def add(self, effect: dict[str, Any]) -> None:
         self._sandbox.effects.add(effect)
 
-    def request(self, effect: dict[str, Any]) -> dict[str, Any]:
+    def request(self, effect: dict[str, Any], timeout: float | None = None) -> dict[str, Any]:
         number = next(self._request_ids)
         self._waiters[number] = SCHEDULER.caller()
         self.add({**effect, "id": number})
+        deadline = deadline_after(timeout)
         while number not in self._results:
-            SCHEDULER.park(None)
+            if has_passed(deadline):
+                del self._waiters[number]
+                return {"outcome": "unknown", "reason": "timeout"}
+            SCHEDULER.park(deadline)
         return self._results.pop(number)
 
     def _announce_sleep(self, seconds: float) -> None:
@@ -127,7 +155,9 @@ class Instance:
         kind = event["on"]
         if kind == "database":
             self.listener.deliver(event)
-        elif kind == "result":
+        elif kind == "redis":
+            links.deliver(event)
+        elif kind == "result" and event["id"] in self._waiters:
             self._results[event["id"]] = event
             SCHEDULER.wake(self._waiters.pop(event["id"]))
         elif kind == "timer":
@@ -172,39 +202,76 @@ class Instance:
 
     def _execute(self, context: Context, start: dict[str, Any]) -> None:
         ORIGIN.set(context)
+        if start["on"] == "setup":
+            self._set_up(context, start)
+            return
+
+        name = start["handler"]
         if context._is_served:
             self.watcher.begin(context)
-        if start["on"] == "setup":
-            setup_cache.begin_setup(start)
+        for startup in itertools.takewhile(name.__ne__, self._startups):
+            self._startups[startup].wait()
+        run = self._supervise if start.get("boot") else self._attempt
+        result, reason = run(context, start)
+        self.watcher.end(context)
+        if name in self._startups:
+            self._startups[name].set()
+        self.add(context._effect("end", result if type(result) is dict else {}, reason=reason))
+
+    def _set_up(self, context: Context, start: dict[str, Any]) -> None:
+        keys = links.load_setup()
+        setup_cache.begin_setup(start)
+        self._attempt(context, start)
+        self.watcher.end(context)
+        if links.save_setup(keys):
+            RECORDER.gap = "it leaves keys or scripts in Redis"
+        setup_cache.end_setup(self.add, bool(self.watcher.warnings()))
+        self._after_setup(start.get("database"))
+        self.add(context._effect("end", {}, reason=None))
+
+    def _supervise(self, context: Context, start: dict[str, Any]) -> tuple[Any, str | None]:
+        name = start["handler"]
         while True:
-            result, reason = None, None
             losses_before = database.Listener.losses
-            try:
-                for prepare in REGISTRY.before_each:
-                    prepare(context)
-                result = self._call(context, start)
-            except SystemExit as request:
-                raise RuntimeError(f"the application exits with {request.code!r}") from request
-            except Exception as error:
-                reason = reason_of(error, losses_before) if start["on"] == "start" else None
-                if reason is None:
-                    raise
-                print("".join(traceback.format_exception_only(error)), end="")
-            finally:
-                for clean_up in REGISTRY.after_each:
-                    clean_up(context)
-            if reason is None or not start.get("boot"):
+            result, reason = self._attempt(context, start)
+            if reason is None and not REGISTRY.restarts.get(name):
                 break
             time.sleep(RESTART_SECONDS)
-        self.watcher.end(context)
-        if start["on"] == "setup":
-            setup_cache.end_setup(self.add, bool(self.watcher.warnings()))
-            self._after_setup()
-        self.add(context._effect("end", result if type(result) is dict else {}, reason=reason))
+
+        if name not in REGISTRY.restarts:
+            cause = " after a lost connection" if losses_before < database.Listener.losses else ""
+            wire.warn(
+                f"the `Boot` handler {name} has returned{cause}, and nothing starts it again: give "
+                "`@app.handler` the option `restart=True` if a supervisor would, or else "
+                "`restart=False`. If requests must wait for it, make it an `@app.startup`"
+            )
+        return result, None
+
+    def _attempt(self, context: Context, start: dict[str, Any]) -> tuple[Any, str | None]:
+        """Returns the result of a function, or the reason with which it has failed."""
+        losses_before = database.Listener.losses
+        try:
+            for prepare in REGISTRY.before_each:
+                prepare(context)
+            return asgi_server.outcome_of(self._call(context, start)), None
+        except SystemExit as request:
+            if start.get("boot") and REGISTRY.restarts.get(start["handler"]):
+                return None, None
+            raise RuntimeError(f"the application exits with {request.code!r}") from request
+        except Exception as error:
+            reason = reason_of(error, losses_before) if start["on"] == "start" else None
+            if reason is None:
+                raise
+            print("".join(traceback.format_exception_only(error)), end="")
+            return None, reason
+        finally:
+            for clean_up in REGISTRY.after_each:
+                clean_up(context)
 
     def _call(self, context: Context, start: dict[str, Any]) -> Any:
         if start["on"] == "setup":
-            phase = REGISTRY.fixtures if start.get("fixtures") else REGISTRY.setup
+            setup = REGISTRY.setups.get(start.get("database", ""), REGISTRY.setup)
+            phase = REGISTRY.fixtures if start.get("fixtures") else setup
             assert phase is not None
             result = phase()
         else:
@@ -212,7 +279,12 @@ class Instance:
             result = (REGISTRY.handlers.get(name) or REGISTRY.jobs[name.partition(".")[2]])(context)
         if not inspect.iscoroutine(result):
             return result
-        return asyncio.run_coroutine_threadsafe(result, self._event_loop()).result()
+        result = asyncio.run_coroutine_threadsafe(
+            _exit_as_result(result), self._event_loop()
+        ).result()
+        if isinstance(result, SystemExit):
+            raise result
+        return result
 
     def _event_loop(self) -> asyncio.AbstractEventLoop:
         """Returns the loop that all `async` handlers share, as they do in a server."""

@@ -16,6 +16,7 @@ _CARRIERS = {
     *sys.stdlib_module_names,
     *("splitbrain", "asgiref", "asyncpg", "django", "greenlet", "peewee", "sqlalchemy", "sqlmodel"),
     *("psycopg", "psycopg2", "psycopg_binary", "psycopg_c", "psycopg_pool"),
+    *("django_redis", "fakeredis", "redis"),
     *("_pytest", "httpx", "httpx2", "requests"),
 }
 

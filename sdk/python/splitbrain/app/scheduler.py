@@ -24,6 +24,8 @@ from ..isolation import Sandbox
 BLOCKED_CHECKS, CHECK_SECONDS = 10, 0.1
 #: The longest delay in seconds, about 100 years.
 DELAY_MAX = 3e9
+#: The virtual time for which an import may wait in all, in nanoseconds.
+IMPORT_WAIT_MAX = 120 * 10**9
 
 #: The execution of a handler that the running code works for.
 ORIGIN: contextvars.ContextVar[Any] = contextvars.ContextVar("origin", default=None)
@@ -74,6 +76,8 @@ class Scheduler:
         self._deadlines: dict[Worker, int] = {}
         self._tests: dict[Worker, Callable[[], bool]] = {}
         self._idents = itertools.count(1)
+        #: Stands for the main thread while that imports the application.
+        self.importer: Worker | None = None
         self._baton = Real.allocate_lock()
         self._baton.acquire()
 
@@ -90,12 +94,38 @@ class Scheduler:
 
     def caller(self) -> Worker:
         """Returns the calling thread, which is about to wait."""
-        if self.current is None or self.current.real_ident != Real.get_ident():
-            guards.refuse(
-                "the application waits while it is imported, when nothing else runs: "
-                "move that code into a handler"
-            )
-        return self.current
+        worker = self.current or self.importer
+        if worker is None or worker.real_ident != Real.get_ident():
+            guards.refuse("the application waits in a thread that the simulation has not started")
+        return worker
+
+    def begin_import(self) -> None:
+        self.importer = Worker(lambda: None, 0)
+        self.importer.real_ident = Real.get_ident()
+
+    def _run_for_import(self, importer: Worker) -> None:
+        """Runs threads until the import can go on. The newest run first, so that most of those that
+        never end can still start at each boot."""
+        sandbox = Sandbox.current
+        while importer not in self._ready:
+            self._wake_due()
+            self._wake_tested()
+            if importer in self._ready:
+                break
+            if self._ready:
+                self.current = worker = self._ready.pop()
+                self._resume(worker)
+                self.current = None
+            elif (deadline := self.next_deadline()) is not None and deadline < IMPORT_WAIT_MAX:
+                sandbox.now += deadline - sandbox.uptime
+                sandbox.uptime = deadline
+            else:
+                self.forget(importer)
+                guards.refuse(
+                    "the application waits while it is imported, and none of its threads ends "
+                    "that wait: move the code into an `@app.startup`"
+                )
+        self._ready.remove(importer)
 
     def park(self, deadline: int | None, test: Callable[[], bool] | None = None) -> None:
         """Suspends the calling thread until `wake`, the deadline, or a successful test."""
@@ -106,6 +136,9 @@ class Scheduler:
         if test is not None:
             self._tests[worker] = test
         worker.frame, worker.origin = sys._getframe(1), ORIGIN.get()
+        if worker is self.importer:
+            self._run_for_import(worker)
+            return
         self._baton.release()
         worker.gate.acquire()
 
@@ -119,6 +152,11 @@ class Scheduler:
     def yield_to_ready(self) -> None:
         """Lets all other threads run until they wait. No time passes."""
         self.park(None, lambda: True)
+
+    def forget(self, worker: Worker) -> None:
+        self.wake(worker)
+        if worker in self._ready:
+            self._ready.remove(worker)
 
     def forget_others(self) -> None:
         """Makes the calling thread the only one, as it is after a fork."""
@@ -146,20 +184,26 @@ class Scheduler:
 
     def run(self, after_each: Callable[[Worker | None], None]) -> None:
         """Runs threads until all are parked, or one has failed."""
-        due = [one for one, deadline in self._deadlines.items() if has_passed(deadline)]
-        for worker in sorted(due, key=self._deadlines.__getitem__):
-            self.wake(worker)
+        self._wake_due()
         after_each(None)
         while self.error is None:
             if not self._ready:
-                for worker in [one for one, test in self._tests.items() if test()]:
-                    self.wake(worker)
+                self._wake_tested()
             if not self._ready:
                 return
             self.current = worker = self._ready.popleft()
             self._resume(worker)
             self.current = None
             after_each(worker)
+
+    def _wake_due(self) -> None:
+        due = [one for one, deadline in self._deadlines.items() if has_passed(deadline)]
+        for worker in sorted(due, key=self._deadlines.__getitem__):
+            self.wake(worker)
+
+    def _wake_tested(self) -> None:
+        for worker in [one for one, test in self._tests.items() if test()]:
+            self.wake(worker)
 
     def _resume(self, worker: Worker) -> None:
         # The worker's state is read only while it waits at its gate.

@@ -16,15 +16,27 @@ import subprocess
 import sys
 import tempfile
 import traceback
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from types import FrameType
 from typing import Any, NoReturn
 
 from .. import clocks, debugger, entropy, isolation, runtime, wire
 from ..isolation import Sandbox
-from . import addresses, cancellation, containment, database, files, processes, setup_cache, threads
+from . import (
+    addresses,
+    cancellation,
+    containment,
+    database,
+    files,
+    forks,
+    local_stores,
+    processes,
+    setup_cache,
+    threads,
+)
 from .handlers import REGISTRY
 from .instance import Instance
+from .redis import clients as redis_clients
 from .scheduler import SCHEDULER
 
 #: The wall clock during the import, in nanoseconds. Each run starts at this time.
@@ -44,6 +56,8 @@ class _Workspace:
     remover: subprocess.Popen[bytes]
     store: files.Store
     instance_type = Instance
+    #: Each starts a thread that was still running at the end of the import.
+    restarts: list[Callable[[], None]]
 
 
 def prepare() -> None:
@@ -59,8 +73,9 @@ def prepare() -> None:
     Sandbox.current.now = IMPORT_TIME
     for module in (containment, processes, database, threads, clocks, entropy, debugger):
         module.install()
-    cancellation.install()
-    addresses.install()
+    for module in (cancellation, addresses, redis_clients, local_stores):
+        module.install()
+    SCHEDULER.begin_import()
 
 
 def _report_hang(number: int, frame: FrameType | None) -> None:
@@ -132,6 +147,8 @@ def _run_instance(
         instance = _Workspace.instance_type(boot, folder, _Workspace.store.publish)
         printed = runtime.Printed()
         run_files.enter(boot["seed"])
+        for restart in _Workspace.restarts:
+            restart()
         for stream in (sys.stdout, sys.stderr):
             vars(stream)["write"] = printed.write  # A log handler may hold the stream.
         warnings: list[str] = []
@@ -151,6 +168,9 @@ def _hello(protocol: str) -> dict[str, Any]:
         return {"error": f"it is written for System, not for {protocol}"}
     for warm_up in REGISTRY.before_forks:
         warm_up()
+    has_redis = redis_clients.prepare()
+    _Workspace.restarts = [thread.abandon() for thread in forks.other_threads()]
+    SCHEDULER.importer = None
     if Sandbox.current.refusal is not None:
         failure = runtime._refusal_failure(Sandbox.current.refusal)
         return {"error": f"{failure['message']}\n{failure['traceback']}"}
@@ -159,8 +179,16 @@ def _hello(protocol: str) -> dict[str, Any]:
     gc.collect()
     gc.freeze()
     application = {"setup": REGISTRY.setup is not None, "jobs": sorted(REGISTRY.jobs)}
-    if REGISTRY.fixtures is not None:
-        application["fixtures"] = True
+    additions = {
+        "fixtures": REGISTRY.fixtures is not None,
+        "redis": has_redis,
+        "setups": sorted(REGISTRY.setups),
+        "startups": REGISTRY.startups,
+    }
+    for feature in filter(additions.get, additions):
+        if feature not in wire.FEATURES:
+            return {"error": f"it has {feature}, which this splitbrain lacks: update splitbrain"}
+        application[feature] = additions[feature]
     return {
         "version": wire.VERSION,
         "handlers": sorted(REGISTRY.handlers),
@@ -190,7 +218,7 @@ def serve(
 ) -> NoReturn:
     """Answers `events`, by default all those of the connection."""
     _Workspace.instance_type = instance_type
-    folder, forks = _Workspace.folder, dict[int, _Fork]()
+    folder, instances = _Workspace.folder, dict[int, _Fork]()
     for event in events or connection:
         kind, number = event["on"], event.get("node", 0)
         if kind == "check_cache":
@@ -201,12 +229,14 @@ def serve(
             connection.send(wire.encode(_hello(event["protocol"])))
             continue
         if kind == "boot":
-            if number in forks:
-                forks.pop(number).kill()
-            _Workspace.store.keep_only([event.get("run"), *(one.run for one in forks.values())])
-            forks[number] = _Fork(event, f"{folder}/{number}", [connection, *forks.values()])
-        connection.send("{}" if kind == "inspect" else forks[number].exchange(event))
-    for fork in forks.values():
+            if number in instances:
+                instances.pop(number).kill()
+            _Workspace.store.keep_only([event.get("run"), *(one.run for one in instances.values())])
+            instances[number] = _Fork(
+                event, f"{folder}/{number}", [connection, *instances.values()]
+            )
+        connection.send("{}" if kind == "inspect" else instances[number].exchange(event))
+    for fork in instances.values():
         fork.kill()
     _Workspace.store.keep_only([])
     _Workspace.remover.communicate()

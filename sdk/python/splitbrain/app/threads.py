@@ -9,6 +9,7 @@ import _thread
 import asyncio
 import contextvars
 import functools
+import itertools
 import queue
 import select
 import selectors
@@ -157,6 +158,7 @@ def _native_id() -> int:
     return Identity.pid + (SCHEDULER.current.ident if SCHEDULER.current else 0)
 
 
+_import_sleeps = itertools.count()
 _sleep_observers: list[Callable[[float], None]] = []
 
 
@@ -180,7 +182,10 @@ def _sleep(seconds: float, /) -> None:
     for observer in _sleep_observers:
         observer(seconds)
     deadline = deadline_after(seconds or YIELD_SECONDS)
-    while SCHEDULER.current is not None and not has_passed(deadline):
+    # An import that keeps sleeping is polling for one of its threads, unless a command runs.
+    is_real_wait = sys._getframe(1).f_globals.get("__name__") == "subprocess"
+    can_wait = SCHEDULER.current is not None or (SCHEDULER.importer and next(_import_sleeps) > 2)
+    while can_wait and not is_real_wait and not has_passed(deadline):
         SCHEDULER.park(deadline)
 
 

@@ -5,29 +5,28 @@ Only one fork runs at a time, so each command loads the entries from a file and 
 
 from __future__ import annotations
 
-import contextlib
 import functools
-import os
 import pickle
 from types import ModuleType
 from typing import Any
 
 from .. import isolation
+from ..app import files, values
 from ..app.scheduler import SCHEDULER, deadline_after
-from . import drivers, host, values
+from . import drivers, host
 from .host import Host
 
 _READS = ("get", "has_key")
 _WRITES = ("add", "set", "touch", "incr", "delete", "clear")
 #: The time of a command, so that a loop around one lets time pass.
 _COMMAND_SECONDS = 0.0001
-_FILE = host.shared_file("caches")
+_FILE = "caches"
 
 
 def _load(module: ModuleType) -> None:
-    with contextlib.suppress(FileNotFoundError), os.fdopen(os.open(_FILE, 0), "rb") as file:
+    if stored := files.read_shared(_FILE):
         for own, shared in zip(
-            (module._caches, module._expire_info), pickle.load(file), strict=True
+            (module._caches, module._expire_info), pickle.loads(stored), strict=True
         ):
             for location, entries in shared.items():
                 # The backends hold these dictionaries.
@@ -36,15 +35,14 @@ def _load(module: ModuleType) -> None:
 
 
 def _store(module: ModuleType) -> None:
-    with os.fdopen(os.open(_FILE, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-        pickle.dump((module._caches, module._expire_info), file)
+    files.write_shared(_FILE, pickle.dumps((module._caches, module._expire_info)))
 
 
 def _report_changes(cache: Any, before: dict[str, bytes]) -> None:
     for key in {**before, **cache._cache}:
         if (data := cache._cache.get(key)) != before.get(key):
             value = None if data is None else values.plain(pickle.loads(data), has_rows=True)
-            name = host.item_name(key.removeprefix(cache.make_key("")))
+            name = values.item_name(key.removeprefix(cache.make_key("")))
             fields = {**values.leaves({"value": value}), "race.stored": data is not None}
             host.emit("cache", name, fields)
 

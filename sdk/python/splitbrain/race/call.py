@@ -16,6 +16,7 @@ from types import FrameType
 from typing import Any, NoReturn
 
 from ..app import django_project, places
+from ..app.redis import clients as redis_clients
 from ..app.scheduler import SCHEDULER, deadline_after
 from . import drivers, executions, freezing, objects, plugin, resources, scenario, tasks
 from .checking import Check
@@ -40,20 +41,24 @@ class Race:
         named = _name(actors)
         if crashes not in ("warn", "fail", "off"):
             reject(f'`crashes` is {crashes!r}, and must be "warn", "fail" or "off"')
+        jobs = tasks.name_jobs()
         settings = scenario.Settings(
-            _texts("ignore", ignore), _texts("allow", allow), crashes, check is not None
+            _texts("ignore", ignore),
+            _texts("allow", allow),
+            crashes,
+            check is not None,
+            redis_clients.prepare(),
         )
         final_check = None if check is None else Check(check)
 
         # The other threads run until they wait, and closed connections are noticed.
         SCHEDULER.park(deadline_after(0.001))
-        _check_database()
+        _check_database(settings.has_redis)
         if plugin.TEST["has_django"]:
             # A test that needs a broken URL or middleware meets the error itself.
             with contextlib.suppress(Exception):
                 django_project._warm_up()
         loaded = objects.Loaded(named, check)
-        jobs = tasks.name_jobs()
         drivers.Databases.is_final = True
         snapshot = resources.Snapshot(gc.get_objects())
 
@@ -144,8 +149,8 @@ def _texts(parameter: str, given: Any) -> list[str]:
     return texts
 
 
-def _check_database() -> None:
-    if not drivers.Databases.has_connected:
+def _check_database(has_redis: bool) -> None:
+    if not drivers.Databases.has_connected and not has_redis:
         reject(
             "no fixture has connected to PostgreSQL, and the database of `race` starts empty: "
             f"create the tables in a fixture or with pytest-django, and {drivers.POSTGRESQL_ADVICE}"

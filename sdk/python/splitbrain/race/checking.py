@@ -16,9 +16,10 @@ import sys
 from collections.abc import Callable
 from typing import Any, NoReturn
 
-from .host import reject, shared_file
+from ..app import files
+from .host import reject
 
-_RECORD = shared_file("record")
+_RECORD = files.shared("record")
 _CONTAINERS = (list, dict, set, collections.deque)
 #: The attributes in which mocking libraries record calls, by their module and class.
 _RECORDS_OF_MOCKS = {

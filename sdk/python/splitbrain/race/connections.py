@@ -18,7 +18,7 @@ import struct
 from collections.abc import Iterator
 from typing import Any
 
-from ..app import database
+from ..app import database, forks
 from ..wire import Effects
 from . import drivers, resources
 
@@ -221,6 +221,6 @@ class Listener(database.Listener):
     def adopt(self, descriptor: int, session: Session) -> None:
         """Connects a driver's descriptor to this listener."""
         ours, theirs = socket.socketpair()
-        resources.replace(descriptor, theirs)
+        forks.replace(descriptor, theirs)
         self.sessions[self.accept(ours)] = session
         session.lose()

@@ -16,7 +16,8 @@ from types import ModuleType
 from typing import Any
 
 from .. import isolation
-from . import checking, host, plugin, values
+from ..app import values
+from . import checking, host, plugin
 from .host import Host
 
 _SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
@@ -85,7 +86,7 @@ def _report_request(request: Any, content: Any) -> None:
     fields = {"method": request.method, "path": path, "body": body}
     text = f"sent {request.method} {url.hostname}{url.path}"
     key = request.headers.get("Idempotency-Key")
-    _report("http", host.item_name(url.hostname or ""), fields, text, key)
+    _report("http", values.item_name(url.hostname or ""), fields, text, key)
 
 
 def _watch_requests(module: ModuleType) -> None:
@@ -130,7 +131,7 @@ def _watch_mocks(module: ModuleType) -> None:
     def count_and_report(mock: Any, /, *args: Any, **kwargs: Any) -> None:
         count(mock, *args, **kwargs)
         with _outermost() as is_reported:
-            name = host.item_name(mock._extract_mock_name()).removeprefix("mock.")
+            name = values.item_name(mock._extract_mock_name()).removeprefix("mock.")
             # A spy lets the real function run.
             is_harmless = _HARMLESS.search(name) or mock._mock_wraps is not None
             if is_reported and is_harmless:

@@ -10,10 +10,10 @@ from collections.abc import Callable, Mapping
 from typing import Any, NoReturn
 
 from .. import runtime, wire
-from ..app import errors, places
+from ..app import errors, forks, places, values
 from ..app.handlers import Context
 from ..app.scheduler import SCHEDULER, deadline_after
-from . import checking, objects, resources, scenario, tasks, values
+from . import checking, objects, resources, scenario, tasks
 from .host import Host, reject
 
 ROLLBACK_ADVICE = (
@@ -133,7 +133,7 @@ class Executor:
 
     def _background_work(self) -> set[object]:
         SCHEDULER.yield_to_ready()
-        threads = {one.worker for one in resources.other_threads() if not one.is_idle()}
+        threads = {one.worker for one in forks.other_threads() if not one.is_idle()}
         return {*threads, *(task for it in self.snapshot.loops for task in asyncio.all_tasks(it))}
 
     def _await_background(self, earlier_work: set[object]) -> None:

@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import collections
 import contextlib
-import os
-import re
 import sys
 import traceback
 from collections.abc import Mapping
 from typing import Any, ClassVar, NoReturn
 
 from .. import guards, runtime, sources
-from ..app import files, places
+from ..app import places
 from ..app.handlers import Context
 from ..app.instance import Instance
+from ..app.redis import links
 from ..app.scheduler import ORIGIN, SCHEDULER, Worker
 from . import plugin
 from .connections import Listener
@@ -60,7 +59,7 @@ class Host(Instance):
         start = self._starts.popleft()
         context = Context(self, start)
         ORIGIN.set(context)
-        self.listener.task = start["task"]
+        self.listener.task = links.Process.task = start["task"]
         return context
 
 
@@ -88,16 +87,6 @@ def reject(reason: str) -> NoReturn:
     with contextlib.suppress(RuntimeError):
         guards.refuse(reason)
     halt()
-
-
-def shared_file(name: str) -> str:
-    """Returns the path of a file that the forks of one run share."""
-    return os.path.join(os.path.dirname(files.TEMPORARY), name)
-
-
-def item_name(text: str) -> str:
-    """Returns a name for `ignore`, in which dots separate the parts of a key or a path."""
-    return re.sub(r"[^\w-]+", ".", text, flags=re.ASCII).strip(".")[:120] or "unnamed"
 
 
 def emit(store: str, item: str | None, fields: Mapping[str, Any]) -> None:

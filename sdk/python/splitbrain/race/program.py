@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from typing import Any, NoReturn
 
 from .. import wire
-from ..app import containment, server
+from ..app import commands, containment, local_stores, server
 from ..app.handlers import REGISTRY
-from . import caches, drivers, effects, plugin, relay, runner, tasks
+from . import caches, drivers, effects, fake_redis, plugin, relay, runner, tasks
 from .host import Host
 
 _PR_SET_CHILD_SUBREAPER = 36
@@ -20,7 +20,11 @@ _PR_SET_CHILD_SUBREAPER = 36
 def serve(connection: wire.Wire) -> NoReturn:
     containment.Policy.advice = "mock that client in a fixture, or replace it in the test settings"
     containment.Policy.own_sockets.add(relay.ADDRESS)
-    for module in (drivers, effects, caches, tasks):
+    local_stores.Shared.names = ("LocMemCache",)
+    commands.Policy.allowing = "list it under `splitbrain_commands` in pytest's configuration"
+    for command in plugin.TEST["commands"]:
+        commands.declare(command, None, 0)
+    for module in (drivers, effects, caches, fake_redis, tasks):
         module.install()
     REGISTRY.setup = runner.migrate if plugin.TEST["migrates_first"] else None
     REGISTRY.fixtures = runner.run_test

@@ -26,6 +26,7 @@ class Settings:
     allow: list[str]
     crashes: str
     has_check: bool
+    has_redis: bool
 
 
 def unique_name(name: str, taken: Container[str]) -> str:
@@ -83,6 +84,7 @@ def write(
     protocol: System(
         databases: {{"db": ()}},
         queues: {{{queues}}},
+        redis: {"()" if settings.has_redis else None},
         services: {{{services}
         }},
         race: (

@@ -168,7 +168,10 @@ impl<'a> Comparison<'a> {
                     let unchanged = self.changed(item, item.first.as_ref(), item.values.as_ref());
                     Some(Difference { signals: Vec::new(), ..unchanged })
                 }
-                Kind::Read(_) | Kind::Entry => None,
+                Kind::Read(_) => None,
+                Kind::Entry if 0 < outcome.lost_count() || !reference.is_original(item.source) => {
+                    None
+                }
                 _ => Some(Self::miscounted(item, &all, count_in(&all_expected, item))),
             });
         }
@@ -301,6 +304,9 @@ impl<'a> Comparison<'a> {
             Kind::Effect => {
                 let count = plural(equal.len(), "time");
                 format!("{} occurs {count} instead of {expected}", describe_event(source, values()))
+            }
+            Kind::Entry if equal.is_empty() => {
+                format!("{} is missing", describe_event(source, values()))
             }
             Kind::Entry => format!("{} remains", describe_event(source, values())),
             _ => {

@@ -11,7 +11,7 @@ use crate::{
         actions::TriggerKind,
         architecture::ComponentKind,
         events::{EventKind, is_data},
-        schedule::{EXCEPTION, ITEM, STORED},
+        schedule::{EXCEPTION, ITEM, ORIGINAL, STORED},
     },
     checkers::prelude::*,
     engine::events::{
@@ -41,7 +41,7 @@ pub(crate) struct Outcome {
     /// The calls of providers that have not been undone, the messages that no handler receives, and
     /// the events of `Emit`.
     pub(super) effects: Vec<Effect>,
-    /// The latest write of each entry of a program's cache, unless that has removed it.
+    /// The latest write of each entry of a program's cache or of Redis, unless that has removed it.
     pub(super) entries: BTreeMap<&'static str, Option<Effect>>,
     /// Each client request, with each table that it has changed and each effect that it has had.
     pub(super) changes: BTreeSet<(u32, &'static str)>,
@@ -113,6 +113,8 @@ pub(super) struct Effect {
     request: Option<u32>,
     pub(super) values: Values,
     pub(super) signal: Signal,
+    /// See [`ORIGINAL`].
+    pub(super) is_original: bool,
 }
 
 impl Answer {
@@ -222,6 +224,11 @@ impl Outcome {
         executions.iter().enumerate().filter(overlaps).count() as u64
     }
 
+    /// Returns whether an entry is the only place of its data.
+    pub(super) fn is_original(&self, entry: &str) -> bool {
+        self.entries.get(entry).and_then(Option::as_ref).is_some_and(|it| it.is_original)
+    }
+
     pub(crate) fn lost_count(&self) -> u64 {
         self.executions.iter().filter(|it| it.is_lost && it.role != Role::Boot).count() as u64
     }
@@ -296,6 +303,7 @@ impl Reader<'_> {
                 self.end(owner, kind, event, node, signal);
             }
             (Some(Service), Other) if is_emitted => self.add_effect(event, signal),
+            (Some(Cache), _) if field(event, STORED).is_some() => self.add_effect(event, signal),
             (Some(External), _) if self.system.race.operation(event.name).is_some() => {
                 self.add_effect(event, signal);
             }
@@ -372,7 +380,8 @@ impl Reader<'_> {
         let item = values.remove(ITEM).map(|item| Symbol::new(&format!("{}.{item}", event.name)));
         let name = item.unwrap_or(event.name).as_str();
         let is_stored = values.remove(STORED).map(|truth| truth == "true");
-        let effect = Effect { name, request, values, signal };
+        let is_original = values.remove(ORIGINAL).is_some();
+        let effect = Effect { name, request, values, signal, is_original };
         if let Some(is_stored) = is_stored {
             self.outcome.entries.insert(name, is_stored.then_some(effect));
             return;

@@ -28,6 +28,9 @@ const INJECTIONS_MAX: u64 = 8;
 /// The share of storms with declared windows, and without, where only many faults are likely to hit
 /// one.
 const STORM_PERCENTS: [u64; 2] = [4, 50];
+/// The shares of the seeds that have these focuses, in a scenario that allows them.
+const CLAIMS_PERCENT: u64 = 55;
+const FAILOVER_PERCENT: u64 = 35;
 /// The smallest and the largest clock jump.
 const JUMPS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3_600));
 
@@ -37,6 +40,10 @@ pub(crate) struct Aim {
     pub(crate) hints: FaultHints,
     /// The events of a fault-free run that can trigger a fault.
     pub(crate) sites: Vec<Site>,
+    /// The sites at which a worker holds a job.
+    pub(crate) claims: Vec<Site>,
+    /// The replicas of a protocol that is configured to fail over.
+    pub(crate) failover: Option<NodeSet>,
     /// The nodes of each role that faults aim at. Never empty.
     pub(crate) roles: Vec<NodeSet>,
     /// The time at which the last operation of a fault-free run ends. Never zero.
@@ -68,6 +75,12 @@ impl Aim {
     /// Draws the focus of a seed.
     pub(super) fn focus(&self, draws: &Draws) -> Focus {
         let shared = NamedDraws::of(draws, "aimed");
+        if !self.claims.is_empty() && shared.percent("claims", CLAIMS_PERCENT) {
+            return Focus::Claims;
+        }
+        if self.failover.is_some() && shared.percent("primary", FAILOVER_PERCENT) {
+            return Focus::Failover;
+        }
         let storms = STORM_PERCENTS[usize::from(self.hints.windows.is_empty())];
         if shared.percent("storm", storms) {
             return Focus::Storm;
@@ -119,11 +132,18 @@ impl<'a> AimedDraw<'a> {
 
     /// Returns the seed's rule and its most injections, or `None` if broad chaos draws the rule.
     pub(super) fn rule(&self) -> Option<(FaultCondition, FaultAction, u64)> {
+        use FaultKind::{Crash, Partition};
         let Self { aim, profile, slot, own, focus, .. } = *self;
         let is_skew = slot.kind == FaultKind::ClockJump && !aim.hints.clock_readers.is_empty();
         let percent = match focus {
             Focus::Storm if !is_skew => return None,
-            Focus::Storm | Focus::Nothing => 0,
+            Focus::Claims if (slot.kind, slot.timing) == (Crash, Timing::OneType) => 100,
+            Focus::Failover
+                if slot.timing == Timing::Timed && matches!(slot.kind, Crash | Partition) =>
+            {
+                slot.aimed_percent[Focus::Outages as usize]
+            }
+            Focus::Storm | Focus::Nothing | Focus::Claims | Focus::Failover => 0,
             _ => slot.aimed_percent[focus as usize],
         };
         let shot = own.percent("aimed", percent).then(|| self.shot()).flatten();
@@ -255,15 +275,21 @@ impl<'a> AimedDraw<'a> {
     /// Returns whether the rule is part of a failover to a replica that lags.
     fn is_failover(&self) -> bool {
         use FaultKind::{Crash, Partition, Pause};
-        self.focus == Focus::Outages
+        let is_drawn = match self.focus {
+            Focus::Outages => {
+                !self.aim.hints.replica_sets.is_empty() && self.shared.percent("failover", 70)
+            }
+            focus => focus == Focus::Failover,
+        };
+        is_drawn
             && self.slot.timing == Timing::Timed
             && matches!(self.slot.kind, Crash | Partition | Pause)
-            && !self.aim.hints.replica_sets.is_empty()
-            && self.shared.percent("failover", 70)
     }
 
     fn replicas(&self) -> NodeSet {
-        *self.shared.pick("replicas", &self.aim.hints.replica_sets)
+        self.aim
+            .failover
+            .unwrap_or_else(|| *self.shared.pick("replicas", &self.aim.hints.replica_sets))
     }
 
     /// Cuts a leader off from its replicas, and then crashes it. A node of another role, such as a
@@ -276,6 +302,11 @@ impl<'a> AimedDraw<'a> {
         let max = profile.outages.1;
         let longest = timeouts.iter().copied().filter(|it| *it < max / 2).max();
         let down = self.beyond(shared, longest.as_slice(), max).unwrap_or((max, max));
+        // Monitors need an election after their timeout, which a primary that is back would win.
+        let down = match self.focus {
+            Focus::Failover => ((down.1 * 2).min(max), (down.1 * 3).min(max)),
+            _ => down,
+        };
         let lag = self.beyond(shared, &timeouts, self.active().min(max) / 2);
         let lag = lag.map_or(self.active().min(max) / 4, |it| it.1).max(profile.outages.0);
         let latest = self.latest_start(down.1).saturating_sub(lag);
@@ -327,6 +358,9 @@ impl<'a> AimedDraw<'a> {
     /// Draws a site, preferring windows. A stall prefers those at which something can expire.
     fn site(&self) -> Option<&'a Site> {
         let Self { aim, own, .. } = *self;
+        if self.focus == Focus::Claims {
+            return own.choose("site", aim.claims.iter());
+        }
         let can_expire = |site: &&Site| {
             self.slot.kind != FaultKind::Crash
                 && site.expiries.iter().flatten().any(|expiry| *expiry < aim.outage_max)

@@ -75,6 +75,10 @@ pub(super) enum Focus {
     Nothing,
     /// The rules of broad chaos, for bugs that need many faults.
     Storm,
+    /// Only short crashes of a worker that holds a job, so that all other work goes on.
+    Claims,
+    /// Only the loss of the first primary, whose replicas may lag.
+    Failover,
 }
 
 impl Focus {

@@ -2,7 +2,8 @@
 //!
 //! A backend learns that a version is no longer needed when it takes a snapshot, as it does for each
 //! miss in its cache of the catalogs. A backend from an earlier run has fewer misses. So the proxy
-//! holds a snapshot of its own, as a long query would, and renews it only while all are idle.
+//! holds a snapshot of its own, as a long query would, and renews it only while all are idle. A run
+//! that cannot keep the snapshot is repeated with new backends.
 
 use super::Proxy;
 use crate::sql::{
@@ -58,6 +59,9 @@ impl Proxy {
 
         self.horizon = if statements.iter().any(|sql| is_maintenance(sql)) {
             self.exchange(backend, &[Message::query(END_SNAPSHOT)])?;
+            if let Some(policy) = &self.restored_by {
+                policy.revoke();
+            }
             Horizon::Released(backend)
         } else if REQUESTS_PER_SNAPSHOT <= requests
             && self.connections.values().all(Connection::is_idle)

@@ -7,7 +7,7 @@
 //! Its requests are answered at once.
 
 use crate::{
-    base::{model_version::ModelVersion, text::sanitize::sanitize},
+    base::{model_version::ModelVersion, symbol::Symbol, text::sanitize::sanitize},
     blocks::program::{
         Setup, application_boot,
         json::{Object, from_hex, to_hex},
@@ -16,6 +16,7 @@ use crate::{
         RUN_START,
         server::{Client, Failure, FailureKind, Proxy, START},
     },
+    system::model::values::id_of,
 };
 use std::collections::{BTreeMap, VecDeque};
 
@@ -28,12 +29,8 @@ pub(super) struct Phase {
     /// With one seed, the phases would draw the same UUIDs.
     seed: u64,
     /// The members of the input `setup`.
-    members: &'static str,
+    members: String,
 }
-
-pub(super) const SETUP: Phase = Phase { name: "setup", seed: 0, members: r#","task":1"# };
-pub(super) const FIXTURES: Phase =
-    Phase { name: "fixtures", seed: 7_654_321, members: r#","task":1,"fixtures":true"# };
 
 /// What a set-up has said about caching its database.
 pub(super) enum Caching {
@@ -45,14 +42,28 @@ pub(super) enum Caching {
 }
 
 impl Phase {
+    pub(super) fn setup() -> Self {
+        Self { name: "setup", seed: 0, members: r#","task":1"#.to_owned() }
+    }
+
+    pub(super) fn setup_of(database: Symbol) -> Self {
+        let members = format!(r#","task":1,"database":"{database}""#);
+        Self { name: "setup", seed: id_of(&database.as_str()) >> 32, members }
+    }
+
+    pub(super) fn fixtures() -> Self {
+        let members = r#","task":1,"fixtures":true"#.to_owned();
+        Self { name: "fixtures", seed: 7_654_321, members }
+    }
+
     /// An error is a summary, which lines of detail may follow.
     pub(super) fn run(
-        &self,
+        self,
         setup: &Setup,
         proxy: &mut Proxy,
         version: ModelVersion,
     ) -> Result<Caching, String> {
-        let Self { name, seed, members } = *self;
+        let Self { name, seed, members } = self;
         let more = application_boot(version, 0);
         let boot = format!(
             r#","name":"{name}","role":"setup","incarnation":0,"seed":{seed},"keys":{{}},"clock_offset":{RUN_START}{more}"#
@@ -60,8 +71,9 @@ impl Phase {
         let mut driver = Driver {
             proxy,
             seed,
+            version,
             clients: BTreeMap::new(),
-            inputs: [("boot", boot), ("setup", members.to_owned())].into(),
+            inputs: [("boot", boot), ("setup", members)].into(),
             timers: BTreeMap::new(),
             now: 0,
             has_ended: false,
@@ -76,6 +88,7 @@ impl Phase {
 struct Driver<'a> {
     proxy: &'a mut Proxy,
     seed: u64,
+    version: ModelVersion,
     clients: BTreeMap<u64, Client>,
     /// The value of `on`, and the further members.
     inputs: VecDeque<(&'static str, String)>,
@@ -141,7 +154,7 @@ impl Driver<'_> {
             }
             _ => {
                 return Err(format!(
-                    "it uses `{name}`\nonly the database is available during the set-up"
+                    "it uses `{name}`\nonly the database and Redis are available during the set-up"
                 ));
             }
         }
@@ -151,7 +164,12 @@ impl Driver<'_> {
     fn serve(&mut self, number: u64) -> Result<(), Failure> {
         let client = self.clients.entry(number).or_default();
         let now = START + (self.now / 1_000) as i64;
-        let Some((bytes, _)) = client.run(self.proxy, now, self.seed.wrapping_add(number))? else {
+        // The entropy becomes the digits of a fraction, in which 1 and 10 would be equal.
+        let entropy = match ModelVersion::V4 <= self.version {
+            true => id_of(&(self.seed, number)),
+            false => self.seed.wrapping_add(number),
+        };
+        let Some((bytes, _)) = client.run(self.proxy, now, entropy)? else {
             let waits = Failure::new(
                 FailureKind::Unsupported,
                 "a statement waits for a lock",

@@ -28,6 +28,8 @@ pub(crate) struct Board {
     pub(super) is_racing: bool,
     /// The number of holds that had to end while other work could still run.
     pub(super) cut_holds: u16,
+    /// The shortest lease or timeout that a program has set.
+    pub(crate) expiry_min: Option<Duration>,
     /// In the order of their start.
     pub(super) executions: Vec<Execution>,
     pub(super) backlogs: Table<NodeId, Backlog>,

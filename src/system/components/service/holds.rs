@@ -108,7 +108,8 @@ impl Service {
     }
 
     /// Returns half of the shortest timeout or lease that a held execution could exceed.
-    fn hold_limit(&self, task: &Task, ctx: &Ctx<'_>) -> Duration {
+    fn hold_limit(&self, task: &Task, ctx: &mut Ctx<'_>) -> Duration {
+        let of_program = ctx.run_state::<Board>().expiry_min;
         let model = model(ctx);
         let of_input = match task.origin {
             Some(Origin::Job(fetcher, ..)) => {
@@ -133,7 +134,7 @@ impl Service {
             leases.filter(|(index, it)| !it.renew && may_hold(*index)).map(|(_, it)| it.ttl);
         let databases = model.databases.iter();
         let idle = databases.filter_map(|it| it.settings.idle_in_transaction_session_timeout);
-        let shortest = of_input.into_iter().chain(leases).chain(idle).min();
+        let shortest = of_input.into_iter().chain(leases).chain(idle).chain(of_program).min();
         shortest.map_or(HOLD_MAX, |timeout| HOLD_MAX.min(timeout / 2))
     }
 

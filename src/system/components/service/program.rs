@@ -13,6 +13,7 @@
 
 mod accesses;
 mod background;
+mod redis;
 mod requests;
 mod sockets;
 mod sql;
@@ -48,7 +49,8 @@ use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
 };
-use values::{fields_json, find, intern, reason_named};
+pub(crate) use values::intern;
+use values::{fields_json, find, reason_named};
 
 /// The effects that belong to a running handler.
 const TASK_EFFECTS: &str = "read commit publish enqueue call cache lease query sql sql_commit \
@@ -75,6 +77,9 @@ pub(super) struct ProgramHost {
     /// The connections of an application, by its number for them.
     #[serde(skip_serializing)]
     sockets: BTreeMap<u64, sockets::Socket>,
+    /// Its connections to Redis, by an id that no other boot uses.
+    #[serde(skip_serializing)]
+    redis: BTreeMap<u64, redis::Connection>,
 }
 
 /// Shows the variables that the program reports.
@@ -165,20 +170,13 @@ impl Service {
             let keys = model.tables.iter().map(|(&name, table)| (name, Scalar::Text(table.key)));
             let is_new = self.process.version == Version::New;
             let version = if is_new { r#","version":"New""# } else { "" };
-            // The program's wall clock must agree with SQL's `now()`.
-            let offset = crate::sql::RUN_START - i128::from(ctx.clock_origin().as_nanos());
-            let offset = (model.has_application || !model.schema_tables.is_empty())
-                .then(|| format!(r#","clock_offset":{offset}"#));
-            let offset = offset.unwrap_or_default();
-            let application =
-                model.has_application.then(|| application_boot(model.version, run_number()));
-            let mut application = application.unwrap_or_default();
-            if let Some(board) = director::board(ctx).filter(|_| model.has_application) {
-                let kind = if board.schedule().is_serial() { "serial" } else { "concurrent" };
-                application += &format!(r#","schedule":"{kind}""#);
-            }
+            let clocks = match model.has_application {
+                true => application_members(ctx),
+                false if model.schema_tables.is_empty() => String::new(),
+                false => clock_member(ctx),
+            };
             let members = format!(
-                r#","name":"{name}","role":"{service}","incarnation":{},"seed":{},"keys":{}{version}{offset}{application}"#,
+                r#","name":"{name}","role":"{service}","incarnation":{},"seed":{},"keys":{}{version}{clocks}"#,
                 ctx.incarnation(),
                 ctx.rng("seed", Topic::NONE).next_u64() >> 32,
                 fields_json(&keys.collect()),
@@ -226,6 +224,9 @@ impl Service {
         }
         if let ("database_send" | "database_close", true) = (name, model(ctx).has_application) {
             return self.use_socket(name, effect, ctx);
+        }
+        if let ("redis_send" | "redis_close", true) = (name, model(ctx).has_application) {
+            return self.use_redis(name, effect, ctx);
         }
         if TASK_EFFECTS.split(' ').all(|known| known != name) {
             let others = ["set_timer", "cancel_timer", "print", "fail"];
@@ -420,6 +421,22 @@ impl Service {
     }
 }
 
+/// Returns the member of `boot` that makes the program's wall clock agree with SQL's `now()`.
+fn clock_member(ctx: &Ctx<'_>) -> String {
+    let offset = crate::sql::RUN_START - i128::from(ctx.clock_origin().as_nanos());
+    format!(r#","clock_offset":{offset}"#)
+}
+
+/// Returns the members of `boot` that all instances of an application get.
+pub(crate) fn application_members(ctx: &mut Ctx<'_>) -> String {
+    let mut members = clock_member(ctx) + &application_boot(model(ctx).version, run_number());
+    if let Some(board) = director::board(ctx) {
+        let kind = if board.schedule().is_serial() { "serial" } else { "concurrent" };
+        members += &format!(r#","schedule":"{kind}""#);
+    }
+    members
+}
+
 /// Returns the slot of a request in the task's notes. SQL statements have slot 0.
 const fn slot_of(request: u64) -> usize {
     (request as usize).wrapping_add(1)
@@ -438,7 +455,11 @@ fn visible_fields(kind: RequestKind, result: &Context) -> Fields {
     visible.fields
 }
 
-fn change_timer(name: &str, effect: &mut Object<'_>, ctx: &mut Ctx<'_>) -> Result<(), String> {
+pub(crate) fn change_timer(
+    name: &str,
+    effect: &mut Object<'_>,
+    ctx: &mut Ctx<'_>,
+) -> Result<(), String> {
     effect.raw("type");
     let timer = Timer::Sleep(effect.required("id")?);
     if name == "set_timer" {

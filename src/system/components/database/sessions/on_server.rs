@@ -16,7 +16,6 @@ use super::{
     server::{Owner, ServerLink},
 };
 use crate::{
-    blocks::program::begin_run,
     engine::observe::work::Work,
     sql::{
         self, Outcome, Statement, TxnId,
@@ -133,9 +132,8 @@ impl Database {
         }
     }
 
-    /// Frees the server of the previous run, and with it the files of its application.
+    /// Frees the server of the previous run.
     pub(crate) fn leave_server(&mut self) {
-        begin_run();
         self.sessions.take_if(|sessions| sessions.server.is_some());
     }
 

@@ -10,7 +10,10 @@
 use super::Input;
 use crate::{
     base::{model_version::ModelVersion, text::sanitize::sanitize},
-    blocks::program::json::{Object, from_hex, to_hex},
+    blocks::program::{
+        fail_seed,
+        json::{Object, from_hex, to_hex},
+    },
     sql::server::RequestReader,
     system::{
         components::{
@@ -85,7 +88,7 @@ impl Service {
         }
     }
 
-    fn program_of(&mut self, task: u64) -> Option<usize> {
+    pub(super) fn program_of(&mut self, task: u64) -> Option<usize> {
         let host = self.host();
         host.running.get(&task).copied().or_else(|| Some(host.background.get(&task)?.program))
     }
@@ -122,9 +125,8 @@ impl Service {
             if task == NO_TASK { Context::default() } else { self.task(task).context.clone() };
         let context = context
             .with_fields(context.fields.iter().filter(|(name, _)| *name == *REQUEST).collect());
-        let mut databases = model(ctx).programs.iter().filter_map(|program| program.database);
         let request = StatementModel {
-            database: databases.next().expect("an application has a database").0,
+            database: self.own_database(ctx),
             ops: Shared::new(vec![Op::Wire(Arc::new(WireRequest { bytes, content, place }))]),
             role: StatementRole::InTransaction,
             is_repeatable: false,
@@ -136,6 +138,18 @@ impl Service {
         if let (Err(_), Some(session)) = (sent, session) {
             self.answer_socket(session, None, ctx);
         }
+    }
+
+    fn own_database(&self, ctx: &Ctx<'_>) -> usize {
+        let service = self.model(ctx);
+        let mut databases = model(ctx).databases.iter();
+        databases.position(|it| Some(it.name) == service.settings.database).unwrap_or_else(|| {
+            fail_seed(&format!(
+                "it connects to PostgreSQL, and the service `{}` has no database\n\
+                 write `databases: {{\"db\": ()}}`, and give the service `database: \"db\"`",
+                service.name
+            ))
+        })
     }
 
     fn socket_of(&mut self, session: u64) -> Option<(u64, &mut Socket)> {

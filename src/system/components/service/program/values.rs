@@ -79,7 +79,7 @@ pub(super) fn undeclared(kind: &str, name: &str, mut known: Vec<&str>, list: &st
     format!("{message}{stop} A new one belongs in {list}")
 }
 
-pub(super) fn intern(text: &str) -> Result<Symbol, String> {
+pub(crate) fn intern(text: &str) -> Result<Symbol, String> {
     intern_up_to(text, TEXT_BYTES_MAX)
 }
 

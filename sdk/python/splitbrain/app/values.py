@@ -1,4 +1,4 @@
-"""Converts what actors return and send into fields that two runs can compare.
+"""Converts an application's values into fields, which rules read and `race` compares.
 
 Each leaf of a value is a field of its own, so that a generated one masks no other.
 """
@@ -93,7 +93,7 @@ def segments(url: str | None) -> list[str] | None:
     return None if url is None else re.findall(r"[^/?&=#]+", url)
 
 
-def _shortened(text: str, length_max: int) -> str:
+def shortened(text: str, length_max: int) -> str:
     """The length is in bytes."""
     data = text.encode(errors="replace")
     if len(data) <= length_max:
@@ -108,15 +108,15 @@ def _walk(name: str, data: Any) -> Iterator[tuple[str, Any]]:
             yield from _walk(f"{name}.{key}", one)
     elif data is not None:
         is_exact = type(data) in (bool, int) and abs(data) < 2**63
-        value = data if is_exact else _shortened(f"{data}".replace("\0", " "), _TEXT_LENGTH_MAX)
-        yield _shortened(name, _NAME_LENGTH_MAX), value
+        value = data if is_exact else shortened(f"{data}".replace("\0", " "), _TEXT_LENGTH_MAX)
+        yield shortened(name, _NAME_LENGTH_MAX), value
 
 
 def leaves(parts: Mapping[str, Any]) -> dict[str, Any]:
     """Returns a field such as `body.items.0.id` for each leaf of some JSON data."""
     found = [leaf for name, data in parts.items() for leaf in _walk(name, data)]
     if len(found) > _LEAVES_MAX:
-        found[_LEAVES_MAX:] = [("rest", _shortened(repr(found[_LEAVES_MAX:]), _NAME_LENGTH_MAX))]
+        found[_LEAVES_MAX:] = [("rest", shortened(repr(found[_LEAVES_MAX:]), _NAME_LENGTH_MAX))]
     return dict(found)
 
 
@@ -124,3 +124,8 @@ def brief(data: Any) -> str:
     """Formats JSON data for a story."""
     text = repr(data)
     return text if len(text) <= 40 else f"{text[:39]}…"
+
+
+def item_name(text: str) -> str:
+    """Returns a name for `ignore`, in which dots separate the parts of a key or a path."""
+    return re.sub(r"[^\w-]+", ".", text, flags=re.ASCII).strip(".")[:120] or "unnamed"

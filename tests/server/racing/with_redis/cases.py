@@ -1,0 +1,128 @@
+"""Redis under `race`. Each docstring has the test's outcome, and phrases of its output."""
+
+import json
+import subprocess
+import time
+import uuid
+
+import fakeredis
+import psycopg
+import pytest
+import redis.asyncio
+
+HOST = subprocess.check_output(["echo", "cache"], text=True).strip()
+client = redis.Redis(HOST, db=1)
+
+
+@pytest.fixture
+def sql():
+    connection = psycopg.connect("dbname=test", autocommit=True)
+    connection.execute("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0)")
+    return lambda text: connection.execute(text).fetchone()[0]
+
+
+def add(own=client):
+    own.set("n", int(own.get("n") or 0) + 1)
+
+
+def test_a_lost_update(race):
+    """Violation | value is 6 instead of 7 | ran GET n [cases.py:25] → 5 | redis.n.db1.value"""
+    client.set("n", 5)
+    race(add)
+
+
+def test_an_ignored_key(race, sql):
+    """passed"""
+    race(lambda: [add(), sql("UPDATE t SET n = n + 1 RETURNING n")], ignore=["redis.n"])
+
+
+def test_fakeredis_is_shared(race):
+    """Violation | value is 6 instead of 7"""
+    fake = fakeredis.FakeRedis()
+    fake.set("n", 5)
+    race(lambda: add(fake))
+
+
+@pytest.mark.parametrize("kind", [redis.asyncio.Redis, fakeredis.FakeAsyncRedis])
+async def test_a_connection_of_a_fixture_keeps_its_database(race, kind):
+    """Violation | value.n is 6 instead of 7"""
+    own = kind(db=4, single_connection_client=True)
+    await own.hset("h", "n", 5)
+
+    async def count():
+        await own.hset("h", "n", int(await own.hget("h", "n")) + 1)
+
+    race(count)
+
+
+def test_a_lock(race):
+    """passed"""
+
+    def locked():
+        with client.lock("lock", timeout=2):
+            add()
+
+    race(locked)
+
+
+def test_watch_and_a_check(race):
+    """passed"""
+
+    def attempt(pipeline):
+        value = int(pipeline.get("n") or 0)
+        pipeline.multi()
+        pipeline.set("n", value + 1)
+
+    race(lambda: client.transaction(attempt, "n"), check=lambda: client.get("n") != b"0")
+
+
+def test_generated_keys_and_values(race, sql):
+    """passed"""
+
+    def visit():
+        client.set(f"session:{uuid.uuid4()}", 1, ex=60)
+        client.rpush("visits", json.dumps({"id": str(uuid.uuid4()), "at": time.time()}))
+        client.zadd("window", {str(uuid.uuid4()): time.time()})
+        client.xadd("events", {"kind": "visit"})
+        sql("UPDATE t SET n = n + 1 RETURNING n")
+
+    race(visit)
+
+
+def test_a_flush_drops_a_count(race, sql):
+    """Violation | ran DEL views"""
+    client.set("views", 3)
+
+    def view():
+        client.incr("views")
+
+    def flush():
+        with client.lock("flush", timeout=9):
+            sql(f"UPDATE t SET n = n + {int(client.get('views') or 0)} RETURNING n")
+            client.delete("views")
+
+    race(view, flush)
+
+
+def test_a_stale_entry(race, sql):
+    """Violation | redis.copy"""
+
+    def read():
+        if client.get("copy") is None:
+            client.set("copy", sql("SELECT n FROM t"))
+
+    def write():
+        sql("UPDATE t SET n = n + 1 RETURNING n")
+        client.delete("copy")
+
+    race(read, write)
+
+
+def test_an_idempotency_key(race, sql):
+    """passed"""
+
+    def pay():
+        if client.set("paid", 1, nx=True, ex=60):
+            sql("UPDATE t SET n = n + 1 RETURNING n")
+
+    race(pay)
