@@ -461,3 +461,24 @@ fn each_exemption_is_needed_and_does_not_excuse_the_original_bug() {
         );
     }
 }
+
+#[test]
+fn a_primary_with_monitors_is_replaced_in_a_quarter_of_the_seeds() {
+    let text = r#"Scenario(
+        title: "Failover",
+        protocol: PrimaryReplica(replicas: 2, failover: Monitors(count: 3, silence: "300ms", lease: "200ms")),
+        workload: Registers(clients: 2, think: "50ms", keys: 2, until: "2s"),
+        clients: (server: Leader),
+        checks: [Takeover],
+        chaos: (mode: Aimed),
+        run: (for: "5s", quiet_tail: "2s"),
+    )"#;
+    let text = EditedText::new(text.to_owned());
+    let plan = load(&Registry::built_in(), "failover", &text).expect("the scenario loads");
+    let has_failed_over = |seed: &u64| {
+        let results = plan.runner().judge(Seed(*seed));
+        results.iter().any(|it| it.property == "takeover.acknowledged" && 0 < it.exercised)
+    };
+    let count = (1..=60).filter(has_failed_over).count();
+    assert!(15 <= count, "{count} of 60 seeds");
+}

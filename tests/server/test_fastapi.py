@@ -30,7 +30,7 @@ def test_the_repair_holds_on_any_number_of_threads(recipe):
     assert REPAIR[1] in (ROOT / "book/src/application_stack.md").read_text()
     recipe.write("billing.py", (recipe.folder / "billing.py").read_text().replace(*REPAIR))
     one, other = (recipe.sweep(*SWEEP, 200, "-j", jobs, program="sim.py") for jobs in (1, 2))
-    assert (violated(one), one["checksum"]) == (set(), other["checksum"])
+    assert (violated(one), one["counts"]["hashes"]) == (set(), other["counts"]["hashes"])
 
 
 API = """

@@ -136,7 +136,7 @@ app.main()
         ("SELECT n FROM first.t", 1, "(n 12)"),
         ("SELECT n FROM second.t", 1, "(n 22)"),
         ("SELECT a.n + b.n AS total FROM first.t a, second.t b", 1, "(total 34)"),
-        ("SELECT a.n + b.n AS total FROM t a, second.t b", 2, "name the database"),
+        ("SELECT a.n FROM t a, first.t b, second.t c", 2, "name the database"),
         ("SELECT n FROM t", 2, "name the database"),
     ],
 )

@@ -45,6 +45,12 @@ def test_aimed_chaos_finds_the_job_that_pgqueuer_never_reclaims(splitbrain):
     assert violated(report) == {"rules.none_stays_picked"}
     assert sum(one["seeds"] for one in report["failures"]) >= 8
 
+    # Without that option the job is taken back, so the runs are long enough.
+    plain = splitbrain.write(
+        "sim.py", program.read_text().replace(", serialized_dispatch=True", "")
+    )
+    splitbrain("sweep", scenario, "-n", 20, "--chaos=aimed", program=plain)
+
 
 def test_the_worker_of_procrastinate_listens(splitbrain):
     program = PROJECTS / "procrastinate_sim.py"

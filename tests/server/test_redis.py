@@ -36,7 +36,7 @@ def test_a_lock_that_expires_during_a_pause_admits_two_holders(splitbrain):
     report = splitbrain.sweep("s.ron", "-n", 60, "--chaos=aimed", program=written)
     assert violated(report) == {"rules.counts"}
 
-    pause = fault('Before(Step("web.work.Commit"))', 'Pause(node: Actor, for: "2s")')
+    pause = fault('Before(event: Step("web.work.Commit"))', 'Pause(node: Actor, for: "2s")')
     story = splitbrain("run", write(splitbrain, clients=4, more=pause), program=written, code=1)
     assert story.count("NX PX 1000 [sim.py:12] → OK") == 2, story
     assert "removed an expired key (key lock)" in story
@@ -48,7 +48,7 @@ def test_set_nx_is_an_idempotency_key_for_all_instances(splitbrain):
     written = program(splitbrain, work, top=TOP, is_async=True)
     sweep = (write(splitbrain, rules=ONCE), "-n", 40, "--chaos=aimed", "-j")
     one, other = (splitbrain.sweep(*sweep, jobs, program=written) for jobs in (1, 2))
-    assert (violated(one), one["checksum"]) == (set(), other["checksum"])
+    assert (violated(one), one["counts"]["hashes"]) == (set(), other["counts"]["hashes"])
 
 
 @pytest.mark.parametrize(
@@ -101,7 +101,7 @@ def test_the_scenario_says_what_a_crash_loses(splitbrain, persistence, kept):
     [
         ('Crash(node: Node("redis1"), down: "1s")', "ConnectionError", 1),
         ('Pause(node: Node("redis1"), for: "1s")', "TimeoutError", 2),
-        ('Partition(groups: [["redis1"], ["web1", "web2"]], for: "1s")', "TimeoutError", 2),
+        ('Cut(groups: [Nodes(["redis1"]), Rest], for: "1s")', "TimeoutError", 2),
     ],
 )
 def test_a_fault_raises_the_clients_own_error(splitbrain, action, error, count):

@@ -268,7 +268,19 @@ impl<'a> Scope<'a> {
         let named = |name: &str| tables.iter().find(|it| it.watched.name.as_str() == name);
         let table = named(name).or_else(|| named(&name.to_lowercase()));
         let is_table = !is_event || named(name).is_some() && self.event(name).is_none();
+        let qualified =
+            |table: &Table<'_>| format!("{}.{}", table.watched.database, table.watched.name);
         if let Some(table) = table.filter(|_| is_table) {
+            let is_namesake = |other: &Table<'_>| {
+                other.watched.database != table.watched.database
+                    && other.schema.is_some_and(|(schema, _)| schema.server().is_some())
+                    && other.watched.name.as_str()
+                        == format!("{}.{}", other.watched.database, table.watched.name)
+            };
+            if tables.iter().any(is_namesake) {
+                let help = format!("name the database, as in `{}`", qualified(table));
+                return Err((format!("several databases have a table `{name}`"), help));
+            }
             return Ok(Target::Table(table));
         }
         if let Some(found) = self.find_in_schemas(tables, name) {
@@ -277,6 +289,9 @@ impl<'a> Scope<'a> {
         let Some(types) = self.types().filter(|it| !it.is_open && it.find(name).is_none()) else {
             return Ok(Target::Event(name.to_owned()));
         };
+        if let Some(table) = tables.iter().find(|table| qualified(table) == name) {
+            return Ok(Target::Table(table));
+        }
         let table_names = || tables.iter().map(|it| it.watched.name.as_str());
         let events = types.all.iter().map(|event| event.name.as_str());
         let help = match suggest(name, table_names().chain(events)) {

@@ -258,6 +258,15 @@ def test_the_program_imports_from_pytests_pythonpath(project: Project) -> None:
     project.passes()
 
 
+def test_the_program_imports_from_the_folder_of_a_conftest(project: Project) -> None:
+    project.pytester.makepyfile(dice=NODE)
+    project.pytester.makeconftest("")
+    (project.folder / "test_die.py").write_text(
+        "import dice\ndef test_die(sweep):\n    sweep('a die.ron', ['-m', 'dice'], seeds=1)\n"
+    )
+    project.passes()
+
+
 def test_only_a_debug_run_enables_the_debugger(project: Project) -> None:
     project.write_test()
     project.passes("--splitbrain-seed=1")

@@ -83,6 +83,7 @@ def test_generated_keys_and_values(race, sql):
         client.set(f"session:{uuid.uuid4()}", 1, ex=60)
         client.rpush("visits", json.dumps({"id": str(uuid.uuid4()), "at": time.time()}))
         client.zadd("window", {str(uuid.uuid4()): time.time()})
+        client.zadd("times", {str(time.time()): time.time()})
         client.xadd("events", {"kind": "visit"})
         sql("UPDATE t SET n = n + 1 RETURNING n")
 

@@ -160,7 +160,7 @@ class Node:
         data = _comparable(item)
         name = protocol.key_text(key.name) + (f".db{key.database}" if key.database else "")
         fields = {
-            **values.leaves({"removed": True} if item is None else {"value": data}),
+            **values.leaves({"value": "removed" if item is None else data}),
             "race.item": values.item_name(name),
             "race.stored": data != _comparable(first) and (item is not None or is_original),
         }

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import collections
 import dataclasses
+import decimal
 import math
 import pickle
+import re
 import time
 from collections.abc import Callable
 from typing import Any, NamedTuple, NoReturn
@@ -40,6 +42,8 @@ _OPTIONAL = "client maint_notifications"
 _BOOKKEEPING = {"auth", "client", "hello", "info", "ping", "script", "select", "unwatch"}
 _MAY_WRITE = {"eval", "evalsha", "fcall", "publish", "spublish"}
 _ACROSS_DATABASES = {"copy", "move", "swapdb"}
+#: A UUID, a token or a time.
+_GENERATED = re.compile(r"[0-9a-f-]{32,}|\d{10,}(\.\d+)?|\d\d:\d\d:\d\d(\.\d+)?")
 
 
 class Key(NamedTuple):
@@ -85,16 +89,24 @@ def accesses(commands: list[Command]) -> tuple[list[str | None], list[str | None
     return list(used), [key for key, is_write in used.items() if is_write]
 
 
+def _order(data: Any) -> tuple[str, str]:
+    return _GENERATED.sub("", repr(data)), repr(data)
+
+
 def contents(value: Any, decode: Callable[[bytes], Any]) -> Any:
     """Returns the JSON data of a key. As with rows, the order of its items does not count."""
     if isinstance(value, bytes):
         return decode(value)
     if isinstance(value, dict | fakeredis.model.Hash | fakeredis.model.ZSet):
-        return {protocol.key_text(name): contents(one, decode) for name, one in value.items()}
+        pairs = [[protocol.key_text(name), contents(one, decode)] for name, one in value.items()]
+        # Only a value can be masked, so a name with an id or a time becomes one.
+        generated = sorted((pair for pair in pairs if _GENERATED.search(pair[0])), key=_order)
+        named = {name: one for name, one in sorted(pairs) if not _GENERATED.search(name)}
+        return {**named, "generated": generated} if generated else named
     if isinstance(value, fakeredis.model.XStream):
         value = [dict(zip(one[::2], one[1::2], strict=True)) for one in value._values_dict.values()]
     if isinstance(value, list | fakeredis.model.ExpiringMembersSet):
-        return sorted((contents(one, decode) for one in value), key=repr)
+        return sorted((contents(one, decode) for one in value), key=_order)
     return value if isinstance(value, float) else protocol.decode(b"\xff" + pickle.dumps(value))
 
 
@@ -203,6 +215,12 @@ class Session(FakeSocket):  # type: ignore[misc]
             return shape(result)
         STORE.waits[self] = _Wait(time.time() + (timeout or math.inf), attempt, shape)
         return NoResponse()
+
+    def _encodefloat(self, value: float, humanfriendly: bool) -> Any:
+        """Redis adds with a higher precision, so 7 + 0.1 shows no rounding error."""
+        if not humanfriendly or not math.isfinite(value) or value == int(value):
+            return super()._encodefloat(value, humanfriendly)
+        return f"{decimal.Decimal(f'{value:.16g}'):f}".encode()
 
     def _auth(self, *_credentials: bytes) -> bytes:
         return b"OK"
