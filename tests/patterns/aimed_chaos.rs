@@ -476,7 +476,7 @@ fn a_primary_with_monitors_is_replaced_in_a_quarter_of_the_seeds() {
     let text = EditedText::new(text.to_owned());
     let plan = load(&Registry::built_in(), "failover", &text).expect("the scenario loads");
     let has_failed_over = |seed: &u64| {
-        let results = plan.runner().judge(Seed(*seed));
+        let results = plan.runner().judge(Seed(*seed)).1;
         results.iter().any(|it| it.property == "takeover.acknowledged" && 0 < it.exercised)
     };
     let count = (1..=60).filter(has_failed_over).count();

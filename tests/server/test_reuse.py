@@ -96,7 +96,7 @@ LOOKUP = """last.execute("UPDATE wide SET id = id WHERE false")
     [
         ("", LOOKUP),
         ('for _ in range(300): reader.execute("")', LOOKUP),
-        ('reader.execute("SELECT 1 AS index")', ""),
+        ('reader.execute("SELECT 1 AS index")', LOOKUP),
     ],
     ids=["held_horizon", "moved_horizon", "released_horizon"],
 )

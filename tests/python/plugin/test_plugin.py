@@ -262,7 +262,7 @@ def test_the_program_imports_from_the_folder_of_a_conftest(project: Project) -> 
     project.pytester.makepyfile(dice=NODE)
     project.pytester.makeconftest("")
     (project.folder / "test_die.py").write_text(
-        "import dice\ndef test_die(sweep):\n    sweep('a die.ron', ['-m', 'dice'], seeds=1)\n"
+        "def test_die(sweep):\n    sweep('a die.ron', ['-m', 'dice'], seeds=1)\n"
     )
     project.passes()
 
