@@ -194,7 +194,7 @@ fn is_guard(code: &Code, action: usize) -> bool {
 }
 
 /// Returns whether a command uses a key of Redis that another execution writes, such as a lock.
-fn is_contended(activity: &Activity<'_>, place: Place) -> bool {
+pub(super) fn is_contended(activity: &Activity<'_>, place: Place) -> bool {
     let has_other_writer = |selection| {
         let mut versions = activity.split_at_read(place, selection).into_iter().flatten();
         versions.any(|version| activity.writer(version).is_some_and(|(other, _)| other != place.0))

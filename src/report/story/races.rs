@@ -10,10 +10,14 @@
 use super::{
     activity::Place,
     inputs::{Target, inputs},
-    slice::Slicer,
+    slice::{Item, Slice, Slicer},
 };
 use crate::{
     base::{order::Order as _, symbol::Symbol},
+    blueprint::{
+        architecture::{REDIS, REDIS_KEY},
+        events::EventKind,
+    },
     engine::observe::work::Selection,
     report::prelude::*,
 };
@@ -62,6 +66,32 @@ impl Slicer<'_> {
             }
         }
         found.into_iter().min().map(|(_, index)| index)
+    }
+
+    /// Finds a key of Redis that expired and was taken again while its writer, an execution of the
+    /// slice, was still running. Returns the first write, the expiry and the second write.
+    pub(super) fn expired_lock(&self, slice: &Slice) -> Option<[Item; 3]> {
+        let activity = self.activity;
+        let is_in_slice = |execution: usize| {
+            activity.places(execution).any(|place| slice.items.contains_key(&Item::Action(place)))
+        };
+        let takeover = |&version: &usize| {
+            let previous = activity.version(version).previous?;
+            let holder = activity.writer(previous).filter(|holder| is_in_slice(holder.0))?;
+            let successor = activity.writer(version).filter(|other| other.0 != holder.0)?;
+            let key = activity.events[version].get(REDIS_KEY.into());
+            let expiry = (previous..version).find(|index| {
+                let event = &activity.events[*index];
+                event.kind == EventKind::Expired && event.get(REDIS_KEY.into()) == key
+            })?;
+            let held_until = activity.end_of(&activity.executions[holder.0]).min(self.horizon);
+            (activity.events[version].at < held_until).then_some([
+                Item::Action(holder),
+                Item::Event(expiry),
+                Item::Action(successor),
+            ])
+        };
+        activity.stores.get(&REDIS.into())?.iter().find_map(takeover)
     }
 
     fn reads(&self, execution: usize, store: Symbol) -> bool {

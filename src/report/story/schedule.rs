@@ -11,6 +11,7 @@ use super::{
     CITED, Candidate, Exposure, STEPS_MAX, Subject,
     activity::{Activity, Place},
     executions::Execution,
+    inputs::is_contended,
 };
 use crate::{
     base::symbol::Symbol,
@@ -136,6 +137,7 @@ fn key_accesses(
         let mut reads = own().filter(|it| !changes(it) && uses(it, first));
         keys.extend(reads.rfind(|read| write.is_none_or(|write| *read < write)));
         keys.extend(write);
+        keys.extend(own().rfind(|it| Some(*it) < write && is_contended(activity, *it)));
 
         for place in own() {
             let performed = activity.action(place);

@@ -33,8 +33,16 @@ use crate::{
 };
 
 /// The additions to the interface that a system offers in `hello`.
-const FEATURES: &[&str] =
-    &["savepoints", "standby_sql", "setup_cache", "fixtures", "redis", "setups", "startups"];
+const FEATURES: &[&str] = &[
+    "savepoints",
+    "standby_sql",
+    "setup_cache",
+    "fixtures",
+    "redis",
+    "setups",
+    "startups",
+    "abandon",
+];
 
 impl Compiler<'_> {
     pub(super) fn program(

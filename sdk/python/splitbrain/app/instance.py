@@ -15,7 +15,7 @@ from importlib import import_module
 from types import FrameType
 from typing import Any
 
-from .. import isolation, runtime, wire
+from .. import guards, isolation, runtime, wire
 from ..isolation import Sandbox
 from . import (
     addresses,
@@ -133,12 +133,17 @@ class Instance:
     def request(self, effect: dict[str, Any], timeout: float | None = None) -> dict[str, Any]:
         number = next(self._request_ids)
         self._waiters[number] = SCHEDULER.caller()
+        if timeout is not None:
+            if "abandon" not in wire.FEATURES:
+                guards.refuse("`ctx.within` needs a newer splitbrain")
+            effect = {**effect, "timeout": links.nanoseconds(timeout)}
         self.add({**effect, "id": number})
+
         deadline = deadline_after(timeout)
         while number not in self._results:
             if has_passed(deadline):
-                del self._waiters[number]
-                return {"outcome": "unknown", "reason": "timeout"}
+                self.add({"do": "abandon", "task": effect["task"], "id": number})
+                deadline = None
             SCHEDULER.park(deadline)
         return self._results.pop(number)
 
@@ -157,7 +162,7 @@ class Instance:
             self.listener.deliver(event)
         elif kind == "redis":
             links.deliver(event)
-        elif kind == "result" and event["id"] in self._waiters:
+        elif kind == "result":
             self._results[event["id"]] = event
             SCHEDULER.wake(self._waiters.pop(event["id"]))
         elif kind == "timer":

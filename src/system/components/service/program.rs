@@ -54,7 +54,7 @@ use values::{fields_json, find, reason_named};
 
 /// The effects that belong to a running handler.
 const TASK_EFFECTS: &str = "read commit publish enqueue call cache lease query sql sql_commit \
-                            sql_rollback emit step reply end access sleep";
+                            sql_rollback emit step reply end access sleep abandon";
 /// The longest delay of a timer: 100 years, which keeps deadlines within 64 bits of nanoseconds.
 const DELAY_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
@@ -274,11 +274,18 @@ impl Service {
                 }
             }
             "access" => self.note_access(id, effect, ctx)?,
+            "abandon" => {
+                let timeout = Response::Failed(Reason::Timeout);
+                self.on_program_response(effect.required("id")?, &timeout, ctx);
+            }
             "sleep" => Self::note_sleep(id, effect, ctx)?,
             "sql" | "sql_commit" | "sql_rollback" => {
                 self.send_sql(id, name, &decoder, effect, ctx)?;
             }
             "call" | "enqueue" if model(ctx).has_application => {
+                if let Some(timeout) = effect.optional("timeout")? {
+                    director::limit_holds(Duration::from_nanos(timeout), ctx);
+                }
                 self.mark_step(id, if name == "call" { "Call" } else { "Enqueue" }, ctx);
                 self.send_request(id, name, &decoder, effect, ctx)?;
             }
