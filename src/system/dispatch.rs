@@ -155,7 +155,8 @@ impl Protocol for System {
             Self::Queue(queue) => queue.on_boot(ctx),
             Self::External(api) => api.on_boot(ctx),
             Self::Gateway => director::on_boot(ctx),
-            Self::Cache(_) | Self::Lease(_) | Self::Redis(_) => {}
+            Self::Redis(_) => redis::Redis::on_boot(ctx),
+            Self::Cache(_) | Self::Lease(_) => {}
         }
         self.report_backlog(ctx);
     }

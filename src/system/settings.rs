@@ -22,7 +22,7 @@ pub(crate) use actions::ACTION_ARGUMENTS;
 pub(super) use actions::{Action, Assignments, Condition, Operand, SagaStep};
 pub(super) use components::{
     CacheSettings, ExternalOperation, ExternalPreset, ExternalSettings, KeyScope, LeaseSettings,
-    RedisSettings,
+    Persistence, RedisSettings,
 };
 pub(super) use consumer::{
     ConsumerPreset, ConsumerSettings, OffsetCommit, OffsetReset, OnError, OnRevocation,

@@ -51,6 +51,19 @@ CASES = {
     "chord": ("celery.chord([echo.s(1), echo.s(2)])(check.s())", "return value", "[1, 2]", ""),
     "expiry": ("check.apply_async([1], countdown=2, expires=1); check.delay(2)", "pass", "2", ""),
     "time_limit": ("check.delay(2)", "pass", "2", "site.conf.task_time_limit = 30"),
+    "soft_time_limit": (
+        CHAIN.format("", "soft_time_limit=1"),
+        "try: time.sleep(5)\n    except celery.exceptions.SoftTimeLimitExceeded: return int(time.monotonic())",
+        "1",
+        "",
+    ),
+    "revoked": ("check.apply_async([1], countdown=2).revoke(); check.delay(2)", "pass", "2", ""),
+    "worker_signal": (
+        CHAIN.format("", ""),
+        "return state",
+        "[1]",
+        "state = []\n@signals.worker_process_init.connect\ndef start(**_): state.append(1)",
+    ),
     "beat": ("pass", "pass", "5", SCHEDULE),
 }
 
@@ -81,9 +94,10 @@ def test_a_task_gets_what_a_worker_would_give_it(splitbrain, name):
 @pytest.mark.parametrize(
     ("work", "top", "phrase"),
     [
-        ("echo.apply_async(soft_time_limit=1)", "", "has outlasted its `time_limit`"),
+        ("echo.apply_async(time_limit=1)", "", "has outlasted its `time_limit`"),
+        ("site.control.ping()", "", "command `ping` is not simulated"),
         ("echo.delay().get()", "site.conf.result_backend = 'rpc://'", "needs a `result_backend`"),
     ],
 )
-def test_what_is_not_simulated_fails_by_name(splitbrain, work, top, phrase):
+def test_what_is_not_simulated_is_named(splitbrain, work, top, phrase):
     assert phrase in run(splitbrain, work, "time.sleep(2)", "None", top, code=1)

@@ -144,3 +144,22 @@ def test_each_service_has_its_own_table_of_one_name(splitbrain, query, code, phr
     splitbrain.write("s.ron", TWO_DATABASES % query)
     written = splitbrain.write("sim.py", TWO_SERVICES)
     assert phrase in splitbrain("run", "s.ron", program=written, code=code)
+
+
+def test_a_setup_that_reads_the_keys_of_another_is_not_cached(splitbrain):
+    splitbrain.write("s.ron", TWO_DATABASES % "SELECT n FROM second.t")
+    fill = "def create():\n    redis.Redis().get('setups') or redis.Redis().set('setups', open('n.txt').read())"
+    text = TWO_SERVICES.replace("incr('setups')", "get('setups').decode()")
+    splitbrain.write("sim.py", text.replace("def create():", fill))
+    for digit in "34":
+        splitbrain.write("n.txt", digit)
+        assert f"(n {digit * 2})" in splitbrain("run", "s.ron", program="sim.py", code=1)
+
+
+def test_a_file_below_the_folder_of_the_bytecode_is_an_input(splitbrain):
+    splitbrain.environment["PYTHONPYCACHEPREFIX"] = str(splitbrain.folder.parent)
+    top = "app.setup(lambda: psycopg.connect(app.database_url(), autocommit=True).execute(open('m.sql').read()))"
+    for digit in "34":
+        splitbrain.write("m.sql", f"UPDATE t SET n = {digit}")
+        rules = '"shown": Finally(no_rows: "SELECT n FROM t")'
+        assert f"(n {digit})" in run(splitbrain, MODULES + top, rules=rules, code=1)

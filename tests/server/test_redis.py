@@ -117,6 +117,27 @@ def test_a_fault_raises_the_clients_own_error(splitbrain, action, error, count):
     splitbrain("run", "s.ron", program=program(splitbrain, work, top=TOP + "import pytest"))
 
 
+def test_a_subscription_of_the_import_gets_messages(splitbrain):
+    top = "heard = []\nlistener = client.pubsub()\nlistener.subscribe(news=heard.append)\nlistener.run_in_thread(1)"
+    work = "time.sleep(0.1); client.publish('news', 1); time.sleep(0.1); assert len(heard) == 1"
+    splitbrain(
+        "run",
+        write(splitbrain, rules=RUNS, clients=1),
+        program=program(splitbrain, work, top=TOP + top),
+    )
+
+
+@pytest.mark.parametrize(
+    ("action", "phrase"),
+    [(WRITE, "redis1 restarted without the writes"), ("1 / 0", "ran SET key 1 NX")],
+)
+def test_a_story_has_its_cause_in_redis(splitbrain, action, phrase):
+    work = f"time.sleep(ctx.fields['request'])\nif client.set('key', 1, nx=True): {action}"
+    crash = fault('At("1500ms")', 'Crash(node: Node("redis1"), down: "100ms")')
+    write(splitbrain, rules=ONCE, system="redis: (persistence: Off),", more=crash)
+    assert phrase in splitbrain("run", "s.ron", program=program(splitbrain, work, top=TOP), code=1)
+
+
 def test_a_crashed_worker_pops_nothing_and_no_database_is_needed(splitbrain):
     top = """
 @app.handler("worker.run")
@@ -142,6 +163,7 @@ def run(ctx):
         (TOP, "client.client_pause(5)", "command CLIENT PAUSE is not simulated"),
         (TOP, "client.eval(\"redis.pcall('latency')\", 0)", "command LATENCY is not simulated"),
         (TOP + "import sys; sys.modules['lupa'] = None", "client.ping()", "splitbrain[redis]"),
+        (TOP, "client.eval('return cmsgpack.pack(1)', 0)", "`cmsgpack` of Redis's Lua is not"),
         ("", "import redis; redis.Redis().ping()", "add `redis: ()`"),
     ],
 )

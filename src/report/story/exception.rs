@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
+    blueprint::architecture::REDIS,
     engine::observe::work::{ActionEffect, Work, WorkNote},
     report::prelude::*,
 };
@@ -75,7 +76,11 @@ fn raiser(activity: &Activity<'_>, node: NodeId, task: Option<u64>) -> Option<us
 
 /// Returns the actions to tell, with their distances.
 fn causes(activity: &Activity<'_>, raiser: usize) -> Vec<(Place, u32)> {
-    let tables = |place: Place| &activity.action(place).action.tables;
+    let redis = [REDIS.into()];
+    let tables = |place: Place| match activity.is_of_redis(place) {
+        true => &redis[..],
+        false => &activity.action(place).action.tables[..],
+    };
     let shares_table =
         |one: Place, other: Place| tables(one).iter().any(|it| tables(other).contains(it));
     // A rollback that the exception itself has caused explains nothing.

@@ -94,6 +94,16 @@ impl Slicer<'_> {
         activity.stores.get(&REDIS.into())?.iter().find_map(takeover)
     }
 
+    /// Returns the latest restart of Redis that may have lost a write of this run.
+    pub(super) fn lost_keys(&self) -> Option<Item> {
+        let first_write = *self.activity.stores.get(&REDIS.into())?.first()?;
+        let is_restart = |index: &usize| {
+            let event = &self.activity.events[*index];
+            (event.owner, event.kind) == (REDIS, EventKind::Restored) && event.at <= self.horizon
+        };
+        (first_write..self.activity.events.len()).rfind(is_restart).map(Item::Event)
+    }
+
     fn reads(&self, execution: usize, store: Symbol) -> bool {
         let mut reads =
             self.activity.executions[execution].actions.iter().filter(|action| !action.is_write());

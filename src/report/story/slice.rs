@@ -130,7 +130,7 @@ impl Slicer<'_> {
         roots.extend(cause.iter().map(|item| Edge::new(*item, 1, until(item))));
         let delay = race.and_then(|(place, version)| self.delayed_commit(place, version));
         let mut slice = Slice { cause, race, delay, ..self.walk(&roots, DISTANCE_MAX) };
-        for item in self.expired_lock(&slice).into_iter().flatten() {
+        for item in self.expired_lock(&slice).into_iter().flatten().chain(self.lost_keys()) {
             slice.items.insert(item, (0, None));
         }
         slice

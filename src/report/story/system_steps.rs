@@ -361,6 +361,7 @@ impl Activity<'_> {
             (Broker | Topic | Queue, _) => format!("stored {name}"),
             (View, Ignored) => "ignored a stale or duplicate event".to_owned(),
             (View, _) => "applied the event".to_owned(),
+            (Cache, Restored) => "restarted without the writes that it had not saved".to_owned(),
             (Cache, Expired) => "removed an expired key".to_owned(),
             (Cache | Lease, _) => format!("recorded {name}"),
             _ => format!("emitted {name}"),

@@ -190,7 +190,7 @@ fn effect_version(activity: &Activity<'_>, event: &Event) -> Option<Version> {
         ComponentKind::External if event.kind == EventKind::Other => {
             Some(Version::new(event.name, None, event.fields.clone()))
         }
-        ComponentKind::Cache | ComponentKind::Lease if event.kind != EventKind::Expired => {
+        ComponentKind::Cache | ComponentKind::Lease if event.kind == EventKind::Other => {
             let version = Version::new(event.owner.into(), None, event.fields.clone());
             let write = (activity.writes_of(&version, event).map(|place| activity.action(place)))
                 .find(|write| event.at <= write.end())?;

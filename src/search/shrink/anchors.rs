@@ -78,7 +78,21 @@ fn candidates(run: &Run, fault: &Fault, at: Time) -> Vec<TriggerSpec> {
     let later = run.entries.iter().filter(|entry| entry.at >= at).filter(is_at_victim);
     found.extend(later.filter_map(|entry| trigger(run, entry, Side::Before)).take(NEIGHBOURS_MAX));
     found.retain(|when| !needs_anchor(when) || matches!(fault.when, TriggerSpec::At(_)));
+    if run.catalog.runs_program {
+        found.extend(first_occurrences(&fault.when));
+    }
     found
+}
+
+/// A program's worker has steps that belong to no request. A fault at its first job needs no other.
+fn first_occurrences(when: &TriggerSpec) -> impl Iterator<Item = TriggerSpec> {
+    (1..=NEIGHBOURS_MAX as u32).filter_map(move |earlier| {
+        let mut when = when.clone();
+        let (TriggerSpec::Before { nth, .. } | TriggerSpec::After { nth, .. }) = &mut when else {
+            return None;
+        };
+        (earlier < std::mem::replace(nth, earlier)).then_some(when)
+    })
 }
 
 /// Returns `Inside` triggers for the handler that ran at the time of a crash, one per effect count.

@@ -24,7 +24,7 @@ use crate::{
 };
 use serde::Deserialize;
 use setup::{Caching, Phase};
-use std::sync::Arc;
+use std::{cell::Cell, sync::Arc};
 
 /// The steps of an application's handler, which follow from its requests. Each has its description.
 pub(super) const APPLICATION_STEPS: [(&str, &str); 5] = [
@@ -70,6 +70,8 @@ pub(super) struct Application<'a> {
     declared: &'a ApplicationGreeting,
     /// Those of the services that run it.
     pub(super) databases: Vec<Symbol>,
+    /// False after a set-up that is not cached, since later ones may read its files or keys.
+    may_cache: Cell<bool>,
 }
 
 fn error(greeting: &Greeting, message: &str, help: &str) -> Diagnostic {
@@ -107,14 +109,14 @@ impl<'a> Application<'a> {
             }
             databases.push(*name);
         }
-        let application = Self { greeting, declared, databases };
+        let application = Self { greeting, declared, databases, may_cache: Cell::new(true) };
         application.check_setups()?;
         Ok(application)
     }
 
     /// Checks that each set-up has its database.
     fn check_setups(&self) -> Result<(), Diagnostic> {
-        let Self { greeting, declared, databases } = self;
+        let Self { greeting, declared, databases, .. } = self;
         let names = || databases.iter().map(|name| name.as_str());
         if let Some(name) = declared.setups.iter().find(|it| names().all(|own| own != *it)) {
             let message =
@@ -153,7 +155,8 @@ impl<'a> Application<'a> {
             true => Some(Phase::setup_of(database)),
             false => self.declared.setup.then(Phase::setup),
         };
-        let key = self.declared.setup_key.as_ref().filter(|_| phase.is_some());
+        let key =
+            self.declared.setup_key.as_ref().filter(|_| phase.is_some() && self.may_cache.get());
         let source = key.map(|key| format!("{key:?} {schema}"));
         let cached = source.as_ref().and_then(|source| {
             let is_current = |inputs: &str| self.are_unchanged(inputs);
@@ -170,7 +173,13 @@ impl<'a> Application<'a> {
                 (Caching::Inputs(inputs), Some(source)) => builder
                     .save(&source, inputs)
                     .map_err(|failure| error(self.greeting, &failure.message, &failure.help))?,
-                (Caching::Refused(reason), _) => server.report_uncached(reason),
+                (Caching::Refused(reason), _) => {
+                    self.may_cache.set(false);
+                    server.report_uncached(match self.databases.len() {
+                        1 => reason,
+                        _ => format!("{reason} (`{database}` and the databases after it)"),
+                    });
+                }
                 _ => {}
             }
         }

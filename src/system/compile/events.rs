@@ -284,6 +284,8 @@ fn declare_components(model: &Model, sinks: &BTreeMap<Sink, FieldSet>, events: &
         ];
         let fields = FieldSet::of([REDIS_KEY, "value", "request"].map(Symbol::new));
         events.add_all(REDIS.into(), &verbs, &fields);
+        let restart = ("restored", "Redis restarts without the writes that it has not saved.");
+        events.add_all(REDIS.into(), &[restart], &none);
     }
     for lease in &model.leases {
         let verbs = [

@@ -16,15 +16,17 @@ use crate::{
         Call, Instance,
         json::{Object, quote, unknown},
     },
+    blueprint::architecture::REDIS,
     system::{
         model::{
             messages::{
                 Message,
                 redis::{Batch, Output, Packet, Stream},
             },
-            values::{REQUEST, Shared},
+            values::{REQUEST, Shared, qualified},
         },
         prelude::*,
+        settings::Persistence,
     },
 };
 use serde::Serialize;
@@ -56,6 +58,14 @@ impl fmt::Debug for Redis {
 }
 
 impl Redis {
+    pub(crate) fn on_boot(ctx: &mut Ctx<'_>) {
+        let (_, settings) = model(ctx).redis.expect("the node has its settings");
+        if 0 < ctx.boot_nonce() && settings.persistence != Persistence::Always {
+            let name = qualified(REDIS.into(), "restored");
+            ctx.emit_facts(None, |facts| facts.emit_fields(name, &Fields::default()));
+        }
+    }
+
     pub(crate) fn on_packet(&mut self, from: NodeId, packet: &Packet<Batch>, ctx: &mut Ctx<'_>) {
         let Packet { connection, client_boot, .. } = *packet;
         let server_boot = ctx.boot_nonce();

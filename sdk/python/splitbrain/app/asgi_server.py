@@ -8,6 +8,7 @@ import http.cookiejar
 from importlib import import_module
 from typing import Any
 
+from .. import wire
 from ..service import OutcomeUnknown, Refused
 from . import values
 
@@ -95,6 +96,11 @@ def outcome_of(result: Any) -> Any:
         raise OutcomeUnknown(str(result.status_code))
     if result.status_code >= 400:
         raise Refused(str(result.status_code))
+    if result.status_code in (307, 308):
+        wire.warn(
+            "a handler returns a redirect, which counts as a success although its target has not "
+            "run: check the path's last slash, or pass `follow_redirects=True`"
+        )
     with contextlib.suppress(ValueError):
         if isinstance(body := result.json(), dict):
             return values.leaves({name: one for name, one in body.items() if name != "request"})

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import re
+import threading
 from collections.abc import Callable
 from datetime import datetime, timezone
 from importlib import import_module
@@ -16,7 +17,16 @@ from types import ModuleType
 from typing import Any
 
 from .. import guards, isolation
+from . import files
+from .models import Models
 from .redis import links
+
+_REVOKED_FILE = "revoked-tasks"
+
+
+class _Worker:
+    #: None until this process gets its first task.
+    is_ready: threading.Event | None = None
 
 
 @dataclasses.dataclass
@@ -101,6 +111,19 @@ def _refuse_results(*_arguments: Any, **_options: Any) -> None:
     )
 
 
+def _replace_control(module: ModuleType) -> None:
+    def broadcast(_control: Any, command: str, arguments: Any = None, **_options: Any) -> None:
+        if not Models.since_4:
+            return
+        if command != "revoke" or arguments["terminate"]:
+            name = "terminate" if command == "revoke" else command
+            guards.refuse(f"Celery's control command `{name}` is not simulated: mock that call")
+        for task_id in import_module("celery.utils.functional").maybe_list(arguments["task_id"]):
+            files.write_shared(_REVOKED_FILE, f"{task_id}\n".encode(), mode="ab")
+
+    module.Control.broadcast = broadcast
+
+
 def replace_broker(module: ModuleType, send: Callable[[Any, Message], None]) -> None:
     """Passes the messages of all applications to `send`. The module is `celery.app.base`."""
     get_backend = module.Celery._get_backend
@@ -130,6 +153,7 @@ def replace_broker(module: ModuleType, send: Callable[[Any, Message], None]) -> 
     def replace_sender(amqp: ModuleType) -> None:
         amqp.AMQP.send_task_message = property(create_sender)
 
+    isolation.on_import("celery.app.control", _replace_control)
     isolation.on_import("celery.app.amqp", replace_sender)
     module.Celery._get_backend = get_shared_backend
     module.Celery._connection = connect_to_memory
@@ -144,14 +168,25 @@ def warm_up(celery: Any) -> None:
         celery._get_backend()
 
 
+def _start_worker() -> None:
+    if _Worker.is_ready is None:
+        _Worker.is_ready = threading.Event()
+        import_module("celery.signals").worker_process_init.send(sender=None)
+        _Worker.is_ready.set()
+    _Worker.is_ready.wait()
+
+
 def run(task: Any, message: Message, hostname: str) -> BaseException | None:
     """Returns the exception with which the task has finally failed."""
+    _start_worker()
     args, kwargs, embedded = message.load()
     request = {**message.request, **embedded, "hostname": hostname, "args": args, "kwargs": kwargs}
     lifetime = message.seconds_until("expires", task.app)
-    if lifetime is not None and lifetime < 0:
+    is_revoked = request["id"] in files.read_shared(_REVOKED_FILE).decode().splitlines()
+    if is_revoked or (lifetime is not None and lifetime < 0):
+        reason = "revoked" if is_revoked else "expired"
         context = import_module("celery.app.task").Context(request)
-        task.backend.mark_as_revoked(request["id"], "expired", request=context)
+        task.backend.mark_as_revoked(request["id"], reason, request=context)
         return None
     return trace(task, args, kwargs, request, has_backend=True)
 

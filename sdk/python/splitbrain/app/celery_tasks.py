@@ -11,21 +11,20 @@ import functools
 import hashlib
 import inspect
 import json
-import math
 import pickle
-import time
 import uuid
 from collections import Counter
 from collections.abc import Mapping
 from importlib import import_module
 from typing import Any
 
-from .. import guards, sources
+from .. import guards, sources, wire
 from ..service import Conflict, OutcomeUnknown, Refused
 from . import celery_messages, files, values
 from .celery_messages import Message
 from .handlers import REGISTRY, Context, context
 from .models import Models
+from .scheduler import SCHEDULER, deadline_after, has_passed
 
 #: The fields of a job that the simulator or this module sets.
 _RESERVED = {"arguments", "task_id", "retries", "request", "version", "attempt", "reason"}
@@ -84,6 +83,8 @@ def _named_arguments(task: Any, args: Any, kwargs: Any) -> dict[str, Any]:
 def _send(default_queue: str, celery: Any, message: Message) -> None:
     name = message.request["task"]
     task = celery.tasks.get(name)
+    if name.startswith("celery."):
+        guards.refuse(f"Celery's own task {name} is not simulated: use `group` or `chain`")
     if task is None or _job_name(name) not in REGISTRY.jobs:
         guards.refuse(f"the task {name} is unknown, or another one is called {_job_name(name)}")
     priority = message.request.get("delivery_info", {}).get("priority")
@@ -172,12 +173,16 @@ def _run(task: Any, job: Context) -> None:
 def _run_message(task: Any, message: Message, instance: str) -> BaseException | None:
     settings = task.app.conf
     hard, soft = message.request["timelimit"]
-    limits = (hard or settings.task_time_limit, soft or settings.task_soft_time_limit)
-    started = time.monotonic()
+    worker = SCHEDULER.caller()
+    if deadline := deadline_after(soft or settings.task_soft_time_limit or None):
+        worker.alarm = deadline, import_module("celery.exceptions").SoftTimeLimitExceeded()
+    hard_deadline = deadline_after(hard or settings.task_time_limit or None)
+
     error = celery_messages.run(task, message, instance)
-    if min(filter(None, limits), default=math.inf) < time.monotonic() - started:
-        guards.refuse(
-            f"the task {task.name} has outlasted its `time_limit` or `soft_time_limit`, and its "
-            "interruption is not simulated: raise the limit"
+    worker.alarm = None
+    if has_passed(hard_deadline):
+        wire.warn(
+            f"the task {task.name} has outlasted its `time_limit`, at which a real worker would "
+            "kill it: only a `Crash` of the worker tests that"
         )
     return error

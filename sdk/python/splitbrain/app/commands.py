@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from .. import guards
 from .inputs import RECORDER
-from .redis.links import Process
+from .processes import Identity
 
 #: An answer must fit into a pipe, so that its process ends without a reader.
 _OUTPUT_BYTES_MAX = 60_000
@@ -52,7 +52,7 @@ def advice(command: Any) -> str:
     words = words_of(command)
     words = words_of(words[2]) if words[:2] == ("sh", "-c") and len(words) > 2 else words
     program = "".join(words[:1])
-    allowing = "" if Process.is_in_run else f", or {Policy.allowing.format(program)}"
+    allowing = "" if Identity.is_in_run else f", or {Policy.allowing.format(program)}"
     return (
         f"the application runs `{shlex.join(words)}`, and subprocesses are not available in a "
         f'simulation: answer it with app.command("{program}", output="…"){allowing}'
@@ -72,7 +72,7 @@ def _intercept() -> None:
 
         answer = _declared[max(starts, key=len)]
         if answer.output is None:
-            if Process.is_in_run:
+            if Identity.is_in_run:
                 guards.refuse(advice(args))
             RECORDER.gap = f"the application runs `{words[0]}`, which may read anything"
             start_declared(initialize, process, args, *more, **options)

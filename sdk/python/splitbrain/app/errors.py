@@ -28,7 +28,10 @@ _OUTAGES = {
     *("OperationalError", "InterfaceError", "ConnectionError", "TimeoutError"),
     *("PostgresConnectionError", "QueryCanceledError", "LockNotAvailableError"),
 }
-_TIMEOUTS = {"TimeoutError", "ConnectionTimeout", "CancellationTimeout", "PoolTimeout"}
+_TIMEOUTS = {
+    *("TimeoutError", "ConnectionTimeout", "CancellationTimeout", "PoolTimeout"),
+    "SoftTimeLimitExceeded",
+}
 _FULL_POOL = "psycopg_pool", "TooManyRequests"
 _MISTAKES = {
     *("DataError", "DoesNotExist", "IntegrityError", "MultipleObjectsReturned"),
@@ -133,9 +136,8 @@ def _is_timeout(error: BaseException) -> bool:
 def _follows_loss(error: BaseException, losses_before: int) -> bool:
     """Returns whether the end of a connection explains an error that has no SQLSTATE."""
     names = _names(error)
-    is_of_driver = bool(names & {"ConnectionError", "OperationalError", "InterfaceError"}) or type(
-        error
-    ).__name__ in ("DatabaseError", "InternalClientError")
+    is_generic = type(error).__name__ in ("DatabaseError", "InternalClientError")
+    is_of_driver = is_generic or names & {"ConnectionError", "OperationalError", "InterfaceError"}
     if not is_of_driver or names & _MISTAKES or Listener.losses == 0:
         return False
     if Listener.losses > losses_before:

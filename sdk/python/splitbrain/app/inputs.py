@@ -63,7 +63,7 @@ class Recorder:
 
     def skip(self, folder: str) -> None:
         """Leaves out the reads in one of the command's own folders."""
-        self._skipped += (folder, os.path.realpath(folder))
+        self._skipped += (f"{folder}/", f"{os.path.realpath(folder)}/")
 
     def start(self) -> None:
         self.written.clear()
@@ -97,7 +97,7 @@ class Recorder:
         if not os.path.isabs(path):
             base = os.getcwd() if folder is None else os.readlink(f"/proc/self/fd/{folder}")
             path = os.path.join(base, path)
-        return None if path.startswith(self._skipped) or _is_bytecode(path) else path
+        return None if f"{path}/".startswith(self._skipped) or _is_bytecode(path) else path
 
     def note_status(self, name: object, folder: int | None = None) -> str | None:
         path = self._resolve(name, folder)
@@ -121,11 +121,17 @@ class Recorder:
 
 
 RECORDER = Recorder()
+#: The functions with which Python and pytest create the folders of their bytecode.
+_CACHERS = ("set_data", "try_makedirs")
 
 
 def _is_bytecode(path: str) -> bool:
+    """The folder of `PYTHONPYCACHEPREFIX` may hold other files too."""
     prefix = sys.pycache_prefix
-    return "/__pycache__" in path or (prefix is not None and path.startswith(prefix))
+    if prefix is None or not f"{path}/".startswith(os.path.join(prefix, "")):
+        return "/__pycache__" in path
+    frames = places.callers(sys._getframe())
+    return ".pyc" in os.path.basename(path) or any(one.f_code.co_name in _CACHERS for one in frames)
 
 
 def module_files() -> list[str]:

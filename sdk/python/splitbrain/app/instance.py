@@ -97,6 +97,8 @@ class Instance:
         self._redis: Any = None
         links.boot(boot)
         if "schedule" in boot:
+            # Actors continue at the same instant, but real ones seldom read the same microsecond.
+            self._sandbox.clock_offset += 1000 * int(self.name.removeprefix(boot["role"]))
             threads.observe_sleeps(self._announce_sleep)
 
     def answer(self, event: dict[str, Any]) -> str:

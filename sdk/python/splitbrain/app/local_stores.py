@@ -9,7 +9,7 @@ import functools
 from typing import Any
 
 from .. import isolation, wire
-from .redis.links import Process
+from .processes import Identity
 
 #: The module, the class and the methods that show a use, by the name that users know.
 _STORES = {
@@ -28,7 +28,7 @@ class Shared:
 def _warning(store: str, method: Any) -> Any:
     @functools.wraps(method)
     def call(*arguments: Any, **options: Any) -> Any:
-        if Process.is_in_run and store not in Shared.names:
+        if Identity.is_in_run and store not in Shared.names:
             wire.warn(
                 f"a handler uses {store}, which does not behave like a server that all instances "
                 "share, so it can hide a race and break a lock: if production has Redis, keep "

@@ -31,6 +31,8 @@ class Identity:
     """What the process believes itself to be."""
 
     host, pid, parent = "splitbrain", IMPORT_PID, INIT_PID
+    #: False during the import and the set-up.
+    is_in_run = False
 
 
 class Real:
@@ -53,6 +55,7 @@ def boot(event: Mapping[str, Any]) -> None:
     seccomp.deny_signals(Real.getpid())
     offset = _first_offset(event["name"]) if Models.since_4 else 0
     Identity.host, Identity.parent = event["name"], IMPORT_PID
+    Identity.is_in_run = event["role"] != "setup"
     Identity.pid = FIRST_BOOT_PID + offset + event["incarnation"]
 
 

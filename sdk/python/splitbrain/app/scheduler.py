@@ -62,6 +62,8 @@ class Worker:
         self.has_returned = False
         #: What `polling` has seen since the thread last parked.
         self.streak: Any = None
+        #: An uptime at which its wait ends with this exception, as after a signal.
+        self.alarm: tuple[int, Exception] | None = None
 
 
 class Scheduler:
@@ -131,6 +133,8 @@ class Scheduler:
         """Suspends the calling thread until `wake`, the deadline, or a successful test."""
         worker = self.caller()
         worker.streak = None
+        if worker.alarm is not None and (deadline is None or worker.alarm[0] < deadline):
+            deadline = worker.alarm[0]
         if deadline is not None:
             self._deadlines[worker] = deadline
         if test is not None:
@@ -141,6 +145,9 @@ class Scheduler:
             return
         self._baton.release()
         worker.gate.acquire()
+        if (alarm := worker.alarm) is not None and has_passed(alarm[0]):
+            worker.alarm = None
+            raise alarm[1]
 
     def wake(self, worker: Worker) -> None:
         if worker.frame is not None:

@@ -49,8 +49,10 @@ class Lock:
                     return False
                 worker = SCHEDULER.caller()
                 self._waiters.append(worker)
-                SCHEDULER.park(deadline)
-                self._waiters.remove(worker)
+                try:
+                    SCHEDULER.park(deadline)
+                finally:
+                    self._waiters.remove(worker)
         self._is_locked = True
         return True
 

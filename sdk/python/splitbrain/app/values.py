@@ -5,6 +5,7 @@ Each leaf of a value is a field of its own, so that a generated one masks no oth
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import dataclasses
 import datetime
@@ -31,11 +32,12 @@ def _has_base(value: object, *names: str) -> bool:
     return any(base.__name__ in names for base in type(value).__mro__)
 
 
-def plain(value: Any, *, has_rows: bool = False, depth: int = 0) -> Any:
+def plain(value: Any, *, has_rows: bool = False, parents: tuple[Any, ...] = ()) -> Any:
     """Returns JSON data. An object of a mapper gives only its key, since its row is compared
-    anyway, unless `has_rows` says that the value is a copy of rows."""
-    inner = functools.partial(plain, has_rows=has_rows, depth=depth + 1)
-    if _has_base(value, "NonCallableMock") or depth == _DEPTH_MAX:
+    anyway, unless `has_rows` says that the value is a stored copy, all of whose data counts."""
+    inner = functools.partial(plain, has_rows=has_rows, parents=(*parents, value))
+    is_cycle = any(one is value for one in parents)
+    if _has_base(value, "NonCallableMock") or is_cycle or len(parents) == _DEPTH_MAX:
         return type(value).__name__
     if isinstance(value, enum.Enum):
         return inner(value.value)
@@ -49,7 +51,9 @@ def plain(value: Any, *, has_rows: bool = False, depth: int = 0) -> Any:
         return {str(inner(key)): inner(one) for key, one in value.items()}
     if isinstance(value, set | frozenset):
         return sorted((inner(one) for one in value), key=repr)
-    if isinstance(value, list | tuple) or _has_base(value, "QuerySet", "Row", "Record"):
+    if isinstance(value, list | tuple | collections.deque) or _has_base(
+        value, "QuerySet", "Row", "Record"
+    ):
         return [inner(one) for one in value]
     return inner(_contents(value, has_rows))
 
@@ -58,15 +62,21 @@ def _contents(value: Any, has_rows: bool) -> Any:
     attributes = getattr(value, "__dict__", {})
     if _is_response(value):
         return dict(zip(("status", "redirect", "body"), read_result(value), strict=True))
+    row = {name: one for name, one in attributes.items() if not name.startswith("_")}
     if "_sa_instance_state" in attributes:
-        return {type(value).__name__: attributes["_sa_instance_state"].identity}
+        return {
+            type(value).__name__: row if has_rows else attributes["_sa_instance_state"].identity
+        }
     if _has_base(value, "Model") and hasattr(value, "pk"):
-        row = {name: one for name, one in attributes.items() if not name.startswith("_")}
         return {type(value).__name__: row if has_rows else value.pk}
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     if _has_base(value, "BaseModel", "SimpleNamespace"):
         return attributes
+    if has_rows and not callable(value):
+        slots = [name for base in type(value).__mro__ for name in getattr(base, "__slots__", ())]
+        stored = {name: getattr(value, name, None) for name in slots if not name.startswith("__")}
+        return {type(value).__name__: {**attributes, **stored}}
     return type(value).__name__
 
 
@@ -129,3 +139,11 @@ def brief(data: Any) -> str:
 def item_name(text: str) -> str:
     """Returns a name for `ignore`, in which dots separate the parts of a key or a path."""
     return re.sub(r"[^\w-]+", ".", text, flags=re.ASCII).strip(".")[:120] or "unnamed"
+
+
+def key_name(key: str) -> str:
+    """Like `item_name`, but no two keys get the same."""
+    name = item_name(key)
+    if name.replace(".", ":") == key.removeprefix(":"):
+        return name
+    return f"{name}.{hashlib.sha256(key.encode(errors='replace')).hexdigest()[:6]}"

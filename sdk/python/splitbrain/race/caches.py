@@ -42,7 +42,7 @@ def _report_changes(cache: Any, before: dict[str, bytes]) -> None:
     for key in {**before, **cache._cache}:
         if (data := cache._cache.get(key)) != before.get(key):
             value = None if data is None else values.plain(pickle.loads(data), has_rows=True)
-            name = values.item_name(key.removeprefix(cache.make_key("")))
+            name = values.key_name(key.removeprefix(cache.make_key("")))
             fields = {**values.leaves({"value": value}), "race.stored": data is not None}
             host.emit("cache", name, fields)
 

@@ -1,6 +1,7 @@
 """Redis under `race`. Each docstring has the test's outcome, and phrases of its output."""
 
 import json
+import pickle
 import subprocess
 import time
 import uuid
@@ -26,7 +27,7 @@ def add(own=client):
 
 
 def test_a_lost_update(race):
-    """Violation | value is 6 instead of 7 | ran GET n [cases.py:25] → 5 | redis.n.db1.value"""
+    """Violation | value is 6 instead of 7 | ran GET n [cases.py:26] → 5 | redis.n.db1.cache"""
     client.set("n", 5)
     race(add)
 
@@ -127,3 +128,26 @@ def test_an_idempotency_key(race, sql):
             sql("UPDATE t SET n = n + 1 RETURNING n")
 
     race(pay)
+
+
+class Cart:
+    count = 0
+
+
+def test_an_object_beside_similar_keys(race):
+    """Violation | value.Cart.count is 1 instead of 2"""
+    client.set("cart:é", pickle.dumps(Cart()))
+
+    def put():
+        cart = pickle.loads(client.get("cart:é"))
+        cart.count += 1
+        client.set("cart:é", pickle.dumps(cart))
+        client.set("cart:ü", 0)
+        redis.Redis("other", db=1).set("cart:é", 0)
+
+    race(put)
+
+
+def test_a_sliding_window(race):
+    """passed"""
+    race(lambda: client.zadd("window", {str(time.time()): time.time()}))

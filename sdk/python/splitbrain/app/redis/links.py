@@ -19,6 +19,7 @@ from typing import Any
 from ... import guards, wire
 from ...isolation import Sandbox
 from .. import database, files
+from ..processes import Identity
 from ..scheduler import DELAY_MAX, ORIGIN
 from . import protocol
 from .protocol import Command
@@ -30,7 +31,6 @@ _STORE = f"{__package__}.store"
 
 
 class Process:
-    is_in_run = False
     has_loaded_setup = False
     #: The execution that all threads work for, if the process runs only one at a time.
     task: int | None = None
@@ -67,7 +67,7 @@ class Link:
 
     def __init__(self, address: str, on_data: Callable[[bytes], None]) -> None:
         _store()
-        if Process.is_in_run and "redis" not in wire.FEATURES:
+        if Identity.is_in_run and "redis" not in wire.FEATURES:
             guards.refuse(f"the application connects to Redis at {address}: update splitbrain")
         self.is_closed = False
         #: The line that sends the next commands, and the seconds that it waits for their replies.
@@ -90,7 +90,7 @@ class Link:
         self._unsent += data
         if commands := protocol.take_commands(self._unsent):
             reads, writes = _store().accesses(commands)
-            if Process.is_in_run:
+            if Identity.is_in_run:
                 self._send(commands, reads, writes)
             else:
                 self._execute(commands)
@@ -99,7 +99,7 @@ class Link:
         # The arguments of a greeting may include a password.
         words = [[protocol.describe(one) for one in it[: 7 if reads else 1]] for it in commands]
         text = protocol.abridged([protocol.abridged(one, " ") for one in words], "; ")
-        origin = ORIGIN.get()
+        origin = ORIGIN.get() if commands else None
         Sandbox.current.effects.add(
             {
                 "do": "redis_send",
@@ -107,7 +107,7 @@ class Link:
                 "first": not self._has_sent,
                 "task": Process.task or (origin and origin._start["task"]),
                 "data": protocol.pack([self._address, self._prelude, commands]),
-                "text": f"{text} [{self.place}]" if self.place and reads else text,
+                "text": f"{text} [{self.place}]" if self.place and reads else text or "SUBSCRIBE",
                 "reads": reads,
                 "writes": writes,
                 "timeout": nanoseconds(self.timeout) if self.timeout else None,
@@ -161,9 +161,11 @@ class Link:
 
 
 def boot(event: dict[str, Any]) -> None:
-    Process.is_in_run = event["role"] != "setup"
     for link in list(_links.values()):
-        link._session = None
+        session, link._session = link._session, None
+        # A subscriber may never send another command.
+        if session and session.is_subscribed() and Identity.is_in_run and "redis" not in event:
+            link._send([], [], [])
 
 
 def deliver(event: dict[str, Any]) -> None:

@@ -21,6 +21,7 @@ _HASH_FILLS = {"hmset", "hset"}
 _EXPIRES = {"expire", "expireat", "getex", "persist", "pexpire", "pexpireat"}
 #: A timer fires this many seconds late, since a key outlives its last instant.
 _TIMER_MARGIN = 0.00001
+_SERVER_BYTES_MAX = 24
 
 
 class _Log:
@@ -158,10 +159,9 @@ class Node:
         item = STORE.item(key)
         is_original = not self._is_copy(key, item or first)
         data = _comparable(item)
-        name = protocol.key_text(key.name) + (f".db{key.database}" if key.database else "")
         fields = {
             **values.leaves({"value": "removed" if item is None else data}),
-            "race.item": values.item_name(name),
+            "race.item": _item_name(key),
             "race.stored": data != _comparable(first) and (item is not None or is_original),
         }
         # A copy that has its first value again may be stale, or may have lost an update.
@@ -176,6 +176,16 @@ class Node:
         if writer is None:
             return isinstance(item.value, bytes) or item.expireat is not None
         return writer in _FILLS or (writer in _HASH_FILLS and item.expireat is not None)
+
+
+def _item_name(key: Key) -> str:
+    """The key comes first, so that `ignore` needs neither its database nor its server."""
+    parts = [values.key_name(protocol.key_text(key.name))]
+    if key.database != 0:
+        parts.append(f"db{key.database}")
+    if (server := key.address.decode().removesuffix(":6379")) != "localhost":
+        parts.append(values.item_name(values.shortened(server, _SERVER_BYTES_MAX)))
+    return ".".join(parts)
 
 
 def _comparable(item: Any) -> Any:

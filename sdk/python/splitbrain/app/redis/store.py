@@ -191,6 +191,8 @@ class Session(FakeSocket):  # type: ignore[misc]
             self._batches[0].answers.append(protocol.describe(reply))
 
     def _decode_error(self, error: Any) -> Any:
+        if missing := re.search(r"global variable '(bit|cmsgpack|struct)'", error.value):
+            guards.refuse(f"the library `{missing[1]}` of Redis's Lua is not simulated")
         return SimpleError(" ".join(error.value.splitlines()))
 
     def _name_to_func(self, name: str) -> Any:
