@@ -195,7 +195,7 @@ impl Protocol for System {
             (Self::Service(service), Message::Cue(cue)) => service.on_cue(cue, ctx),
             (Self::Redis(redis), Message::Redis(packet)) => redis.on_packet(from, &packet, ctx),
             (Self::Service(service), Message::RedisReply(packet)) => {
-                service.on_redis_reply(&packet, ctx)
+                service.on_redis_reply(&packet, ctx);
             }
             (state, Message::Response(attempt, _, response)) => {
                 if !state.is_late(attempt, ctx) {
