@@ -11,6 +11,7 @@
 
 use super::{
     claims::{ClaimResult, ClaimStatus, format_value, parse_value, resolve_metric},
+    handout::hash_choice,
     load::Exercise,
     model::{AnswerRule, AnswersPart, Question},
     trial::RunEnvironment,
@@ -125,7 +126,7 @@ impl AnswerChecker<'_> {
                 choices.join(", ")
             ));
         };
-        if answer != correct {
+        if answer != correct && hash_choice(&self.question.asks, answer) != correct {
             return incorrect(format!("{field}: {answer} is incorrect: {}", self.question.asks));
         }
         (ClaimStatus::Met, format!("{field}: {answer}"))

@@ -15,12 +15,13 @@
 use super::{
     load::Exercise,
     model::Part,
-    trial::{RunEnvironment, seed_list},
+    trial::{RunEnvironment, find_part_node, seed_list, stress_seeds},
     verify::{PartReport, Seeds, VerifyError, verify_in_stages},
 };
+use crate::base::text::source::SyntaxTree;
 
 /// The number of reference seeds.
-pub(super) const REFERENCE_SEED_COUNT: u64 = 200;
+pub(crate) const REFERENCE_SEED_COUNT: u64 = 200;
 
 /// The fixed seeds that follow the visible ones. They equal the default salted seeds of `grade`, so
 /// that grades from releases with the default salt stay valid.
@@ -59,13 +60,22 @@ impl Frequency {
 }
 
 /// Returns the number of runs in which [`assess`] checks a correct answer without salted seeds.
-pub(crate) fn run_count(part: Part<'_>) -> u64 {
-    match part {
-        Part::Answers(part) => part.questions.len() as u64,
-        Part::Scenario(part) => {
-            (part.seeds + REFERENCE_SEED_COUNT) * (part.perturb.len() as u64 + 1)
-        }
-    }
+pub(crate) fn run_count(exercise: &Exercise, part: Part<'_>) -> u64 {
+    let part = match part {
+        Part::Answers(part) => return part.questions.len() as u64,
+        Part::Scenario(part) => part,
+    };
+    let text = &exercise.text;
+    let tree = SyntaxTree::parse(text).ok();
+    let index = exercise.file.scenarios.iter().position(|known| known.file == part.file);
+    let node = tree.as_ref().and_then(|tree| find_part_node(tree, text, "scenarios", index?));
+
+    let runs = |limit: Option<usize>| {
+        let limit = limit.map_or(u64::MAX, |limit| limit as u64);
+        part.seeds.min(limit) + REFERENCE_SEED_COUNT.min(limit)
+    };
+    let limits = (0..part.perturb.len()).map(|nth| stress_seeds(text, node?, nth));
+    runs(None) + limits.map(runs).sum::<u64>()
 }
 
 /// Checks the student's `text` for one part with the visible, reference and `salted` seeds.

@@ -182,8 +182,7 @@ fn summarize(report: &PartReport) -> String {
         (Some(RejectionReason::Mistakes(error)), _) => {
             format!("{outcome}: {}", error.mistakes[0].message)
         }
-        (None, Some((result, []))) => format!("{outcome}: {}", result.says),
-        (None, Some((result, sets))) => format!("{outcome} under {sets:?}: {}", result.says),
+        (None, Some(_)) => format!("{outcome}: {}", report.reason()),
         (None, None) => outcome.to_owned(),
     }
 }

@@ -47,9 +47,10 @@ impl PartReport {
         match self.first_broken() {
             Some((result, [])) => result.says.clone(),
             Some((result, sets)) => {
-                let sets: Vec<String> =
-                    sets.iter().map(|(path, value)| format!("{path}={value}")).collect();
-                format!("{} (with {})", result.says, sets.join(", "))
+                let mut failed = self.elsewhere.iter().filter(|one| one.found.contains(result));
+                let variation = failed.find(|one| one.sets == sets);
+                let name = &variation.expect("overrides belong to a variation").name;
+                format!("{} (with {name})", result.says)
             }
             None => match &self.refusal {
                 Some(RejectionReason::Mistakes(error)) => first_error(error),

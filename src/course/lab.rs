@@ -1,7 +1,7 @@
 //! A programming lab as an exercise, with one part per scenario.
 //!
 //! ```text
-//!   scenario × seeds 1..=n, in order ──▶ a violation or an exception ──▶ failed
+//!   scenario × its seeds, in order   ──▶ a violation or an exception ──▶ failed
 //!                                    ├─▶ a property never exercised ───▶ inconclusive
 //!                                    └─▶ otherwise ────────────────────▶ passed
 //! ```
@@ -29,20 +29,39 @@ use crate::{
     },
     search::block::PanicCatcher,
 };
+use serde::Deserialize;
+use std::collections::BTreeMap;
 
-const POINTS_PER_SCENARIO: u32 = 10;
+/// The file of a lab that maps each scenario to its [`Grading`].
+const GRADING_FILE: &str = "grading.json";
 
-/// Returns the exercise for a lab's scenarios. It has no folder, because a lab's files are written
-/// directly into the student's.
-pub(crate) fn exercise(number: u16, id: &str, scenarios: Files) -> Exercise {
-    let part = |(file, text): (&String, &String)| ScenarioPart {
+/// How a scenario is graded.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Grading {
+    points: u32,
+    /// The number of seeds, which start at 1. It is larger where mistakes show in fewer seeds.
+    seeds: u64,
+    /// Further seeds, in which the scenario runs up to the limits in its title.
+    #[serde(default)]
+    long_seeds: Vec<u64>,
+}
+
+fn grading(files: &Files) -> BTreeMap<String, Grading> {
+    serde_json::from_str(&files[GRADING_FILE]).expect("a lab's grading file is valid")
+}
+
+/// Returns the exercise for a lab's files. It has no folder, because they are written directly into
+/// the student's.
+pub(crate) fn exercise(number: u16, id: &str, files: Files) -> Exercise {
+    let part = |(file, grading): (&String, &Grading)| ScenarioPart {
         file: file.clone(),
-        goal: title(text).unwrap_or(file).to_owned(),
-        points: POINTS_PER_SCENARIO,
+        goal: title(&files[file]).unwrap_or(file).to_owned(),
+        points: grading.points,
         fence: Vec::new(),
         demands: Vec::new(),
         witnesses: Vec::new(),
-        seeds: 0,
+        seeds: grading.seeds,
         perturb: Vec::new(),
         start_fails: String::new(),
         solution: Vec::new(),
@@ -54,27 +73,28 @@ pub(crate) fn exercise(number: u16, id: &str, scenarios: Files) -> Exercise {
         level: Level::C,
         minutes: 0,
         answers: Vec::new(),
-        scenarios: scenarios.iter().map(part).collect(),
+        scenarios: grading(&files).iter().map(part).collect(),
         hints: Vec::new(),
         aha: String::new(),
     };
     let id = id.to_owned();
     let folder = String::new();
     let text = String::new();
-    Exercise { number, id, folder, file, text, files: scenarios }
+    Exercise { number, id, folder, file, text, files }
 }
 
 fn title(text: &str) -> Option<&str> {
     SyntaxTree::parse(text).ok()?.root.field(text, "title")?.string(text)
 }
 
-/// Runs the registry's program in one scenario of a lab, with seeds 1 to `seeds`.
+/// Runs the registry's program in one scenario of a lab, with seeds 1 to `seeds`, or else with
+/// those of its [`Grading`].
 pub(crate) fn check(
     registry: &Registry,
     catch: &PanicCatcher,
     lab: &Exercise,
     part: Part<'_>,
-    seeds: u64,
+    seeds: Option<u64>,
 ) -> PartReport {
     let name = part.file().trim_end_matches(".ron");
     let plan = match load(registry, name, &EditedText::new(lab.start(part.file()))) {
@@ -90,6 +110,11 @@ pub(crate) fn check(
             return PartReport::refused(part, RejectionReason::Mistakes(error));
         }
     };
+
+    let grading = &grading(&lab.files)[part.file()];
+    let long_seeds = if seeds.is_none() { &grading.long_seeds[..] } else { &[] };
+    let seeds = (1..=seeds.unwrap_or(grading.seeds)).chain(long_seeds.iter().copied());
+
     let mut report = PartReport::new(part);
     if let Err(result) = run_seeds(&plan, catch, seeds) {
         report.outcome = match result.stands {
@@ -102,11 +127,17 @@ pub(crate) fn check(
 }
 
 /// Returns the first failure, or else the first property that no seed exercises.
-fn run_seeds(plan: &Plan, catch: &PanicCatcher, seeds: u64) -> Result<(), ClaimResult> {
+fn run_seeds(
+    plan: &Plan,
+    catch: &PanicCatcher,
+    seeds: impl Iterator<Item = u64>,
+) -> Result<(), ClaimResult> {
     let properties = plan.checks.iter().flat_map(|check| check.properties);
     let mut unexercised: Vec<&str> = properties.map(|property| property.name).collect();
     let mut runner = plan.runner();
-    for seed in 1..=seeds {
+    let mut count: u64 = 0;
+    for seed in seeds {
+        count += 1;
         let mut run = None;
         if let Err(message) = catch(&mut || run = Some(runner.judged(Seed(seed)))) {
             return Err(unmet("panic", ClaimStatus::Broken, summary(&message), Some(seed)));
@@ -118,7 +149,7 @@ fn run_seeds(plan: &Plan, catch: &PanicCatcher, seeds: u64) -> Result<(), ClaimR
         }
     }
     let Some(property) = unexercised.first() else { return Ok(()) };
-    let message = format!("{property} was not exercised in any of {seeds} seeds");
+    let message = format!("{property} was not exercised in any of {count} seeds");
     Err(unmet(property, ClaimStatus::Inconclusive, message, None))
 }
 

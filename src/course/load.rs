@@ -62,8 +62,11 @@ pub struct CourseError {
     pub error: LoadError,
 }
 
+/// The name of the file that describes a whole course.
+pub(crate) const COURSE_FILE: &str = "course.ron";
+
 /// The name of the definition file, which is not given to students.
-const DEFINITION_FILE: &str = "exercise.ron";
+pub(crate) const DEFINITION_FILE: &str = "exercise.ron";
 
 /// Returns the files of the built-in course.
 pub fn built_in() -> Files {
@@ -76,10 +79,10 @@ impl Course {
     /// # Errors
     /// Returns all errors of the first invalid file.
     pub fn read(files: &Files) -> Result<Self, CourseError> {
-        let text = files.get("course.ron").map_or("", String::as_str);
-        let course: CourseFile = decode_file("course.ron", text)?;
+        let text = files.get(COURSE_FILE).map_or("", String::as_str);
+        let course: CourseFile = decode_file(COURSE_FILE, text)?;
         if course.format_version != FORMAT_VERSION {
-            return Err(version_error("course.ron", text, course.format_version));
+            return Err(version_error(COURSE_FILE, text, course.format_version));
         }
         let mut folders: BTreeMap<&str, Files> = BTreeMap::new();
         for (path, text) in files {
@@ -90,6 +93,14 @@ impl Course {
         let exercises = folders.into_iter().map(|(folder, files)| exercise(folder, files));
         let exercises: Vec<Exercise> = exercises.collect::<Result<_, _>>()?;
         Ok(Self { title: course.title, exercises, to_come: course.to_come })
+    }
+
+    /// Returns the tasks and starter files, by their paths in the student's folder.
+    pub(crate) fn starter_files(&self) -> Files {
+        let files = self.exercises.iter().flat_map(|exercise| {
+            exercise.files.iter().map(|(name, text)| (exercise.path(name), text.clone()))
+        });
+        files.collect_tree()
     }
 
     /// Finds an exercise by number, id or directory name.

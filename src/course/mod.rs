@@ -35,6 +35,8 @@ pub(crate) mod assess;
 
 pub(crate) mod feedback;
 
+pub(crate) mod handout;
+
 pub(crate) mod lab;
 
 pub mod audit;

@@ -11,7 +11,7 @@
 use super::{
     claims::{ClaimTally, ResolvedClaim, resolve_claim},
     load::Exercise,
-    model::{Claim, Part, Perturbation, ScenarioPart},
+    model::{Claim, Part, Perturbation, PerturbationEntry, ScenarioPart},
     verify::Seeds,
 };
 use crate::{
@@ -19,6 +19,7 @@ use crate::{
         digest::StableHasher,
         ids::Seed,
         text::{
+            decode::decode_all,
             diagnostic::{Code, Diagnostic},
             source::{EditedText, SyntaxNode, SyntaxTree},
         },
@@ -64,6 +65,8 @@ pub(super) struct PerturbedScenario<'a> {
     pub(super) name: &'a str,
     /// The perturbation's overrides.
     pub(super) overrides: &'a [(String, String)],
+    /// The number of seeds per set, if this is a stress test.
+    pub(super) stress_seeds: Option<usize>,
     pub(super) plan: Plan,
     pub(super) claims: Vec<ResolvedClaim>,
 }
@@ -113,8 +116,8 @@ pub(super) fn load_variations<'a>(
 ) -> Result<Vec<PerturbedScenario<'a>>, SetupError> {
     let unmodified =
         load(env.registry, name, &EditedText::new(text)).map_err(SetupError::Scenario)?;
-    let mut all = vec![resolve_variation("", &[], unmodified, part, exercise, part_node)?];
-    for Perturbation { name: perturbation, set } in &part.perturb {
+    let mut all = vec![resolve_variation("", &[], None, unmodified, part, exercise, part_node)?];
+    for (nth, Perturbation { name: perturbation, set }) in part.perturb.iter().enumerate() {
         let edited = edit(text, set);
         let edited = edited.map_err(|error| {
             let message = format!("the perturbation `{perturbation}`: {error}");
@@ -125,9 +128,17 @@ pub(super) fn load_variations<'a>(
             )])
         })?;
         let plan = load(env.registry, name, &edited).map_err(SetupError::Scenario)?;
-        all.push(resolve_variation(perturbation, set, plan, part, exercise, part_node)?);
+        let seeds = stress_seeds(exercise, part_node, nth);
+        all.push(resolve_variation(perturbation, set, seeds, plan, part, exercise, part_node)?);
     }
     Ok(all)
+}
+
+/// Returns the `stress_seeds` of a part's `nth` perturbation.
+pub(super) fn stress_seeds(exercise: &str, part_node: &SyntaxNode, nth: usize) -> Option<usize> {
+    let node = part_node.field(exercise, "perturb")?.items().get(nth)?;
+    let entry: PerturbationEntry = decode_all(exercise, node.span).ok()?;
+    entry.stress_seeds.map(usize::from)
 }
 
 /// Returns a part's assertions in order: requirements (`demands`), then coverage conditions
@@ -139,6 +150,7 @@ pub(super) fn claims(part: &ScenarioPart) -> impl Iterator<Item = &Claim> {
 fn resolve_variation<'a>(
     name: &'a str,
     overrides: &'a [(String, String)],
+    stress_seeds: Option<usize>,
     plan: Plan,
     part: &'a ScenarioPart,
     exercise: &str,
@@ -146,10 +158,11 @@ fn resolve_variation<'a>(
 ) -> Result<PerturbedScenario<'a>, SetupError> {
     let listed = |field| part_node.field(exercise, field).map_or(&[][..], SyntaxNode::items);
     let nodes = listed("demands").iter().chain(listed("witnesses"));
-    let claims = claims(part).zip(nodes);
+    let applies = |claim: &Claim| stress_seeds.is_none() || matches!(claim, Claim::Holds { .. });
+    let claims = claims(part).zip(nodes).filter(|(claim, _)| applies(claim));
     let claims = claims.map(|(claim, node)| resolve_claim(claim, exercise, node, &plan));
     let claims = claims.collect::<Result<_, _>>().map_err(SetupError::Exercise)?;
-    Ok(PerturbedScenario { name, overrides, plan, claims })
+    Ok(PerturbedScenario { name, overrides, stress_seeds, plan, claims })
 }
 
 /// Returns the syntax node of the `nth` entry in the field named by `list` in `exercise.ron`.
@@ -162,33 +175,40 @@ pub(super) fn find_part_node<'n>(
     tree.root.field(text, list)?.items().get(nth)
 }
 
-/// Runs every variation with every seed. Returns one tally per variation, and whether the runs were
+/// Runs every variation with its seeds. Returns one tally per variation, and whether the runs were
 /// interrupted.
 pub(super) fn run(
     env: &RunEnvironment<'_>,
     variations: &[PerturbedScenario<'_>],
     seeds: &[u64],
 ) -> (Vec<ClaimTally>, WorkerStopReason) {
-    let blocks: Vec<&[u64]> = seeds.chunks(SEEDS_PER_JOB).collect();
+    let mut blocks: Vec<(usize, &[u64])> = Vec::new();
+    for (index, variation) in variations.iter().enumerate() {
+        let chunks = match variation.stress_seeds {
+            Some(count) => seeds[..count.min(seeds.len())].chunks(1),
+            None => seeds.chunks(SEEDS_PER_JOB),
+        };
+        blocks.extend(chunks.map(|block| (index, block)));
+    }
+
     let catch = env.catch; // Capture only `catch`, since the pool need not be `Sync`.
     let make = || -> JobFn<'_, BlockTally> {
         let mut worker =
             Worker { catch, variations, current: None, watch: MetricsCollector::default() };
         let blocks = &blocks;
         Box::new(move |job| {
-            let variation = job as usize / blocks.len();
-            let block = job as usize % blocks.len();
-            BlockTally(worker.run_block(variation, blocks[block]))
+            let (variation, block) = blocks[job as usize];
+            BlockTally(worker.run_block(variation, block))
         })
     };
     let new = |variation: &PerturbedScenario<'_>| ClaimTally::new(variation.claims.len());
     let mut tallies: Vec<ClaimTally> = variations.iter().map(new).collect();
     let mut fold = |job: u64, BlockTally(tally): BlockTally| {
-        tallies[job as usize / blocks.len()].merge(tally);
+        let (variation, _) = blocks[job as usize];
+        tallies[variation].merge(tally);
         ControlFlow::Continue(())
     };
-    let jobs = (variations.len() * blocks.len()) as u64;
-    let halt = env.workers.run(jobs, &make, &mut fold);
+    let halt = env.workers.run(blocks.len() as u64, &make, &mut fold);
     (tallies, halt)
 }
 

@@ -398,6 +398,8 @@ impl PartVerifier<'_> {
             let seed = Some(seed);
             let found = vec![ClaimResult { name: name.clone(), stands, says, seed }];
             let sets = variation.overrides.to_vec();
+            let name =
+                if sets.is_empty() { name } else { format!("{name} and {}", variation.name) };
             report.elsewhere.push(PerturbationReport { name, sets, found });
             report.outcome = PartOutcome::Failed;
         }
@@ -417,6 +419,10 @@ impl PartVerifier<'_> {
         let mut report = PartReport::new(Part::Scenario(part));
         for (variation, tally) in variations.iter().zip(&tallies) {
             let mut found = tally.evaluate(&variation.claims);
+            if variation.stress_seeds.is_some() {
+                // Its few seeds need not exercise every property.
+                found.retain(|found| found.stands == ClaimStatus::Broken);
+            }
             if let Some((seed, error_message)) = &tally.first_error {
                 let message = format!("the run with seed {seed} did not finish: {error_message}");
                 let name = "panic".to_owned();

@@ -13,6 +13,9 @@
 
 mod authoring;
 mod grading;
+mod handout;
+#[cfg(unix)]
+mod recipes;
 mod texts;
 
 use serde_json::Value;

@@ -239,6 +239,7 @@ fn check_lab(lab: &str, skeleton_fails: &str, ablation: &str) -> Project {
     let template = Path::new(env!("CARGO_MANIFEST_DIR")).join("sdk/python/templates").join(lab);
     let files = fs::read_dir(template).unwrap().map(|entry| entry.unwrap().path());
     let scenarios = files.filter(|file| file.extension().is_some_and(|end| end == "ron")).count();
+    assert_eq!(project.folder.read("grading.json").matches(".ron").count(), scenarios);
     let swept = project.expect(0, &format!("sweep . -n {seeds}"));
     assert_contains(&swept, &[&format!("{scenarios} as expected")]);
     project.expect(0, &format!("ablate {ablation}"));

@@ -24,7 +24,9 @@ pub(super) fn files_below(folder: &Path) -> io::Result<Vec<(String, String)>> {
     // Running a template in place leaves reports and recordings beside it.
     if folder.parent().is_some_and(|parent| parent.ends_with("sdk/python")) {
         let is_source = |extension: &OsStr| PYTHON_EXTENSIONS.iter().any(|own| *own == extension);
-        paths.retain(|path| path.extension().is_some_and(is_source));
+        paths.retain(|path| {
+            path.extension().is_some_and(is_source) || path.ends_with("grading.json")
+        });
     }
     paths.sort();
     let mut files = Vec::new();

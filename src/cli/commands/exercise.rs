@@ -5,18 +5,23 @@
 //!   teacher   grade ──▶ points, JSON, CSV, JUnit, Gradescope      audit ──▶ are the exercises sound?
 //! ```
 //!
-//! The exercises are built in; `--course` loads them from a directory instead. Students work in the
+//! The exercises are built in, or a teacher's own; `source` decides which. Students work in the
 //! directory created by `init`, where a progress file records solved exercises and hints read.
 //! Grading ignores that file.
 
 mod grading;
 mod labs;
+mod minimum;
 mod output;
+mod source;
 mod submissions;
 mod watch;
 mod workspace;
 
-use self::workspace::{Progress, Workspace};
+use self::{
+    source::Source,
+    workspace::{Progress, Workspace},
+};
 use crate::{
     base::text::{diagnostic::suggest, wrap::paragraph},
     cli::{
@@ -31,7 +36,8 @@ use crate::{
     },
     course::{
         assess::assess,
-        load::{Course, Exercise, Files, built_in},
+        handout::HANDOUT_FILE,
+        load::{Course, DEFINITION_FILE, Exercise},
         trial::RunEnvironment,
         verify::{PartOutcome, PartReport, RejectionReason, VerifyError, counterexample_trace},
     },
@@ -46,7 +52,7 @@ pub(crate) struct Arguments {
     #[command(subcommand)]
     what: Action,
 
-    /// Load the exercises from this folder instead of using the built-in ones.
+    /// Load the exercises from this folder or `handout.json` instead of using the built-in ones.
     #[arg(long, global = true, value_name = "FOLDER")]
     course: Option<PathBuf>,
 
@@ -78,7 +84,7 @@ enum Action {
     List,
     /// Check an exercise; by default the next unsolved one.
     Verify(ExerciseSelector),
-    /// Show the next of three hints.
+    /// Show the next hint.
     Hint(ExerciseSelector),
     /// Check an exercise again whenever one of its files is saved.
     Watch(ExerciseSelector),
@@ -101,18 +107,11 @@ pub(crate) fn exercise(
     arguments: &Arguments,
     launcher: Option<&ProgramLauncher>,
 ) -> Code {
-    let files = match &arguments.course {
-        None => built_in(),
-        Some(folder) => match workspace::read_all(folder) {
-            Ok(files) => files,
-            Err(error) => return environment.usage_error(&error),
-        },
+    let (course, source) = match source::load(environment, arguments) {
+        Ok(loaded) => loaded,
+        Err(code) => return code,
     };
-    let course = match Course::read(&files) {
-        Ok(course) => course,
-        Err(wrong) => return environment.report_load_error(&wrong.file, &wrong.error),
-    };
-    let context = ExerciseContext { environment, arguments, course: &course, launcher };
+    let context = ExerciseContext { environment, arguments, course: &course, source, launcher };
     match &arguments.what {
         Action::Init { folder } => context.init(folder),
         Action::List => context.list(),
@@ -130,6 +129,7 @@ struct ExerciseContext<'a> {
     environment: &'a Environment<'a>,
     arguments: &'a Arguments,
     course: &'a Course,
+    source: Source,
     launcher: Option<&'a ProgramLauncher>,
 }
 
@@ -199,13 +199,24 @@ impl<'a> ExerciseContext<'a> {
     }
 
     fn init(&self, folder: &Path) -> Code {
-        let mut files = Files::new();
-        for exercise in &self.course.exercises {
-            for (name, text) in &exercise.files {
-                files.insert(format!("{}/{name}", exercise.folder), text.clone());
-            }
+        match self.source.write_handout(self.course, folder) {
+            Ok(true) => self.environment.print(&format!(
+                "wrote {}, which checks answers and has no solutions\n",
+                shell_path(&folder.join(HANDOUT_FILE))
+            )),
+            Ok(false) => {}
+            Err(error) => return self.environment.usage_error(&error),
         }
-        match workspace::write_new(folder, &files) {
+
+        let definitions = self.course.exercises.iter().map(|one| one.path(DEFINITION_FILE));
+        if let Some(path) = definitions.map(|name| folder.join(name)).find(|path| path.exists()) {
+            self.environment.eprint(&format!(
+                "warning: {} has the solution; give `init` a new folder to hand out\n",
+                path.display()
+            ));
+        }
+
+        match workspace::write_new(folder, &self.course.starter_files()) {
             Ok(0) => self.environment.print("all exercise files already exist; none was changed\n"),
             Ok(written) => {
                 let path = shell_path(folder);

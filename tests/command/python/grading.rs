@@ -7,7 +7,7 @@
 use super::{Project, fixture, mistakes::mistakes};
 use crate::{amount::amount, programs::assert_contains};
 use serde_json::{Value, json};
-use std::fs;
+use std::{cmp::Reverse, fs};
 
 const CONSUMER: &str = "idempotent-consumer";
 
@@ -43,19 +43,24 @@ fn the_lab_solutions_get_full_marks() {
     for (lab, points) in [(CONSUMER, 50), ("quorum-register", 60), ("two-phase-commit", 50)] {
         let project = Project::new(&format!("grade-{lab}"), &["--lab", lab]);
         project.folder.write("node.py", &solution(lab));
-        let (output, _) = project.grade(0, lab, amount("--seeds 3", "--seeds 20"));
+        let (output, _) = project.grade(0, lab, amount("--seeds 3", "--min-score 100%"));
         assert_contains(&output, &[&format!("{points} of {points} points")]);
     }
 }
 
 #[test]
 #[ignore = "slow, and needs Python"]
-fn each_typical_mistake_loses_the_points_of_its_scenario() {
+fn each_scenario_takes_its_points_from_a_typical_mistake() {
     for lab in [CONSUMER, "quorum-register", "two-phase-commit"] {
         let project = Project::new(&format!("wrong-{lab}"), &["--lab", lab]);
-        for mistake in mistakes(lab) {
+        // `mistakes` checks that every mistake fails in a graded seed. Here the grader itself runs
+        // the one with the highest seed of each scenario.
+        let mut hardest = mistakes(lab);
+        hardest.sort_by_key(|mistake| (mistake.scenario.clone(), Reverse(mistake.seed)));
+        hardest.dedup_by_key(|mistake| mistake.scenario.clone());
+        for mistake in hardest {
             project.folder.write("node.py", &mistake.program);
-            let (output, grade) = project.grade(0, lab, &format!("--seeds {}", mistake.seed));
+            let (output, grade) = project.grade(1, lab, "--min-score 100%");
             let part = parts(&grade).iter().find(|part| part["file"] == mistake.scenario).unwrap();
             let result = (&part["outcome"], &part["score"]);
             assert_eq!(result, (&json!("failed"), &json!(0)), "{}\n{output}", mistake.description);
@@ -72,7 +77,7 @@ fn grade_gives_a_wrong_program_partial_marks_and_a_command_to_reproduce_its_fail
         .unwrap();
     let (output, grade) = project.grade(0, CONSUMER, "--seeds 3");
     let scores: Vec<&Value> = parts(&grade).iter().map(|part| &part["score"]).collect();
-    assert_eq!(json!(scores), json!([10, 0, 0, 0, 0]), "{output}");
+    assert_eq!(json!(scores), json!([10, 0, 0, 0, 0, 0, 0]), "{output}");
     let command = parts(&grade)[1]["reproduce"].as_str().unwrap();
     let (run, _) = command.strip_prefix("splitbrain ").unwrap().split_once(" --program ").unwrap();
     assert_contains(&project.expect(1, run), &["VIOLATED rules.credited_once"]);
@@ -102,13 +107,13 @@ fn a_timed_out_submission_is_marked_not_graded_and_grading_continues() {
     assert_eq!(scores, [10, 10, 0, 50], "{output}");
     let graded = [ada, bob, eve].map(|one| parts(one)[1]["graded"].clone());
     assert_eq!(graded, [false, true, true]);
-    assert_contains(&output, &["4 of 20 parts are not graded", "KeyError", "SyntaxError"]);
+    assert_contains(&output, &["6 of 28 parts are not graded", "KeyError", "SyntaxError"]);
     let reason = "not graded: the program did not reply within 2s, on consumer1";
     assert_contains(&output, &[reason]);
     for file in ["g.json", "g.csv", "g.xml", "results.json"] {
         assert_contains(&project.folder.read(file), &[reason]);
     }
-    assert_eq!(project.folder.read("g.xml").matches("<skipped").count(), 4);
+    assert_eq!(project.folder.read("g.xml").matches("<skipped").count(), 6);
 }
 
 #[test]
@@ -122,7 +127,7 @@ fn a_missing_or_killed_interpreter_marks_the_submission_not_graded() {
         let output = project.folder.expect(3, &[&grade[..], &[program]].concat());
         assert_contains(
             &output,
-            &["not graded: the program", reason, "5 of 5 parts are not graded"],
+            &["not graded: the program", reason, "7 of 7 parts are not graded"],
         );
     }
     assert_contains(&project.folder.expect(2, &grade[..4]), &["add --program"]);
@@ -138,8 +143,8 @@ fn a_timeout_during_program_startup_is_inconclusive() {
         "import os, time\nif os.path.exists('started'): time.sleep(60)\nopen('started', 'w')\n";
     project.folder.write("node.py", &format!("{slow}{}", solution(CONSUMER)));
     assert_contains(&project.expect(3, "sweep 1_no_faults.ron -n 200 -j 2"), &["while starting"]);
-    let (output, _) = project.grade(3, CONSUMER, "-j 5");
-    assert_contains(&output, &["did not reply within 10s while starting", "5 of 5 parts"]);
+    let (output, _) = project.grade(3, CONSUMER, "-j 7");
+    assert_contains(&output, &["did not reply within 10s while starting", "7 of 7 parts"]);
 }
 
 #[test]

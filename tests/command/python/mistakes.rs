@@ -8,13 +8,14 @@
 //! solution. An edit is a line `- OLD` and one or more lines `+ NEW`.
 
 use super::{Project, fixture};
+use serde_json::Value;
 
 /// A wrong program, and a run in which it fails.
 pub(super) struct Mistake {
     pub(super) description: String,
     pub(super) program: String,
     pub(super) scenario: String,
-    pub(super) seed: String,
+    pub(super) seed: u64,
     property: String,
 }
 
@@ -33,17 +34,25 @@ pub(super) fn mistakes(lab: &str) -> Vec<Mistake> {
             assert!(program.contains(old), "{old}");
             program.replace(old, &new.replace("\n+ ", "\n"))
         });
-        let [description, scenario, seed, property] =
-            [description, scenario, seed, property].map(str::to_owned);
+        let seed = seed.parse().unwrap();
+        let [description, scenario, property] =
+            [description, scenario, property].map(str::to_owned);
         Mistake { description, program, scenario, seed, property }
     };
     fixture(&format!("mistakes/{name}.txt")).trim_end().split("\n\n").map(parse).collect()
 }
 
-/// Asserts that buggy variants of a lab exercise's solution violate the expected properties.
+/// Asserts that buggy variants of a lab exercise's solution violate the expected properties, in
+/// seeds that the grader runs.
 fn assert_mistakes_fail(lab: &str) {
     let project = Project::new(&format!("mistakes-{lab}"), &["--lab", lab]);
+    let grading: Value = serde_json::from_str(&project.folder.read("grading.json")).unwrap();
     for Mistake { description, program, scenario, seed, property } in mistakes(lab) {
+        let graded = &grading[&scenario];
+        let is_long = graded["long_seeds"].as_array().is_some_and(|all| all.contains(&seed.into()));
+        assert!(is_long || seed <= graded["seeds"].as_u64().unwrap(), "{description}");
+
+        let seed = seed.to_string();
         project.folder.write("node.py", &program);
         let sweep = ["sweep", &scenario, "--seeds", &seed, "--program", &project.program];
         let output = project.folder.command(&sweep).output().unwrap();

@@ -5,7 +5,7 @@
 //!   audit  the exercises ──▶ starter files fail, solutions pass, typical wrong answers fail
 //! ```
 //!
-//! `grade` exits with 0 if every part is graded, regardless of the score. A missing file is
+//! `grade` exits with 0 if every part is graded, and `--min-score` is met. A missing file is
 //! graded as the unchanged starter file. An unreadable file scores zero, with the reason. In a folder
 //! of submissions, an error in one submission does not stop the others. `labs` grades programs.
 //!
@@ -15,6 +15,8 @@
 
 use super::{
     ExerciseContext,
+    minimum::MinimumScore,
+    source::{self, Source},
     submissions::{self, Submission},
     workspace::Workspace,
 };
@@ -27,7 +29,7 @@ use crate::{
         support::{file_io, threads::is_interrupted},
     },
     course::{
-        assess::assess,
+        assess::{REFERENCE_SEED_COUNT, assess},
         audit::{audit, audit_course},
         grade::{
             ExerciseGrade, as_gradescope, as_json, as_junit, part_grade, reproduce_command, total,
@@ -62,9 +64,14 @@ pub(super) struct GradeArguments {
     #[arg(long, default_value = "splitbrain")]
     salt: String,
 
-    /// Number of held-out seeds; with `--lab`, of seeds per scenario.
-    #[arg(long, value_name = "N", default_value = "200", value_parser = crate::cli::support::shell::count_within::<u64>(1..=u64::MAX))]
-    pub(super) seeds: u64,
+    /// Number of held-out seeds, by default 200; with `--lab`, of seeds per scenario, by default
+    /// those in its `grading.json`.
+    #[arg(long, value_name = "N", value_parser = crate::cli::support::shell::count_within::<u64>(1..=u64::MAX))]
+    pub(super) seeds: Option<u64>,
+
+    /// Exit with 1 if a submission scores less than this: `15` points, or `80%`.
+    #[arg(long, value_name = "SCORE")]
+    min_score: Option<MinimumScore>,
 
     /// Write the grade to this file as JSON.
     #[arg(long, value_name = "FILE")]
@@ -81,6 +88,13 @@ pub(super) struct GradeArguments {
     /// Write the grade to this file in the format of Gradescope's `results.json`.
     #[arg(long, value_name = "FILE")]
     gradescope: Option<PathBuf>,
+}
+
+impl GradeArguments {
+    /// Fails if `--min-score` exceeds full marks.
+    pub(super) fn check_minimum(&self, points_max: u32) -> Result<(), String> {
+        self.min_score.map_or(Ok(()), |minimum| minimum.check_reachable(points_max))
+    }
 }
 
 #[derive(Debug, clap::Args)]
@@ -195,6 +209,11 @@ impl ExerciseContext<'_> {
                  longer --program-timeout or -j 1; a timeout that repeats is probably an endless loop\n",
                 book.ungraded_parts()
             ));
+        } else if let Some(minimum) = arguments.min_score {
+            for line in book.rows.iter().filter_map(|row| minimum.shortfall(row)) {
+                code = Code::NotAsExpected;
+                self.environment.eprint(&line);
+            }
         }
         let files = [
             (&arguments.gradescope, book.gradescope()),
@@ -228,6 +247,11 @@ impl ExerciseContext<'_> {
         arguments: &GradeArguments,
     ) -> Result<(Vec<Submission>, bool), Code> {
         let usage_error = |error: &str| self.environment.usage_error(error);
+        if matches!(self.source, Source::BuiltIn) {
+            source::require_built_in(self.arguments.desk.as_deref(), self.course)
+                .map_err(|error| usage_error(&error))?;
+        }
+
         let workspace = match &self.arguments.desk {
             Some(root) => {
                 let workspace =
@@ -251,6 +275,11 @@ impl ExerciseContext<'_> {
     fn grade_submissions(&self, arguments: &GradeArguments) -> Result<Gradebook<'_>, Code> {
         let (submissions, is_class) = self.find_submissions(arguments)?;
         let selected = self.select_exercises(&arguments.exercises)?;
+        let points_max = selected.iter().map(|exercise| exercise.points()).sum();
+        arguments
+            .check_minimum(points_max)
+            .map_err(|error| self.environment.usage_error(&error))?;
+
         let rows = submissions.iter().map(|submission| SubmissionGrade {
             name: submission.name.clone(),
             folder_error: submission.workspace.as_ref().err().cloned(),
@@ -298,7 +327,8 @@ impl ExerciseContext<'_> {
         let key = [&exercise.folder, part.file(), text].map(str::to_owned);
         let assessed = book.reports.get(&key).cloned().map_or_else(
             || {
-                let salted = Seeds::HeldOut { salt: &arguments.salt, count: arguments.seeds };
+                let count = arguments.seeds.unwrap_or(REFERENCE_SEED_COUNT);
+                let salted = Seeds::HeldOut { salt: &arguments.salt, count };
                 assess(&self.bench(&self.threads()), exercise, part, text, Some(salted))
             },
             Ok,
@@ -322,6 +352,12 @@ impl ExerciseContext<'_> {
     }
 
     pub(super) fn audit(&self, arguments: &AuditArguments) -> Code {
+        if matches!(self.source, Source::Handout(_)) {
+            return self.environment.usage_error(
+                "a handout has no solutions to audit; name the teacher's folder with `--course`",
+            );
+        }
+
         let selected = match self.select_exercises(&arguments.exercises) {
             Ok(selected) => selected,
             Err(code) => return code,

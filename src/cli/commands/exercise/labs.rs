@@ -54,6 +54,7 @@ impl ExerciseContext<'_> {
         let launcher = self.launcher.ok_or_else(|| {
             usage_error("--lab needs the command of a submission: add --program 'python3 node.py'")
         })?;
+        arguments.check_minimum(lab.points()).map_err(|error| usage_error(&error))?;
         let root = self.arguments.desk.as_deref().unwrap_or(Path::new("."));
         let (submissions, is_class) = find_submissions(root, launcher, arguments.each)
             .map_err(|error| usage_error(&error))?;
@@ -99,7 +100,7 @@ struct Grader<'a> {
 
 impl Grader<'_> {
     /// Runs the program in `folder` in one scenario. Its child has ended when this returns.
-    fn grade(&self, folder: &Path, part: Part<'_>, seeds: u64) -> PartReport {
+    fn grade(&self, folder: &Path, part: Part<'_>, seeds: Option<u64>) -> PartReport {
         let launcher = Arc::new(self.launcher.isolated_in(folder));
         let registry = self.registry.with_launcher(launcher.clone());
         let catch: &PanicCatcher = &|function| catch_panic(function);

@@ -118,7 +118,10 @@ pub(super) fn next_hint(exercise: &Exercise, read: usize) -> String {
 
 /// Formats the takeaway of a solved exercise and points to the next one.
 pub(super) fn solved(exercise: &Exercise, next_unsolved: Option<&Exercise>) -> String {
-    let mut text = format!("\nsolved\n{}\n", paragraph(&exercise.file.aha, "  "));
+    let mut text = "\nsolved\n".to_owned();
+    if !exercise.file.aha.is_empty() {
+        text += &format!("{}\n", paragraph(&exercise.file.aha, "  "));
+    }
     text += &match next_unsolved {
         Some(next) => format!("\nnext  {}/task.md: {}\n", next.folder, next.file.title),
         None => "\nAll exercises are solved.\n".to_owned(),

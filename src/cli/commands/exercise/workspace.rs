@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   course/01_two_phase_blocking/{task.md, scenario.ron}      written by `init`, edited by hand
+//!   course/handout.json                                       the checks of a teacher's own course
 //!   course/progress.json                                      solved, hints read
 //! ```
 //!
@@ -93,17 +94,13 @@ impl Workspace {
     /// Finds the workspace: `given` if set, otherwise the first of `.`, `course` and `..` that
     /// contains exercises.
     pub(super) fn find(given: Option<&Path>, course: &Course) -> Result<Self, String> {
-        let candidates = given.map_or_else(
-            || [".", "course", ".."].map(PathBuf::from).to_vec(),
-            |given| vec![given.to_owned()],
-        );
-        let is_workspace = |root: &&PathBuf| {
-            course.exercises.iter().any(|one| root.join(&one.folder).join("task.md").is_file())
-        };
-        match candidates.iter().find(is_workspace) {
+        let is_workspace =
+            |root: &&PathBuf| course.exercises.iter().any(|one| has_exercise(root, one));
+        match candidates(given).iter().find(is_workspace) {
             Some(root) => Ok(Self { root: root.clone() }),
             None => Err("no exercises found; create them with `splitbrain exercise init`, or \
-                         name their folder with `--in FOLDER`"
+                         name their folder with `--in FOLDER`; a teacher's own exercises need \
+                         their handout.json in that folder"
                 .to_owned()),
         }
     }
@@ -172,6 +169,19 @@ impl Workspace {
         }
         Ok(lines)
     }
+}
+
+/// Returns the folders that can be the workspace, in order of preference.
+pub(super) fn candidates(given: Option<&Path>) -> Vec<PathBuf> {
+    given.map_or_else(
+        || [".", "course", ".."].map(PathBuf::from).to_vec(),
+        |given| vec![given.to_owned()],
+    )
+}
+
+/// Returns whether `init` has written an exercise into `root`.
+pub(super) fn has_exercise(root: &Path, exercise: &Exercise) -> bool {
+    root.join(&exercise.folder).join("task.md").is_file()
 }
 
 /// Writes the files that do not exist yet, and returns their number.

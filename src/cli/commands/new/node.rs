@@ -53,9 +53,9 @@ impl Lab {
     /// Returns the lab as an exercise to grade.
     pub(crate) fn exercise(self) -> Exercise {
         let name = self.name();
-        let scenarios = template(&name).into_iter().filter(|(file, _)| is_scenario(file));
-        let scenarios = scenarios.map(|(file, text)| (file.to_owned(), text.to_owned()));
-        lab::exercise(self as u16 + 1, &name, scenarios.collect_tree())
+        let files = template(&name).into_iter();
+        let files = files.map(|(file, text)| (file.to_owned(), text.to_owned()));
+        lab::exercise(self as u16 + 1, &name, files.collect_tree())
     }
 }
 
