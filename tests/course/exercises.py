@@ -21,6 +21,10 @@ EVENTS_PER_SEARCH = 50_000
 QUANTITY = re.compile(r"(\d+(?:\.\d+)?)(us|ms|s|min|h|%|/s|)")
 SQL_CLAUSE = re.compile(r" FOR UPDATE| ON CONFLICT DO NOTHING| AND \S+ \S+ \S+|, \w+ = \$\w+")
 COMPARISON = re.compile(r" ([<>])(=?) ")
+DEDUPLICATION = re.compile(r'Sql\("INSERT INTO (\w+) VALUES \(\$(\w+)\) ON CONFLICT DO NOTHING"\)')
+#: The numbers of entries after which a mutant forgets the oldest.
+WINDOWS = (50, 1000)
+FORGETS = "forgets: "
 #: A name that no setting accepts, so that the error lists those that it does.
 UNKNOWN = "Zzzzzzzz"
 
@@ -68,6 +72,19 @@ def weaken_items(value: Value) -> Iterator[Value]:
                 yield value.splice(index, first, *after)
                 yield value.splice(index, *before, second)
                 yield value.splice(index, first, second)
+
+
+def forget(value: Value) -> Iterator[Value]:
+    """Bounds a deduplication window, or deletes old rows before an insert that deduplicates."""
+    if value.head == "Forever":
+        yield from (ron.parse(f"Last({count})") for count in WINDOWS)
+        yield ron.parse('For("10s")')
+    for index, item in enumerate(value.items):
+        if insert := DEDUPLICATION.fullmatch(str(item)):
+            table, key = insert.groups()
+            for count in WINDOWS:
+                delete = f'Sql("DELETE FROM {table} WHERE {key} = ${key} - {count}")'
+                yield value.splice(index, ron.parse(delete), item)
 
 
 class ExercisePart:
@@ -126,6 +143,9 @@ class ExercisePart:
                 edits.append((editable, original))
             for path, new in edits:
                 mutants.setdefault(str(self.solved.set(path, new)), f"{path}={new}")
+            for path, old in root.walk(editable):
+                for new in forget(old):
+                    mutants[str(self.solved.set(path, new))] = f"{FORGETS}{path}={new}"
         del mutants[self.solution]
         return [Mutant(description, text) for text, description in mutants.items()]
 
@@ -167,7 +187,21 @@ class ExercisePart:
         return searches
 
     def searches(self, mutant: Mutant) -> list[Search]:
-        return self.all_searches
+        if not mutant.description.startswith(FORGETS):
+            return self.all_searches
+        history = overrides(
+            *self.scaled("workload", ("operations_max", "until"), 200),
+            *self.scaled("run", ("for", "quiet_tail"), 200),
+            *self.late_duplicates(),
+        )
+        return [Search("a long history", self.file, history, seeds(1))]
+
+    def late_duplicates(self) -> list[str]:
+        """Returns the assignments that delay webhooks, or else replay messages, for minutes."""
+        late = 'Uniform("1s", "3min")'
+        values = self.solved["protocol"].walk("protocol")
+        webhooks = [f"{path}.delay={late}" for path, value in values if value.key == "webhook"]
+        return webhooks or ["network.replay=5%", f"network.replay_after={late}"]
 
     def violations(self, text: str, search: Search) -> set[str]:
         with self.submission(text) as folder:

@@ -1,7 +1,8 @@
 """The mutants of a lab's solution, and the searches that try to break them.
 
-A mutant differs from the solution in one place that the skeleton leaves to the student. It either
-changes the logic, or adds a bound: it gives up or forgets after some time or count.
+A mutant differs from the solution in one place that the skeleton leaves to the student. It
+changes the logic, leaves out some syncs, or adds a bound: it gives up, forgets or drops its log
+after some time or count.
 
 The bounds are below the limits that each lab's page states. A longer search breaks a mutant with a
 larger bound, but the grader passes it: until its bound, it behaves exactly like the solution.
@@ -17,11 +18,14 @@ from pathlib import Path
 
 from subject import CRASHES, PAUSES, Mutant, Search, Splitbrain, overrides, seeds
 
-#: The seeds of `exercise grade --lab`, in stages, because most mutants fail early.
-GRADED_SEEDS = (range(1, 3), range(3, 4), range(4, 21), range(21, 201))
+#: Most mutants fail in the first seeds, so these are graded before the others.
+GRADING_STAGES = (("--seeds", "2"), ())
+PROGRAM = ("--program", shlex.join([sys.executable, "node.py"]))
 COUNTS = (100, 1000)
 SECONDS = (30, 365 * 86400)
 BOUNDED = "bounded: "
+UNSYNCED = "unsynced: "
+LONG_LOG = "long log: "
 
 EXPRESSIONS = {
     "self.log.force(": "self.log.write(",
@@ -32,7 +36,7 @@ EXPRESSIONS = {
     " + 1": "",
 }
 
-# The helpers of bounded mutants. They count per node and boot, like a student's code.
+# The helpers of mutants. They count per node and boot, like a student's code.
 PRELUDE = """
 import asyncio, time
 
@@ -49,6 +53,10 @@ def forget(node, store, key, entries=None, seconds=None):
     keys.append(key)
     if len(keys) > entries:
         remove(keys.pop(0))
+
+def force_unless(node, condition, other, record, /, step=None, **fields):
+    nth = vars(node)["_forces"] = vars(node).get("_forces", 0) + 1
+    (other if condition(nth) else node.log.force)(record, **fields)
 """
 
 #: For each lab, the scenarios and assignments with which one seed exceeds every bound of a mutant.
@@ -57,7 +65,10 @@ ENDURANCE = {
         ("5_long_outage.ron", []),
         ("4_late_duplicates.ron", ["faults.disconnect=None", "workload[0][1].until=4s"]),
     ],
-    "quorum-register": [("4_partitions.ron", ["faults.seconds=None"])],
+    "quorum-register": [
+        ("4_partitions.ron", ["faults.seconds=None"]),
+        ("9_old_values.ron", ["faults.restarts=None"]),
+    ],
     "two-phase-commit": [
         (
             "5_long_outage.ron",
@@ -96,6 +107,18 @@ def change_logic(statement: ast.stmt) -> Iterator[list[ast.stmt]]:
             yield statements(
                 f"{ast.unparse(statement.targets[0])} = {ast.unparse(ast.List(kept, ast.Load()))}"
             )
+
+
+def replace_force(statement: ast.stmt) -> Iterator[tuple[str, list[ast.stmt]]]:
+    """Leaves out the sync of some records, or replaces a long log with its newest record."""
+    source = ast.unparse(statement)
+    if not source.startswith("self.log.force("):
+        return
+    changes = [(UNSYNCED, "write", condition) for condition in ("nth == 1", "nth % 3 == 0")]
+    changes += [(LONG_LOG, "checkpoint", f"nth == {count}") for count in COUNTS]
+    for kind, method, condition in changes:
+        call = f"force_unless(self, lambda nth: {condition}, self.log.{method}, "
+        yield kind, statements(source.replace("self.log.force(", call, 1))
 
 
 def add_bound(statement: ast.stmt, function: ast.AST) -> Iterator[list[ast.stmt]]:
@@ -160,6 +183,7 @@ class Lab:
                 continue  # A docstring.
             changes = [("", new) for new in change_logic(statement)]
             changes += [(BOUNDED, new) for new in add_bound(statement, function)]
+            changes += replace_force(statement)
             for kind, new in changes:
                 body[index : index + 1] = new
                 lines = "; ".join(ast.unparse(line).splitlines()[0] for line in new)
@@ -168,6 +192,10 @@ class Lab:
                 yield Mutant(f"{kind}line {statement.lineno} becomes `{lines}`", text)
 
     def searches(self, mutant: Mutant) -> list[Search]:
+        (long_log,) = (file.name for file in self.template.glob("*_long_log.ron"))
+        (partial,) = (file.name for file in self.template.glob("*_partial_writes.ron"))
+        if mutant.description.startswith(LONG_LOG) or "entries=" in mutant.description:
+            return [Search("a long log", long_log, overrides("faults.disconnect=None"), seeds(1))]
         if mutant.description.startswith(BOUNDED):
             return [
                 Search(f"a long run of {file}", file, overrides(*assignments), seeds(1))
@@ -177,6 +205,7 @@ class Lab:
         second, third = (file.name for file in sorted(self.template.glob("[23]_*.ron")))
         return [
             Search("crashes", third, overrides(CRASHES, "budget=Unlimited"), seeds(10)),
+            Search("partial writes", partial, overrides(CRASHES), seeds(30)),
             Search("an erratic network", second, overrides(*network), seeds(10)),
             Search("pauses", third, overrides(PAUSES, "budget=Unlimited"), seeds(10)),
             Search("chaos", third, ("--chaos",), seeds(10)),
@@ -187,16 +216,17 @@ class Lab:
             folder = Path(name)
             (folder / "node.py").write_text(text, encoding="utf-8")
             (folder / search.file).write_bytes((self.template / search.file).read_bytes())
-            return self.program.violations(
-                folder, search, "--program", shlex.join([sys.executable, "node.py"])
-            )
+            return self.program.violations(folder, search, *PROGRAM)
 
     def has_full_marks(self, text: str) -> bool:
-        """Runs the grader's scenarios and seeds, but only until the first failure in any."""
-        files = sorted((file.name for file in self.template.glob("*.ron")), reverse=True)
-        stop = ("--max-failures", "1")
-        runs = (Search("grading", file, stop, stage) for stage in GRADED_SEEDS for file in files)
-        return not any(self.violations(text, run) for run in runs)
+        grade = ("exercise", "grade", "--lab", self.name, "-j", "1", *PROGRAM)
+        with tempfile.TemporaryDirectory() as name:
+            Path(name, "node.py").write_text(text, encoding="utf-8")
+            for stage in GRADING_STAGES:
+                _, output = self.program.call(Path(name), *grade, *stage)
+                if any(part["outcome"] == "failed" for part in output["exercises"][0]["parts"]):
+                    return False
+        return bool(output["score"] == output["max_score"])
 
 
 def labs(program: Splitbrain, root: Path) -> Iterator[Lab]:

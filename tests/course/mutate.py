@@ -11,6 +11,7 @@ import argparse
 import functools
 import os
 import random
+import re
 import sys
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -62,7 +63,7 @@ def evidence(violated: set[str], search: Search) -> str:
 
 
 def check(subject: Subject, arguments: argparse.Namespace) -> Counter[str]:
-    mutants = subject.mutants()
+    mutants = [one for one in subject.mutants() if re.search(arguments.only, one.description)]
     random.Random(f"{arguments.seed} {subject.name}").shuffle(mutants)
     trial, outcomes, lines = Trial(subject), Counter[str](), []
     if subject.is_alternative and not subject.has_full_marks(subject.solution):
@@ -88,6 +89,7 @@ def main() -> int:
     parser.add_argument("binary", type=Path, help="an optimized build of splitbrain")
     parser.add_argument("names", nargs="*", help="only the exercises and labs that start so")
     parser.add_argument("--mutants", type=int, help="a sample of this size per solution")
+    parser.add_argument("--only", default="", help="a pattern for the descriptions of mutants")
     parser.add_argument("--seed", default="1", help="the seed of the sample")
     parser.add_argument("--jobs", type=int, default=os.cpu_count())
     parser.add_argument("--verbose", action="store_true", help="print every mutant")
