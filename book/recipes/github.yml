@@ -1,104 +1,25 @@
-# splitbrain in GitHub Actions. Copy it to .github/workflows/splitbrain.yml.
+# One job for GitHub Actions: it sweeps every scenario that expects to hold, and runs the others once.
 #
-#   install builds the program once, unless the cache has it, and passes it to the other jobs
-#   change  sweeps the swarm tests with fixed seeds, in four shards
-#   judge   merges the shards, even failed or cancelled ones, and runs every scenario once
-#   night   sweeps the swarm tests with new seeds each night, until a time limit
-#
-# A failure is an annotation on the scenario's line, a case of the test report, a page in the
-# summary, and, from `night`, a folder with the shrunk scenario and its diagram.
-#
-# By default it builds the crate in your repository. If you have only scenarios, set the repository
-# variable SPLITBRAIN_SOURCE to `--git URL --rev COMMIT`, with splitbrain's URL and a release.
+# Copy it to .github/workflows/splitbrain.yml. Set the repository variables SPLITBRAIN_URL and
+# SPLITBRAIN_COMMIT to splitbrain's git URL and a release.
 name: splitbrain
 
-on:
-  pull_request:
-  schedule:
-    - cron: "17 3 * * *"
+on: [push, pull_request]
 
 jobs:
-  install:
+  splitbrain:
     runs-on: ubuntu-latest
     env:
-      SOURCE: ${{ vars.SPLITBRAIN_SOURCE || '--path .' }}
+      SPLITBRAIN_URL: ${{ vars.SPLITBRAIN_URL }}
+      SPLITBRAIN_COMMIT: ${{ vars.SPLITBRAIN_COMMIT }}
     steps:
       - uses: actions/checkout@v7
-      - id: cache
-        uses: actions/cache@v6
+      - uses: actions/cache@v6
         with:
           path: .splitbrain
-          key: splitbrain-${{ runner.os }}-${{ vars.SPLITBRAIN_SOURCE || hashFiles('Cargo.*', 'build.rs', 'src/**') }}
-      - if: steps.cache.outputs.cache-hit != 'true'
-        run: xargs cargo install --locked --root .splitbrain <<< "$SOURCE"
-      - uses: actions/upload-artifact@v7
-        with:
-          name: program
-          path: .splitbrain/bin
-          include-hidden-files: true
-
-  change:
-    if: github.event_name == 'pull_request'
-    needs: install
-    runs-on: ubuntu-latest
-    strategy:
-      fail-fast: false
-      matrix:
-        part: [1, 2, 3, 4]
-    steps:
-      - uses: actions/checkout@v7
-      - &download
-        uses: actions/download-artifact@v8
-        with:
-          name: program
-          path: .splitbrain/bin
-      - &path
-        run: |
-          chmod +x .splitbrain/bin/*
-          echo "$PWD/.splitbrain/bin" >> "$GITHUB_PATH"
-      # A shard uploads its results even after a failure or a timeout, and `judge` gives the verdict.
-      # `timeout` stops the sweep before GitHub cancels the step, which would signal only the shell.
-      - timeout-minutes: 60
-        run: |
-          mkdir -p parts
-          timeout 50m splitbrain sweep scenarios/*/swarm*.ron -n 2000 --partition slice:${{ matrix.part }}/4 --format jsonl > parts/${{ matrix.part }}.jsonl || case $? in 1|3|124|130) ;; *) exit 1 ;; esac
-      - uses: actions/upload-artifact@v7
-        if: ${{ !cancelled() }}
-        with:
-          name: part-${{ matrix.part }}
-          path: parts
-
-  judge:
-    if: ${{ !cancelled() && github.event_name == 'pull_request' }}
-    needs: change
-    runs-on: ubuntu-latest
-    steps:
-      - uses: actions/checkout@v7
-      - *download
-      - *path
-      - uses: actions/download-artifact@v8
-        with:
-          path: parts
-          pattern: part-*
-          merge-multiple: true
-      - run: splitbrain merge parts/*.jsonl --format github --junit reports/splitbrain.xml
-      - run: splitbrain run scenarios --format github --junit reports/scenarios.xml
-        if: ${{ !cancelled() }}
-      - uses: actions/upload-artifact@v7
-        if: ${{ !cancelled() }}
-        with:
-          name: splitbrain
-          path: reports
-
-  night:
-    if: github.event_name == 'schedule'
-    needs: install
-    runs-on: ubuntu-latest
-    steps:
-      - uses: actions/checkout@v7
-      - *download
-      - *path
-      - run: splitbrain sweep scenarios/*/swarm*.ron --profile night --rotate ${{ github.sha }}-${{ github.run_id }} --artifacts reports/failures --format github --junit reports/splitbrain.xml
+          key: splitbrain-${{ runner.os }}-${{ vars.SPLITBRAIN_COMMIT }}
+      - run: test -x .splitbrain/bin/splitbrain || cargo install splitbrain --locked --git "${SPLITBRAIN_URL:?}" --rev "${SPLITBRAIN_COMMIT:?}" --root .splitbrain
+      - run: .splitbrain/bin/splitbrain sweep scenarios --violations-once --artifacts reports/failures --junit reports/splitbrain.xml --format github
       - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:

@@ -47,7 +47,7 @@ spec:
             - |
               mkdir -p "$FOLDER"
               part=$FOLDER/$JOB_COMPLETION_INDEX.jsonl
-              splitbrain sweep scenarios/*/swarm*.ron -n "$SEEDS" --partition "slice:$((JOB_COMPLETION_INDEX + 1))/$PARTS" --format jsonl > "$part.new" &
+              splitbrain sweep scenarios -n "$SEEDS" --partition "slice:$((JOB_COMPLETION_INDEX + 1))/$PARTS" --format jsonl > "$part.new" &
               # The shell is process 1 and does not forward SIGTERM by itself. On that signal, the sweep writes its
               # results so far.
               sweep=$!

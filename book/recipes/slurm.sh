@@ -18,7 +18,7 @@ submit)
     ;;
 part)
     # With `exec`, the signal reaches the sweep, which then writes its partial results.
-    exec splitbrain sweep scenarios/*/swarm*.ron -n "$SEEDS" --jobs "${SLURM_CPUS_PER_TASK:-1}" --partition "slice:$SLURM_ARRAY_TASK_ID/$PARTS" --format jsonl > "$FOLDER/$SLURM_ARRAY_TASK_ID.jsonl"
+    exec splitbrain sweep scenarios -n "$SEEDS" --jobs "${SLURM_CPUS_PER_TASK:-1}" --partition "slice:$SLURM_ARRAY_TASK_ID/$PARTS" --format jsonl > "$FOLDER/$SLURM_ARRAY_TASK_ID.jsonl"
     ;;
 judge)
     splitbrain merge "$FOLDER"/*.jsonl --junit "$FOLDER/splitbrain.xml"

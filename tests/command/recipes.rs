@@ -1,7 +1,7 @@
 //! Recipes: dry runs of the files for CI pipelines and clusters.
 //!
 //! ```text
-//!   github.yml · gitlab.yml ──▶ YAML that parses, commands that exist
+//!   github.yml · gitlab.yml ──▶ their scripts, in a user's repository, with a stand-in for cargo
 //!   slurm.sh · kubernetes.yml ──▶ run, with a stand-in for the cluster ──▶ the report of one machine
 //! ```
 //!
@@ -213,15 +213,13 @@ fn commands(recipe: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_github_and_gitlab_recipes_use_only_valid_commands_and_options() {
+fn the_sharded_recipes_use_only_valid_commands_and_options() {
     let home = folder("services");
     let call = |words: &[&str]| {
         let mut command = command("splitbrain", &home);
         command.env("CI_NODE_INDEX", "2").env("CI_NODE_TOTAL", "4").args(words).output().unwrap()
     };
-    let settings = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/splitbrain.ron");
-    fs::copy(settings, home.join("scenarios/splitbrain.ron")).unwrap();
-    for name in ["github.yml", "gitlab.yml"] {
+    for name in ["github_shards.yml", "gitlab_shards.yml"] {
         let recipe = recipe(name);
         let yaml: Yaml = serde_yaml_ng::from_str(&recipe).unwrap();
         assert!(yaml.as_mapping().is_some(), "{name}");
@@ -231,9 +229,8 @@ fn the_github_and_gitlab_recipes_use_only_valid_commands_and_options() {
             "{name} must run `cargo install` exactly once"
         );
         let commands = commands(&recipe);
-        assert_eq!(commands.len(), 4, "{name}: {commands:?}");
+        assert_eq!(commands.len(), 3, "{name}: {commands:?}");
         for command in commands {
-            let command = command.replace("scenarios/*/swarm*.ron", SWARM);
             let words: Vec<&str> = command.split_whitespace().skip(1).collect();
             let help = text(&call(&[words[0], "--help"]));
             for option in words.iter().filter(|word| word.starts_with("--")) {
@@ -254,6 +251,77 @@ fn the_github_and_gitlab_recipes_use_only_valid_commands_and_options() {
             let output = call(&[&kept[..], &["--dry-run"]].concat());
             assert_eq!(output.status.code(), Some(0), "{command}: {}", text(&output));
             assert!(text(&output).contains("swarm.ron"), "{command}");
+        }
+    }
+}
+
+/// Seed 1 holds, and about a quarter of the seeds overdraw the account.
+const RACE: &str = r#"Scenario(title: "Withdrawals",
+    protocol: System(
+        databases: {"db": (preset: PostgreSql, schema: "
+            CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL);
+            INSERT INTO accounts VALUES (1, 100);
+        ")},
+        services: {"bank": (instances: 2, database: "db", handlers: [
+            (on: Request("withdraw"), do: [Transaction([
+                Sql("SELECT balance FROM accounts WHERE id = 1"),
+                If(when: "$balance < 60", then: [Refuse("insufficient_funds")]),
+                Sql("UPDATE accounts SET balance = balance - 60 WHERE id = 1"),
+            ])]),
+        ])},
+    ),
+    workload: Calls([(to: "bank.withdraw", rate: "40/s", until: "500ms")]),
+    checks: [Rules({"no_overdraft": Always(no_rows: "SELECT * FROM accounts WHERE balance < 0")})],
+    run: (for: "2s"))"#;
+
+/// Returns the shell commands of a job of GitHub or GitLab.
+fn script(recipe_name: &str, job: &str) -> String {
+    let yaml: Yaml = serde_yaml_ng::from_str(&recipe(recipe_name)).unwrap();
+    let steps = yaml["jobs"][job]["steps"].as_sequence().or(yaml[job]["script"].as_sequence());
+    let lines = steps.unwrap().iter().filter_map(|step| step.as_str().or(step["run"].as_str()));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_github_and_gitlab_recipes_fail_on_a_race_and_pass_on_its_repair() {
+    let cargo = r#"cargo() { mkdir -p "${!#}/bin"; ln -s "$(which splitbrain)" "${!#}/bin"; }"#;
+    let sharded = |name| {
+        let shard = script(name, "change").replace("${{ matrix.part }}", "$CI_NODE_INDEX");
+        let [install, judge] = ["install", "judge"].map(|job| script(name, job));
+        format!(
+            "{install}\nexport CI_NODE_INDEX\nfor CI_NODE_INDEX in 1 2 3 4; do\n{shard}\ndone\n{judge}"
+        )
+    };
+    let single = ["github.yml", "gitlab.yml"].map(|name| script(name, "splitbrain"));
+    let repaired = RACE.replacen("id = 1", "id = 1 FOR UPDATE", 1);
+    for script in single.into_iter().chain(["github_shards.yml", "gitlab_shards.yml"].map(sharded))
+    {
+        for (scenario, code) in [(RACE, 1), (&repaired, 0)] {
+            let home = folder("repository");
+            fs::rename(home.join(SWARM), home.join("scenarios/known_bug.ron")).unwrap();
+            fs::write(home.join("scenarios/withdrawals.ron"), scenario).unwrap();
+            assert!(
+                command("splitbrain", &home)
+                    .args(["run", "scenarios"])
+                    .output()
+                    .unwrap()
+                    .status
+                    .success()
+            );
+
+            let mut job = command("bash", &home);
+            job.envs([
+                ("SPLITBRAIN_URL", "url"),
+                ("SPLITBRAIN_COMMIT", "commit"),
+                ("CI_NODE_TOTAL", "4"),
+            ]);
+            job.env("GITHUB_PATH", "path").env_remove("GITHUB_STEP_SUMMARY");
+            let output = job.args(["-ec", &format!("{cargo}\n{script}")]).output().unwrap();
+            assert_eq!(output.status.code(), Some(code), "{script}\n{}", text(&output));
+            assert_eq!(text(&output).matches("only seed").count(), 1, "{}", text(&output));
+            let report = fs::read_to_string(home.join("reports/splitbrain.xml")).unwrap();
+            assert_eq!(report.contains("<failure"), code == 1, "{report}");
         }
     }
 }

@@ -112,6 +112,10 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "slice:M/N|ci", help_heading = "Pipelines")]
     partition: Option<Partition>,
 
+    /// Run only seed 1 of each scenario that expects a violation, and sweep the others.
+    #[arg(long, conflicts_with_all = ["failed", "boundary"], help_heading = "Pipelines")]
+    violations_once: bool,
+
     /// Take defaults for these options from a profile in `--config`.
     #[arg(long, value_name = "NAME", help_heading = "Pipelines")]
     profile: Option<String>,
@@ -244,7 +248,18 @@ fn load_cases(
     }
     let heads: Vec<&SweepHeader> = cases.iter().map(|case| &case.head).collect();
     validate_floors(&heads, &options.floors).map_err(usage)?;
+    if arguments.violations_once {
+        let heads = cases.iter_mut().map(|case| &mut case.head);
+        heads.filter(|head| !head.expect.is_empty()).for_each(keep_first_seed);
+    }
     Ok(cases)
+}
+
+/// Reduces a sweep to the seed that `run` takes, without the minimums that need several seeds.
+fn keep_first_seed(head: &mut SweepHeader) {
+    head.seeds = Seeds::List(vec![1]);
+    head.violated_min = head.violated_min.min(1);
+    head.floors.clear();
 }
 
 fn deadline(limit: Duration) -> Deadline {

@@ -1,0 +1,43 @@
+"""Runs the scripts of the CI recipes for pytest, with stand-ins for the installers."""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from conftest import ROOT
+from test_fixture import environment, shop  # noqa: F401
+from test_projects import REPAIRS, edit, starter  # noqa: F401
+
+# The new environment is the one that runs these tests.
+INSTALLERS = f"""
+sudo() {{ "$@"; }}
+apt-get() {{ :; }}
+python3() {{
+    mkdir -p "$3/bin"
+    printf '#!/bin/sh\\n' > "$3/bin/pip"
+    printf '#!/bin/sh\\nexec "{sys.executable}" "$@"\\n' > "$3/bin/python"
+    chmod +x "$3"/bin/*
+}}
+"""
+
+
+@pytest.mark.parametrize("name", ["github_pytest.yml", "gitlab_pytest.yml"])
+def test_the_job_fails_on_a_race_and_passes_on_its_repair(
+    name: str,
+    shop: Path,  # noqa: F811
+    environment: dict[str, str],  # noqa: F811
+) -> None:
+    recipe = (ROOT / "book/recipes" / name).read_text()
+    script = "\n".join(re.findall(r"^ +- (?!uses:)(?:run: )?(.*)", recipe, re.MULTILINE))
+    variables = {**environment, "SPLITBRAIN_URL": "url", "SPLITBRAIN_COMMIT": "commit"}
+
+    def run_job() -> tuple[int, bool]:
+        command = ["bash", "-ec", INSTALLERS + script]
+        code = subprocess.run(command, cwd=shop, env=variables, timeout=1800).returncode
+        return code, "stock is 1 instead of 0" in (shop / "reports/pytest.xml").read_text()
+
+    assert run_job() == (1, True)
+    edit(shop / "shop/views.py", *REPAIRS)
+    assert run_job() == (0, False)
