@@ -18,6 +18,7 @@ mod arithmetic;
 mod cascades;
 mod choice;
 mod clauses;
+mod contradictions;
 mod control;
 mod deviations;
 mod engine;
@@ -30,10 +31,12 @@ mod plan;
 mod postgres_tests;
 mod problem;
 mod references;
+mod repetition;
 mod resolve;
 mod run;
 mod schema;
 mod script;
+mod selection;
 pub(crate) mod server;
 mod statement;
 mod store;
@@ -49,14 +52,17 @@ mod tests;
 pub(crate) use self::{
     choice::{Choice, Chooser},
     clauses::*,
+    contradictions::{Constraints, Contradiction},
     control::SavepointVerb,
     engine::*,
     intervals::intervals,
     problem::*,
+    repetition::may_conflict_with_itself,
     run::{IncrementalQuery, RowUpdate},
     schema::ColumnReference,
     schema::*,
     script::has_rows,
+    selection::written_selection,
     statement::*,
     texts::*,
     value::*,

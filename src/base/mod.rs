@@ -53,6 +53,7 @@ pub(crate) mod assets;
 pub(crate) mod intern_index;
 pub(crate) mod text_interner;
 
+pub(crate) mod items;
 pub(crate) mod model_version;
 pub(crate) mod run_limit;
 pub(crate) mod symbol;

@@ -18,7 +18,8 @@ impl ModelVersion {
     pub(crate) const UNSTATED: Self = Self(1);
     /// Corrects where the databases, calls and presets of `System` differed from the products.
     pub(crate) const V3: Self = Self(3);
-    /// Corrects where applications and a real server behaved differently than outside the simulator.
+    /// Corrects where applications and a real server behaved differently than outside the simulator,
+    /// and lets the `Lose` and `Duplicate` of a scenario take effect despite TCP.
     pub(crate) const V4: Self = Self(4);
     pub(crate) const CURRENT: Self = Self::V4;
 }

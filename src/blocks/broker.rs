@@ -72,6 +72,10 @@ use serde::{Deserialize, Serialize};
 #[deprecated]
 pub use super::compat::broker::*;
 
+/// What a run's tally has reached once retention has deleted suspected poison events. Releases before
+/// version 3 then stalled the consumer, and no version repeats that.
+pub(crate) const EXPIRED_SUSPECTS: (&str, &str) = ("broker", "ExpiredSuspects");
+
 /// Identifies a partitioned event stream. Unrelated to the engine's [`Topic`], which groups related
 /// messages.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -9,7 +9,7 @@
 //! An action is described by what it does, so a tool needs no change for a new one. The actions of a
 //! list are consecutive, and precede those of the lists within it.
 
-use super::sql_text::SqlText;
+use super::{events::EventKind, sql_text::SqlText};
 use crate::base::{symbol::Symbol, text::source::Span, time::Duration};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Range};
@@ -89,6 +89,8 @@ pub(crate) struct Action {
     pub(crate) condition: Option<String>,
     /// Whether the statement's condition names one row by a unique key.
     pub(crate) is_by_key: bool,
+    /// The outcome with which it can end its handler on purpose: `Refused` or `Failed`.
+    pub(crate) exit: Option<EventKind>,
     /// The tables and streams that it reads and writes, apart from those of the actions within it.
     pub(crate) reads: Vec<Symbol>,
     pub(crate) writes: Vec<Symbol>,

@@ -8,6 +8,7 @@
 //! subjects itself, so that `merge` needs no scenario.
 
 pub(crate) mod findings;
+pub(crate) mod risks;
 pub(crate) mod situations;
 pub(crate) mod text;
 
@@ -19,6 +20,7 @@ use crate::{
     base::{order::Order as _, symbol::Symbol, text::diagnostic::position},
     engine::observe::tally::{Counter, Tally},
 };
+use risks::Risks;
 use serde::{Deserialize, Serialize};
 use situations::Situations;
 use std::collections::BTreeMap;
@@ -44,7 +46,7 @@ pub(crate) enum Observation {
     DeadLettered,
     /// The action ended, with or without an error.
     Ran,
-    /// It returned or wrote a row.
+    /// It returned or wrote a row, or found an entry of a cache.
     Matched,
     Waited,
     /// With the SQLSTATE, or [`BAD_FIELD`].
@@ -70,9 +72,12 @@ pub(crate) struct ModelCoverage {
     pub(crate) branches: Vec<BranchCounts>,
     #[serde(default)]
     pub(crate) situations: Situations,
+    /// Empty in the shards of earlier releases.
+    #[serde(default)]
+    pub(crate) risks: Risks,
 }
 
-/// A handler or an action.
+/// A part of a scenario, such as a handler or an action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Subject {
     /// The name of the handler, or the action's step.
@@ -131,6 +136,13 @@ pub(crate) struct BranchCounts {
     pub(crate) taken: u64,
 }
 
+impl Subject {
+    pub(crate) fn new(blueprint: &Blueprint, scenario: &str, name: &str, offset: usize) -> Self {
+        let line = position(scenario, offset).0;
+        Self { name: name.to_owned(), line, offset, intended: blueprint.is_intended(name) }
+    }
+}
+
 /// The counters of one handler or action.
 #[derive(Clone, Copy)]
 pub(crate) struct Row<'a>(pub(crate) &'a [Counter]);
@@ -158,12 +170,7 @@ impl ModelCoverage {
     pub(crate) fn new(blueprint: &Blueprint, scenario: &str, tally: &Tally) -> Self {
         let code = &blueprint.code;
         let mut coverage = Self { situations: Situations::of(tally), ..Self::default() };
-        let subject = |name: &str, offset: usize| Subject {
-            name: name.to_owned(),
-            line: position(scenario, offset).0,
-            offset,
-            intended: blueprint.is_intended(name),
-        };
+        let subject = |name: &str, offset: usize| Subject::new(blueprint, scenario, name, offset);
         for (index, handler) in code.handlers.iter().enumerate() {
             let row = code.actions.len() + index;
             if code.row_of_handler(handler.name) == Some(row) {
@@ -224,6 +231,7 @@ impl ModelCoverage {
             add(&mut own.taken, other.taken)?;
         }
         self.situations.add(other.situations);
+        self.risks.add(other.risks);
         for other in other.statements {
             match self.statements.iter_mut().find(|own| own.subject == other.subject) {
                 Some(own) => own.add(other)?,

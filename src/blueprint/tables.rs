@@ -27,6 +27,12 @@ impl DeclaredTables {
         self.keyed.is_empty() && self.schema.as_ref().is_none_or(|it| it.tables().is_empty())
     }
 
+    pub(crate) fn names(&self) -> impl Iterator<Item = Symbol> + Clone {
+        let of_schema =
+            self.schema.iter().flat_map(|schema| schema.tables()).map(|table| table.name);
+        of_schema.chain(self.keyed.iter().map(|table| table.name))
+    }
+
     pub(crate) fn server(&self) -> Option<&dyn sql::server::Server> {
         Some(self.schema.as_deref()?.server()?.server())
     }

@@ -128,6 +128,12 @@ pub trait Checker: Send {
         Vec::new()
     }
 
+    /// Returns the checker, if the accounting needs its type.
+    #[doc(hidden)]
+    fn as_any(&self) -> Option<&dyn std::any::Any> {
+        None
+    }
+
     /// Returns the kind, deadline and subjects of a violation, for reports. Called after
     /// [`Self::finish`]. By default the subjects come from the cited events.
     #[doc(hidden)]

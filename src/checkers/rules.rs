@@ -32,9 +32,11 @@ mod recheck;
 mod recorder;
 mod requests;
 mod results;
+mod risks;
 mod server;
 mod subjects;
 mod syntax;
+mod vacuity;
 mod validate;
 mod value;
 
@@ -45,6 +47,7 @@ pub(crate) use self::{
     objective::Objective,
     parse::{check_alone, check_file, parse_file},
     recorder::Recorder,
+    risks::{KeyedRule, WatchedOutcome},
     server::queries,
     syntax::SETTINGS,
     value::Value,
@@ -138,7 +141,7 @@ fn build(
 }
 
 #[derive(Clone)]
-struct Rules {
+pub(crate) struct Rules {
     properties: &'static [PropertyInfo],
     explorable: &'static [&'static str],
     eventual: &'static [&'static str],
@@ -147,6 +150,13 @@ struct Rules {
     monitor: Monitor,
     faults: FaultStatus,
     ended_at: Time,
+}
+
+impl Rules {
+    /// Returns the checkers of rules among these.
+    pub(crate) fn among(checkers: &[Box<dyn Checker>]) -> impl Iterator<Item = &Self> {
+        checkers.iter().filter_map(|checker| checker.as_any()?.downcast_ref())
+    }
 }
 
 impl Checker for Rules {
@@ -252,6 +262,10 @@ impl Checker for Rules {
     fn warnings(&self, text: &str) -> Vec<Diagnostic> {
         let system = self.events.types().catalog.blueprint();
         system.map_or_else(Vec::new, |system| self.monitor.rules().warnings(system, text))
+    }
+
+    fn as_any(&self) -> Option<&dyn std::any::Any> {
+        Some(self)
     }
 
     fn configured_properties(&self) -> Option<&'static [PropertyInfo]> {

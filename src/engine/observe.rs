@@ -3,6 +3,8 @@
 //! The [`trace`] hashes and records events, [`counters`] measure cost, and [`inspect`] takes snapshots.
 //! None of them affects what the run does.
 
+pub(crate) mod activity;
+pub(crate) mod contention;
 pub mod counters;
 pub mod inspect;
 pub(super) mod observer;

@@ -18,11 +18,15 @@ mod checks;
 mod deadlines;
 mod faults;
 mod follow_ups;
+mod interruptions;
 mod model;
+mod not_tried;
 mod overload;
 mod requests;
+pub(crate) mod risks;
 mod settings;
 
+pub(crate) use self::not_tried::{NextSearch, NotTried};
 pub(super) use self::{
     deadlines::strict_checkers, overload::check_overload, settings::ineffective_settings,
 };
@@ -163,6 +167,9 @@ pub(crate) struct Account {
     /// The coverage of a system's model in a sweep.
     #[serde(skip_serializing)]
     pub(crate) model: Option<ModelCoverage>,
+    /// What no seed of a passing sweep has tried.
+    #[serde(skip_serializing)]
+    pub(crate) not_tried: NotTried,
 }
 
 /// A difference between what a scenario asks for and what happened.
@@ -244,7 +251,7 @@ impl Account {
     /// Returns what is known before a run.
     pub(crate) fn of(plan: &Plan) -> Self {
         let gaps = Gap::of_warnings(plan, &plan.warnings).collect();
-        Self { gaps, left_out: omissions(plan, &Situations::default()), model: None }
+        Self { gaps, left_out: omissions(plan, &Situations::default()), ..Self::default() }
     }
 
     /// Marks the differences from real products that the runs came near.

@@ -354,7 +354,8 @@ impl FaultSpec {
                 r#for: duration_spec(duration),
             },
             FaultAction::JumpClock { node, by } => Self::JumpClock { node: target(node), by: *by },
-            FaultAction::Lose | FaultAction::Delay(_) | FaultAction::Duplicate(_) => Self::Lose,
+            FaultAction::Duplicate(copies) => Self::Duplicate { copies: *copies },
+            FaultAction::Lose | FaultAction::Delay(_) => Self::Lose,
         }
     }
 }

@@ -26,6 +26,7 @@ use crate::{
         clients::RequestStream,
         events::{decoder::split_first_value, signal::Signal},
         faults::Swarm,
+        observe::tally::Tally,
         observe::trace::{Recording, details::RunDetails},
         sim::{
             runner::{ConfiguredProtocol, RunSummary, Simulation, StopReason},
@@ -482,6 +483,12 @@ impl Runner<'_> {
     /// Returns the obligations of a property that the latest run did not meet.
     pub(super) fn unmet_obligations(&self, property: &str) -> Option<UnmetObligations> {
         self.checks.checkers.iter().find_map(|checker| checker.unmet_obligations(property))
+    }
+
+    /// Adds what the protocol and the rules have counted in the latest run.
+    pub(crate) fn add_counts_to(&self, tally: &mut Tally) {
+        tally.add(&self.simulation.counters().tally);
+        accounting::risks::add_shared_keys(&self.checks.checkers, tally);
     }
 
     /// Stops runs after `events_max` events.

@@ -178,12 +178,12 @@ impl<'p> Worker<'p> {
                 stats.hashes = stats.hashes.wrapping_add(checked.hash);
                 stats.cut_off += u64::from(checked.end.outcome == StopReason::LimitReached);
                 self.record_stats(checked, stats);
-                self.tally.add(&self.primary.simulation().counters().tally);
+                self.primary.add_counts_to(&mut self.tally);
                 self.violations(checked)
             }
             Err(panic) => {
                 self.record_faults(stats);
-                self.tally.add(&self.primary.simulation().counters().tally);
+                self.primary.add_counts_to(&mut self.tally);
                 vec![(Fingerprint::of_panic(panic, &self.plan.catalog), one_line(panic))]
             }
         };

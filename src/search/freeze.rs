@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Run { history, entries, decisions } ──▶ Draft { operations, faults, scripted decisions }
-//!      a timed fault        ──▶ At(instant)          a message fault    ──▶ a script line
+//!      a timed fault        ──▶ At(instant)          a packet's fault   ──▶ a script line
 //!      a mid-handler crash  ──▶ Inside(handler, i)   a fault at a force ──▶ Before(force, nth)
 //!      a fault at a send    ──▶ Before(send, nth)
 //! ```
@@ -273,7 +273,7 @@ impl ScriptedScenarioBuilder<'_> {
             .filter_map(|(position, injection)| {
                 let rule = &self.rules[usize::from(injection.rule)];
                 let when = match rule.when {
-                    Trigger::EachMessage { .. } if !rule.what.is_about_a_message() => {
+                    Trigger::EachMessage { .. } if injection.place == InjectionPoint::Trigger => {
                         sends::trigger_before_send(self.run, position)
                     }
                     _ => self.injection_trigger(injection)?,

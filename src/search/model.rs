@@ -14,7 +14,8 @@ use crate::{
         ModelCoverage,
         findings::{FindingKind, ModelFinding},
     },
-    scenario::accounting::{Account, Severity},
+    engine::faults::chaos::Chaos,
+    scenario::accounting::{Account, NotTried, Severity},
 };
 
 /// Returns whether a finding needs all seeds. The runs have already reported the defects.
@@ -50,6 +51,13 @@ pub(crate) fn add_to_account(
     (header, stats): (&SweepHeader, &SweepStats),
     plan: Option<&Plan>,
 ) {
+    if header.expect.is_empty() && header.slice.of <= 1 && stats.seeds > 0 && stats.failing == 0 {
+        let risks = model.as_ref().map(|model| &model.risks);
+        let is_idle = |id: &str| risks.is_some_and(|risks| risks.is_idle_fault(id));
+        let has_faults = stats.rules.iter().any(|(id, rule)| rule.effects > 0 && !is_idle(id));
+        let has_chaos = header.rules.iter().any(|(id, _)| Chaos::is_rule_id(id));
+        account.not_tried = NotTried::new(risks, has_faults, has_chaos);
+    }
     let Some(model) = model else { return };
     if let Some(plan) = plan {
         account.add_situations(plan, &model.situations);

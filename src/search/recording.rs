@@ -194,10 +194,14 @@ impl RecordedRun {
         Ok(recorded)
     }
 
+    pub(crate) fn model_version(&self) -> ModelVersion {
+        self.version.unwrap_or(ModelVersion::UNSTATED)
+    }
+
     /// Returns the override with which the text gives the recorded run, if it would otherwise run
     /// with another version of the models.
     pub(crate) fn version_override(&self) -> Option<(String, String)> {
-        let recorded = self.version.unwrap_or(ModelVersion::UNSTATED);
+        let recorded = self.model_version();
         let differs = ModelVersion::of(&self.text).is_some_and(|implied| implied != recorded);
         differs.then(|| (version::FIELD.to_owned(), recorded.to_string()))
     }

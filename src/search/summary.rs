@@ -5,7 +5,7 @@
 //!   the story of one failing seed
 //!   checks     property   held, violated, exercised
 //!   failures   fingerprint   count with interval; below it, the smallest seed and its witness
-//!   faults · repeated · expected · bound · unknown · warning · left out
+//!   faults · repeated · expected · bound · unknown · warning · left out · not tried
 //!   next       the command that reproduces the first failure named under `expected`
 //! ```
 //!
@@ -33,7 +33,8 @@ use crate::{
     },
     engine::faults::{chaos::Chaos, fault_name},
     scenario::{
-        accounting::{Account, Gap, GapKind, Severity},
+        accounting::{Account, Gap, GapKind, NextSearch, Severity},
+        chaos,
         plan::NO_CHECKS_TEXT,
     },
     search::prelude::*,
@@ -52,6 +53,9 @@ const TEXT_WIDTH: usize = 90;
 
 /// The maximum number of failure groups shown.
 const GROUPS_MAX: usize = 8;
+
+/// The number of names in an entry of `not tried`, without `--verbose`.
+const UNTRIED_NAMES_MAX: usize = 2;
 
 std::thread_local! {
     static PROGRAM_FLAGS: RefCell<String> = const { RefCell::new(String::new()) };
@@ -104,7 +108,7 @@ pub(crate) fn render_accounted(
     if let Some(model) = &account.model {
         writer.model(model, matches!(detail, Detail::Verbose(_)));
     }
-    writer.faults();
+    writer.faults(account);
     if !is_brief {
         writer.determinism();
     }
@@ -126,11 +130,25 @@ pub fn run_command(scenario: &str, seed: u64, sets: &[(String, String)]) -> Stri
     command + &program_flags()
 }
 
+/// Returns the command that searches the scenario of a sweep in another way.
+fn search_command(header: &SweepHeader, search: NextSearch) -> String {
+    let scenario = shell_quote_path(&header.scenario);
+    let mut command = match search {
+        NextSearch::Race => format!("splitbrain race {scenario}"),
+        NextSearch::AimedChaos => format!("splitbrain sweep {scenario} {}", chaos::AIMED_FLAG),
+    };
+    let is_about_chaos = |path: &str| chaos::is_flag(path) || path.starts_with("chaos.");
+    let sets =
+        header.sets.iter().chain(&header.variation).filter(|(path, _)| !is_about_chaos(path));
+    command.extend(sets.map(|set| override_flag("--set", set)));
+    command + &program_flags()
+}
+
 /// Formats an override as ` FLAG PATH=VALUE`, ` --rules FILE` or a form of ` --chaos`.
 pub(crate) fn override_flag(flag: &str, (path, value): &(String, String)) -> String {
     match crate::scenario::rules_file::file_of(path) {
         Some(file) => format!(" --rules {}", shell_quote_path(file)),
-        None if crate::scenario::chaos::is_flag(path) => format!(" {path}"),
+        None if chaos::is_flag(path) => format!(" {path}"),
         None => format!(" {flag} {}", shell_quote(&format!("{path}={value}"))),
     }
 }
@@ -314,7 +332,7 @@ impl SummaryWriter<'_> {
         format!("in {failed} of {seeds} (95 % CI {low} to {high})")
     }
 
-    fn faults(&mut self) {
+    fn faults(&mut self, account: &Account) {
         let rules = &self.result.tally.rules;
         let counts_of = |id: &String| rules.get(id).copied().unwrap_or_default();
         let idle = self.header.rules.iter().filter(|(id, _)| counts_of(id).effects == 0);
@@ -336,7 +354,10 @@ impl SummaryWriter<'_> {
         let seeds = self.result.tally.seeds.max(1);
         let rates: Vec<String> = rates
             .map(|(id, _)| {
-                format!("`{id}` {}", percent(counts_of(id).effective as f64 / seeds as f64))
+                let is_idle =
+                    account.model.as_ref().is_some_and(|model| model.risks.is_idle_fault(id));
+                let share = percent(counts_of(id).effective as f64 / seeds as f64);
+                format!("`{id}` {share}{}", if is_idle { ", but no work" } else { "" })
             })
             .collect();
         if !rates.is_empty() && !self.is_brief {
@@ -434,6 +455,11 @@ impl SummaryWriter<'_> {
                 false => self.paragraph(label, "", &text),
             }
         }
+        let not_tried =
+            account.not_tried.describe(if is_verbose { usize::MAX } else { UNTRIED_NAMES_MAX });
+        if !not_tried.is_empty() {
+            self.list("not tried", "", &not_tried);
+        }
     }
 
     /// Writes the suggested next command, unwrapped so that it can be copied.
@@ -447,7 +473,10 @@ impl SummaryWriter<'_> {
             None if matches!(verdict(self.header, self.result), SweepVerdict::Undecided(_)) => {
                 self.undecided()
             }
-            None => return,
+            None => match account.not_tried.next {
+                Some(search) => search_command(self.header, search),
+                None => return,
+            },
         };
         self.line("next", &command);
     }

@@ -30,7 +30,7 @@ use crate::{
     base::digest::digest,
     blueprint::coverage::ModelCoverage,
     engine::observe::{tally::Tally, trace::ENGINE_EPOCH},
-    scenario::model::Expect,
+    scenario::{accounting::risks, model::Expect},
     search::prelude::*,
 };
 use serde::{Deserialize, Serialize};
@@ -292,8 +292,12 @@ pub(crate) fn sweep_with_model(
     let plan = params.plan;
     let mut tally = Tally::default();
     let result = run_jobs(params, workers, on_block, &mut tally);
-    let model = |system| ModelCoverage::new(system, &plan.text, &tally);
-    (result, plan.catalog.blueprint().map(model))
+    let has_effect = |id: &str| result.tally.rules.get(id).is_some_and(|rule| rule.effects > 0);
+    let model = plan.catalog.blueprint().map(|system| {
+        let counts = ModelCoverage::new(system, &plan.text, &tally);
+        ModelCoverage { risks: risks::of_sweep(plan, &tally, &counts, &has_effect), ..counts }
+    });
+    (result, model)
 }
 
 /// The tallies of the jobs that have ended but are not yet folded. A job's released result has no

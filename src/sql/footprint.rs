@@ -64,7 +64,7 @@ impl Statement {
         };
         let of_source = |source: &Source, is_write| {
             let Origin::Table(table) = source.origin else { return None };
-            Some(footprint(table, source.slot, equalities(source), is_write))
+            Some(footprint(table, source.slot, equalities(source).collect(), is_write))
         };
         let mut all = Vec::new();
         for (index, select) in self.plan.selects.iter().enumerate() {
@@ -143,7 +143,7 @@ impl Statement {
     }
 
     /// Returns the value of a literal or a parameter.
-    fn value_of(&self, expression: &Expr, fields: &Fields) -> Option<Scalar> {
+    pub(super) fn value_of(&self, expression: &Expr, fields: &Fields) -> Option<Scalar> {
         match without_coercion(expression) {
             Expr::Constant(value) => value.to_scalar(),
             Expr::Parameter(index) => fields.get(self.parameters()[*index].0),
@@ -172,18 +172,15 @@ impl Cascade {
 }
 
 /// Returns each column of a source that a condition equates with an expression.
-fn equalities(source: &Source) -> Vec<(usize, &Expr)> {
-    let mut found = Vec::new();
-    for condition in source.conditions() {
-        let Expr::Call(Function::EQUAL, operands) = condition else { continue };
-        for (own, other) in [(&operands[0], &operands[1]), (&operands[1], &operands[0])] {
-            match *without_coercion(own) {
-                Expr::Column((slot, column)) if slot == source.slot => found.push((column, other)),
-                _ => {}
-            }
-        }
-    }
-    found
+pub(super) fn equalities(source: &Source) -> impl Iterator<Item = (usize, &Expr)> {
+    let sides = source.conditions().filter_map(|condition| {
+        let Expr::Call(Function::EQUAL, operands) = condition else { return None };
+        Some([(&operands[0], &operands[1]), (&operands[1], &operands[0])])
+    });
+    sides.flatten().filter_map(|(own, other)| match *without_coercion(own) {
+        Expr::Column((slot, column)) if slot == source.slot => Some((column, other)),
+        _ => None,
+    })
 }
 
 fn without_coercion(expression: &Expr) -> &Expr {

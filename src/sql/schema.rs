@@ -77,6 +77,8 @@ pub(crate) struct Table {
     /// The lists of columns by which rows can be found: every prefix of every index.
     pub(super) lookups: Vec<Vec<usize>>,
     pub(super) unique: Vec<UniqueIndex>,
+    /// The names of all its indexes, which share a namespace with tables.
+    index_names: Vec<String>,
     /// The name and the condition of each CHECK.
     pub(super) checks: Vec<(String, Expr)>,
     pub(super) obstacles: Vec<Obstacle>,
@@ -132,6 +134,7 @@ impl Table {
             primary_key: Vec::new(),
             lookups: Vec::new(),
             unique: Vec::new(),
+            index_names: Vec::new(),
             checks: Vec::new(),
             obstacles: Vec::new(),
             has_unmodelled_key: false,
@@ -215,6 +218,12 @@ impl Table {
         self.unique.iter().filter(|index| index.predicate.is_none()).any(|index| {
             self.lookups[index.lookup].iter().all(|column| includes(self.column_names[*column]))
         })
+    }
+
+    /// Returns whether one of these columns is part of a unique key, even of a partial one.
+    pub(crate) fn has_column_of_unique_key(&self, includes: impl Fn(Symbol) -> bool) -> bool {
+        let mut columns = self.unique.iter().flat_map(|index| &self.lookups[index.lookup]);
+        columns.any(|column| includes(self.column_names[*column]))
     }
 
     /// Describes each unique index by its columns. Only for display.

@@ -24,7 +24,7 @@ use crate::{
     sql::prelude::*,
 };
 use sqlparser::ast;
-use std::ops::Range;
+use std::{ops::Range, sync::OnceLock};
 
 /// The steps that a query may take for each row of its inputs, beyond `WORK_MAX`.
 const WORK_PER_INPUT_ROW: u64 = 100;
@@ -48,6 +48,7 @@ pub(crate) struct Statement {
     pub(super) deviations: Deviations,
     /// The text on one line, as pieces that are each followed by a parameter or by the end.
     pieces: Vec<(String, Option<Symbol>)>,
+    pub(super) is_idempotent: OnceLock<bool>,
     /// The caller's number for it.
     pub(crate) tag: Option<usize>,
 }
@@ -64,6 +65,7 @@ impl Statement {
             cascades,
             deviations,
             pieces,
+            is_idempotent: OnceLock::new(),
             tag: None,
         }
     }

@@ -26,6 +26,7 @@ mod lists;
 mod outline;
 mod program;
 mod queues;
+mod redelivery;
 mod sagas;
 mod schedule;
 mod schemas;

@@ -72,8 +72,8 @@ crate::settings! {
         pub(super) redis: Option<RedisSettings>,
         /// Read models that are projected from topics.
         pub(super) views: NameMap<ViewSettings>,
-        /// The handlers, steps, rules, schemas and restores whose findings are no mistakes, such as a
-        /// handler that is meant to refuse every request. Each finding gives the name to write.
+        /// The parts of the scenario whose findings are no mistakes, such as a handler that is meant
+        /// to refuse every request. Each finding gives the name to write.
         pub(super) intended: Vec<Symbol>,
         /// What the command `race` ignores and allows.
         pub(super) race: RaceSettings,

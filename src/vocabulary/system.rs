@@ -4,7 +4,7 @@
 //!   during the run   RowCommitted · EventCommitted · Consumed · Exposed · SagaBegan · SagaFinished
 //!     query rules    RowChanged · TermBegan · QueryAnswered
 //!     dual writes    EventIntent · WriteAnnounced · WriteAcknowledged · WriteFollowed
-//!                    IntentUndecided · IntentConfirmed · IntentAbandoned
+//!                    IntentUndecided · IntentConfirmed · IntentAbandoned · IntentShared
 //!     queues         Deferred · Merged · GivenUp
 //!   at its end       AwaitsRetry · SurvivingEntries · Subscribed · ViewDefined · ViewRow
 //! ```
@@ -80,6 +80,10 @@ crate::words! {
 
     /// A commit made the write with this intent.
     pub(crate) struct WriteFollowed { intent: u64, commit: CommitId }
+
+    /// The write of an intent is idempotent. So a commit that fulfils the intent `write`, from the
+    /// time `since` on, also fulfils this one.
+    pub(crate) struct IntentShared { intent: u64, write: u64, since: u64 }
 
     /// From now on it is open whether a handler reaches the second half of a dual write.
     pub(crate) struct IntentUndecided { intent: u64 }
@@ -171,6 +175,7 @@ pub(crate) const FACTS: &[&CustomTypeInfo] = &[
     IntentConfirmed::INFO,
     QueryAnswered::INFO,
     ScheduleEnded::INFO,
+    IntentShared::INFO,
 ];
 
 /// Reports a committed change of a row of a SQL table, for query rules.

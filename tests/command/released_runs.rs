@@ -204,3 +204,41 @@ fn a_recording_of_a_newer_format_or_version_asks_for_a_newer_splitbrain() {
         assert!(stderr.contains(message), "{stderr}");
     }
 }
+
+#[test]
+fn a_recording_that_reaches_the_corrected_stall_of_a_consumer_says_why_it_differs() {
+    let folder = Folder::new("expired_suspects");
+    for (version, unread, is_explained) in
+        [(2, "Drop", true), (2, "Keep", false), (3, "Drop", false)]
+    {
+        let text = format!(
+            r#"Scenario(title: "Events expire while their consumer is down", version: {version},
+            protocol: SagaChoreography(
+                steps: [(name: "order"), (name: "inventory", action: Reserve, after: ["order"]),
+                    (name: "shipping", after: ["inventory"], kind: Pivot)],
+                saga_timeout: "2s", broker: (retention: Age("300ms"), unread: {unread}, checkpoints: Every(20))),
+            workload: Orders(clients: 4, rate: "200/s", until: "300ms"),
+            faults: [(id: "down", when: At("280ms"), do: Crash(node: Node("inventory"), down: "1s"))],
+            checks: [], run: (for: "4s"))"#
+        );
+        folder.write("s.ron", &text);
+        folder.call(0, &["run", "s.ron", "--record", "s.run"]);
+
+        // A release that had the bug has recorded another hash.
+        let mut recording = read_json(&folder.0.join("s.run"));
+        recording["trace_hash"] = json!("0".repeat(32));
+        folder.write("s.run", &recording.to_string());
+        let (stdout, _) = folder.call(5, &["replay", "s.run"]);
+        assert_eq!(stdout.contains("a corrected bug"), is_explained, "{stdout}");
+    }
+}
+
+#[test]
+fn a_loss_that_tcp_repairs_in_version_3_is_named() {
+    let folder = Folder::new("repaired_loss");
+    let lossy = ["run", "system/tutorial_1", "--set", "faults.0.do=Lose"];
+    assert!(!folder.call(0, &lossy).0.contains("TCP resends"));
+    assert!(
+        folder.call(1, &[&lossy[..], &["--set", "version=3"]].concat()).0.contains("TCP resends")
+    );
+}

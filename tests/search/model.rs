@@ -5,6 +5,8 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod mutants;
+mod planted_mutants;
+mod risks;
 
 use crate::why::commands::{json, scratch, shell, stdout};
 use serde_json::{Value, json};

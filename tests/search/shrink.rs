@@ -484,3 +484,24 @@ fn a_failure_that_needs_one_rejected_step_shrinks_to_at_most_ten_orders() {
     let orders = shrink_failure(&plan, *seed, target).draft.operations.len();
     assert!(orders <= 10, "expected at most 10 orders after shrinking, found {orders}");
 }
+
+#[test]
+fn freezing_keeps_the_faults_of_connections_apart_from_those_of_packets() {
+    let plan = plan(
+        r#"Scenario(title: "Calls",
+        protocol: System(
+            externals: {"psp": (operations: {"charge": ()})},
+            services: {"shop": (handlers: [(on: Request("pay"), do: [Call(to: "psp.charge")])])},
+        ),
+        network: (loss: "10%", duplication: "20%"),
+        workload: Calls([(to: "shop.pay", rate: "20/s", until: "500ms", fields: {"order": Unique})]),
+        faults: [
+            (id: "first", when: Before(event: Send("Response"), node: "psp1"), do: Lose),
+            (id: "broken", when: EachMessage(chance: "10%"), do: Lose),
+            (id: "proxy", when: EachMessage(chance: "20%"), do: Duplicate(copies: 2)),
+        ],
+        checks: [Rules({"once": AtMostOnce(event: "psp.charge", per: "order")})],
+        run: (for: "10s"))"#,
+    );
+    assert_eq!(frozen_run_differences(&plan, 1..amount(5, 40)), [""; 0]);
+}

@@ -16,8 +16,8 @@
 //! still processed the events that it commits.
 
 use super::{
-    Batch, Broker, BrokerConfig, DeadLetters, GroupId, Host, MembershipStatus, Message, Offset,
-    Partition, Position, Record, Timer, TopicId, is_step_enabled,
+    Batch, Broker, BrokerConfig, DeadLetters, EXPIRED_SUSPECTS, GroupId, Host, MembershipStatus,
+    Message, Offset, Partition, Position, Record, Timer, TopicId, is_step_enabled,
 };
 use crate::{base::table::Set, blocks::prelude::*};
 use serde::Serialize;
@@ -210,6 +210,11 @@ impl<E: Clone> Broker<E> {
         ctx: &mut Ctx<'_, P>,
     ) {
         let partition = requested.partition;
+        if self.has_expired_suspects(group)
+            && let Some(tally) = ctx.tally()
+        {
+            tally.reach(EXPIRED_SUSPECTS.0, EXPIRED_SUSPECTS.1);
+        }
         if self.is_paused((group, to), partition, config) {
             return; // The consumer will poll again.
         }
@@ -309,6 +314,15 @@ impl<E: Clone> Broker<E> {
         let group_state = self.groups.get(&group);
         let suspects_end = group_state.and_then(|group_state| group_state.suspects.get(&partition));
         suspects_end.is_some_and(|suspects_end| self.next_offset(group, partition) < *suspects_end)
+    }
+
+    fn has_expired_suspects(&self, group: GroupId) -> bool {
+        let mut suspects =
+            self.groups.get(&group).into_iter().flat_map(|state| state.suspects.iter());
+        suspects.any(|(&partition, &end)| {
+            self.durable_state.committed(group, partition) < end
+                && end <= self.durable_state.first(partition)
+        })
     }
 
     /// Returns the group's first event that is neither committed nor deleted by retention.

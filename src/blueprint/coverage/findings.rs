@@ -32,7 +32,7 @@ pub(crate) struct ModelFinding<'a> {
     pub(crate) kind: FindingKind,
     pub(crate) subject: &'a Subject,
     pub(crate) message: String,
-    fix: &'static str,
+    pub(super) fix: &'static str,
 }
 
 impl ModelFinding<'_> {
@@ -87,6 +87,7 @@ impl ModelCoverage {
         });
         all.reverse();
         all.extend(self.handlers.iter().filter_map(HandlerCounts::finding));
+        all.extend(self.risks.findings());
         all.retain(|finding| !finding.subject.intended);
         all.order_by_key(|finding| (finding.kind, finding.subject.offset));
         all

@@ -79,6 +79,14 @@ situations! {
     WroteSeveralRows,
     /// It answered a request whose connection had waited for the network.
     Stalled,
+    /// An attempt of a request to it failed or timed out.
+    AttemptFailed,
+    /// The saga ran all its steps.
+    Completed,
+    /// The saga was undone.
+    Compensated,
+    /// Two executions that can cause the events of the rule had the same key.
+    SharedKey,
 }
 
 /// The names of the situations that each component has reached.
@@ -97,6 +105,14 @@ impl Situations {
 
     pub(crate) fn contains(&self, component: &str, situation: Situation) -> bool {
         self.0.get(component).is_some_and(|reached| reached.contains(situation.name()))
+    }
+
+    /// Returns the components that have reached a situation.
+    pub(crate) fn components_in(&self, situation: Situation) -> impl Iterator<Item = &str> {
+        self.0
+            .keys()
+            .map(String::as_str)
+            .filter(move |component| self.contains(component, situation))
     }
 
     pub(super) fn add(&mut self, other: Self) {

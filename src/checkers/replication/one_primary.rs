@@ -34,7 +34,8 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
     name: "OnePrimary",
     properties: &[PropertyInfo {
         name: ONE_PRIMARY,
-        demands: "in each term at most one node is the primary",
+        demands: "in each term at most one node is the primary; primaries of different terms may \
+                  accept writes at the same time",
         exercised_by: "terms in which a node becomes the primary",
         source: "Ongaro & Ousterhout 2014, In Search of an Understandable Consensus Algorithm",
     }],
@@ -88,7 +89,10 @@ impl Checker for OnePrimary {
 
     fn finish(&mut self, _: &EndOfRun<'_>) -> Vec<CheckResult> {
         let terms = self.leaders.len() as u64;
-        let note = pluralize(terms, "term", "terms") + " with a new primary";
+        let mut note = pluralize(terms, "term", "terms") + " with a new primary";
+        if terms > 0 {
+            note += "; those of different terms may overlap";
+        }
         vec![check_result(ONE_PRIMARY, self.violation.clone(), terms, note)]
     }
 

@@ -79,8 +79,8 @@ impl Rule {
 }
 
 impl RuleSet {
-    /// Notes each rule's comparison with NULL, and the handlers whose failures it forbids. A log has
-    /// no catalog.
+    /// Notes each rule's comparison with NULL, and the handlers whose starts it needs. A log has no
+    /// catalog.
     pub(super) fn analyze(&mut self, text: &str, catalog: Option<&Catalog>) {
         let system = catalog.and_then(Catalog::blueprint);
         for index in 0..self.rules.len() {
@@ -89,6 +89,12 @@ impl RuleSet {
             let null = rule.sql_texts().find(|(texts, _)| texts.compares_with_null && !is_intended);
             let handlers =
                 catalog.map(|catalog| failing_handlers(rule, catalog)).unwrap_or_default();
+            let causes =
+                catalog.and_then(|catalog| rule.competing_handlers(catalog)).unwrap_or_default();
+            for handler in &causes {
+                self.name_index(&format!("{handler}.started"));
+            }
+            self.rules[index].causes = causes;
             let starts =
                 handlers.iter().map(|handler| self.name_index(&format!("{handler}.started")));
             self.rules[index].starts = starts.collect();

@@ -98,6 +98,8 @@ pub(super) struct Rule {
     pub(super) query: Option<RuleQuery>,
     /// If it forbids only failures of handlers, their `started` events in [`RuleSet::events`].
     pub(super) starts: Vec<usize>,
+    /// If it can fail only when two executions share its key, the handlers that cause its events.
+    pub(super) causes: Vec<Symbol>,
     /// The line on which its SQL compares a value with NULL.
     pub(super) null_comparison: Option<usize>,
     /// The rule in its author's words.
@@ -313,6 +315,7 @@ impl Rule {
             field: None,
             query: None,
             starts,
+            causes: Vec::new(),
             null_comparison: None,
             sentence: None,
         }

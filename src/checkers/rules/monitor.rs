@@ -208,7 +208,11 @@ fn pop_best_head(queues: &mut [&[(Match, u32)]]) -> Option<Match> {
 }
 
 /// Hashes an event's key, or returns a field that it lacks.
-fn hash_key(rule: &Rule, events: &impl Events, event: EventIndex) -> Result<StableHasher, Field> {
+pub(super) fn hash_key(
+    rule: &Rule,
+    events: &impl Events,
+    event: EventIndex,
+) -> Result<StableHasher, Field> {
     let mut hasher = StableHasher::NEW;
     for field in &rule.per {
         events.field(event, field).ok_or(*field)?.hash(&mut hasher);

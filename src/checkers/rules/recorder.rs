@@ -303,6 +303,14 @@ impl Recorder {
         (record, &self.numbers[record.numbers.0 as usize..record.numbers.1 as usize])
     }
 
+    /// Returns the emitted events of this name.
+    pub(super) fn emitted_as(&self, name: Symbol) -> impl Iterator<Item = EventIndex> {
+        self.indices().filter(move |event| {
+            let (record, numbers) = self.record(*event);
+            matches!(record.kind, RecordKind::Named(_)) && numbers[0] as u64 == name.bits()
+        })
+    }
+
     /// Returns the simulation event that produced an event.
     pub(crate) fn event_id(&self, event: EventIndex) -> EventId {
         self.record(event).0.event

@@ -11,7 +11,7 @@
 use super::{
     CrashPoint, EventFilter, FaultDuration, FaultRule, FaultTarget, RandomFaultParams,
     SurvivingData,
-    injection::FaultTriggerPoint,
+    injection::{FaultTriggerPoint, MessageFaults},
     pending::PendingCrash,
     script::{ChoiceKey, Injection, InjectionPoint, TRIGGERING_SEND},
 };
@@ -39,15 +39,26 @@ impl Core {
         }
     }
 
-    /// Logs the send that triggers a fault of a node or link. The trace cannot identify it, because
-    /// a crash of the sender prevents the send.
+    /// Logs the send that triggers a fault of a node, link or connection. The trace cannot identify
+    /// it, because a crash of the sender prevents the send.
     #[cold]
-    pub(super) fn log_triggering_send(&mut self, action: &FaultAction, site: FaultTriggerPoint) {
-        if site.event == TriggerEvent::Send && !action.is_about_a_message() {
+    pub(super) fn log_triggering_send(
+        &mut self,
+        rule: u16,
+        site: FaultTriggerPoint,
+        faults: &MessageFaults,
+    ) {
+        if site.event == TriggerEvent::Send && !self.is_packet_fault(rule, faults) {
             let FaultTriggerPoint { node, label, topic, .. } = site;
             let key = ChoiceKey { node, label: label.into(), topic, nth: 1 };
             self.observer.log_decision(RandomDecision::Choice(key, TRIGGERING_SEND.to_owned(), 0));
         }
+    }
+
+    /// Returns whether the delivery outcome of a message says all that a rule has done to it.
+    fn is_packet_fault(&self, rule: u16, faults: &MessageFaults) -> bool {
+        self.setup.rules[usize::from(rule)].what.is_about_a_message()
+            && !self.is_above_tcp(rule, faults)
     }
 
     /// Logs an injection before it is applied.
@@ -57,6 +68,7 @@ impl Core {
         rule: u16,
         definition: &FaultRule,
         actor: Option<NodeId>,
+        faults: &MessageFaults,
     ) {
         let point = match &definition.when {
             FaultCondition::At(_)
@@ -64,7 +76,7 @@ impl Core {
             | FaultCondition::Poisson { .. } => InjectionPoint::Clock,
             FaultCondition::EachMessage { .. }
             | FaultCondition::Before(EventFilter { watch: TriggerEvent::Send, .. }, _)
-                if definition.what.is_about_a_message() =>
+                if self.is_packet_fault(rule, faults) =>
             {
                 InjectionPoint::Message
             }

@@ -68,8 +68,12 @@ pub(crate) struct MessageFaults {
     pub(crate) lost: Option<LossReason>,
     pub(crate) delay: Duration,
     pub(crate) copies: u16,
-    /// Whether the message travels over TCP, so that its receiver never sees a copy.
-    pub(crate) drops_copies: bool,
+    /// Whether the message travels over TCP, which repairs the faults of packets.
+    pub(crate) is_segment: bool,
+    /// Whether the loss is a broken connection, so that TCP sends nothing again.
+    pub(crate) breaks_connection: bool,
+    /// The number of copies that a proxy has sent again, which TCP does not discard.
+    pub(crate) resent_copies: u16,
 }
 
 fn matches(filter: &EventFilter, site: FaultTriggerPoint) -> bool {
@@ -120,7 +124,7 @@ impl Core {
                 _ => false,
             };
             if fires && phase == TriggerPhase::Before && self.observer.is_recording() {
-                self.log_triggering_send(&definition.what, site);
+                self.log_triggering_send(rule, site, faults);
             }
             if fires && self.inject(rule, Some(site.node), faults) == HandlerFlow::Crash {
                 flow = HandlerFlow::Crash;
@@ -238,12 +242,32 @@ impl Core {
             return HandlerFlow::Continue;
         }
         if self.observer.is_recording() {
-            self.log_injection(rule, definition, actor);
+            self.log_injection(rule, definition, actor, faults);
+        }
+        if !self.faults.is_chaos(rule) {
+            self.begin_outage(rule, &definition.what, actor);
         }
         let flow = self.apply_fault(rule, &definition.what, actor, faults);
         self.faults.count_fired(rule);
         self.check_faults_ended();
         flow
+    }
+
+    /// Starts to record the work that a lasting fault meets.
+    fn begin_outage(&mut self, rule: u16, action: &FaultAction, actor: Option<NodeId>) {
+        let until = match action {
+            // Such a crash waits for a handler.
+            FaultAction::Crash { cut: CrashPoint::Effects(_), .. }
+            | FaultAction::JumpClock { .. } => Time::MAX,
+            FaultAction::Crash { down: span, .. }
+            | FaultAction::Pause { span, .. }
+            | FaultAction::Slow { span, .. }
+            | FaultAction::StallDisk { span, .. }
+            | FaultAction::Cut { span, .. }
+            | FaultAction::SlowLink { span, .. } => self.draw_end(rule, span),
+            _ => return,
+        };
+        self.observer.counters_mut().tally.activity.begin_outage(rule, until, actor);
     }
 
     /// Arranges a crash after `effects_left` effects of the next handler, or at its end.
@@ -255,7 +279,7 @@ impl Core {
         };
         self.faults.key_injection_by_ordinal(rule);
         if self.observer.is_recording() {
-            self.log_injection(rule, definition, Some(node));
+            self.log_injection(rule, definition, Some(node), &MessageFaults::default());
         }
         self.faults.count_fired(rule);
         let crash = PendingCrash { effects_left, ..self.draw_crash(rule, down, *disk, *surviving) };
@@ -351,13 +375,21 @@ impl Core {
     }
 
     fn add_message_fault(&mut self, rule: u16, action: &FaultAction, faults: &mut MessageFaults) {
+        let is_above_tcp = self.is_above_tcp(rule, faults);
         match action {
-            FaultAction::Lose => faults.lost = Some(LossReason::Dropped),
+            FaultAction::Lose => {
+                faults.lost = Some(LossReason::Dropped);
+                faults.breaks_connection |= is_above_tcp;
+            }
+            FaultAction::Duplicate(copies) if is_above_tcp => {
+                faults.copies += copies;
+                faults.resent_copies += copies;
+            }
             FaultAction::Delay(distribution) => {
                 faults.delay += distribution.sample(self.draw_param(rule, "delay"));
             }
             // A scenario is warned of its own fault without an effect, but not of those of chaos.
-            FaultAction::Duplicate(_) if faults.drops_copies && !self.faults.is_chaos(rule) => {
+            FaultAction::Duplicate(_) if faults.is_segment && !self.faults.is_chaos(rule) => {
                 return;
             }
             FaultAction::Duplicate(copies) => faults.copies += copies,
@@ -468,6 +500,7 @@ impl Core {
                 keeps: survived,
             });
         }
+        self.observer.counters_mut().tally.activity.add_crash(node);
         let counts = &mut self.observer.counters_mut().nodes;
         counts.crashes += 1;
         counts.during_force += u64::from(forcing);

@@ -97,7 +97,7 @@ impl FaultState {
         }
     }
 
-    pub(super) fn is_chaos(&self, rule: u16) -> bool {
+    pub(crate) fn is_chaos(&self, rule: u16) -> bool {
         self.chaos.is_some_and(|(first, _)| first <= usize::from(rule))
     }
 

@@ -104,8 +104,8 @@ impl Core {
     #[inline(never)]
     fn transmit_watched(&mut self, envelope: Envelope, topic: Topic) -> HandlerFlow {
         let Envelope { from, to, label, .. } = envelope;
-        let drops_copies = self.segment(&envelope).is_some();
-        let mut faults = MessageFaults { drops_copies, ..MessageFaults::default() };
+        let is_segment = self.segment(&envelope).is_some();
+        let mut faults = MessageFaults { is_segment, ..MessageFaults::default() };
         let site = FaultTriggerPoint {
             event: TriggerEvent::Send,
             label,
@@ -171,6 +171,8 @@ impl Core {
         attempt: u32,
         faults: &MessageFaults,
     ) {
+        let envelope =
+            if faults.breaks_connection { envelope.without_retransmission() } else { envelope };
         let endpoints = (Endpoint::from(envelope.from), Endpoint::from(envelope.to));
         let plan = self.network.plan_delivery(endpoints, Some(envelope.label), key, attempt);
         let plan = self.network.apply_stalls(endpoints, self.now(), plan);
@@ -184,17 +186,20 @@ impl Core {
                 plan,
                 faults,
             );
-            return self.schedule_scripted_deliveries(envelope, sent, topic, attempt, drawn);
+            return self
+                .schedule_scripted_deliveries(envelope, sent, topic, attempt, drawn, faults);
         }
         if let Some(reason) = faults.lost.or(plan.lost) {
             return self.drop_at_send(envelope, sent, reason);
         }
         for latency in plan.copy.into_iter().chain(plan.replay) {
-            self.schedule_duplicate(envelope, sent, latency);
+            self.schedule_duplicate(envelope, sent, latency, false);
         }
-        for copy in 0..u32::from(faults.copies) {
-            let latency = self.network.copy_latency(endpoints, envelope.label, key, attempt, copy);
-            self.schedule_duplicate(envelope, sent, latency);
+        for copy in 0..faults.copies {
+            let latency =
+                self.network.copy_latency(endpoints, envelope.label, key, attempt, copy.into());
+            let is_resent = faults.copies - copy <= faults.resent_copies;
+            self.schedule_duplicate(envelope, sent, latency, is_resent);
         }
         let at = self.arrival_time(endpoints.0, endpoints.1, plan.latency + faults.delay);
         self.schedule_with_cause(at, EventClass::Delivery, Event::Deliver(envelope), sent);
@@ -210,6 +215,7 @@ impl Core {
         topic: Topic,
         attempt: u32,
         drawn: (Option<LossReason>, DeliveryOutcome),
+        faults: &MessageFaults,
     ) {
         let endpoints = (Endpoint::from(envelope.from), Endpoint::from(envelope.to));
         let traffic = TrafficKind::Message(envelope.label);
@@ -232,8 +238,9 @@ impl Core {
             DeliveryOutcome::Takes(latencies) => {
                 let (last, copies) =
                     latencies.split_last().expect("a delivered message has a latency");
-                for &delay in copies {
-                    self.schedule_duplicate(envelope, sent, delay);
+                for (copy, &delay) in copies.iter().enumerate() {
+                    let is_resent = copies.len() - copy <= faults.resent_copies.into();
+                    self.schedule_duplicate(envelope, sent, delay, is_resent);
                 }
                 let at = self.arrival_time(endpoints.0, endpoints.1, *last);
                 self.schedule_with_cause(at, EventClass::Delivery, Event::Deliver(envelope), sent);
@@ -244,8 +251,14 @@ impl Core {
         }
     }
 
-    fn schedule_duplicate(&mut self, envelope: Envelope, sent: EventId, latency: Duration) {
-        if self.segment(&envelope).is_some() {
+    fn schedule_duplicate(
+        &mut self,
+        envelope: Envelope,
+        sent: EventId,
+        latency: Duration,
+        is_resent: bool,
+    ) {
+        if !is_resent && self.segment(&envelope).is_some() {
             return; // TCP discards the copy.
         }
         let role = self.role(envelope.from);

@@ -10,11 +10,14 @@
 //! Each attempt of a call is one connection. The engine sees every loss, so it needs no
 //! acknowledgements and no timers, and a run without a loss has the same events with and without TCP.
 //!
+//! TCP repairs what the network, chaos and scripts do to packets. A scenario's own `Lose` stands for a
+//! connection that breaks, and its `Duplicate` for a proxy that retries, so both take effect.
+//!
 //! Limits: there is no handshake. A server that crashes after it has received a request stays silent,
 //! as a machine that has lost its power does.
 
 use crate::{
-    base::digest::digest,
+    base::{digest::digest, model_version::ModelVersion},
     engine::{
         api::context::Ctx,
         faults::injection::{FaultTriggerPoint, MessageFaults, TriggerPhase},
@@ -72,7 +75,23 @@ pub(crate) struct Incarnations {
     receiver: Option<u16>,
 }
 
+impl Envelope {
+    /// Returns the same message, which is not sent again if it is lost.
+    pub(crate) fn without_retransmission(self) -> Self {
+        Self { retransmissions: LAST_TRANSMISSION, ..self }
+    }
+}
+
 impl Core {
+    /// Returns whether a rule loses or duplicates a message where TCP cannot repair that.
+    pub(crate) fn is_above_tcp(&self, rule: u16, faults: &MessageFaults) -> bool {
+        let action = &self.setup.rules[usize::from(rule)].what;
+        faults.is_segment
+            && matches!(action, FaultAction::Lose | FaultAction::Duplicate(_))
+            && !self.faults.is_chaos(rule)
+            && ModelVersion::V4 <= self.setup.script.version
+    }
+
     /// Returns `None` for a message that does not travel over TCP.
     #[inline]
     pub(crate) fn segment(&self, envelope: &Envelope) -> Option<Segment> {
@@ -118,7 +137,7 @@ impl Core {
     fn send_from_kernel(&mut self, envelope: Envelope) {
         let Envelope { from, to, label, message, .. } = envelope;
         let topic = self.payloads.topic(message);
-        let mut faults = MessageFaults { drops_copies: true, ..MessageFaults::default() };
+        let mut faults = MessageFaults { is_segment: true, ..MessageFaults::default() };
         if !self.faults.may_trigger(TriggerEvent::Send, label) {
             return self.send_on_link(envelope, topic, &faults);
         }
@@ -199,7 +218,7 @@ impl<P: Protocol> World<P> {
             self.core.send_from_kernel(next);
         } else if has_sender && has_receiver && segment.is_request {
             // A closed socket still delivers what was written to it.
-            self.core.send_from_kernel(Envelope { retransmissions: LAST_TRANSMISSION, ..envelope });
+            self.core.send_from_kernel(envelope.without_retransmission());
         } else if !is_open {
             self.core.payloads.discard(Payload::Message(message));
         } else if receiver.is_some()

@@ -2,6 +2,7 @@
 //!
 //! The engine does not interpret rows or labels. Counting is no event: it has no effect on the hash.
 
+use super::{activity::Activity, contention::Contention};
 use crate::base::ids::NodeSet;
 
 /// The number of distinct labels that a row keeps apart in one run.
@@ -17,6 +18,8 @@ pub(crate) struct Tally {
     reached: Vec<(&'static str, &'static str)>,
     /// The nodes that last reported unfinished work.
     pub(crate) busy: NodeSet,
+    pub(crate) activity: Activity,
+    pub(crate) contention: Contention,
 }
 
 #[derive(Clone, Debug)]
@@ -32,6 +35,8 @@ impl Tally {
     pub(crate) fn clear(&mut self) {
         self.rows.iter_mut().for_each(Vec::clear);
         self.reached.clear();
+        self.activity.clear();
+        self.contention.clear();
         self.busy = NodeSet::default();
     }
 
@@ -61,6 +66,8 @@ impl Tally {
 
     /// Adds the counts of other runs.
     pub(crate) fn add(&mut self, other: &Self) {
+        self.activity.add(&other.activity);
+        self.contention.add(&other.contention);
         other.reached.iter().for_each(|(subject, state)| self.reach(subject, state));
         for (row, counters) in other.rows.iter().enumerate() {
             for Counter { kind, detail, count, example } in counters {

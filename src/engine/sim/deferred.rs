@@ -31,6 +31,8 @@ pub(crate) enum EventDisposition {
     Run,
     /// The node crashed or the event was lost.
     Discard,
+    /// The message is dropped, and TCP does not send it again.
+    BreakConnection,
     /// The handler runs later.
     Defer,
 }
@@ -122,13 +124,15 @@ impl Core {
             return EventDisposition::Run;
         }
         let slowdown_generation = self.runtime(node).slowdown_generation;
-        let mut faults = MessageFaults::default();
+        let mut faults =
+            MessageFaults { is_segment: self.catalog.uses_tcp, ..MessageFaults::default() };
         if self.run_triggers(TriggerPhase::Before, site, &mut faults) == HandlerFlow::Crash {
             self.crash_in_handler(node);
             return EventDisposition::Discard;
         }
         let runtime = self.runtime(node);
         match faults.lost {
+            Some(_) if faults.breaks_connection => EventDisposition::BreakConnection,
             Some(_) => EventDisposition::Discard,
             None if runtime.status & PAUSED != 0
                 || runtime.slowdown_generation != slowdown_generation =>
@@ -156,6 +160,11 @@ impl Core {
         node: NodeId,
         queued: QueuedEvent,
     ) {
+        if let (EventDisposition::BreakConnection, Event::Deliver(envelope)) =
+            (disposition, queued.event)
+        {
+            return self.drop_message(&envelope.without_retransmission(), LossReason::Dropped);
+        }
         if disposition == EventDisposition::Discard {
             let reason =
                 if self.runtime(node).is_down() { LossReason::Dead } else { LossReason::Dropped };

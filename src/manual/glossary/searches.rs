@@ -88,6 +88,12 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
         "masked    orders.id, orders.placed_at",
     ),
     term(
+        &["not tried"],
+        "What happened in no seed of a passing sweep, such as a fault, a refusal by a guard, a \
+         compensation, a cache hit or a failover. The pass says nothing about it.",
+        "not tried a fault · a refusal by box.buy.If",
+    ),
+    term(
         &["left out"],
         "The parts of the scenario that the command ignores, such as latencies in `explore`. For \
          a preset or a component: the behaviour of the real system that is not modelled, if a run \

@@ -11,7 +11,7 @@ use crate::{
     checkers::{Citation, Finding, FindingKind, Witness},
     engine::{
         events::named::NamedEvent,
-        faults::script::{InjectionPoint, RandomDecision},
+        faults::script::{InjectionPoint, RandomDecision, TRIGGERING_SEND},
         network::Endpoint,
         sim::runner::DOWN_REASON,
     },
@@ -64,9 +64,16 @@ impl<'a> Notes<'a> {
         let mut topics = Table::new();
         let mut struck = Table::new();
         let mut rule = None;
+        let mut follows_send = false;
         for decision in &run.decisions {
+            let is_send =
+                matches!(decision, RandomDecision::Choice(_, name, _) if name == TRIGGERING_SEND);
+            let is_at_send = std::mem::replace(&mut follows_send, is_send);
             match decision {
-                RandomDecision::Strike(fault) if fault.place == InjectionPoint::Message => {
+                RandomDecision::Strike(fault)
+                    if fault.place == InjectionPoint::Message
+                        || is_at_send && fault.what.is_about_a_message() =>
+                {
                     rule = Some(fault.rule);
                 }
                 RandomDecision::Message(send, key, _) => {

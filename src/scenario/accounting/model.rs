@@ -22,9 +22,13 @@ use crate::{
             findings::{FindingKind, ModelFinding, may_be_inconclusive},
         },
         or_intended,
+        tables::DeclaredTables,
     },
-    checkers::rules::is_rule,
-    engine::sim::runner::Simulation,
+    checkers::rules::{Rules, is_rule},
+    engine::{
+        faults::{FaultAction, FaultRule, chaos::Chaos},
+        sim::runner::Simulation,
+    },
     scenario::{plan::Plan, prelude::*},
 };
 
@@ -78,7 +82,16 @@ pub(super) fn warnings(plan: &Plan) -> Vec<Diagnostic> {
     }
     warnings.extend(system.check_conditions(&plan.text));
     warnings.extend(system.check_inputs());
-    warnings.extend(plan.checkers().iter().flat_map(|checker| checker.warnings(&plan.text)));
+    let checkers = plan.checkers();
+    warnings.extend(checkers.iter().flat_map(|checker| checker.warnings(&plan.text)));
+    let jumps = |rule: &FaultRule| {
+        matches!(rule.what, FaultAction::JumpClock { .. }) && !Chaos::is_rule_id(&rule.id)
+    };
+    let length =
+        (!plan.setup.rules.iter().any(jumps)).then(|| plan.setup.end.saturating_since(Time::ZERO));
+    warnings.extend(
+        Rules::among(&checkers).flat_map(|rules| rules.vacuity_warnings(&plan.text, length)),
+    );
     warnings.dedup();
     warnings
 }
@@ -104,13 +117,18 @@ fn unknown_names(plan: &Plan, system: &Blueprint) -> Vec<Diagnostic> {
         let handlers = code.handlers.iter().map(|handler| handler.name.as_str());
         let properties = plan.checks.iter().flat_map(|check| check.properties);
         (handlers.chain(code.actions.iter().filter_map(|action| action.step)))
+            .chain(system.architecture.components.iter().map(|component| component.name))
+            .chain(system.architecture.links.iter().flat_map(|link| link.names.iter().copied()))
+            .chain(tables.iter().flat_map(DeclaredTables::names).map(Symbol::as_str))
+            .map(|name| -> &str { name })
+            .chain(plan.setup.rules.iter().map(|rule| rule.id.as_str()))
             .chain(restores.iter().map(|restore| restore.name.as_str()))
             .chain(tables.iter().map(|tables| tables.schema_name().as_str()))
             .chain(properties.map(|property| property.name).filter(|name| is_rule(name)))
     };
     let unknown = intended.iter().filter(|(name, _)| names().all(|known| known != name.as_str()));
     let warning = |&(name, span): &(Symbol, Span)| {
-        let message = format!("no handler, step, rule, schema or restore is called `{name}`");
+        let message = format!("no part of the scenario is called `{name}`");
         let help = suggest(name.as_str(), names())
             .map_or("remove it".to_owned(), |near| format!("did you mean `{near}`?"));
         Diagnostic::warning(Code::UnknownLabel, span, message).label("it has no effect").help(help)
@@ -167,7 +185,9 @@ pub(super) fn of_run(
     if results.iter().any(is_violated) || has_faults(simulation) {
         return Vec::new();
     }
-    let coverage = ModelCoverage::new(system, &plan.text, &simulation.counters().tally);
+    let tally = &simulation.counters().tally;
+    let mut coverage = ModelCoverage::new(system, &plan.text, tally);
+    coverage.risks = super::risks::of_run(plan, tally, &coverage);
     let warning = |finding: &ModelFinding<'_>| {
         let start = finding.subject.offset;
         let word = plan.text[start..].find(|letter: char| !letter.is_alphanumeric()).unwrap_or(0);

@@ -157,9 +157,22 @@ fn differences() -> impl Iterator<Item = &'static Difference> {
     storage::DIFFERENCES.iter().chain(messaging::DIFFERENCES)
 }
 
+/// Returns what a scenario's model and checks leave out.
+pub(crate) fn omissions(plan: &Plan, reached: &Situations) -> Vec<Omission> {
+    let mut all = omissions_of_model(plan, reached);
+    let has_check = |name| plan.checks.iter().any(|check| check.name == name);
+    let product = "OnePrimary";
+    if has_check(product) && !has_check("Takeover") && !has_check("Linearizable") {
+        let text = "It counts per term, so it holds while primaries of different terms both accept \
+                    writes. `Takeover` and `Linearizable` check what becomes of those writes.";
+        all.push(Omission { product, components: Vec::new(), text, line: None, near: true });
+    }
+    all
+}
+
 /// Returns what a scenario's preset, or the components of its `System`, leave out. Those that its
 /// runs came near are first.
-pub(crate) fn omissions(plan: &Plan, reached: &Situations) -> Vec<Omission> {
+fn omissions_of_model(plan: &Plan, reached: &Situations) -> Vec<Omission> {
     let scenario: &str = &plan.text;
     if let Some(preset) = super::of(scenario) {
         let product = preset.system;

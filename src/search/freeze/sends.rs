@@ -1,4 +1,4 @@
-//! Converts a fault that `EachMessage` injected into a node or link to a trigger on that send.
+//! Converts a fault that `EachMessage` injected into a node, link or connection to a trigger.
 //!
 //! ```text
 //!   decisions:  Yes(t4) sent · Yes(t4) triggers · crash of p1 · Yes(t4) triggers · pause of c

@@ -4,7 +4,7 @@
 //!   header · statistics · account ──▶ { verdict, counts, failures, bounds, gaps, left_out }
 //! ```
 
-use super::{failure_groups, reproduce_command};
+use super::{failure_groups, reproduce_command, search_command};
 use crate::{
     scenario::accounting::Account,
     search::{
@@ -62,6 +62,8 @@ pub(crate) fn accounted_json(
         "failing_share_max_by_property": Value::Object(bounds.collect()),
         "gaps": account.gaps,
         "left_out": account.left_out,
+        "not_tried": account.not_tried.entries,
+        "next_search": account.not_tried.next.map(|search| search_command(header, search)),
         "model": account.model,
         "note": bound.map(|_| "95 % upper bound; this is not a proof"),
     })

@@ -70,6 +70,7 @@ impl Editor<'_> {
             let message = "the condition of an index cannot call now() or gen_random_uuid()";
             return Err(Problem::new(range, message, "use only columns and constants"));
         }
+        self.table.index_names.push(name.clone());
         let is_modelled = key.is_plain
             && lists_columns
             && columns.iter().all(|own| self.table.columns[*own].declared.base().has_order())

@@ -16,6 +16,7 @@ use super::{
     objects::{Kind, Use},
     reader::Reader,
 };
+use crate::base::model_version::ModelVersion;
 use crate::sql::{
     Problem,
     deviations::reserved_name,
@@ -245,6 +246,19 @@ impl Reader {
         Ok(what.or((is_empty && self.is_dump).then_some("table without columns")))
     }
 
+    /// Returns whether the namespace of a table has a table, view, sequence or index of this name.
+    fn has_relation_beside(&self, table: usize, name: &str) -> bool {
+        fn prefix(path: &str) -> &str {
+            &path[..path.rfind('.').map_or(0, |dot| dot + 1)]
+        }
+        let namespace = prefix(&self.tables[table].path);
+        let is_relation =
+            |kind: &Kind| matches!(kind, Kind::Table(_) | Kind::Sequence(_) | Kind::Relation(_));
+        let neighbours = self.tables.iter().filter(|other| prefix(&other.path) == namespace);
+        self.objects.kinds(&format!("{namespace}{name}")).iter().any(is_relation)
+            || neighbours.flat_map(|other| &other.index_names).any(|known| known == name)
+    }
+
     fn create_index(&mut self, mut cursor: Cursor<'_>, is_unique: bool) -> Resolved<()> {
         cursor.eat("CONCURRENTLY");
         let may_exist = cursor.eat("IF NOT EXISTS");
@@ -261,6 +275,17 @@ impl Reader {
             let message = format!("the index `{name}` is defined twice");
             let problem = Problem::new(range_of(name.span), message, "rename one");
             return if may_exist { self.skip(cursor) } else { Err(problem) };
+        }
+        if let Some(name) = name.as_ref().filter(|_| is_unique && !self.is_dump || may_exist)
+            && self.has_relation_beside(index, &folded(name))
+        {
+            let verb = if may_exist { "skips" } else { "refuses" };
+            let message = format!("the name `{name}` is taken, so PostgreSQL {verb} this index");
+            let warning = Problem::new(range_of(name.span), message, "rename it");
+            self.warnings.extend(is_unique.then_some(warning));
+            if may_exist && ModelVersion::V4 <= self.version {
+                return self.skip(cursor);
+            }
         }
         let is_plain = cursor.eat("USING btree|USING hash") || !cursor.eat("USING");
         if !(is_plain || self.is_dump && cursor.name().is_ok()) {

@@ -132,6 +132,9 @@ pub(super) fn probes(code: &Code, model: &Model, calls: &[CallSignature]) -> Pro
     for handler in model.services.iter().flat_map(|service| &service.handlers) {
         let row = code.row_of_handler(handler.name).expect("the outline has every handler");
         probes.handlers.insert(handler.name, row);
+        let service = code.handlers[row - code.actions.len()].service.as_str();
+        let instances = (0..).zip(&model.nodes).filter(|(_, (node, _))| node.role == service);
+        probes.instances.insert(row, instances.map(|(index, _)| NodeId(index)).collect());
         if let Some(source) = handler.trigger.source() {
             let rows = probes.consumers.entry_or_default(source);
             rows.extend((!rows.contains(&row)).then_some(row));

@@ -276,7 +276,7 @@ impl<'a> Compiler<'a> {
                 *follows_commit = block.is_commit_open;
                 if (block.has_written || block.follows_write)
                     && !block.is_commit_open
-                    && !block.is_repeated
+                    && (!block.is_repeated || self.may_stop_before(place))
                 {
                     self.warn_of_dual_write(place);
                 }
@@ -382,6 +382,12 @@ impl<'a> Compiler<'a> {
         })
     }
 
+    fn may_stop_before(&self, send: Place<'_>) -> bool {
+        let code = &self.outline.code;
+        code.action_at(send.span())
+            .is_none_or(|send| super::redelivery::may_stop_before(send, code, &self.model))
+    }
+
     fn warn_of_dual_write(&mut self, place: Place<'_>) {
         let message =
             format!("a crash before this `{}` loses the event of an earlier write", place.name());
@@ -416,13 +422,20 @@ fn keeps_commit_open(action: &Action) -> bool {
 }
 
 /// Returns whether a database action that has committed cannot be refused when it runs again.
+/// `redelivery` decides that for SQL.
 fn succeeds_again(action: &Action) -> bool {
     use Action::*;
     match action {
         Transaction(actions) => actions.iter().all(succeeds_again),
+        If { then, r#else, .. } => then.iter().chain(r#else).all(succeeds_again),
         other => matches!(
             other,
-            Read(_)
+            Sql(_)
+                | Let(_)
+                | Compute(_)
+                | Emit(_)
+                | Lock(_)
+                | Read(_)
                 | Update(..)
                 | Upsert(..)
                 | Set(_)

@@ -10,6 +10,7 @@ use crate::{
     base::text::source::Span,
     blueprint::{
         actions::{self, ActionKind, Callee, Code, Handler, ListRole, RowAccess, TriggerKind},
+        events::EventKind,
         sql_text::SqlText,
         texts::{TextFlows, TextOrdering, TextTest},
     },
@@ -154,6 +155,7 @@ impl Outline {
             statement: None,
             condition: None,
             is_by_key: false,
+            exit: exit_of(action),
             reads,
             writes,
             fields_read,
@@ -334,6 +336,19 @@ fn describe(action: &Action, model: &Model) -> ActionKind {
         | Action::CacheFill(_)
         | Action::Release(_)
         | Action::Query(_) => ActionKind::Other,
+    }
+}
+
+fn exit_of(action: &Action) -> Option<EventKind> {
+    match action {
+        Action::Fail(_) => Some(EventKind::Failed),
+        Action::Refuse(_)
+        | Action::Require { .. }
+        | Action::Fence(_)
+        | Action::Add { min: Some(_), .. }
+        | Action::Add { max: Some(_), .. }
+        | Action::Append { expected_version: true, .. } => Some(EventKind::Refused),
+        _ => None,
     }
 }
 

@@ -10,7 +10,11 @@
 //!
 //! Each attempt is a TCP connection (`engine::network::tcp`), which its timeout closes.
 
-use super::{Ctx, counting::reach_at, deploy, model};
+use super::{
+    Ctx,
+    counting::{add_work, reach_at},
+    deploy, model,
+};
 use crate::{
     blocks::rpc::{self, AbandonReason, CallOutcome, Caller, CompletedCall},
     engine::{api::protocol::CircuitState, network::tcp::Connection, observe::work::Work},
@@ -120,6 +124,17 @@ impl<W: Copy> Client<W> {
         self.last_id + 1
     }
 
+    /// Returns the open calls from the one with this id on.
+    pub(super) fn calls_from(
+        &self,
+        first: u64,
+    ) -> impl Iterator<Item = (CallId, W, Route, &Request)> {
+        let open = self.open.range(CallId(first)..);
+        open.filter_map(|(id, call)| {
+            Some((*id, call.waiter, call.route, &self.caller.request(*id)?.request))
+        })
+    }
+
     /// Starts a call. Fails at once if the callee's circuit breaker is open.
     pub(super) fn call(
         &mut self,
@@ -137,6 +152,9 @@ impl<W: Copy> Client<W> {
             Pick::Leader | Pick::Standby => leader,
             Pick::Any => any_of(deploy::routable(route.nodes, ctx), topic, ctx),
         };
+        if matches!(request, Request::Call(_) | Request::Produce(_)) {
+            add_work(route.nodes.with(ctx.me()), ctx);
+        }
         let id = CallId(self.next_id());
         let request = NumberedRequest { request, attempt: 0 };
         if self
@@ -243,6 +261,7 @@ impl<W: Copy> Client<W> {
         let call = self.open.get_mut(&id)?;
         let route = call.route;
         let failed = call.node;
+        reach_at(failed, Situation::AttemptFailed, ctx);
         if reason == Reason::Timeout {
             reach_at(failed, Situation::TimedOut, ctx);
         }

@@ -51,7 +51,33 @@ pub(super) fn count_handler(
 /// Counts an event or a job for each of its handlers.
 pub(super) fn count_sent(event: &Event, ctx: &mut Ctx<'_>) {
     for row in model(ctx).probes.consumers.get(&(event.topic, event.name)).into_iter().flatten() {
-        count(*row, Observation::Sent, "", ctx);
+        count_input(*row, ctx);
+    }
+}
+
+/// Counts an event, job or webhook that is sent for the handler with this row.
+pub(super) fn count_input(row: usize, ctx: &mut Ctx<'_>) {
+    let instances = model(ctx).probes.instances[&row];
+    let now = ctx.true_time();
+    if let Some(tally) = ctx.tally() {
+        tally.count(row, Observation::Sent as u8, "");
+        tally.activity.add_input(instances, now);
+    }
+}
+
+/// Records that a handler is done with such an input.
+pub(super) fn end_input(handler: Symbol, ctx: &mut Ctx<'_>) {
+    let probes = &model(ctx).probes;
+    if let Some(tally) = ctx.tally() {
+        tally.activity.end_input(probes.instances[&probes.handlers[&handler]]);
+    }
+}
+
+/// Records work for these nodes, which a fault could interrupt.
+pub(super) fn add_work(nodes: NodeSet, ctx: &mut Ctx<'_>) {
+    let now = ctx.true_time();
+    if let Some(tally) = ctx.tally() {
+        tally.activity.add_work(nodes, now);
     }
 }
 

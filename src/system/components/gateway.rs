@@ -31,6 +31,7 @@ pub(crate) fn forward_to(op: OpId, index: Option<usize>, ctx: &mut Ctx<'_>) {
     let instances = deploy::routable(model(ctx).operation(to).nodes, ctx);
     let chosen = index.and_then(|index| instances.iter().nth(index % instances.len() as usize));
     let instance = chosen.unwrap_or_else(|| any_of(instances, op.into(), ctx));
+    super::counting::add_work(NodeSet::of(instance), ctx);
     let call = Invocation { operation: to, context, idempotency_key: None, pair: None };
     // The request of a client that has already timed out belongs to no attempt.
     let number = ctx.awaited_attempt(op).unwrap_or(u16::MAX);

@@ -17,6 +17,7 @@ mod dual_writes;
 mod events;
 mod execution_counts;
 mod holds;
+mod item_uses;
 mod jobs;
 mod leases;
 mod notes;
@@ -204,9 +205,13 @@ impl Service {
                 && let Some(task) = self.queue.pop_front()
             {
                 self.start(task, ctx);
-            } else if !self.advance_program(ctx) {
+                continue;
+            }
+            let first_call = self.client.peek_id();
+            if !self.advance_program(ctx) {
                 break;
             }
+            self.add_uses_of_program(first_call, ctx);
         }
         self.report_busy(ctx);
         self.fetch_jobs(ctx);

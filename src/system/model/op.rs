@@ -6,6 +6,7 @@
 
 use super::{control::Control, values::Shared};
 use crate::{
+    base::items::ItemUse,
     base::text::plural::plural,
     sql::{SavepointVerb, Statement, server::ClientRequest},
     system::{
@@ -138,6 +139,26 @@ impl fmt::Debug for Op {
 }
 
 impl Op {
+    /// Returns the keyed table whose row it uses, and how.
+    pub(crate) fn keyed_use(&self) -> Option<(Symbol, ItemUse)> {
+        match *self {
+            Self::Read(table)
+            | Self::Lock(table)
+            | Self::Require { table: Some(table), .. }
+            | Self::Row(table, RowOp::Get | RowOp::Expect(_)) => Some((table, ItemUse::Read)),
+            Self::Insert(table, _) | Self::Row(table, RowOp::Insert(_)) => {
+                Some((table, ItemUse::Insert))
+            }
+            Self::Update(table, _)
+            | Self::Upsert(table, _)
+            | Self::Delete(table)
+            | Self::Row(table, _)
+            | Self::Append { stream: table, .. }
+            | Self::Add { table: Some(table), .. } => Some((table, ItemUse::Write)),
+            _ => None,
+        }
+    }
+
     pub(crate) fn sets_isolation(&self) -> bool {
         matches!(self, Self::Sql(statement) if statement.sets_isolation())
     }

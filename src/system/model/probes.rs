@@ -13,6 +13,8 @@ pub(crate) struct Probes {
     pub(crate) consumers: Table<(Symbol, Symbol), Vec<usize>>,
     /// The row of each handler, by its qualified name.
     pub(crate) handlers: Table<Symbol, usize>,
+    /// The instances that run each handler, by its row.
+    pub(crate) instances: Table<usize, NodeSet>,
 }
 
 #[derive(Clone)]

@@ -232,6 +232,7 @@ fn system_fact(catalog: &Catalog, value: &CustomValue) -> Option<String> {
             with(format!("reported the success of {handler} {occasion}"), fields)
         },
         IntentUndecided { .. } => "had yet to decide on the second half of a dual write",
+        IntentShared { .. } => "announced a write that another execution can also make",
         IntentConfirmed { .. } => "decided on the second half of a dual write",
         Deferred { .. } => "delayed the delivery",
         GivenUp { .. } => "gave up on the delivery",

@@ -1,6 +1,6 @@
 //! Calls behave as over TCP: late responses are ignored, and lost packets are retransmitted.
 //!
-//! Each test runs a small system with the current models and with those of version 2, in which a
+//! Each test runs a small system with later models and with those of version 2, in which a
 //! call was a pair of datagrams.
 
 use crate::pattern::{plan, violates};
@@ -63,7 +63,11 @@ impl Case<'_> {
 
     /// Returns, for simulation model versions 2 and 3, whether seed 1 or 2 violates `self.rule`.
     fn is_violated(self) -> [bool; 2] {
-        [2, 3].map(|version| {
+        self.is_violated_in([2, 3])
+    }
+
+    fn is_violated_in(self, versions: [u32; 2]) -> [bool; 2] {
+        versions.map(|version| {
             let plan = self.plan(version);
             let mut runner = plan.runner();
             let results = [1, 2].map(|seed| runner.judge(Seed(seed)).1);
@@ -240,4 +244,31 @@ fn a_run_without_a_loss_or_a_late_response_keeps_its_hash() {
     assert_eq!(old, new);
     let [old, new] = Case { latency: "1500ms", ..case }.trace_hashes();
     assert_ne!(old, new);
+}
+
+#[test]
+fn the_loss_or_duplicate_of_a_fault_rule_repeats_a_request_from_version_4_on() {
+    for ((actions, event), label) in
+        EFFECTS.into_iter().zip(["Call", "Call", "Produce", "Produce", "Cache"])
+    {
+        let case = Case { actions, rule: &at_most_once_rule(event), ..CASE };
+        for (when, action) in [
+            (r#"Before(event: Send("Response"), peer: "app1")"#, "Lose"),
+            (r#"Before(event: Deliver("Response"), node: "app1")"#, "Lose"),
+            (&format!(r#"Before(event: Send("{label}"), node: "app1")"#), "Duplicate()"),
+        ] {
+            let sections = &faults_section(when, action);
+            assert_eq!(
+                Case { sections, ..case }.is_violated_in([3, 4]),
+                [false, true],
+                "{actions}: {sections}"
+            );
+        }
+        let sections = r#"network: (loss: "5%", duplication: "30%"),"#;
+        assert_eq!(
+            Case { sections, workload: CALLS, ..case }.is_violated_in([3, 4]),
+            [false, false],
+            "{actions}"
+        );
+    }
 }

@@ -39,3 +39,39 @@ fn arbitrary_generated_systems_never_panic_and_are_deterministic() {
         assert_eq!(reused.judge(Seed(number)).0, recorded.hash, "{text}");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn correct_generated_systems_survive_broken_connections_and_repeated_requests() {
+    let faults = r#"faults: [(id: "broken", when: EachMessage(chance: "2%"), do: Lose),
+        (id: "proxy", when: EachMessage(chance: "10%"), do: Duplicate()),"#;
+    for number in seed_range(system_count()) {
+        let [correct, arbitrary] =
+            [generator::correct_system(number), generator::arbitrary_system(number)].map(|text| {
+                plan(&format!("lossy_{number}"), &text.replacen("faults: [", faults, 1), &[])
+            });
+        check_seeds(&correct, 1);
+        arbitrary.runner().judge(Seed(number));
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn at_most_one_in_ten_correct_generated_systems_is_warned_of_a_risk() {
+    let folder = std::path::Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let warnings = |number| {
+        let text = generator::correct_system(number);
+        std::fs::write(folder.join("risks.ron"), text).expect("the folder is writable");
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        command.current_dir(folder).args(["sweep", "risks.ron", "-n", "8", "-f", "json"]);
+        let output = command.output().expect("the program starts");
+        let result: serde_json::Value =
+            serde_json::from_slice(&output.stdout).expect("it prints JSON");
+        result[0]["gaps"].to_string()
+    };
+    let parts = ["no two executions", "interrupted no work", "cannot fail", "nothing calls"];
+    let all = seed_range(20).map(warnings);
+    let warned: Vec<_> = all.filter(|gaps| parts.iter().any(|part| gaps.contains(part))).collect();
+    println!("{} of 20 are warned", warned.len());
+    assert!(warned.len() <= 2, "{warned:#?}");
+}

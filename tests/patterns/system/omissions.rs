@@ -37,16 +37,16 @@ fn a_slow_consumer_with_a_backlog_is_near_the_poll_limit_of_a_batch() {
 }
 
 #[test]
-fn a_generated_key_and_a_retransmission_are_named_when_they_hide_a_retry() {
+fn a_generated_key_is_named_when_it_hides_a_retry() {
     let system = r#"externals: {"psp": (preset: Stripe, operations: {"charge": ()})},
         services: {"app": (calls: (timeout: "1s", attempts_max: 3), handlers: [(on: Request("run"), do: [Call(to: "psp.charge")])])}"#;
-    for (action, expected) in [(r#"Delay(by: "2s")"#, [true, false]), ("Lose", [false, true])] {
+    for action in [r#"Delay(by: "2s")"#, "Lose"] {
         let fault = format!(
             r#"(id: "f", when: Before(event: Send("Response"), node: "psp1", nth: 1), do: {action})"#
         );
         let stdout = run_output("retry", system, &fault);
         let shown = ["Stripe's SDK", "TCP resends"].map(|text| stdout.contains(text));
-        assert_eq!(shown, expected, "{stdout}");
+        assert_eq!(shown, [true, false], "{stdout}");
     }
 }
 

@@ -26,6 +26,8 @@ const BUGS: [Bug; 6] = [
 
 pub(crate) struct Planted {
     pub(crate) bug: Bug,
+    /// The table that the bug concerns.
+    pub(crate) table: &'static str,
     pub(crate) correct: String,
     pub(crate) broken: String,
     /// The texts that its story must have, each with the least number of occurrences.
@@ -107,7 +109,16 @@ pub(crate) fn plant(number: u64) -> Planted {
             keyed,
         ),
     };
-    Planted { bug, correct, broken, steps, repairs, effect: effect.replace("TABLE", table), fields }
+    Planted {
+        bug,
+        table,
+        correct,
+        broken,
+        steps,
+        repairs,
+        effect: effect.replace("TABLE", table),
+        fields,
+    }
 }
 
 impl Generator {

@@ -15,9 +15,11 @@ use super::{
 use crate::{
     base::fields::Fields,
     checkers::support::wording::witness,
-    vocabulary::system::{CommitId, WriteAcknowledged, WriteAnnounced},
+    vocabulary::system::{
+        CommitId, IntentShared, WriteAcknowledged, WriteAnnounced, WriteFollowed,
+    },
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The reports that stand for a write which no surviving commit has.
 struct Unwritten<'o, T> {
@@ -36,9 +38,14 @@ impl<'o, T> Unwritten<'o, T> {
     ) -> Self {
         let mut open: BTreeSet<u64> = BTreeSet::new();
         open.extend(reports.iter().map(|(_, report)| intent(report)));
-        for write in &observed.announced_writes {
+        for (_, write) in &observed.announced_writes {
             if open.contains(&write.intent) && survivors.contains(&write.commit) {
                 open.remove(&write.intent);
+            }
+        }
+        if !open.is_empty() {
+            for intent in written_by_others(observed, survivors) {
+                open.remove(&intent);
             }
         }
         open.retain(|intent| !observed.abandoned_intents.contains(intent));
@@ -47,6 +54,22 @@ impl<'o, T> Unwritten<'o, T> {
             open.partition(|(signal, _)| timing.is_some_and(|timing| timing.is_due(signal.at)));
         Self { overdue, recent: recent.len() as u64 }
     }
+}
+
+/// Returns the intents whose idempotent write some execution has committed since their own began.
+fn written_by_others(observed: &Observed, survivors: &Survivors<'_>) -> Vec<u64> {
+    let mut first_reports = BTreeMap::new();
+    for (signal, WriteFollowed { intent, commit }) in &observed.announced_writes {
+        // A new primary reports the commits of its log again.
+        if survivors.contains(commit) {
+            first_reports.entry((*intent, commit.index)).or_insert(signal.at.as_nanos());
+        }
+    }
+    let is_written = |shared: &&IntentShared| {
+        let latest = first_reports.range((shared.write, 0)..=(shared.write, u32::MAX)).next_back();
+        latest.is_some_and(|(_, at)| shared.since <= *at)
+    };
+    observed.shared_intents.iter().filter(is_written).map(|shared| shared.intent).collect()
 }
 
 pub(super) fn writes_kept(

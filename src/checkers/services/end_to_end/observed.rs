@@ -14,8 +14,8 @@ use crate::{
     },
     vocabulary::system::{
         AwaitsRetry, CommitId, Consumed, Deferred, EventCommitted, EventIntent, Exposed, GivenUp,
-        IntentAbandoned, IntentConfirmed, IntentUndecided, Merged, RowCommitted, SagaBegan,
-        SagaFinished, Subscribed, SurvivingEntries, Unpaired, ViewDefined, ViewRow,
+        IntentAbandoned, IntentConfirmed, IntentShared, IntentUndecided, Merged, RowCommitted,
+        SagaBegan, SagaFinished, Subscribed, SurvivingEntries, Unpaired, ViewDefined, ViewRow,
         WriteAcknowledged, WriteAnnounced, WriteFollowed,
     },
 };
@@ -61,7 +61,8 @@ pub(super) struct Observed {
     pub(super) decisions: BTreeMap<u64, bool>,
     pub(super) early_successes: Vec<Reported<WriteAcknowledged>>,
     pub(super) announcements: Vec<Reported<WriteAnnounced>>,
-    pub(super) announced_writes: Vec<WriteFollowed>,
+    pub(super) announced_writes: Vec<Reported<WriteFollowed>>,
+    pub(super) shared_intents: Vec<IntentShared>,
     /// The first time at which a consumer finished with an event, by consumer and event id.
     pub(super) consumed: BTreeMap<(Symbol, u64), Time>,
     pub(super) exposed: Vec<Reported<Effect>>,
@@ -149,7 +150,9 @@ impl Observed {
         } else if let Some(announcement) = value.decode::<WriteAnnounced>() {
             self.announcements.push((signal, announcement));
         } else if let Some(write) = value.decode::<WriteFollowed>() {
-            self.announced_writes.push(write);
+            self.announced_writes.push((signal, write));
+        } else if let Some(shared) = value.decode::<IntentShared>() {
+            self.shared_intents.push(shared);
         } else if let Some(subscription) = value.decode::<Subscribed>() {
             self.subscriptions.entry(subscription.topic).or_default().insert(subscription);
         } else if let Some(Deferred { id, delay }) = value.decode() {

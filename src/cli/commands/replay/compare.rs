@@ -11,6 +11,8 @@
 
 use crate::base::order::Order as _;
 use crate::{
+    base::model_version::ModelVersion,
+    blocks::broker::EXPIRED_SUSPECTS,
     cli::support::{address::ResolvedRun, embedded},
     engine::observe::trace::ENGINE_EPOCH,
     scenario::{custom_history::without_citation_text, load::edit, plan::Runner, run::Run},
@@ -151,7 +153,7 @@ fn compare_with_recording(
         comparison.reasons = changed_verdicts(&recorded.verdicts, &results);
         comparison
     };
-    comparison.reasons.extend(likely_causes(recorded, comparison.divergence.is_some()));
+    comparison.reasons.extend(likely_causes(recorded, run, comparison.divergence.is_some()));
     comparison
 }
 
@@ -222,7 +224,7 @@ fn changed_verdicts(recorded: &[(String, String)], replayed: &[(String, String)]
 }
 
 /// Returns likely causes of a difference, and notes that also apply to identical runs.
-fn likely_causes(recorded: &RecordedRun, has_diverged: bool) -> Vec<String> {
+fn likely_causes(recorded: &RecordedRun, run: &Run, has_diverged: bool) -> Vec<String> {
     let mut reasons = Vec::new();
     if recorded.epoch != ENGINE_EPOCH {
         reasons.push(format!(
@@ -232,6 +234,17 @@ fn likely_causes(recorded: &RecordedRun, has_diverged: bool) -> Vec<String> {
     }
     if !recorded.is_intact() {
         reasons.push("the scenario in the recording was edited after it was recorded".to_owned());
+    }
+    if recorded.address().1 != run.hash
+        && recorded.model_version() < ModelVersion::V3
+        && run.counters.tally.reached().contains(&EXPIRED_SUSPECTS)
+    {
+        reasons.push(
+            "it cannot be reproduced, because it reaches a corrected bug of the simulator: with \
+             `unread: Drop`, a consumer whose events had expired during its crash got no further events; \
+             sweep the scenario again"
+                .to_owned(),
+        );
     }
     if reasons.is_empty() && has_diverged {
         reasons.push("the scenario is unchanged, so the code has changed".to_owned());

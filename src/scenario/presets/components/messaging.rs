@@ -277,11 +277,13 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     retransmission("brokers"),
 ];
 
-/// The hint for a `Lose` fault that caused no retry.
+/// The hint for a `Lose` fault that caused no retry, as only in version 3.
 const fn retransmission(section: &'static str) -> Difference {
     Difference {
         section,
-        applies: |component| !component.is_before_v3() && component.has_lose_fault(),
+        applies: |component| {
+            !component.is_before_v3() && component.is_before_v4() && component.has_lose_fault()
+        },
         near: &[Situation::Stalled],
         product: "TCP",
         text: "TCP resends what `Lose` drops; a long `Delay` provokes a retry.",

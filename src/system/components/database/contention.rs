@@ -15,18 +15,7 @@ const OVERLAP_WINDOW: Duration = Duration::from_secs(1);
 
 /// Returns the table whose row an operation reads or writes.
 fn table_of(op: &Op) -> Option<Symbol> {
-    match *op {
-        Op::Read(table)
-        | Op::Lock(table)
-        | Op::Insert(table, _)
-        | Op::Update(table, _)
-        | Op::Upsert(table, _)
-        | Op::Delete(table)
-        | Op::Row(table, _)
-        | Op::Append { stream: table, .. } => Some(table),
-        Op::Add { table, .. } | Op::Require { table, .. } => table,
-        _ => None,
-    }
+    op.keyed_use().map(|(table, _)| table)
 }
 
 impl Database {

@@ -13,14 +13,14 @@
 
 use super::{External, operation};
 use crate::{
-    blueprint::coverage::Observation,
     engine::{api::context::Delay, network::tcp::Connection},
     system::{
         components::{
             Ctx,
             client::Client,
-            counting::{count_handler, reach_at},
+            counting::{count_input, reach_at},
             director::{self, Backlog},
+            model,
         },
         model::{
             Component, Model, WebhookModel,
@@ -133,7 +133,7 @@ impl External {
         let is_stripe = self.is_stripe(ctx);
         let webhook = &self.webhooks().sent[&number];
         let (Delay::Exactly(delay) | Delay::Between(_, delay)) = webhook.schedule(number, 1, ctx);
-        count_handler(webhook.model(ctx).callee.operation, Observation::Sent, "", ctx);
+        count_input(model(ctx).probes.handlers[&webhook.model(ctx).callee.operation], ctx);
         let topic = webhook.operation;
         let name = "Webhook".into();
         let fields = webhook.context.fields.clone();

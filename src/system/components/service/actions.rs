@@ -12,15 +12,19 @@ mod requests;
 mod unwinding;
 
 use super::{
-    Origin, Service, Waiter, dual_writes::Obligations, emit, leases::schedule_renewal, notes,
+    Origin, Service, Waiter, dual_writes::Obligations, emit, item_uses::ItemUses,
+    leases::schedule_renewal, notes,
 };
 use crate::{
     base::symbol::LOG_POSITION,
     engine::{api::context::Delay, observe::work::Work},
     system::{
         components::{
-            Ctx, STEPS_PER_ACTION, counting::perform_control, database::run_local,
-            director::Parked, model,
+            Ctx, STEPS_PER_ACTION,
+            counting::{end_input, perform_control},
+            database::run_local,
+            director::Parked,
+            model,
         },
         model::{
             Handler, Instruction, InstructionKind, StatementRole,
@@ -145,6 +149,7 @@ enum Flow {
 
 impl Service {
     pub(super) fn start(&mut self, mut task: Task, ctx: &mut Ctx<'_>) {
+        task.obligations.started_at = ctx.true_time();
         if task.phase == Phase::Actions {
             forget_reason(&mut task.context, ctx);
             let name = self.model(ctx).handlers[task.handler].name;
@@ -245,6 +250,9 @@ impl Service {
         };
         assert!(task.session.is_none(), "a handler leaves no transaction open");
         ctx.step_at(handler.end_step);
+        if let Some(uses) = ItemUses::of(id, ctx) {
+            uses.end();
+        }
         if ctx.is_scheduled() {
             Self::note_end(id, ctx);
         }
@@ -296,6 +304,7 @@ impl Service {
         };
         if let Some(consumed) = consumed.filter(|_| !has_failed && !is_dropped) {
             ctx.emit_facts(None, |facts| facts.emit_custom(&consumed));
+            end_input(handler, ctx);
         }
         match origin {
             Origin::Request(to) | Origin::Webhook(to, _) => to.send(response, ctx),
@@ -359,6 +368,9 @@ impl Service {
             }
             _ => {
                 let (route, request) = self.request(task, instruction, ctx);
+                if let Some(uses) = ItemUses::of(id, ctx) {
+                    uses.add_request(route, &request);
+                }
                 let model = model(ctx);
                 let call = self.client.peek_id();
                 ctx.note(|| {

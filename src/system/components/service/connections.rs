@@ -10,7 +10,7 @@
 
 mod pool;
 
-use super::{Service, actions::Task, notes};
+use super::{Service, actions::Task, item_uses::ItemUses, notes};
 use crate::{
     engine::{network::tcp::retransmission_delay, observe::work::Work},
     system::{
@@ -233,6 +233,9 @@ impl Service {
         let system = model(ctx);
         if is_noted(&statement) {
             ctx.note(|| notes::statement(&statement, sent, system));
+            if let Some(uses) = ItemUses::of(task_id, ctx) {
+                uses.add_statement(&statement, database);
+            }
         }
         let is_repeatable = is_first && (sent.is_repeatable || sent.ending() == Ending::None);
         let service = &system.services[self.index];

@@ -11,6 +11,7 @@
 //! again before each action while a branch is undecided. None of this affects the run.
 
 mod failures;
+mod idempotent;
 
 use super::actions::{Phase, Task};
 use crate::{
@@ -74,6 +75,7 @@ struct Debt {
 pub(super) struct Obligations {
     /// The intent of the handler's input.
     input: u64,
+    pub(super) started_at: Time,
     promises: Vec<Promise>,
     debt: Option<Box<Debt>>,
     /// The write that a success would lack, if it were reported now.
@@ -318,6 +320,9 @@ impl Task {
                 let kind = if is_paired { PromiseKind::PairedEvent } else { PromiseKind::Event };
                 let is_certain = is_paired || write.is_some_and(|write| write.is_certain);
                 self.promise(kind, intent, is_certain, ctx);
+                if let Some(write) = write {
+                    self.share_intent(intent, list, write.index, ctx);
+                }
                 announces = Some(intent);
                 if !is_owed {
                     event.context.intent = repeated;
@@ -399,6 +404,7 @@ impl Task {
         if list[..self.next].iter().any(is_send) && !self.obligations.has_undone_promise {
             let unique = self.unique_write(list, self.next, model).map(|key| id_of(&key));
             announced.extend(unique.filter(|intent| !announced.contains(intent)));
+            announced.extend(self.idempotent_write(list, self.next, model));
         }
         let depends_on_result = may_owe_sends(list, self.next) || may_refuse_sends(list, self.next);
         let site = depends_on_result.then(|| WriteSite {

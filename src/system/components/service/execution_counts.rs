@@ -12,7 +12,7 @@ use crate::{
     system::{
         components::{
             Ctx,
-            counting::{count, count_handler, reach},
+            counting::{add_work, count, count_handler, reach},
             model,
         },
         model::{
@@ -31,6 +31,7 @@ const REASON_BYTES_MAX: usize = 32;
 impl Service {
     pub(super) fn count_start(&self, handler: Symbol, ctx: &mut Ctx<'_>) {
         count_handler(handler, Observation::Started, "", ctx);
+        add_work(NodeSet::of(ctx.me()), ctx);
         if !self.tasks.is_empty() || ctx.is_other_node_busy() {
             count_handler(handler, Observation::Overlapped, "", ctx);
             self.reach_at_database(Situation::Overlapped, ctx);
@@ -46,11 +47,14 @@ impl Service {
     /// Tells the other instances' counts whether this one has a running execution.
     pub(super) fn report_busy(&self, ctx: &mut Ctx<'_>) {
         let me = ctx.me();
-        match ctx.tally() {
-            Some(tally) if self.tasks.is_empty() => tally.busy.remove(me),
-            Some(tally) => tally.busy.insert(me),
-            None => {}
+        let now = ctx.true_time();
+        let Some(tally) = ctx.tally() else { return };
+        if self.tasks.is_empty() {
+            tally.busy.remove(me);
+        } else {
+            tally.busy.insert(me);
         }
+        tally.activity.set_busy(me, !self.tasks.is_empty() || !self.sagas.is_empty(), now);
     }
 
     /// Counts the wait of a keyed action for a lock.
@@ -148,7 +152,7 @@ impl Task {
             count(probe.row, Observation::Ran, "", ctx);
         }
         let Some(after) = after else { return };
-        if probe.is_keyed {
+        if probe.is_keyed || matches!(instruction.kind, InstructionKind::CacheGet { .. }) {
             count(probe.row, Observation::Matched, "", ctx);
         }
         for &field in &probe.replaces {

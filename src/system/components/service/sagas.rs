@@ -21,7 +21,7 @@ use crate::{
         observe::work::{Input, Work},
     },
     system::{
-        components::{Ctx, model},
+        components::{Ctx, counting::reach, model},
         mechanisms::saga_plan::{CallStatus, Next, SagaCall},
         model::{
             SagaModel,
@@ -195,6 +195,13 @@ impl Service {
             Next::Completed => (&model.done, Some(true)),
             Next::Compensated => (&model.undone, Some(false)),
         };
+        if let Some(is_completed) = is_completed {
+            reach(
+                model.name,
+                if is_completed { Situation::Completed } else { Situation::Compensated },
+                ctx,
+            );
+        }
         let kind = TransactionKind::Saga(Box::new(SagaUpdate { saga: row.clone(), is_completed }));
         let request = Request::Transaction(Transaction {
             ops: ops.clone(),
