@@ -477,7 +477,10 @@ fn run_and_sweep_list_the_differences_from_products_that_they_came_near() {
     crashed.assert_run_and_sweep_report(0, &["an invalidated entry can return"]);
     for command in ["run s.ron", "sweep s.ron -n 2"] {
         let screen = crashed.call(0, command).0;
-        let lines: Vec<_> = screen.lines().filter(|line| line.contains("line ")).collect();
+        let lines: Vec<_> = screen
+            .lines()
+            .filter(|line| line.contains("line ") && !line.starts_with("warning"))
+            .collect();
         let expected = "left out  line 7  redis: Redis restarts from a snapshot, so an invalidated entry can return.";
         assert_eq!(lines, [expected], "{screen}");
     }

@@ -222,7 +222,7 @@ fn a_recording_that_reaches_the_corrected_stall_of_a_consumer_says_why_it_differ
             checks: [], run: (for: "4s"))"#
         );
         folder.write("s.ron", &text);
-        folder.call(0, &["run", "s.ron", "--record", "s.run"]);
+        folder.call(0, &["run", "s.ron@2", "--record", "s.run"]);
 
         // A release that had the bug has recorded another hash.
         let mut recording = read_json(&folder.0.join("s.run"));

@@ -177,7 +177,7 @@ impl Risks {
             ),
             RiskKind::SharedKey => (
                 format!(
-                    "{name} could not fail: no two executions that cause its events had the same {detail}"
+                    "{name} saw no repetition: no two executions that cause its events had the same {detail}"
                 ),
                 "choose a `per` that requests share, repeat its values, provoke a retry",
             ),

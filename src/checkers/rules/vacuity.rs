@@ -168,21 +168,13 @@ impl Review<'_> {
         let mut pieces = conditions
             .map(|it| (&it.text, it.span))
             .chain(self.rule.query.iter().map(|it| (&it.text, it.span)));
-        let (interval, span) = match self.rule.kind {
-            Kind::LeadsTo { within: Some(within), .. } if length <= within => {
-                (within, self.rule.selectors[0].span)
-            }
-            _ => pieces
-                .find_map(|(sql, span)| {
-                    Some((intervals(sql).into_iter().find(|it| length <= *it)?, span))
-                })
-                .filter(|(interval, _)| {
-                    !self.may_have_times_apart(
-                        text,
-                        Duration::from_nanos(interval.as_nanos() - length.as_nanos()),
-                    )
-                })?,
-        };
+        let (interval, span) = pieces.find_map(|(sql, span)| {
+            Some((intervals(sql).into_iter().find(|it| length <= *it)?, span))
+        })?;
+        let excess = Duration::from_nanos(interval.as_nanos() - length.as_nanos());
+        if self.may_have_times_apart(text, excess) {
+            return None;
+        }
         let message =
             format!("has an interval of {interval}, which never passes in a run of {length}");
         Some((span, message, "shorten it, lengthen `run.for`"))

@@ -4,7 +4,7 @@
 //!   header · statistics · account ──▶ { verdict, counts, failures, bounds, gaps, left_out }
 //! ```
 
-use super::{failure_groups, reproduce_command, search_command};
+use super::{failure_groups, next::search_command, reproduce_command};
 use crate::{
     scenario::accounting::Account,
     search::{

@@ -268,7 +268,7 @@ fn another_execution_can_make_an_idempotent_write_unless_it_has_done_so_before()
                 services: {{"shop": (instances: 16, database: "db", handlers: [
                     (on: Request("run"), do: [Enqueue(queue: "jobs", job: "Mail"), Sql("UPDATE t SET {write}")])]),
                     "mailer": (handlers: [(on: Job("jobs", "Mail"), do: [])])}}),
-                workload: Requests([(at: "100ms", ask: Call(to: "shop.run")), (at: "{other_at}", ask: Call(to: "shop.run"))]),
+                workload: Requests([(at: "100ms", ask: Call(to: "shop.run", fields: {{}})), (at: "{other_at}", ask: Call(to: "shop.run", fields: {{}}))]),
                 faults: [{}], checks: [EndToEnd], run: (for: "8s", quiet_tail: "5s"))"#,
             crash_before("Sql", nth)
         );

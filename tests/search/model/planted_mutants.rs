@@ -1,4 +1,4 @@
-//! Makes a test of a generated bug toothless, and counts the sweeps that then point at the mistake.
+//! Weakens the test of a generated bug, and counts the sweeps that then point at the mistake.
 //!
 //! ```text
 //!   the workload never collides · the fault misses or is gone · the rule cannot fail
@@ -6,7 +6,7 @@
 //!
 //! Only a warning or a `not tried` entry about the mutated part counts, since unrelated work has its own.
 
-use super::{gaps, sweep};
+use super::{gaps, is_about_a_risk, sweep};
 use crate::{
     amount::{amount, rng_seed},
     parallel::map_in_parallel,
@@ -112,26 +112,13 @@ fn four_in_five_mistakes_that_hide_a_planted_bug_are_pointed_at() {
     assert!(all.len() >= 40 && 5 * missed.len() <= all.len());
 }
 
-fn assert_few_are_warned(scenarios: &[String]) {
-    let parts = ["no two executions", "interrupted no work", "rules."];
-    let mut warned =
-        map_in_parallel(scenarios, |text| gaps(&sweep(text, SEEDS), "warning").concat());
-    warned.retain(|warnings| parts.iter().any(|part| warnings.contains(part)));
-    println!("{} of {} are warned: {warned:#?}", warned.len(), scenarios.len());
-    assert!(scenarios.len() >= 20 && 10 * warned.len() <= scenarios.len());
-}
-
 #[test]
 #[ignore = "slow"]
 fn at_most_one_in_ten_correct_systems_is_warned_of_a_risk() {
-    let generated: Vec<String> =
-        system_numbers().into_iter().map(|number| plant(number).correct).collect();
-    assert_few_are_warned(&generated);
-
-    let files =
-        std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/system")).unwrap();
-    let mut shipped: Vec<String> =
-        files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
-    shipped.retain(|text| !text.contains("expect: Violates"));
-    assert_few_are_warned(&shipped);
+    let numbers = system_numbers();
+    let mut warned = map_in_parallel(&numbers, |number| {
+        gaps(&sweep(&plant(*number).correct, SEEDS), "warning").concat()
+    });
+    warned.retain(|warnings| is_about_a_risk(warnings));
+    assert!(10 * warned.len() <= numbers.len(), "{warned:#?}");
 }

@@ -128,7 +128,7 @@ fn a_key_that_no_two_executions_share_gets_a_warning() {
         let [wrong, right] =
             ["request", "seat"].map(|per| format!(r#"AtMostOnce(event: "{event}", per: "{per}")"#));
         let case = Case { actions: &locked, rule: &wrong, ..CASE };
-        case.assert_warns("rules.it could not fail", "rules.it", Case { rule: &right, ..case });
+        case.assert_warns("rules.it saw no repetition", "rules.it", Case { rule: &right, ..case });
     }
 }
 
@@ -157,12 +157,6 @@ fn check_warns_of_a_rule_that_cannot_fail() {
             "contradict each other",
         ),
         (old, "hour", "second", "never passes in a run of 4s"),
-        (
-            r#"LeadsTo(after: "tickets.inserted", any_of: "bank.charge", within: "1#")"#,
-            "h",
-            "s",
-            "never passes",
-        ),
         (r#"Never(event: "bank.#")"#, "refund", "charge", "which nothing calls"),
         (r#"Never(event: "printer.Print.#")"#, "failed", "refused", "only refused"),
     ] {

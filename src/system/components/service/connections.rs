@@ -10,7 +10,12 @@
 
 mod pool;
 
-use super::{Service, actions::Task, item_uses::ItemUses, notes};
+use super::{
+    Service,
+    actions::Task,
+    item_uses::ItemUses,
+    notes::{self, is_noted},
+};
 use crate::{
     engine::{network::tcp::retransmission_delay, observe::work::Work},
     system::{
@@ -179,12 +184,6 @@ impl Connections {
         statement.number += 1;
         self.send(id, false, timeout, ctx);
     }
-}
-
-/// Returns whether a statement is a step of its task's story.
-fn is_noted(statement: &Statement) -> bool {
-    statement.task != NO_TASK
-        && statement.wire().is_none_or(|request| !request.content.is_bookkeeping())
 }
 
 fn connect(database: usize, ctx: &mut Ctx<'_>) {

@@ -9,7 +9,7 @@
 
 mod footprint;
 
-use super::{Origin, actions::Task};
+use super::{Origin, actions::Task, connections::NO_TASK};
 use crate::{
     base::{
         fields::Fields,
@@ -214,6 +214,12 @@ pub(super) fn saga_call(callee: Callee, is_undo: bool, call: &Invocation, model:
 
 pub(super) fn compute(fields: &Fields) -> Action {
     Action::new(ActionEffect::Compute, "computed".to_owned(), None, fields)
+}
+
+/// Returns whether a statement is a step of its task's story.
+pub(super) fn is_noted(statement: &Statement) -> bool {
+    statement.task != NO_TASK
+        && statement.wire().is_none_or(|request| !request.content.is_bookkeeping())
 }
 
 pub(super) fn statement(statement: &Statement, sent: &StatementModel, model: &Model) -> Work {

@@ -1,0 +1,74 @@
+//! Suggests the command to run after a sweep.
+//!
+//! ```text
+//!   a failure or an unknown verdict ──▶ run     undecided ──▶ explain     a pass ──▶ race or aimed chaos
+//! ```
+
+use super::{
+    SummaryWriter, override_flag, program_flags, reproduce_command, shell_quote, shell_quote_path,
+};
+use crate::{
+    scenario::{
+        accounting::{Account, Gap, GapKind, NextSearch, Severity},
+        chaos,
+    },
+    search::{
+        sweep::SweepHeader,
+        verdict::{SweepVerdict, illustrating_seed, verdict},
+    },
+};
+
+/// Returns the command that searches the scenario of a sweep in another way.
+pub(super) fn search_command(header: &SweepHeader, search: NextSearch) -> String {
+    let scenario = shell_quote_path(&header.scenario);
+    let mut command = match search {
+        NextSearch::Race => format!("splitbrain race {scenario}"),
+        NextSearch::AimedChaos => format!("splitbrain sweep {scenario} {}", chaos::AIMED_FLAG),
+    };
+    let is_about_chaos = |path: &str| chaos::is_flag(path) || path.starts_with("chaos.");
+    let sets =
+        header.sets.iter().chain(&header.variation).filter(|(path, _)| !is_about_chaos(path));
+    command.extend(sets.map(|set| override_flag("--set", set)));
+    command + &program_flags()
+}
+
+impl SummaryWriter<'_> {
+    /// Writes the suggested next command, unwrapped so that it can be copied.
+    pub(super) fn next_command(&mut self, account: &Account) {
+        let unknown = account.gaps.iter().filter(|gap| gap.severity == Severity::Inconclusive);
+        let first = self.header.seeds.block(0).next().map(|seed| seed.0);
+        let seed_of = |gap: &Gap| if gap.kind == GapKind::Model { first } else { gap.seed };
+        let unknown = || unknown.filter_map(seed_of).min();
+        let command = match illustrating_seed(self.header, &self.result.tally).or_else(unknown) {
+            Some(seed) => reproduce_command(self.header, seed),
+            None if matches!(verdict(self.header, self.result), SweepVerdict::Undecided(_)) => {
+                self.undecided()
+            }
+            None => match account.not_tried.next {
+                Some(search) => search_command(self.header, search),
+                None => return,
+            },
+        };
+        self.line("next", &command);
+    }
+
+    /// Writes advice for an inconclusive sweep, and returns the command to suggest.
+    fn undecided(&mut self) -> String {
+        let verdict = verdict(self.header, self.result);
+        let undercovered =
+            verdict.too_seldom().filter(|name| self.header.properties.iter().any(|p| p == name));
+        let Some(property) = undercovered else {
+            return format!("splitbrain sweep {}", shell_quote(&self.header.scenario))
+                + &program_flags();
+        };
+        let mut text =
+            "run more seeds with `-n`, or change the scenario to exercise this property; \
+             the next command says what exercises it"
+                .to_owned();
+        if property.starts_with("end_to_end.") {
+            text += ". If the design cannot exercise it, list the others in `EndToEnd(only: […])`";
+        }
+        self.paragraph("undecided", "", &text);
+        format!("splitbrain explain {property}")
+    }
+}
