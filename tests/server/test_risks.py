@@ -27,7 +27,7 @@ async def work(ctx):
     await ctx.cache("redis").get(k)
     await ctx.fetch("SELECT id FROM t WHERE n = $1", k)
     await ctx.execute("INSERT INTO t (n) VALUES ($1)", k)
-    await ctx.cache("redis").fill(k, n=1)
+    await ctx.cache("redis").fill(k)
 main()
 """
 

@@ -258,7 +258,7 @@ fn another_execution_can_make_an_idempotent_write_unless_it_has_done_so_before()
     for (write, other_at, nth, expected) in [
         ("n = 1", "100ms", 1, ""),
         ("n = 1", "1s", 1, ""),
-        ("n = 1", "10ms", 2, "no_orphans"),
+        ("n = 1", "1s", 2, "no_orphans"),
         ("n = $request", "1s", 1, "no_orphans"),
         ("n = n + 1", "1s", 1, "no_orphans"),
     ] {
