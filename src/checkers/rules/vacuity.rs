@@ -10,7 +10,7 @@
 use super::{
     Rules,
     commits::WatchedTable,
-    model::{Kind, Rule},
+    model::{Kind, Rule, Selector},
     query::Source,
 };
 use crate::{
@@ -202,23 +202,21 @@ impl Review<'_> {
 
     fn uncalled_operation(&self) -> Option<Doubt> {
         let architecture = &self.system.architecture;
-        self.rule.selectors.iter().find_map(|selector| {
-            let (owner, EventKind::Other) = self.catalog.event_kind(selector.name.into()) else {
-                return None;
-            };
-            architecture
-                .components
-                .iter()
-                .find(|it| it.kind == ComponentKind::External && it.name == owner)?;
-            let occurs = self.system.user_events.contains(&selector.name.into())
-                || architecture.links.iter().any(|link| link.names.contains(&selector.name));
-            (!occurs).then(|| {
-                (
-                    selector.span,
-                    format!("names {}, which nothing calls", selector.name),
-                    "call it, as in the `undo` of a saga's step",
-                )
-            })
-        })
+        let is_uncalled = |selector: &&Selector| {
+            let (owner, kind) = self.catalog.event_kind(selector.name.into());
+            let mut components = architecture.components.iter();
+            kind == EventKind::Other
+                && components.any(|it| it.kind == ComponentKind::External && it.name == owner)
+                && !self.system.user_events.contains(&selector.name.into())
+                && !architecture.links.iter().any(|link| link.names.contains(&selector.name))
+        };
+        let uncalled: Vec<&Selector> = self.rule.selectors.iter().filter(is_uncalled).collect();
+
+        // Without any event, the other kinds are already reported as not exercised.
+        let can_pass = uncalled.len() < self.rule.selectors.len()
+            || matches!(self.rule.kind, Kind::Never { .. } | Kind::Finally { .. });
+        let selector = uncalled.first().filter(|_| can_pass)?;
+        let message = format!("names {}, which nothing calls", selector.name);
+        Some((selector.span, message, "call it, as in the `undo` of a saga's step"))
     }
 }

@@ -113,6 +113,10 @@ fn a_random_query_with_a_contradiction_has_no_rows() {
     let mut refuted = 0;
     for _ in 0..1500 {
         let text = generator.expand("<query>");
+        // The parser limits the nesting.
+        if text.matches('(').count() > 6 {
+            continue;
+        }
         let (query, Some(found)) = prove(&text) else { continue };
         refuted += 1;
         for _ in 0..30 {
