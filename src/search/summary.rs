@@ -5,7 +5,7 @@
 //!   the story of one failing seed
 //!   checks     property   held, violated, exercised
 //!   failures   fingerprint   count with interval; below it, the smallest seed and its witness
-//!   faults · repeated · expected · bound · unknown · warning · left out
+//!   faults · repeated · expected · bound · unknown · warning · left out · not tried
 //!   next       the command that reproduces the first failure named under `expected`
 //! ```
 //!
@@ -14,6 +14,7 @@
 
 mod json;
 mod model;
+mod next;
 
 pub(crate) use json::accounted_json;
 pub use json::to_json;
@@ -24,7 +25,7 @@ use super::{
     sweep::{SweepResult, SweepStopReason},
     sweep_account::{self, Bound},
     sweep_stats::{FailureSummary, PropertyStats, RuleStats},
-    verdict::{SweepVerdict, illustrating_seed, verdict},
+    verdict::verdict,
 };
 use crate::{
     base::{
@@ -34,6 +35,7 @@ use crate::{
     engine::faults::{chaos::Chaos, fault_name},
     scenario::{
         accounting::{Account, Gap, GapKind, Severity},
+        chaos,
         plan::NO_CHECKS_TEXT,
     },
     search::prelude::*,
@@ -52,6 +54,9 @@ const TEXT_WIDTH: usize = 90;
 
 /// The maximum number of failure groups shown.
 const GROUPS_MAX: usize = 8;
+
+/// The number of names in an entry of `not tried`, without `--verbose`.
+const UNTRIED_NAMES_MAX: usize = 2;
 
 std::thread_local! {
     static PROGRAM_FLAGS: RefCell<String> = const { RefCell::new(String::new()) };
@@ -104,7 +109,7 @@ pub(crate) fn render_accounted(
     if let Some(model) = &account.model {
         writer.model(model, matches!(detail, Detail::Verbose(_)));
     }
-    writer.faults();
+    writer.faults(account);
     if !is_brief {
         writer.determinism();
     }
@@ -130,7 +135,7 @@ pub fn run_command(scenario: &str, seed: u64, sets: &[(String, String)]) -> Stri
 pub(crate) fn override_flag(flag: &str, (path, value): &(String, String)) -> String {
     match crate::scenario::rules_file::file_of(path) {
         Some(file) => format!(" --rules {}", shell_quote_path(file)),
-        None if crate::scenario::chaos::is_flag(path) => format!(" {path}"),
+        None if chaos::is_flag(path) => format!(" {path}"),
         None => format!(" {flag} {}", shell_quote(&format!("{path}={value}"))),
     }
 }
@@ -314,7 +319,7 @@ impl SummaryWriter<'_> {
         format!("in {failed} of {seeds} (95 % CI {low} to {high})")
     }
 
-    fn faults(&mut self) {
+    fn faults(&mut self, account: &Account) {
         let rules = &self.result.tally.rules;
         let counts_of = |id: &String| rules.get(id).copied().unwrap_or_default();
         let idle = self.header.rules.iter().filter(|(id, _)| counts_of(id).effects == 0);
@@ -336,7 +341,10 @@ impl SummaryWriter<'_> {
         let seeds = self.result.tally.seeds.max(1);
         let rates: Vec<String> = rates
             .map(|(id, _)| {
-                format!("`{id}` {}", percent(counts_of(id).effective as f64 / seeds as f64))
+                let is_idle =
+                    account.model.as_ref().is_some_and(|model| model.risks.is_idle_fault(id));
+                let share = percent(counts_of(id).effective as f64 / seeds as f64);
+                format!("`{id}` {share}{}", if is_idle { ", but no work" } else { "" })
             })
             .collect();
         if !rates.is_empty() && !self.is_brief {
@@ -434,42 +442,11 @@ impl SummaryWriter<'_> {
                 false => self.paragraph(label, "", &text),
             }
         }
-    }
-
-    /// Writes the suggested next command, unwrapped so that it can be copied.
-    fn next_command(&mut self, account: &Account) {
-        let unknown = account.gaps.iter().filter(|gap| gap.severity == Severity::Inconclusive);
-        let first = self.header.seeds.block(0).next().map(|seed| seed.0);
-        let seed_of = |gap: &Gap| if gap.kind == GapKind::Model { first } else { gap.seed };
-        let unknown = || unknown.filter_map(seed_of).min();
-        let command = match illustrating_seed(self.header, &self.result.tally).or_else(unknown) {
-            Some(seed) => reproduce_command(self.header, seed),
-            None if matches!(verdict(self.header, self.result), SweepVerdict::Undecided(_)) => {
-                self.undecided()
-            }
-            None => return,
-        };
-        self.line("next", &command);
-    }
-
-    /// Writes advice for an inconclusive sweep, and returns the command to suggest.
-    fn undecided(&mut self) -> String {
-        let verdict = verdict(self.header, self.result);
-        let undercovered =
-            verdict.too_seldom().filter(|name| self.header.properties.iter().any(|p| p == name));
-        let Some(property) = undercovered else {
-            return format!("splitbrain sweep {}", shell_quote(&self.header.scenario))
-                + &program_flags();
-        };
-        let mut text =
-            "run more seeds with `-n`, or change the scenario to exercise this property; \
-             the next command says what exercises it"
-                .to_owned();
-        if property.starts_with("end_to_end.") {
-            text += ". If the design cannot exercise it, list the others in `EndToEnd(only: […])`";
+        let not_tried =
+            account.not_tried.describe(if is_verbose { usize::MAX } else { UNTRIED_NAMES_MAX });
+        if !not_tried.is_empty() {
+            self.list("not tried", "", &not_tried);
         }
-        self.paragraph("undecided", "", &text);
-        format!("splitbrain explain {property}")
     }
 }
 

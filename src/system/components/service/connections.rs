@@ -10,7 +10,12 @@
 
 mod pool;
 
-use super::{Service, actions::Task, notes};
+use super::{
+    Service,
+    actions::Task,
+    item_uses::ItemUses,
+    notes::{self, is_noted},
+};
 use crate::{
     engine::{network::tcp::retransmission_delay, observe::work::Work},
     system::{
@@ -181,12 +186,6 @@ impl Connections {
     }
 }
 
-/// Returns whether a statement is a step of its task's story.
-fn is_noted(statement: &Statement) -> bool {
-    statement.task != NO_TASK
-        && statement.wire().is_none_or(|request| !request.content.is_bookkeeping())
-}
-
 fn connect(database: usize, ctx: &mut Ctx<'_>) {
     ctx.broadcast(model(ctx).databases[database].group.members, &Message::Connect);
 }
@@ -233,6 +232,9 @@ impl Service {
         let system = model(ctx);
         if is_noted(&statement) {
             ctx.note(|| notes::statement(&statement, sent, system));
+            if let Some(uses) = ItemUses::of(task_id, ctx) {
+                uses.add_statement(&statement, database);
+            }
         }
         let is_repeatable = is_first && (sent.is_repeatable || sent.ending() == Ending::None);
         let service = &system.services[self.index];
