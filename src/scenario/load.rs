@@ -750,7 +750,7 @@ fn service(
 
 /// Returns the error for a scenario without a workload, unless it has a handler that starts by itself.
 fn missing_workload(text: &str, root: &SyntaxNode) -> Option<Diagnostic> {
-    let mut nodes = vec![root];
+    let mut nodes = vec![root.field(text, "protocol")?];
     while let Some(node) = nodes.pop() {
         let trigger = node.field(text, "on").and_then(|trigger| trigger.name(text));
         if matches!(trigger, Some("Boot" | "Timer")) {

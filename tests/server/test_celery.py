@@ -100,4 +100,4 @@ def test_a_task_gets_what_a_worker_would_give_it(splitbrain, name):
     ],
 )
 def test_what_is_not_simulated_is_named(splitbrain, work, top, phrase):
-    assert phrase in run(splitbrain, work, "time.sleep(2)", "None", top, code=1)
+    assert phrase in run(splitbrain, work, "time.sleep(2)", "None", top, code=None)

@@ -124,17 +124,6 @@ impl<W: Copy> Client<W> {
         self.last_id + 1
     }
 
-    /// Returns the open calls from the one with this id on.
-    pub(super) fn calls_from(
-        &self,
-        first: u64,
-    ) -> impl Iterator<Item = (CallId, W, Route, &Request)> {
-        let open = self.open.range(CallId(first)..);
-        open.filter_map(|(id, call)| {
-            Some((*id, call.waiter, call.route, &self.caller.request(*id)?.request))
-        })
-    }
-
     /// Starts a call. Fails at once if the callee's circuit breaker is open.
     pub(super) fn call(
         &mut self,

@@ -205,13 +205,9 @@ impl Service {
                 && let Some(task) = self.queue.pop_front()
             {
                 self.start(task, ctx);
-                continue;
-            }
-            let first_call = self.client.peek_id();
-            if !self.advance_program(ctx) {
+            } else if !self.advance_program(ctx) {
                 break;
             }
-            self.add_uses_of_program(first_call, ctx);
         }
         self.report_busy(ctx);
         self.fetch_jobs(ctx);

@@ -6,10 +6,13 @@
 //!
 //! A use counts when it is sent, so one that waits for a lock overlaps the lock's holder.
 
-use super::{Service, Waiter};
 use crate::{
     base::items::{ItemUse, Items},
-    engine::observe::contention::{Contention, ExecutionId},
+    blueprint::architecture::REDIS_KEY,
+    engine::observe::{
+        contention::{Contention, ExecutionId},
+        work::Selection,
+    },
     sql::{Schema, written_selection},
     system::{
         components::{Ctx, model},
@@ -18,7 +21,6 @@ use crate::{
             messages::{Request, session::Statement, stores::CacheCommand},
             op::Op,
             route::Route,
-            values::topic_of,
         },
         prelude::*,
     },
@@ -50,6 +52,14 @@ impl<'a> ItemUses<'a> {
     pub(super) fn add_statement(mut self, statement: &Statement, database: usize) {
         let schema = self.model.schemas[database].as_deref();
         self.add_ops(&statement.ops, &statement.context.fields, schema, |_| true);
+    }
+
+    pub(super) fn add_redis_keys(mut self, reads: &[Selection], writes: &[Selection]) {
+        for read in reads {
+            let is_written = writes.iter().any(|write| write.fixed == read.fixed);
+            let kind = if is_written { ItemUse::Write } else { ItemUse::Read };
+            self.add_key(read.store, kind, REDIS_KEY.into(), &read.fixed);
+        }
     }
 
     pub(super) fn add_request(mut self, route: Route, request: &Request) {
@@ -131,34 +141,6 @@ impl<'a> ItemUses<'a> {
                         self.contention.add_use(execution, table, kind, &items);
                     }
                 }
-            }
-        }
-    }
-}
-
-impl Service {
-    /// Adds the requests that the program has sent, from the call with the id `first` on.
-    pub(super) fn add_uses_of_program(&self, first: u64, ctx: &mut Ctx<'_>) {
-        for (call, waiter, route, request) in self.client.calls_from(first) {
-            let fields = match (waiter, request) {
-                (Waiter::Program(_), Request::Transaction(it)) => &it.context.fields,
-                (Waiter::Program(_), Request::Call(it)) => &it.context.fields,
-                (Waiter::Program(_), Request::Cache(it)) => &it.fields,
-                (Waiter::Program(_), Request::Lease(it)) => &it.fields,
-                _ => continue,
-            };
-            // A call whose task is in doubt counts as an execution of its own, which hides no overlap.
-            let mut senders = self
-                .tasks
-                .iter()
-                .filter(|(_, task)| topic_of(&task.context.fields) == topic_of(fields));
-            let task = if let (Some((task, _)), None) = (senders.next(), senders.next()) {
-                *task
-            } else {
-                call.0
-            };
-            if let Some(uses) = ItemUses::of(task, ctx) {
-                uses.add_request(route, request);
             }
         }
     }

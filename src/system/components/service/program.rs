@@ -19,7 +19,10 @@ mod sockets;
 mod sql;
 mod values;
 
-use super::{Origin, Service, Waiter, actions::Task, emit, leases::schedule_renewal, notes};
+use super::{
+    Origin, Service, Waiter, actions::Task, emit, item_uses::ItemUses, leases::schedule_renewal,
+    notes,
+};
 use crate::{
     base::run_limit::with_text_steps,
     blocks::program::{
@@ -340,6 +343,9 @@ impl Service {
         let call = self.client.peek_id();
         let action = || notes::request(None, (route, &request), fields, decoder.model);
         ctx.note(|| Work::Began { task, slot: slot_of(id), call, action: action() });
+        if let Some(uses) = ItemUses::of(task, ctx) {
+            uses.add_request(route, &request);
+        }
         let topic = topic_of(fields);
         if let Err(reason) = self.client.call(Waiter::Program(id), route, request, topic, ctx) {
             self.on_program_response(id, &Response::Failed(reason), ctx);

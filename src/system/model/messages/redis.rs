@@ -86,7 +86,7 @@ impl fmt::Debug for Packet<Output> {
 #[cfg(test)]
 mod tests {
     use super::Stream;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     #[test]
     fn lost_late_and_repeated_packets_deliver_each_item_once_and_in_order() {

@@ -21,7 +21,10 @@ use crate::{
         observe::work::{Action, ActionEffect, Answer, Selection, Work},
     },
     system::{
-        components::{Ctx, director, model, service::Service},
+        components::{
+            Ctx, director, model,
+            service::{Service, item_uses::ItemUses},
+        },
         model::{
             messages::{
                 Message, Timer,
@@ -136,6 +139,9 @@ impl Service {
         let mut sender = Sender { task, action: None };
         if !reads.is_empty() || !writes.is_empty() {
             self.mark_step(task, "Redis", ctx);
+            if let Some(uses) = ItemUses::of(task, ctx) {
+                uses.add_redis_keys(&reads, &writes);
+            }
             let kind = if writes.is_empty() { ActionEffect::Read } else { ActionEffect::Write };
             let action = Action::new(kind, format!("ran {text}"), Some(server(ctx)), &fields);
             let call = self.client.next_id();
