@@ -216,10 +216,10 @@ impl<'a> Prover<'a> {
                     return found;
                 }
                 (Expr::Call(Function::Not, mut operand), _) => {
-                    claims.push((operand.remove(0), !truth))
+                    claims.push((operand.remove(0), !truth));
                 }
                 (Expr::Call(Function::IsNull, operand), _) => {
-                    facts.add_null_test(&operand[0], truth)
+                    facts.add_null_test(&operand[0], truth);
                 }
                 (Expr::Call(Function::Compare(order, holds), sides), _) => {
                     facts.add_comparison(&sides[0], order, holds == truth, &sides[1]);

@@ -12,12 +12,22 @@ use super::{
     Statement,
     lexer::{Kind, Lexeme, Lexer},
 };
-use crate::base::fields::Fields;
+use crate::base::{fields::Scalar, symbol::Symbol};
 
 impl Statement {
     /// Returns true only if a repetition leaves the same rows, apart from their times.
     pub(crate) fn is_idempotent(&self) -> bool {
-        *self.is_idempotent.get_or_init(|| is_idempotent(&self.with_values(&Fields::default())))
+        *self.is_idempotent.get_or_init(|| {
+            let values = self.parameters().iter().map(|(name, _)| (*name, Scalar::Int(0)));
+            is_idempotent(&self.with_values(&values.collect()))
+        })
+    }
+
+    /// Returns the parameters whose values it stores, also on a real server.
+    pub(crate) fn parameters_before_condition(&self) -> impl Iterator<Item = Symbol> {
+        let has_condition = |text: &str| Lexer::new(text).any(|lexeme| lexeme.is("WHERE"));
+        let pieces = self.pieces.iter().take_while(move |(text, _)| !has_condition(text));
+        pieces.filter_map(|(_, parameter)| *parameter)
     }
 }
 
@@ -37,7 +47,22 @@ fn is_idempotent(text: &str) -> bool {
             || lexeme.is_any(&["true", "false", "NULL", "now", "current_timestamp", "excluded"]);
         matches!(lexeme.kind, Kind::Word | Kind::QuotedName) && !is_target && !is_given
     });
-    !reads_row && (verb.is_any(&["UPDATE", "DELETE"]) || verb.is("INSERT") && has("CONFLICT"))
+    !reads_row
+        && (verb.is_any(&["UPDATE", "DELETE"]) || verb.is("INSERT") && conflicts_again(&lexemes))
+}
+
+/// Returns whether an insert gives constant values to all columns of its `ON CONFLICT`.
+fn conflicts_again(lexemes: &[Lexeme<'_>]) -> bool {
+    let names_between = |start: &str, end: &str| -> Vec<String> {
+        let clause = lexemes.iter().skip_while(|it| !it.is(start)).take_while(|it| !it.is(end));
+        clause.skip_while(|it| !it.is("(")).filter_map(Lexeme::name).collect()
+    };
+    let columns = names_between("INSERT", "VALUES");
+    let key = names_between("CONFLICT", "DO");
+    let is_constant = names_between("VALUES", "ON").iter().all(|it| it == "true" || it == "false");
+    is_constant
+        && !key.is_empty()
+        && (columns.is_empty() || key.iter().all(|it| columns.contains(it)))
 }
 
 /// Returns whether a statement can conflict with the row of its own first execution. `is_key` says
@@ -67,6 +92,9 @@ mod tests {
                 false,
             ),
             ("INSERT INTO t (n) VALUES (1)", false),
+            ("INSERT INTO t (n) VALUES (1) ON CONFLICT DO NOTHING", false),
+            ("INSERT INTO t (n) VALUES (1) ON CONFLICT (id) DO NOTHING", false),
+            ("INSERT INTO t VALUES (DEFAULT, 1) ON CONFLICT (id) DO NOTHING", false),
             ("UPDATE t SET sent = true, n = n + 1", false),
             ("UPDATE t SET sent = NOT sent", false),
             ("DELETE FROM t WHERE id = (SELECT min(id) FROM t)", false),

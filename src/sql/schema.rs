@@ -226,6 +226,10 @@ impl Table {
         columns.any(|column| includes(self.column_names[*column]))
     }
 
+    pub(crate) fn has_checks(&self) -> bool {
+        !self.checks.is_empty()
+    }
+
     /// Describes each unique index by its columns. Only for display.
     pub(crate) fn unique_keys(&self) -> Vec<String> {
         let describe = |index: &UniqueIndex| {

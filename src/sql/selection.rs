@@ -97,7 +97,7 @@ impl Statement {
     ) -> Items {
         let mut items = Items::default();
         values.for_each(|(column, value)| {
-            items.require(table.column_names()[column], self.value_of(value, fields))
+            items.require(table.column_names()[column], self.value_of(value, fields));
         });
         items
     }

@@ -47,7 +47,7 @@ pub(crate) struct Statement {
     pub(super) cascades: Vec<Cascade>,
     pub(super) deviations: Deviations,
     /// The text on one line, as pieces that are each followed by a parameter or by the end.
-    pieces: Vec<(String, Option<Symbol>)>,
+    pub(super) pieces: Vec<(String, Option<Symbol>)>,
     pub(super) is_idempotent: OnceLock<bool>,
     /// The caller's number for it.
     pub(crate) tag: Option<usize>,

@@ -55,7 +55,7 @@ impl Rules {
                 .or_else(|| review.uncalled_operation());
             warnings.extend(doubt.map(|(span, message, fix)| {
                 Diagnostic::warning(Code::BadSetting, span, format!("{} {message}", rule.property))
-                    .label("tests nothing")
+                    .label("here")
                     .help(or_intended(fix, rule.property))
             }));
         }
@@ -177,7 +177,7 @@ impl Review<'_> {
         }
         let message =
             format!("has an interval of {interval}, which never passes in a run of {length}");
-        Some((span, message, "shorten it, lengthen `run.for`"))
+        Some((span, message, "if a violation needs it to pass, shorten it, lengthen `run.for`"))
     }
 
     /// Returns whether the schema or a handler can produce a time this far from the clock's.
@@ -196,8 +196,11 @@ impl Review<'_> {
             matches!(value, sql::Value::Timestamp(_)) && *value != sql::Value::run_time(0)
         };
         let mut sources = self.rule.query.iter().flat_map(|query| &query.sources);
-        written.into_iter().flat_map(intervals).any(|own| distance <= own)
-            || sources.any(|source| matches!(source, Source::Table { seed, .. } if seed.rows.iter().any(|row| row.iter().any(is_old))))
+        let has_old_rows = sources.any(|source| match source {
+            Source::Table { seed, .. } => seed.rows.iter().any(|row| row.iter().any(is_old)),
+            Source::Event(_) => false,
+        });
+        has_old_rows || written.into_iter().flat_map(intervals).any(|own| distance <= own)
     }
 
     fn uncalled_operation(&self) -> Option<Doubt> {

@@ -45,7 +45,7 @@ impl NotTried {
             match entries.last_mut() {
                 _ if kind == RiskKind::Fault || kind == RiskKind::Crash && !has_faults => {}
                 Some(last) if last.kind == kind => {
-                    last.names.extend((!last.names.contains(name)).then(|| name.clone()))
+                    last.names.extend((!last.names.contains(name)).then(|| name.clone()));
                 }
                 _ => entries.push(Untried { kind, names: vec![name.clone()] }),
             }

@@ -232,10 +232,10 @@ impl<'a> Survey<'a> {
                 }
             }
             ActionKind::Try if action.step.is_some() => {
-                add(RiskKind::Branch, handler.started, branched, "")
+                add(RiskKind::Branch, handler.started, branched, "");
             }
             ActionKind::CacheGet => {
-                add(RiskKind::CacheHit, branched, row.total(Observation::Matched), "")
+                add(RiskKind::CacheHit, branched, row.total(Observation::Matched), "");
             }
             // Only the handler counts the refusals of such a guard, unless a `Try` catches them.
             _ if refuses(action)

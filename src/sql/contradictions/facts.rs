@@ -101,7 +101,7 @@ impl<'a> Facts<'a> {
     fn relate(&mut self, left: usize, order: Ordering, holds: bool, right: usize) {
         match (order, holds) {
             (Ordering::Equal, true) => {
-                self.bounds.extend([(left, Bound::AtMost, right), (right, Bound::AtMost, left)])
+                self.bounds.extend([(left, Bound::AtMost, right), (right, Bound::AtMost, left)]);
             }
             (Ordering::Equal, false) => self.unequal.push((left, right)),
             (Ordering::Less, true) => self.bounds.push((left, Bound::Below, right)),

@@ -61,10 +61,11 @@ fn may_be_refused(action: &Action, model: &Model) -> bool {
     };
     let mut tables = model.schemas.iter().flatten().flat_map(|schema| schema.tables());
     tables.find(|table| table.name == *written).is_none_or(|table| {
-        may_conflict_with_itself(&sql.line, |columns| {
-            table.has_column_of_unique_key(|name| {
-                columns.is_empty() || columns.iter().any(|own| own == name.as_str())
+        table.has_checks()
+            || may_conflict_with_itself(&sql.line, |columns| {
+                table.has_column_of_unique_key(|name| {
+                    columns.is_empty() || columns.iter().any(|own| own == name.as_str())
+                })
             })
-        })
     })
 }

@@ -61,7 +61,12 @@ fn classroom(root: &Path, nth: usize) -> Option<i32> {
 
     let added = fs::read_to_string(added_paths).unwrap().replace('\n', ":");
     let mut grading = bash(&root.join("submission"), grader["with"]["command"].as_str().unwrap());
-    grading.env("PATH", added + &env::var("PATH").unwrap()).output().unwrap().status.code()
+    grading
+        .env("PATH", added + env::var_os("PATH").unwrap().to_str().unwrap())
+        .output()
+        .unwrap()
+        .status
+        .code()
 }
 
 /// Grades what `start` writes with the `nth` alternative of both recipes, before and after `solve`.

@@ -261,16 +261,19 @@ fn another_execution_can_make_an_idempotent_write_unless_it_has_done_so_before()
         ("n = 1", "1s", 2, "no_orphans"),
         ("n = $request", "1s", 1, "no_orphans"),
         ("n = n + 1", "1s", 1, "no_orphans"),
+        ("n = $n + 1", "1s", 1, "no_orphans"),
+        ("n = 1 WHERE n < $key", "1s", 1, "no_orphans"),
     ] {
         let text = format!(
             r#"Scenario(title: "Marks", protocol: System(
                 databases: {{"db": (schema: "CREATE TABLE t (n int); INSERT INTO t VALUES (0);")}}, queues: {{"jobs": ()}},
                 services: {{"shop": (instances: 16, database: "db", handlers: [
-                    (on: Request("run"), do: [Enqueue(queue: "jobs", job: "Mail"), Sql("UPDATE t SET {write}")])]),
+                    (on: Request("run"), do: [Sql("SELECT n, 2 AS key FROM t"), Enqueue(queue: "jobs", job: "Mail"),
+                        Let({{"key": "$request"}}), Sql("UPDATE t SET {write}")])]),
                     "mailer": (handlers: [(on: Job("jobs", "Mail"), do: [])])}}),
                 workload: Requests([(at: "100ms", ask: Call(to: "shop.run", fields: {{}})), (at: "{other_at}", ask: Call(to: "shop.run", fields: {{}}))]),
                 faults: [{}], checks: [EndToEnd], run: (for: "8s", quiet_tail: "5s"))"#,
-            crash_before("Sql", nth)
+            crash_before("Sql2", nth)
         );
         let results = plan("marks", &text, &[]).runner().run(Seed(1), Recording::Full).judgements;
         assert_eq!(summary(&results), expected, "{write} at {other_at}");

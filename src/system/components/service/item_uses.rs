@@ -92,7 +92,7 @@ impl<'a> ItemUses<'a> {
                 match model.operation(call.operation).external().and_then(|external| external.reads)
                 {
                     Some((objects, key)) => {
-                        self.add_key(objects, ItemUse::Read, key, &call.context.fields)
+                        self.add_key(objects, ItemUse::Read, key, &call.context.fields);
                     }
                     None => self.contention.add_use(
                         self.execution,
@@ -120,7 +120,7 @@ impl<'a> ItemUses<'a> {
                 (Op::Fields(next), _) => fields = next,
                 (Op::Sql(sql) | Op::Query(sql), Some(schema)) => {
                     sql.visit_selections(schema, fields, &mut |table, kind, items| {
-                        self.contention.add_use(execution, table, kind, items)
+                        self.contention.add_use(execution, table, kind, items);
                     });
                 }
                 (Op::Wire(request), Some(schema)) => {
@@ -128,7 +128,7 @@ impl<'a> ItemUses<'a> {
                     let (write, items) = written_selection(&request.content.whole_text());
                     let kind = if is_write { write } else { ItemUse::Read };
                     tables.into_iter().for_each(|table| {
-                        self.contention.add_use(execution, table, kind, &|| items)
+                        self.contention.add_use(execution, table, kind, &|| items);
                     });
                 }
                 _ => {
