@@ -79,6 +79,12 @@ pub(super) fn add(
             expose_path(run, role_of(run, node), (Time::ZERO, Time::MAX), subject);
         }
     }
+    if let Some([Item::Action(holder), Item::Event(expiry), _]) = slicer.expired_lock(slice) {
+        let node = activity.executions[holder.0].node;
+        let held =
+            Exposure::new(node, activity.action(holder).start.at, activity.events[expiry].at);
+        subject.exposures.push(Exposure { distance: 0, ..held });
+    }
     add_lost_commits(activity, slice, awaited, subject);
     add_component_events(slicer, subject);
 }
