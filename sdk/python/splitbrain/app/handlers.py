@@ -11,7 +11,7 @@ from typing import Any, Protocol
 from .. import guards, service, sql
 from ..service import Fields, Value
 from ..sql import SqlValue
-from .scheduler import DELAY_MAX, ORIGIN
+from .scheduler import ORIGIN, nanoseconds
 
 
 @dataclasses.dataclass
@@ -90,9 +90,9 @@ class Context:
     ) -> None:
         """Sends a job to a queue. `after`, in seconds, replaces the queue's `delay`."""
         seconds = after.total_seconds() if isinstance(after, timedelta) else after
-        nanoseconds = None if seconds is None else round(min(max(seconds, 0), DELAY_MAX) * 1e9)
+        delay = None if seconds is None else nanoseconds(seconds)
         given = {**(fields or {}), **more}
-        self._request(self._effect("enqueue", given, queue=queue, job=job, after=nanoseconds))
+        self._request(self._effect("enqueue", given, queue=queue, job=job, after=delay))
 
     def emit(self, event: str, /, **fields: SqlValue) -> None:
         """Emits an event for the scenario's rules."""

@@ -34,7 +34,7 @@ from .handlers import REGISTRY, Context
 from .inputs import RECORDER
 from .models import Models
 from .redis import links
-from .scheduler import ORIGIN, SCHEDULER, Blocked, Worker, deadline_after, has_passed
+from .scheduler import ORIGIN, SCHEDULER, Blocked, Worker, deadline_after, has_passed, nanoseconds
 
 #: The cycle collector runs only after this many events, so that finalizers run at repeatable times.
 EVENTS_PER_COLLECTION = 512
@@ -138,7 +138,7 @@ class Instance:
         if timeout is not None:
             if "abandon" not in wire.FEATURES:
                 guards.refuse("`ctx.within` needs a newer splitbrain")
-            effect = {**effect, "timeout": links.nanoseconds(timeout)}
+            effect = {**effect, "timeout": nanoseconds(timeout)}
         self.add({**effect, "id": number})
 
         deadline = deadline_after(timeout)
@@ -155,8 +155,9 @@ class Instance:
         if context is not None and self.watcher.is_running(context):
             context._slept += seconds
             if context._slept <= SLEEP_SECONDS_MAX:
-                nanoseconds = round(seconds * 1e9)
-                self.add({"do": "sleep", "task": context._start["task"], "for": nanoseconds})
+                self.add(
+                    {"do": "sleep", "task": context._start["task"], "for": nanoseconds(seconds)}
+                )
 
     def _dispatch(self, event: dict[str, Any]) -> None:
         kind = event["on"]

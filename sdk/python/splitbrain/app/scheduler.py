@@ -265,6 +265,10 @@ def _activity(worker: Worker) -> str:
     return " ".join(fields[11:13]) if fields[0] == "S" else ""
 
 
+def nanoseconds(seconds: float) -> int:
+    return round(min(max(seconds, 0), DELAY_MAX) * 1e9)
+
+
 def deadline_after(seconds: float | None) -> int | None:
     if seconds is None:
         return None

@@ -20,7 +20,7 @@ from ... import guards, wire
 from ...isolation import Sandbox
 from .. import database, files
 from ..processes import Identity
-from ..scheduler import DELAY_MAX, ORIGIN
+from ..scheduler import ORIGIN, nanoseconds
 from . import protocol
 from .protocol import Command
 
@@ -56,10 +56,6 @@ def _store() -> Any:
             "pip install 'splitbrain[redis]', or 'fakeredis[lua]~=2.42.1'"
         )
     return sys.modules[_STORE]
-
-
-def nanoseconds(seconds: float) -> int:
-    return round(min(max(seconds, 0), DELAY_MAX) * 1e9)
 
 
 class Link:

@@ -12,6 +12,7 @@ from typing import Any
 
 from ...isolation import Sandbox
 from .. import files, values
+from ..scheduler import nanoseconds
 from . import links, protocol
 from .store import STORE, Change, Key, Session, contents
 
@@ -121,7 +122,7 @@ class Node:
         deadline = min(STORE.next_deadline(), self._log.sync_at)
         if deadline < self._timer:
             self._timer = deadline
-            delay = links.nanoseconds(deadline - time.time() + _TIMER_MARGIN)
+            delay = nanoseconds(deadline - time.time() + _TIMER_MARGIN)
             self._add({"do": "set_timer", "id": 1, "after": delay})
 
     def _note_writer(self, change: Change) -> None:
@@ -148,7 +149,7 @@ class Node:
     def _report_lease(self, change: Change, item: Any) -> None:
         """A key that was claimed, or whose lifetime is set by itself, may be a lock."""
         if item.expireat is not None and {"set nx", *_EXPIRES}.intersection(change.commands):
-            lifetime = links.nanoseconds(float(f"{item.expireat - time.time():.2g}"))
+            lifetime = nanoseconds(float(f"{item.expireat - time.time():.2g}"))
             if lifetime > 0 and lifetime not in self._leases:
                 self._leases.add(lifetime)
                 self._add({"do": "redis_lease", "for": lifetime})
