@@ -57,6 +57,12 @@ CASES = {
         "1",
         "",
     ),
+    "second_application": (
+        "check.delay(2)",
+        "pass",
+        "2",
+        "other = celery.Celery(set_as_current=False)\napp.celery('__main__:other', queue='slow')",
+    ),
     "revoked": ("check.apply_async([1], countdown=2).revoke(); check.delay(2)", "pass", "2", ""),
     "worker_signal": (
         CHAIN.format("", ""),
@@ -68,7 +74,7 @@ CASES = {
 }
 
 
-def run(splitbrain, work, body, expected, top, code=0):
+def run(splitbrain, work, body, expected, top, code=0, more=""):
     def service(name, *triggers):
         handlers = ", ".join(f"(on: {one}, do: [{PROGRAM}])" for one in triggers)
         return f'"{name}": (handlers: [{handlers}]),'
@@ -81,6 +87,7 @@ def run(splitbrain, work, body, expected, top, code=0):
         + service("beat", 'Boot("run")') * (top == SCHEDULE),
         rules='"checked": Sometimes(event: "checked")',
         clients=1,
+        more=more,
     )
     written = program(splitbrain, work, top=TASKS.format(body=body, expected=expected, top=top))
     return splitbrain("run", splitbrain.write("s.ron", text), program=written, code=code)
@@ -92,12 +99,30 @@ def test_a_task_gets_what_a_worker_would_give_it(splitbrain, name):
 
 
 @pytest.mark.parametrize(
-    ("work", "top", "phrase"),
+    ("work", "top", "code", "phrase"),
     [
-        ("echo.apply_async(time_limit=1)", "", "has outlasted its `time_limit`"),
-        ("site.control.ping()", "", "command `ping` is not simulated"),
-        ("echo.delay().get()", "site.conf.result_backend = 'rpc://'", "needs a `result_backend`"),
+        (
+            "echo.apply_async(time_limit=1); check.delay(None)",
+            "",
+            0,
+            "has outlasted its `time_limit`",
+        ),
+        ("site.control.ping()", "", 1, "command `ping` is not simulated"),
+        (
+            "echo.delay().get()",
+            "site.conf.result_backend = 'rpc://'",
+            1,
+            "needs a `result_backend`",
+        ),
     ],
 )
-def test_what_is_not_simulated_is_named(splitbrain, work, top, phrase):
-    assert phrase in run(splitbrain, work, "time.sleep(2)", "None", top, code=None)
+def test_what_is_not_simulated_is_named(splitbrain, work, top, code, phrase):
+    assert phrase in run(splitbrain, work, "time.sleep(2)", "None", top, code=code)
+
+
+@pytest.mark.parametrize(("option", "code"), [("countdown", 0), ("expires", 1)])
+def test_version_3_still_refuses_the_options_that_it_would_drop(splitbrain, option, code):
+    output = run(
+        splitbrain, f"check.apply_async([2], {option}=1)", "pass", "2", "", code, "version: 3,"
+    )
+    assert (f"the option `{option}`" in output) == bool(code)

@@ -31,15 +31,24 @@ _RESERVED = {"arguments", "task_id", "retries", "request", "version", "attempt",
 #: The most bytes of a text that gets a field of its own.
 _TEXT_MAX = 64
 _FIELD_BYTES_MAX = 4096
+#: The options of `apply_async` that version 3 of the models accepts.
+_OPTIONS_OF_VERSION_3 = {
+    *("countdown", "eta", "queue", "retries", "task_id", "task_type", "result_cls"),
+    *("compression", "headers", "ignore_result", "origin", "parent_id", "reply_to", "root_id"),
+    *("serializer", "shadow", "stamped_headers", "stamps", "argsrepr", "kwargsrepr", "producer"),
+}
+
+#: The simulated queue that stands for the default queue of each Celery application.
+_default_queues: dict[Any, str] = {}
 
 
 def configure(path: str, default_queue: str) -> None:
     module, _, name = path.partition(":")
     celery = getattr(import_module(module), name or "app")
     sources.claim(module)
-    celery.send_task = functools.partial(_send_task, celery, default_queue)
-    send = functools.partial(_send, default_queue)
-    celery_messages.replace_broker(import_module("celery.app.base"), send)
+    celery.send_task = functools.partial(_send_task, celery)
+    _default_queues[celery] = default_queue
+    celery_messages.replace_broker(import_module("celery.app.base"), _send)
     REGISTRY.before_forks.append(functools.partial(_register, celery))
 
 
@@ -80,17 +89,23 @@ def _named_arguments(task: Any, args: Any, kwargs: Any) -> dict[str, Any]:
     }
 
 
-def _send(default_queue: str, celery: Any, message: Message) -> None:
+def _refuse_options(task: str, options: Mapping[str, Any]) -> None:
+    for option, value in options.items():
+        if value not in (None, False, [], {}):
+            guards.refuse(f"the option `{option}` of the task {task} is not simulated: unset it")
+
+
+def _send(celery: Any, message: Message, countdown: float | None = None) -> None:
     name = message.request["task"]
     task = celery.tasks.get(name)
     if name.startswith("celery."):
         guards.refuse(f"Celery's own task {name} is not simulated: use `group` or `chain`")
+    if celery not in _default_queues:
+        guards.refuse(f"the task {name} has another Celery application: pass that to `app.celery`")
     if task is None or _job_name(name) not in REGISTRY.jobs:
         guards.refuse(f"the task {name} is unknown, or another one is called {_job_name(name)}")
     priority = message.request.get("delivery_info", {}).get("priority")
-    for option, value in {"rate_limit": task.rate_limit, "priority": priority}.items():
-        if value:
-            guards.refuse(f"the option `{option}` of the task {name} is not simulated: unset it")
+    _refuse_options(name, {"rate_limit": task.rate_limit, "priority": priority})
 
     args, kwargs, _ = message.load()
     task_id = str(message.request["id"])
@@ -103,31 +118,32 @@ def _send(default_queue: str, celery: Any, message: Message) -> None:
     if Models.since_4:
         files.write_shared(_file_name(task, fields), pickle.dumps(message))
 
-    queue = default_queue if message.queue == celery.conf.task_default_queue else message.queue
-    delay = message.request.get("countdown", message.seconds_until("eta", celery))
+    is_default = message.queue == celery.conf.task_default_queue
+    queue = _default_queues[celery] if is_default else message.queue
+    delay = message.seconds_until("eta", celery) if countdown is None else countdown
     try:
         context().enqueue(queue, _job_name(name), fields, after=delay)
     except (Conflict, OutcomeUnknown) as error:
         raise import_module("kombu.exceptions").OperationalError(error.reason) from error
 
 
-def _send_task(
-    celery: Any, default_queue: str, name: str, args: Any = None, kwargs: Any = None, **options: Any
-) -> Any:
+def _send_task(celery: Any, name: str, args: Any = None, kwargs: Any = None, **options: Any) -> Any:
     """Up to version 3 of the models, a message has no headers and causes no signals."""
     if Models.since_4:
         return type(celery).send_task(celery, name, args, kwargs, **options)
+
+    limits = {one: celery.conf[one] for one in ("task_time_limit", "task_soft_time_limit")}
+    others = {one: value for one, value in options.items() if one not in _OPTIONS_OF_VERSION_3}
+    _refuse_options(name, limits | others)
 
     args, kwargs, task = args or (), kwargs or {}, celery.tasks.get(name)
     routed = celery.amqp.router.route({"queue": options.get("queue")}, name, args, kwargs, task)
     request = {"task": name, "id": options.get("task_id") or str(uuid.uuid4())}
     request["retries"] = options.get("retries") or 0
-    if options.get("countdown") is not None:
-        request["countdown"] = options["countdown"]
-    elif options.get("eta") is not None:
+    if options.get("eta") is not None:
         request["eta"] = options["eta"].isoformat()
     body = import_module("kombu.serialization").dumps((args, kwargs, {}), "json")
-    _send(default_queue, celery, Message(routed["queue"].name, body, request))
+    _send(celery, Message(routed["queue"].name, body, request), options.get("countdown"))
     return celery.AsyncResult(request["id"])
 
 
