@@ -81,7 +81,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
         &["violated", "violation"],
         "The run broke the property, and a witness proves it. If the scenario expects this \
          violation, the exit code is 0.",
-        "no_blocking  VIOLATED  p3 was in doubt about t15 for 5.057s (limit 1s)",
+        "no_blocking  VIOLATED  p1 was in doubt about t15 for 5.052s (limit 1s)",
     ),
     term(
         &["not exercised", "untested"],

@@ -12,10 +12,13 @@
 //!
 //! The limit also applies without faults, since blocking in a fault-free run is even worse.
 //!
+//! The witness prefers a participant with staged writes, whose locks block other transactions, to
+//! one that only voted.
+//!
 //! Limits: the end of the run is not among the signals, so a recheck takes it from `finish`.
 
 use crate::{
-    base::ids::TxnId,
+    base::{ids::TxnId, table::Set},
     checkers::{
         Finding,
         prelude::*,
@@ -61,6 +64,8 @@ struct NoBlocking {
     limit: Duration,
     catalog: Arc<Catalog>,
     in_doubt: PreparedTracker<TxnId>,
+    /// The undecided transactions for which a node has staged a write.
+    writers: Set<(NodeId, TxnId)>,
     stats: InDoubtStats,
     /// The end time of the run.
     end: Option<Time>,
@@ -71,6 +76,8 @@ struct NoBlocking {
 struct InDoubtStats {
     /// The longest interval and its duration. The first one wins a tie.
     longest: Option<(PreparedInterval<TxnId>, Duration)>,
+    /// The same among the participants with staged writes.
+    longest_of_writer: Option<(PreparedInterval<TxnId>, Duration)>,
     /// The number of intervals that overlapped a fault.
     overlapping_faults: u64,
     count: u64,
@@ -79,19 +86,27 @@ struct InDoubtStats {
 impl Checker for NoBlocking {
     fn reset(&mut self) {
         self.in_doubt.reset();
+        self.writers.clear();
         (self.stats, self.end) = (InDoubtStats::default(), None);
     }
 
     fn on_signal(&mut self, signal: &Signal) {
-        let Self { in_doubt, stats, .. } = self;
-        in_doubt.on_signal(signal, |interval| stats.add(interval, signal.at));
+        let Self { in_doubt, writers, stats, .. } = self;
+        in_doubt.on_signal(signal, |interval| stats.add(interval, signal.at, writers));
+        if let SignalKind::Stated(node, fact) | SignalKind::Replayed(node, fact) = signal.what {
+            match fact {
+                Fact::Stages { txn, .. } => _ = writers.insert((node, txn)),
+                Fact::Decided(txn, _) => _ = writers.remove(&(node, txn)),
+                _ => {}
+            }
+        }
     }
 
     fn finish(&mut self, finish: &EndOfRun<'_>) -> Vec<CheckResult> {
         let end = simulated_until(finish.end);
         self.end = Some(end);
-        let Self { in_doubt, stats, .. } = self;
-        in_doubt.finish(|interval| stats.add(interval, end));
+        let Self { in_doubt, writers, stats, .. } = self;
+        in_doubt.finish(|interval| stats.add(interval, end, writers));
         let longest = stats.longest.map_or(Duration::ZERO, |(_, duration)| duration);
         let during = if stats.overlapping_faults == 0 { ", never during a fault" } else { "" };
         let note = match stats.count {
@@ -101,15 +116,14 @@ impl Checker for NoBlocking {
                 pluralize(count, "yes vote", "yes votes")
             )),
         };
-        let violation = stats.longest;
         let overlapping_faults = stats.overlapping_faults;
-        let violation = violation.filter(|(_, duration)| *duration > self.limit);
+        let violation = self.violation();
         let violation = violation.map(|(interval, duration)| self.witness(&interval, duration));
         vec![check_result(NO_BLOCKING, violation, overlapping_faults, note)]
     }
 
     fn finding(&self, _: &str, _: &Witness) -> Finding {
-        let since = self.stats.longest.map(|(interval, _)| interval.made.at);
+        let since = self.violation().map(|(interval, _)| interval.made.at);
         since.map(|since| Finding::late(since, self.limit)).unwrap_or_default()
     }
 
@@ -140,12 +154,22 @@ impl Checker for NoBlocking {
 // Checking.
 
 impl InDoubtStats {
-    fn add(&mut self, interval: PreparedInterval<TxnId>, now: Time) {
+    fn add(
+        &mut self,
+        interval: PreparedInterval<TxnId>,
+        now: Time,
+        writers: &Set<(NodeId, TxnId)>,
+    ) {
         let duration = interval.lasted(now);
         self.count += 1;
         self.overlapping_faults += u64::from(interval.is_tested);
         if self.longest.is_none_or(|(_, longest)| duration > longest) {
             self.longest = Some((interval, duration));
+        }
+        if self.longest_of_writer.is_none_or(|(_, longest)| duration > longest)
+            && writers.contains(&(interval.node, interval.to))
+        {
+            self.longest_of_writer = Some((interval, duration));
         }
     }
 }
@@ -156,9 +180,16 @@ impl NoBlocking {
             limit: settings.limit,
             catalog: Arc::clone(catalog),
             in_doubt: PreparedTracker::default(),
+            writers: Set::new(),
             stats: InDoubtStats::default(),
             end: None,
         }
+    }
+
+    /// Returns the interval to report, if any exceeds the limit.
+    fn violation(&self) -> Option<(PreparedInterval<TxnId>, Duration)> {
+        let candidates = [self.stats.longest_of_writer, self.stats.longest];
+        candidates.into_iter().flatten().find(|(_, duration)| *duration > self.limit)
     }
 
     fn witness(&self, interval: &PreparedInterval<TxnId>, duration: Duration) -> Witness {
