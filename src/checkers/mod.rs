@@ -36,6 +36,7 @@ pub mod history;
 
 use messaging::idempotency::CLIENT_VISIBLE_PROPERTIES;
 pub(crate) use services::serial;
+pub(crate) use support::selection;
 
 // Helpers for checkers defined in other crates.
 pub use support::evidence::{

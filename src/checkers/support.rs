@@ -9,6 +9,7 @@ pub(super) mod grace_period;
 pub(super) mod lineage;
 #[cfg(test)]
 pub(super) mod litmus;
+pub(crate) mod selection;
 pub(crate) mod surviving_logs;
 pub mod verdicts;
 pub(crate) mod wording;

@@ -29,7 +29,7 @@ pub(super) const KEY: &str = "{}";
 pub(super) const POSITIONS: [&str; 4] = ["0", "1", "2", "3"];
 const NOTHING: Schema = Schema::Tuple(&[]);
 
-/// The two fields that the loader reads before it decodes their struct.
+/// The fields that the loader reads before it decodes their struct.
 const CHAOS: FieldSchema = FieldSchema {
     name: "chaos",
     meaning: "Random faults, drawn for each seed.",
@@ -40,6 +40,12 @@ const PRESET: FieldSchema = FieldSchema {
     name: "preset",
     meaning: "A real product whose defaults replace those of the protocol.",
     form: String::form,
+    bounds: Bounds::NONE,
+};
+const ONLY: FieldSchema = FieldSchema {
+    name: checkers::selection::ONLY,
+    meaning: "The properties to check. Defaults to all.",
+    form: Vec::<String>::form,
     bounds: Bounds::NONE,
 };
 
@@ -149,7 +155,7 @@ impl<'a> Context<'a> {
         let index = node.children.iter().take_while(is_before).count();
         self.schema = match (node.kind, layout) {
             (Kind::Parentheses, Schema::Fields(fields)) => {
-                self.fields = fields.iter().copied().chain(self.extra_field()).collect();
+                self.fields = fields.iter().copied().chain(self.extra_field(fields)).collect();
                 self.trail.push(key);
                 self.fields.iter().find(|field| field.name == key).map(|field| (field.form)())
             }
@@ -174,9 +180,10 @@ impl<'a> Context<'a> {
         Some(())
     }
 
-    fn extra_field(&self) -> Option<FieldSchema> {
+    fn extra_field(&self, own: &[FieldSchema]) -> Option<FieldSchema> {
         match self.trail[..] {
             [SCENARIO] => Some(CHAOS),
+            [SCENARIO, "checks", _] => own.iter().all(|it| it.name != ONLY.name).then_some(ONLY),
             [SCENARIO, "protocol", name] => {
                 presets::all().any(|preset| preset.protocols.contains(&name)).then_some(PRESET)
             }
@@ -218,7 +225,10 @@ impl<'a> Context<'a> {
                 let choice = |check: &checkers::CheckEntry| {
                     let properties = check.properties.iter();
                     let meaning = properties.map(|it| format!("`{}`: {}\n\n", it.name, it.demands));
-                    let holds = holds(checkers::SETTINGS, check.name);
+                    let holds = match holds(checkers::SETTINGS, check.name) {
+                        Schema::Tuple([]) => Schema::Fields(&[]),
+                        settings => settings,
+                    };
                     Choice {
                         name: check.name,
                         meaning: meaning.collect(),

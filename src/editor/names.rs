@@ -16,7 +16,10 @@ use super::{
 };
 use crate::{
     base::{order::Order as _, table::Set},
-    checkers::rules::{EventType, EventTypes},
+    checkers::{
+        rules::{EventType, EventTypes},
+        selection::short_name,
+    },
     engine::{api::protocol::StepInfo, sim::runner::Catalog},
     scenario::{partial, presets},
     system::{ACTION_ARGUMENTS, Referent},
@@ -51,6 +54,8 @@ pub(super) enum NameKind {
     Event,
     EventField,
     Property,
+    /// A property of the check at the cursor.
+    OwnProperty,
     Preset,
 }
 
@@ -94,6 +99,13 @@ pub(super) fn of(context: &Context<'_>, kind: NameKind) -> Vec<Completion> {
         }
         NameKind::Message => described(&messages(context), "An event or a job."),
         NameKind::Property => properties(context),
+        NameKind::OwnProperty => {
+            let checks = context.registry.checks().iter();
+            let own = checks.filter(|check| context.trail.contains(&check.name));
+            own.flat_map(|check| check.properties)
+                .map(|it| name(short_name(it.name), it.demands))
+                .collect()
+        }
         NameKind::Preset => {
             let protocol = context.find("protocol").map_or("", Node::name);
             let all = presets::all().filter(|preset| preset.protocols.contains(&protocol));

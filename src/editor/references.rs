@@ -133,6 +133,7 @@ fn in_scenario(trail: &[&str]) -> Option<NameKind> {
         [.., "Force", "0"] => RecordLabel,
         [.., "Timer", "0"] => TimerLabel,
         [.., "Violates" | "ViolatesAll", "0"] => Property,
+        [SCENARIO, "checks", _, "only"] => OwnProperty,
         _ => return None,
     })
 }

@@ -246,7 +246,13 @@ fn check_page(registry: &Registry, topic: &str) -> Option<String> {
     if let Some(entry) = checks.iter().find(|check| names_match(check.name, topic)) {
         let pages: Vec<String> =
             entry.properties.iter().map(|property| property_page(entry, property)).collect();
-        return Some(pages.join("\n") + &settings_of(entry.name, checkers::SETTINGS));
+        let mut page = pages.join("\n");
+        if let [first, _, ..] = entry.properties {
+            let example = checkers::selection::short_name(first.name);
+            page +=
+                &format!("\nTo check only some properties: {}(only: [{example:?}])\n", entry.name);
+        }
+        return Some(page + &settings_of(entry.name, checkers::SETTINGS));
     }
     checks.iter().find_map(|entry| {
         let property = entry.properties.iter().find(|it| {

@@ -45,6 +45,7 @@ use crate::{
     checkers::{
         CheckEntry,
         rules::{self, stands_for},
+        selection::ONLY,
     },
     engine::{
         api::{
@@ -523,7 +524,7 @@ impl Loader<'_> {
             if catalog.is_none() && registry.server().is_none() && entry.name == rules::ENTRY.name {
                 self.errors.extend(rules::check_alone(text, &named, salvaged.get()));
             }
-            let built = catalog.and_then(|it| self.collect_errors((entry.build)(text, &named, it)));
+            let built = catalog.and_then(|it| self.collect_errors(entry.checker(text, &named, it)));
             let configured = built.and_then(|checker| checker.configured_properties());
             if uses.iter().any(|other| other.name == entry.name) {
                 let message = format!("the check `{}` is listed twice", entry.name);
@@ -532,13 +533,12 @@ impl Loader<'_> {
             }
             let name = entry.name;
             let properties = configured.unwrap_or(entry.properties);
-            let build = entry.build;
             let node = node.clone();
             let gaps = CheckGaps::default();
             uses.push(ConfiguredCheck {
                 name,
                 properties,
-                build,
+                entry: CheckEntry { ..*entry },
                 node,
                 gaps,
                 references: OnceLock::new(),
@@ -551,6 +551,10 @@ impl Loader<'_> {
         let listed = || checks.iter().flat_map(|check| check.properties.iter().map(|p| p.name));
         let covers =
             |entry: &&CheckEntry, name| entry.properties.iter().any(|p| stands_for(p.name, name));
+        let text = self.text;
+        let has_only = |entry: &CheckEntry| {
+            checks.iter().any(|it| it.name == entry.name && it.node.field(text, ONLY).is_some())
+        };
         if scenario.expect.allows_others() && scenario.expect.violations().is_empty() {
             let node = self.root.field(self.text, "expect").unwrap_or(self.root);
             let message = "`..` needs at least one named property beside it";
@@ -577,6 +581,9 @@ impl Loader<'_> {
             let diagnostic =
                 Diagnostic::error(Code::UnknownProperty, span, message).label("not checked here");
             self.errors.push(match owner {
+                Some(entry) if has_only(entry) => {
+                    diagnostic.help(format!("add it to `only` of `{}`", entry.name))
+                }
                 Some(entry) => diagnostic.help(format!("add `{}` to `checks`", entry.name)),
                 None => diagnostic.suggest(property, "properties", listed()),
             });

@@ -19,7 +19,7 @@ use crate::{
     base::{ids::EventId, text::decode::decode_named},
     blueprint::server::independently,
     checkers::{
-        BuildCheck, EndOfRun, PropertyInfo, UnmetObligations, serial,
+        CheckEntry, EndOfRun, PropertyInfo, UnmetObligations, selection, serial,
         support::verdicts::assert_valid_witness,
     },
     engine::{
@@ -76,7 +76,7 @@ pub struct ConfiguredCheck {
     pub name: &'static str,
     /// The properties that it checks.
     pub properties: &'static [PropertyInfo],
-    pub(super) build: BuildCheck,
+    pub(super) entry: CheckEntry,
     pub(super) node: SyntaxNode,
     pub(super) gaps: CheckGaps,
     /// The serial runs that `Serial` compares with, once a runner has needed them.
@@ -115,7 +115,8 @@ impl Plan {
             && let Some(index) = self.checks.iter().position(|it| it.name == serial::ENTRY.name)
         {
             let references = self.checks[index].references.get_or_init(|| self.references());
-            checkers[index] = serial::checker(&self.catalog, references.clone());
+            let checker = serial::checker(&self.catalog, references.clone());
+            checkers[index] = selection::restrict(checker, self.checks[index].properties);
         }
         let simulation = self.configured.simulation(setup.clone());
         checkers.extend(accounting::strict_checkers(self));
@@ -131,7 +132,7 @@ impl Plan {
 
     fn checker(&self, check: &ConfiguredCheck) -> Box<dyn Checker> {
         let named = decode_named(&self.text, &check.node).expect("the loader parsed this check");
-        let built = (check.build)(&self.text, &named, &self.catalog);
+        let built = check.entry.checker(&self.text, &named, &self.catalog);
         built.expect("the loader built this check")
     }
 

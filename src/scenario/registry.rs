@@ -143,7 +143,7 @@ impl Registry {
             let hint = near.map_or_else(String::new, |near| format!(", did you mean `{near}`?"));
             format!("there is no such check{hint}; `splitbrain list checks` lists them")
         })?;
-        (entry.build)(text, &named, catalog).map_err(|errors| {
+        entry.checker(text, &named, catalog).map_err(|errors| {
             errors.into_iter().map(|error| error.message).collect::<Vec<_>>().join("; ")
         })
     }

@@ -285,6 +285,8 @@ fn completion_offers_context_specific_items_in_an_incomplete_file() {
         ("event: \"lent\"", "event: [\"‸", "lent", "isbn"),
         ("per: \"isbn\"", "per: \"‸\"", "isbn", "lent"),
         ("run:", "expect: Violates(\"‸\"), run:", "rules.once", "lent"),
+        ("[Rules", "[Recovery(‸), Rules", "only", "within"),
+        ("[Rules", "[Saga(only: [\"‸\"]), Rules", "balance", "rules.once"),
         ("run:", "cha‸ run:", "chaos", "run"),
     ] {
         let text = edited_library(old, new);

@@ -27,17 +27,11 @@ mod timing;
 mod views;
 
 use crate::{
-    base::{
-        fields::Fields,
-        text::{
-            decode::NamedValue,
-            diagnostic::{Code, Diagnostic},
-            source::{SyntaxNode, SyntaxTree},
-        },
-    },
+    base::fields::Fields,
     checkers::{
         Finding, FindingKind, Verdict,
         prelude::*,
+        selection,
         support::{
             verdicts::{check_result, classified, liveness_result, pluralize},
             wording::STOPPED_EARLY,
@@ -55,7 +49,6 @@ use crate::{
 use observed::{Observed, Survivors};
 use timing::Timing;
 
-const PREFIX: &str = "end_to_end.";
 const WRITES_KEPT: &str = "end_to_end.writes_kept";
 const EVENTS_DELIVERED: &str = "end_to_end.events_delivered";
 const NO_ORPHANS: &str = "end_to_end.no_orphans";
@@ -100,8 +93,9 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
     ],
     build: |text, named, catalog| {
         let settings: Settings = named.decode(text)?;
+        let selected = selection::selected(ENTRY.properties, text, named)?;
         Ok(Box::new(EndToEnd {
-            selected: selected_properties(&settings, text, named, catalog)?,
+            selected: selected.unwrap_or_else(|| applicable_properties(catalog)),
             within: settings.within,
             run: RunState::default(),
         }))
@@ -137,40 +131,6 @@ fn applicable_properties(catalog: &Catalog) -> Vec<&'static str> {
     let emits_none = sources.iter().all(|(_, fact)| !emits(fact));
     let applicable = sources.iter().filter(|(_, fact)| emits_none || emits(fact));
     applicable.map(|(property, _)| *property).collect()
-}
-
-/// Returns the properties that `only` selects, in the order of the registry entry.
-fn selected_properties(
-    settings: &Settings,
-    text: &str,
-    named: &NamedValue<'_>,
-    catalog: &Catalog,
-) -> Result<Vec<&'static str>, Vec<Diagnostic>> {
-    let all = ENTRY.properties.iter().map(|info| info.name);
-    let Some(only) = &settings.only else { return Ok(applicable_properties(catalog)) };
-    let short = |name: &'static str| name.trim_start_matches(PREFIX);
-    let selects = |written: &str, name| written == name || written == short(name);
-    let tree = SyntaxTree::parse_part(text, named.arguments).map_err(|error| vec![error])?;
-    let list = tree.root.field(text, "only");
-    let error = |index: usize, message: String| {
-        let item = list.and_then(|list| list.children().get(index).copied()).or(list);
-        let span = item.map_or(named.name_span, SyntaxNode::anchor);
-        Diagnostic::error(Code::BadSetting, span, message).label("here")
-    };
-    let choices = all.clone().map(short).collect::<Vec<_>>().join(", ");
-    if only.is_empty() {
-        let help = format!("remove `only`, or choose from {choices}");
-        return Err(vec![error(0, "`only` selects no property".to_owned()).help(help)]);
-    }
-    let mut errors = Vec::new();
-    for (index, written) in only.iter().enumerate() {
-        if !all.clone().any(|name| selects(written, name)) {
-            let message = format!("`EndToEnd` has no property `{written}`");
-            errors.push(error(index, message).help(format!("choose from {choices}")));
-        }
-    }
-    let selected = all.filter(|name| only.iter().any(|written| selects(written, name)));
-    if errors.is_empty() { Ok(selected.collect()) } else { Err(errors) }
 }
 
 /// A violation with its failure kind.

@@ -11,7 +11,7 @@
 
 use super::mark_unexercised;
 use crate::{
-    checkers::history::STALENESS,
+    checkers::{history::STALENESS, selection::ONLY},
     engine::events::custom::CustomType as _,
     scenario::{applicability::applies_to, plan::Plan, prelude::*},
     vocabulary::patterns::Arrived,
@@ -27,7 +27,7 @@ pub(super) fn after_loading(registry: &Registry, plan: &mut Plan) {
         let bounds = ["k", "t"].into_iter().zip(STALENESS);
         let unset: Vec<_> = bounds.filter(|(name, _)| is_unset(name)).map(|it| it.1).collect();
         // A sweep that checks nothing at all stays inconclusive.
-        if !is_alone || unset.len() < STALENESS.len() {
+        if !is_alone || check.properties.iter().any(|info| !unset.contains(&info.name)) {
             check.gaps.unrequested = unset;
         }
     }
@@ -45,7 +45,8 @@ pub(super) fn after_loading(registry: &Registry, plan: &mut Plan) {
         } else if check.name == "Goodput" && !catalog.words.contains(&Arrived::INFO) {
             let reason = format!("{protocol} does not report the attempts of an operation");
             let setting = check.node.field(text, "attempts");
-            check.gaps.unrequested.extend(setting.is_none().then_some("goodput.attempts"));
+            let is_requested = setting.is_some() || check.node.field(text, ONLY).is_some();
+            check.gaps.unrequested.extend((!is_requested).then_some("goodput.attempts"));
             warnings.extend(setting.map(|setting| {
                 let message = format!("`attempts` cannot be checked: {reason}");
                 let warning = Diagnostic::warning(Code::NotApplicable, setting.span, message);

@@ -76,7 +76,7 @@ pub(in crate::scenario) fn strict_checkers(plan: &Plan) -> impl Iterator<Item = 
     plan.checks.iter().filter_map(|check| {
         let text = &check.gaps.late_deadline.as_ref()?.strict_text;
         let root = SyntaxTree::parse(text).ok()?.root;
-        (check.build)(text, &decode_named(text, &root).ok()?, &plan.catalog).ok()
+        check.entry.checker(text, &decode_named(text, &root).ok()?, &plan.catalog).ok()
     })
 }
 

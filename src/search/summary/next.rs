@@ -67,6 +67,9 @@ impl SummaryWriter<'_> {
                 .to_owned();
         if property.starts_with("end_to_end.") {
             text += ". If the design cannot exercise it, list the others in `EndToEnd(only: […])`";
+        } else if property.contains('.') && !crate::checkers::rules::is_rule(property) {
+            text +=
+                ". If the design cannot exercise it, list the others in its check's `only: […]`";
         }
         self.paragraph("undecided", "", &text);
         format!("splitbrain explain {property}")

@@ -8,7 +8,11 @@
 
 use super::*;
 use crate::{
-    base::{fields::Scalar, text::decode::decode_named, time::Time},
+    base::{
+        fields::Scalar,
+        text::{decode::decode_named, source::SyntaxTree},
+        time::Time,
+    },
     checkers::{
         Verdict,
         support::litmus::{
