@@ -13,7 +13,7 @@
 use crate::faulty;
 use crate::subprocess;
 use serde_json::Value;
-use splitbrain::scenario::registry::Registry;
+use splitbrain::{engine::sim::runner::Catalog, scenario::registry::Registry};
 use std::{
     fs,
     io::{BufRead, BufReader},
@@ -397,6 +397,72 @@ fn listing_a_folder_without_scenarios_exits_with_4() {
     let output = splitbrain(&["list", "scenarios", empty.to_str().unwrap()]);
     assert_eq!((output.code, output.stdout.as_str()), (Some(4), ""));
     assert!(output.stderr.contains("no scenario"), "{}", output.stderr);
+}
+
+#[test]
+fn the_list_of_a_core_pattern_starts_with_its_first_failure() {
+    let overview = succeeds(&["list"]);
+    for group in ["two_phase_commit", "saga_orchestration", "quorum", "wal"] {
+        let file = format!("scenarios/{group}/first_failure.ron");
+        let listed = succeeds(&["list", group]);
+        assert!(listed.starts_with(&file), "{listed}");
+        assert!(listed.ends_with(&format!("splitbrain run {file}\n")), "{listed}");
+        assert!(overview.contains(&format!("run {group}/first_failure")), "{overview}");
+        assert!(succeeds(&["run", &file]).contains("VIOLATED"));
+    }
+}
+
+// Checks.
+
+#[test]
+fn every_check_with_named_settings_takes_only() {
+    let registry = Registry::built_in();
+    let catalog = Catalog::named(&["c"]).into();
+    for entry in registry.checks().iter().filter(|entry| entry.name != "Rules") {
+        for property in entry.properties {
+            let text = format!("{}(only: [{:?}])", entry.name, property.name);
+            let checker = registry.check(&text, &catalog).unwrap();
+            assert_eq!(checker.configured_properties(), Some(&[*property][..]), "{text}");
+            assert!(checker.explorable().iter().all(|name| *name == property.name), "{text}");
+            assert_eq!(checker.fork().is_none(), checker.explorable().is_empty(), "{text}");
+        }
+    }
+}
+
+#[test]
+fn only_drops_the_other_properties_and_keeps_the_other_settings() {
+    let code = |check: &str| {
+        let checks = format!("checks=[{check}]");
+        splitbrain(&["run", WINDOW, "--set", &checks, "--set", "expect=Holds"]).code
+    };
+    assert_eq!(code(r#"NoBlocking(only: ["no_blocking"])"#), Some(1));
+    assert_eq!(code(r#"NoBlocking(only: ["no_blocking"] /* é, */, limit: "6s")"#), Some(0));
+    assert_eq!(code(r#"NoBlocking(limit: "6s", only: ["no_blocking"])"#), Some(0));
+
+    let prefix = r#"checks=[Recovery(only: ["prefix"])]"#;
+    let output = succeeds(&["run", "wal/first_failure", "--set", prefix, "--set", "expect=Holds"]);
+    assert!(!output.contains("recovery.acknowledged"), "{output}");
+}
+
+#[test]
+fn a_mistake_in_only_is_a_usage_error() {
+    for (only, message) in [
+        ("[]", "selects no property"),
+        (r#"["prefx"]"#, "choose from prefix, acknowledged"),
+        (r#"["prefix"]"#, "add it to `only` of `Recovery`"),
+    ] {
+        let checks = format!("checks=[Recovery(only: {only})]");
+        let error = usage_error(&["run", "wal/first_failure", "--set", &checks]);
+        assert!(error.contains(message), "{error}");
+    }
+}
+
+#[test]
+fn the_witness_of_blocking_prefers_a_participant_with_locks() {
+    // Both accounts of t15 are on p1. p3 only votes, and is in doubt for slightly longer.
+    assert!(succeeds(&["run", WINDOW]).contains("p1 was in doubt about t15"));
+    let above_p1 = r#"checks=[NoBlocking(limit: "5056ms")]"#;
+    assert!(succeeds(&["run", WINDOW, "--set", above_p1]).contains("p3 was in doubt about t15"));
 }
 
 // Starters.

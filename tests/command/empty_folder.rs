@@ -39,6 +39,18 @@ fn succeeds(home: &Path, line: &str) -> String {
 }
 
 #[test]
+fn the_three_examples_of_the_help_run_as_typed() {
+    let home = folder("help_examples");
+    let help = succeeds(&home, "--help");
+    let lines = help.lines().filter_map(|line| line.strip_prefix("  splitbrain "));
+    let examples: Vec<_> = lines.filter_map(|line| line.split_once('#')).collect();
+    assert_eq!(examples.len(), 3, "{help}");
+    for (arguments, _) in examples {
+        succeeds(&home, arguments.trim());
+    }
+}
+
+#[test]
 fn built_in_scenarios_and_studies_work_in_an_empty_folder() {
     let home = folder("installed");
     assert!(succeeds(&home, "list").contains("splitbrain list scenarios"));

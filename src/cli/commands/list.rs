@@ -171,7 +171,12 @@ pub(crate) fn list(environment: &Environment<'_>, arguments: &Arguments) -> Code
         environment.eprint(&missing);
         return Code::NothingToRun;
     }
-    print_rows(environment, category, rows);
+    match arguments.what {
+        Some(Topic::Group(_)) if environment.format == Format::Human => {
+            groups::show(environment, rows);
+        }
+        _ => print_rows(environment, category, rows),
+    }
     if category == Category::Scenarios && path.as_path() == Path::new(embedded::ROOT) {
         environment.eprint(&groups::embedded_note(path));
     }

@@ -1,4 +1,4 @@
-//! The top-level help, which lists the commands in groups.
+//! The top-level help, which gives examples and lists the commands in groups.
 //!
 //! Clap has no headings for subcommands. They are therefore hidden from its own list, and written
 //! into the help's template. Completions and `explain` use the definition without this change.
@@ -16,6 +16,13 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Set up", &["completions"]),
 ];
 
+/// The commands that a new user tries first, each with its purpose.
+const EXAMPLES: [(&str, &str); 3] = [
+    ("run two_phase_commit/first_failure", "See a crash block two-phase commit"),
+    ("sweep quorum/swarm -n 100", "Test a quorum store under random faults"),
+    ("new system shop.ron", "Start a model of your own services"),
+];
+
 /// The width of the help, in columns.
 const WIDTH: usize = 100;
 
@@ -30,7 +37,13 @@ pub(super) fn group_commands(command: clap::Command, program: &str) -> clap::Com
     let column = names.iter().map(|name| name.len()).max().unwrap_or_default();
     let indentation = " ".repeat(column + 4);
 
-    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n\n".to_owned();
+    let mut template = format!("{{about-with-newline}}\n{header}Examples:{header:#}\n");
+    let width = EXAMPLES.iter().map(|(arguments, _)| arguments.len()).max().unwrap_or_default();
+    for (arguments, purpose) in EXAMPLES {
+        _ = writeln!(template, "  {literal}{program} {arguments:width$}{literal:#}  # {purpose}");
+    }
+    template += "\n{usage-heading} {usage}\n\n";
+
     let mut add = |heading: &str, members: &[&str]| {
         _ = writeln!(template, "{header}{heading}:{header:#}");
         for child in members.iter().filter_map(|name| command.find_subcommand(name)) {

@@ -72,9 +72,9 @@ crate::settings! {
     pub enum Presumption {
         /// No presumption: basic two-phase commit.
         Nothing,
-        /// Presumed abort.
+        /// Presumed abort: no record means aborted, so aborts need no acknowledgements.
         Abort,
-        /// Presumed commit.
+        /// Presumed commit: no record means committed, so commits need no acknowledgements.
         Commit,
         /// Each transaction picks `Nothing`, `Abort` or `Commit` at random.
         Mixed,

@@ -8,7 +8,7 @@
 //! Listing hundreds of scenarios would hide the topics from a new user. Local and built-in groups
 //! are listed together, since both can be run by name.
 
-use super::{row, show_grouped, titles};
+use super::{Category, Rows, print_rows, row, show_grouped, titles};
 use crate::{
     base::table::Table,
     cli::{
@@ -16,11 +16,15 @@ use crate::{
         support::{
             embedded::{self, ROOT},
             loading::{retain_scenarios, scenario_files},
+            shell::shell_path,
         },
     },
     manual::search::scenarios_of,
 };
 use std::path::{Path, PathBuf};
+
+/// The file of a group that a newcomer should run first.
+const FIRST_FAILURE: &str = "first_failure.ron";
 
 /// Returns the directory of the local or built-in group called `name`, or else the scenarios of a
 /// pattern such as `2pc`.
@@ -29,6 +33,20 @@ pub(super) fn find(name: &Path) -> Option<PathBuf> {
     let exists = |folder: &&PathBuf| folder.is_dir() || !embedded::files_under(folder).is_empty();
     let of_pattern = || scenarios_of(name.to_str()?).map(PathBuf::from);
     [name.to_owned(), under_root].iter().find(exists).cloned().or_else(of_pattern)
+}
+
+/// Prints the scenarios of one group. Its first failure leads the list, and is named again below it,
+/// because a long list scrolls.
+pub(super) fn show(environment: &Environment<'_>, mut rows: Rows) {
+    let Some(index) = rows.iter().position(|(file, _)| Path::new(file).ends_with(FIRST_FAILURE))
+    else {
+        return print_rows(environment, Category::Scenarios, rows);
+    };
+    rows[..=index].rotate_right(1);
+    let file = shell_path(Path::new(&rows[0].0));
+    print_rows(environment, Category::Scenarios, rows);
+    environment
+        .print(&format!("\nStart with the simplest failure:\nnext  splitbrain run {file}\n"));
 }
 
 /// Prints ungrouped scenarios with their titles, and the number of scenarios in each group.
@@ -42,7 +60,11 @@ pub(super) fn overview(environment: &Environment<'_>) -> Code {
     let embedded = retain_scenarios(embedded::all());
     let mut groups: Table<String, usize> = Table::new();
     let mut ungrouped = Vec::new();
+    let mut with_first_failure = Vec::new();
     for file in on_disk.into_iter().chain(embedded) {
+        if file.ends_with(FIRST_FAILURE) {
+            with_first_failure.extend(group_of(&file));
+        }
         match group_of(&file) {
             Some(name) => *groups.entry_or_default(name) += 1,
             None => ungrouped.push(file),
@@ -59,7 +81,11 @@ pub(super) fn overview(environment: &Environment<'_>) -> Code {
     }
     let counted = groups.iter().map(|(name, count)| {
         let plural = if *count == 1 { "" } else { "s" };
-        (name.clone(), format!("{count} scenario{plural}"))
+        let start = match with_first_failure.contains(name) {
+            true => format!("; start with `splitbrain run {name}/first_failure`"),
+            false => String::new(),
+        };
+        (name.clone(), format!("{count} scenario{plural}{start}"))
     });
     show_grouped(environment, counted.collect(), width);
     if let Some(group) = groups.keys().next_back() {
