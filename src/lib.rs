@@ -112,6 +112,7 @@ pub mod scenario;
 pub mod explore;
 pub mod search;
 
+mod causality;
 pub mod report;
 pub mod study;
 

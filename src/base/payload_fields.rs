@@ -50,6 +50,10 @@ impl PayloadFields {
         Self(fields.into())
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Field> {
+        self.0.iter().copied()
+    }
+
     pub(crate) fn values(&self) -> impl Iterator<Item = FieldValue> + Clone {
         self.0.iter().map(|(_, value)| *value)
     }

@@ -17,7 +17,7 @@ use crate::{
     engine::observe::trace::TraceKind,
     report::{
         architecture::partitioned_nodes,
-        page::{locate_faults, waterfall_drawings},
+        page::waterfall_drawings,
         story::{self, Key, Step, StepKind, Story},
     },
     scenario::run::Run,
@@ -31,9 +31,7 @@ const STEPS_MAX: usize = 40;
 
 /// Returns the story that `splitbrain run` prints.
 fn story_of(run: &Run) -> Option<Story> {
-    let mut story = Story::of(run).filter(|_| !run.has_panicked())?;
-    locate_faults(run, &mut story.steps);
-    Some(story)
+    Story::of(run).filter(|_| !run.has_panicked())
 }
 
 pub(super) fn failure(run: &Run) -> Option<Value> {
@@ -105,10 +103,9 @@ pub(super) fn follow(backend: &Backend<'_>, request: &FollowRequest) -> Result<V
     }
     let total = steps.len();
     keep_nearest(&mut steps, Time::from_nanos(request.at));
-    locate_faults(&run, &mut steps);
     let violation = String::new();
     let setup = Vec::new();
-    let story = Story { property: "", violation, steps, keys: vec![key], setup, setup_room: 0 };
+    let story = Story { property: "", violation, steps, keys: vec![key], setup };
     Ok(json!({
         "steps": steps_json(&run, &story.steps),
         "total": total,

@@ -41,6 +41,7 @@
 
 use crate::{
     base::{debug_text::debug_text, ids::ClientId, settings::Described as _, table::DenseMap},
+    engine::observe::work::Work,
     engine::{
         api::{
             card::{Card, CardContext},
@@ -604,6 +605,10 @@ impl Quorum {
         }
         if self.data.get(&key) != Some(&merged) {
             self.apply(ctx.force(Step::ForceReplica, Record::Kept(key, merged)));
+        } else if merged != *versions {
+            ctx.note(|| {
+                Work::remark_on(key, format!("ignored {versions:?}, because it had {merged:?}"))
+            });
         }
     }
 

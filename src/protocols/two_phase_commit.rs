@@ -38,6 +38,7 @@
 
 use crate::{
     base::{ids::TxnId, settings::Described as _, table::DenseMap, text::plural::plural},
+    engine::observe::work::Work,
     engine::{
         api::{
             card::{Card, CardContext},
@@ -679,6 +680,14 @@ impl TwoPhaseCommit {
             (None, Presume::Commit) => Decision::Commit,
             (None, Presume::Nothing | Presume::Abort) => Decision::Abort,
         };
+        if !self.decided.contains_key(&txn) {
+            ctx.note(|| {
+                Work::remark_on(
+                    txn.0,
+                    format!("found no decision on {txn}, so it presumed {decision:?}"),
+                )
+            });
+        }
         if ctx.config().begin != Initiator::Coordinator && !self.decided.contains_key(&txn) {
             self.abort_unknown(txn, ctx);
         }

@@ -68,8 +68,7 @@ use super::{
     event_format::OperationFormatter,
     heat_map::HeatMap,
     probes::GaugeSeries,
-    spans::RunSpans,
-    story::{Story, waterfall::Waterfall},
+    story::{Story, sequence::Sequence, waterfall::Waterfall},
 };
 use crate::{
     base::{
@@ -77,6 +76,7 @@ use crate::{
         table::Set,
         time::{Duration, Time},
     },
+    causality::spans::RunSpans,
     engine::events::operations::{HistoryEntry, OpOutcome},
     scenario::{plan::Plan, run::Run},
 };
@@ -135,6 +135,9 @@ pub fn all(run: &Run, plan: &Plan) -> Vec<(&'static str, Chart)> {
     }
     if let Some((story, waterfall)) = story.as_ref().zip(waterfall) {
         charts.insert(0, ("waterfall", waterfall.chart(run, story)));
+    }
+    if let Some(sequence) = story.as_ref().and_then(|story| Sequence::of(run, story)) {
+        charts.insert(0, ("sequence", sequence.chart()));
     }
     charts
 }

@@ -16,8 +16,7 @@ use crate::{
     checkers::support::wording::round_times, engine::events::facts::Fact, report::prelude::*,
 };
 
-/// Returns the first violation of a recorded run and the steps that led to it, as at most 12
-/// unindented lines.
+/// Returns the first violation of a recorded run and the steps that led to it, as unindented lines.
 pub fn failure_summary(run: &Run) -> Vec<String> {
     let story = run
         .results_by_prominence()

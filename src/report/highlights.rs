@@ -11,12 +11,12 @@
 
 use super::{
     event_format::{describe_heal, step_title, symbol},
-    spans::{Downtime, InDoubt, TimeSpan, simulated_until},
     text::{format_duration, sanitize},
 };
 use crate::{
     base::{ids::TxnId, order::Order as _},
     blueprint::events::EventKind,
+    causality::spans::{Downtime, InDoubt, TimeSpan, simulated_until},
     checkers::CheckResult,
     engine::events::{custom::FactDecoder, named::NamedEvent},
     report::prelude::*,

@@ -11,10 +11,10 @@
 
 use super::{
     screen::CostTotals,
-    spans::simulated_until,
     story::{Faults, Story, can_explain, step_lines},
 };
 use crate::{
+    causality::spans::simulated_until,
     checkers::CheckResult,
     engine::observe::{counters::MessageCounts, trace::ENGINE_EPOCH},
     report::prelude::*,

@@ -71,14 +71,13 @@ mod picture;
 mod theme;
 
 mod repeats;
-mod spans;
 mod svg;
 pub(crate) mod text;
 
 pub mod event_format;
 
 #[cfg(test)]
-mod fixture;
+pub(crate) mod fixture;
 
 #[doc(hidden)]
 #[deprecated]

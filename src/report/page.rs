@@ -23,7 +23,7 @@ mod strings;
 
 pub(crate) use self::{
     document::viewer_module,
-    opening::{locate_faults, story_html, waterfall_drawings},
+    opening::{story_html, waterfall_drawings},
     states::snapshot_fields,
 };
 
@@ -64,7 +64,7 @@ pub fn page(run: &Run, plan: &Plan, options: &PageOptions) -> String {
     let window = detail_window(run, options.events_max);
     let mut strings = StringInterner::default();
     let mut data = ViewerData::events(run, plan, options, window.clone(), &mut strings);
-    let story = opening::story(run);
+    let story = super::story::Story::of(run);
     let steps = story.iter().flat_map(|story| &story.steps).filter_map(|step| step.event);
     data.excerpt = violation_excerpt(run).into_iter().chain(steps).map(|event| event.0).collect();
     data.excerpt.order();
@@ -171,7 +171,7 @@ impl<'a> RunMetadata<'a> {
             hash: format!("{:032x}", run.hash),
             epoch: ENGINE_EPOCH,
             command: &options.command,
-            end: super::spans::simulated_until(run).as_nanos(),
+            end: crate::causality::spans::simulated_until(run).as_nanos(),
             total: run.entries.len(),
             nodes: run.catalog.nodes.len(),
         }

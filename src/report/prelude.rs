@@ -10,6 +10,7 @@ pub(super) use crate::{
         table::{Set, Table},
         time::{Duration, Time},
     },
+    causality::spans::RunSpans,
     checkers::Verdict,
     engine::{
         events::{operations::HistoryEntry, signal::SignalKind},
@@ -17,7 +18,6 @@ pub(super) use crate::{
     },
     report::{
         event_format::EventFormatter,
-        spans::RunSpans,
         story::{Step, StepKind},
         svg::SvgWriter,
     },

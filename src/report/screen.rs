@@ -18,10 +18,10 @@ pub(crate) use brief::{brief_screen, story_text, verbose_screen, verdict_text};
 
 use super::{
     highlights::{Highlight, OMITTED_SYMBOL, highlights},
-    spans::simulated_until,
     text::{clip, display_width, pad, plural, sanitize, wrap_clipped},
 };
 use crate::{
+    causality::spans::simulated_until,
     checkers::{CheckResult, Citation, Witness},
     engine::{
         api::protocol::StepInfo,

@@ -17,10 +17,13 @@
 use super::{
     event_format::{cited_events, is_global, legend_label, symbol},
     repeats::{CollapsedRow, collapse_repeats},
-    spans::{Lifeline, LifelineStatus, median_gap},
     text::{clip, display_width, format_duration, format_instant, pad},
 };
-use crate::{engine::network::Endpoint, report::prelude::*};
+use crate::{
+    causality::spans::{Lifeline, LifelineStatus, median_gap},
+    engine::network::Endpoint,
+    report::prelude::*,
+};
 use std::{collections::BTreeSet, fmt::Write as _};
 
 #[doc(hidden)]

@@ -80,7 +80,8 @@ pub(crate) fn reword_citations(
     indices
 }
 
-fn describe(catalog: &Catalog, signals: &[Signal], index: usize) -> String {
+/// Describes the signal at `index` in the terms of its protocol.
+pub(crate) fn describe(catalog: &Catalog, signals: &[Signal], index: usize) -> String {
     let of_value = value_at(signals, index).map(|value| describe_decoded(catalog, &value));
     let of_request = || {
         let SignalKind::Invoked(op, client, _) = signals[index].what else { return None };
@@ -101,7 +102,7 @@ fn parts(signals: &[Signal], index: usize) -> &[Signal] {
     &signals[index..=index + later.iter().take_while(continues).count()]
 }
 
-fn value_at(signals: &[Signal], index: usize) -> Option<DecodedValue> {
+pub(crate) fn value_at(signals: &[Signal], index: usize) -> Option<DecodedValue> {
     FactDecoder::all(parts(signals, index)).next()
 }
 

@@ -26,6 +26,7 @@ use crate::{
         clients::RequestStream,
         events::{decoder::split_first_value, signal::Signal},
         faults::Swarm,
+        faults::script::ScriptFallback,
         observe::tally::Tally,
         observe::trace::{Recording, details::RunDetails},
         sim::{
@@ -341,6 +342,7 @@ impl Runner<'_> {
             }
         }
         details.leading = self.plan.leading_violation(&results);
+        details.is_scripted = self.plan.setup.script.otherwise == ScriptFallback::Calm;
         self.build_run(seed, (end, waiting, results), signals.unwrap_or_default(), details)
     }
 

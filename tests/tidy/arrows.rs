@@ -5,7 +5,7 @@
 //!     scenario → { protocols → system, workload } → blocks → vocabulary → engine → base
 //!     { system, checkers, search, report } → blueprint → { engine, sql }
 //!     scenario → checkers → trackers → vocabulary         { search, study, report } → trackers
-//!     { checkers, report } → logs → vocabulary
+//!     { checkers, report } → logs → vocabulary            report → causality → scenario
 //! ```
 //!
 //! The table is the design, and it is ordered: a row names only rows above it, so it cannot express
@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The allowed imports of each module. A row names only rows above it, so there is no cycle.
-const ALLOWED_IMPORTS: [(&str, &[&str]); 22] = [
+const ALLOWED_IMPORTS: [(&str, &[&str]); 23] = [
     ("base", &[]),
     ("sql", &["base"]),
     ("engine", &["base"]),
@@ -62,8 +62,22 @@ const ALLOWED_IMPORTS: [(&str, &[&str]); 22] = [
         ],
     ),
     (
+        "causality",
+        &["base", "engine", "blueprint", "vocabulary", "trackers", "checkers", "scenario"],
+    ),
+    (
         "report",
-        &["base", "engine", "blueprint", "vocabulary", "trackers", "logs", "checkers", "scenario"],
+        &[
+            "base",
+            "engine",
+            "blueprint",
+            "vocabulary",
+            "trackers",
+            "logs",
+            "checkers",
+            "scenario",
+            "causality",
+        ],
     ),
     (
         "study",

@@ -21,6 +21,7 @@ use super::{
 use crate::{
     blocks::database::{self, Database, Retention, Transaction},
     engine::events::facts::StepKind,
+    engine::observe::work::Work,
     protocols::prelude::*,
     vocabulary::sentences::shop_balance,
 };
@@ -263,6 +264,14 @@ impl ServiceState {
     }
 }
 
+fn overwrite_remark(account: u32, saved: i64, current: i64) -> Work {
+    let name = shop_balance(account);
+    Work::remark_on(
+        account,
+        format!("overwrote {name}, now {current}, with the {saved} that the step had saved"),
+    )
+}
+
 /// A service's access to its database.
 impl ServiceState {
     /// Applies a logged local transaction.
@@ -284,7 +293,12 @@ impl ServiceState {
             for (account, delta, before) in transfer.balance_changes() {
                 let balance = balance(&mut txn, account, (stock, credit));
                 let delta = match update {
-                    Update::BeforeImage | Update::Reread if is_compensation => before - balance,
+                    Update::BeforeImage | Update::Reread if is_compensation => {
+                        if before != balance + delta {
+                            ctx.note(|| overwrite_remark(account, before, balance));
+                        }
+                        before - balance
+                    }
                     Update::BeforeImage | Update::Reread | Update::Commutative => delta,
                 };
                 let entry =

@@ -11,10 +11,7 @@
 //! Limits: sixty rows. The title reports how many were omitted.
 
 use super::{
-    super::{
-        spans::{TimeSpan, simulated_until},
-        text::{format_duration, plural, sanitize},
-    },
+    super::text::{format_duration, plural, sanitize},
     Chart,
     frame::{
         self, ACCENT, ChartFrame, DANGER, LegendEntry, LegendSymbol, MUTED, TEXT, WARNING, cell,
@@ -23,6 +20,7 @@ use super::{
 };
 use crate::{
     base::{ids::TxnId, order::Order as _},
+    causality::spans::{TimeSpan, simulated_until},
     report::{labels, picture::FONT_SIZE, prelude::*},
 };
 use plotters::{

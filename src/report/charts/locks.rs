@@ -20,13 +20,13 @@ use super::{
 };
 use crate::{
     base::{ids::TxnId, order::Order as _},
+    causality::spans::{KeyLock, TimeSpan, simulated_until},
     engine::events::{
         facts::{Fact, Vote},
         operations::Operation,
     },
     report::{
         prelude::*,
-        spans::{KeyLock, TimeSpan, simulated_until},
         text::{format_duration, plural},
     },
 };

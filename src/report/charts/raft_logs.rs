@@ -25,11 +25,13 @@ use super::{
     lanes,
     scene::{EVENT, Group, Item, Scene},
 };
-use crate::report::{
-    picture::{Colour, Picture, Width},
-    prelude::*,
-    spans::TimeSpan,
-    text::plural,
+use crate::{
+    causality::spans::TimeSpan,
+    report::{
+        picture::{Colour, Picture, Width},
+        prelude::*,
+        text::plural,
+    },
 };
 use replay::Replay;
 use std::fmt::Write as _;

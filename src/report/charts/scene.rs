@@ -241,7 +241,7 @@ impl Scene {
             lane.items.iter_mut().find(|item| is_free(item)).expect("the lane has a matching item");
         item.badges.push(badge);
         if item.until.is_none() {
-            (item.since, item.label) = (step.at, without_actor(&step.text, &lane.name));
+            (item.since, item.label) = (step.at, step.label().to_owned());
         }
         lane.items.retain(|item| item.until.is_some() || !is_free(item));
         true
@@ -328,11 +328,6 @@ impl Scene {
         }
         csv
     }
-}
-
-/// Returns a step's sentence without its subject, if that is the name of its lane.
-pub(super) fn without_actor(text: &str, lane: &str) -> String {
-    text.strip_prefix(lane).and_then(|rest| rest.strip_prefix(' ')).unwrap_or(text).to_owned()
 }
 
 impl Series {

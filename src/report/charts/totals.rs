@@ -19,10 +19,9 @@ use super::{
 };
 use crate::{
     base::order::Order as _,
+    causality::spans::simulated_until,
     engine::observe::counters::MessageCounts,
-    report::{
-        labels, picture::FONT_SIZE, prelude::*, spans::simulated_until, text::format_duration,
-    },
+    report::{labels, picture::FONT_SIZE, prelude::*, text::format_duration},
 };
 use plotters::{
     element::{PathElement, Text},

@@ -41,7 +41,7 @@ use crate::{
     },
 };
 use events::Evidence;
-use scene::{EVENT, FAULT, Group, Item, MISSING, Scene, without_actor};
+use scene::{EVENT, FAULT, Group, Item, MISSING, Scene};
 
 /// Maximum number of cited events that the caption lists.
 const CITATIONS_MAX: usize = 10;
@@ -117,7 +117,7 @@ fn add_step(scene: &mut Scene, run: &Run, faults: &[Fault], step: &Step, number:
                 return scene.include_cause(step.at);
             }
             let lane = node.unwrap_or("other steps");
-            (Group::Nodes, lane, Item::marker(step.at, without_actor(&step.text, lane), EVENT))
+            (Group::Nodes, lane, Item::marker(step.at, step.label().to_owned(), EVENT))
         }
     };
     // A fault after the view's events would otherwise begin at the edge of the chart.

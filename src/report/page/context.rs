@@ -8,12 +8,13 @@
 //! Endpoints keep their ids, and `endpoints` supplies their names. The viewer puts clients before
 //! nodes. Times are in nanoseconds, and a span without an end lasted until the end of the run.
 
-use super::super::{spans::TimeSpan, text::sanitize};
+use super::super::text::sanitize;
 use crate::{
     base::{
         order::Order as _,
         text::source::{SyntaxNode, SyntaxTree},
     },
+    causality::spans::{InDoubt, KeyLock, TimeSpan},
     checkers::CheckResult,
     engine::{
         events::operations::OpOutcome,
@@ -78,11 +79,11 @@ impl LabelledSpan {
 impl RunContext {
     pub(super) fn of(run: &Run, plan: &Plan, spans: &RunSpans) -> Self {
         let doubt = |span: &TimeSpan<_>| {
-            let super::super::spans::InDoubt { txn, node } = span.subject;
+            let InDoubt { txn, node } = span.subject;
             LabelledSpan::new(span, node.0, txn.to_string())
         };
         let lock = |span: &TimeSpan<_>| {
-            let super::super::spans::KeyLock { txn, node, key } = span.subject;
+            let KeyLock { txn, node, key } = span.subject;
             LabelledSpan::new(span, node.0, format!("{txn} key {key}"))
         };
         let down = spans.down.iter().map(|span| {

@@ -8,9 +8,10 @@
 //! Columns parse ten times faster than a list of objects and take a quarter of the space. The
 //! overview also counts events outside the window.
 
-use super::{super::spans::simulated_until, strings::StringInterner};
+use super::strings::StringInterner;
 use crate::{
     base::ids::TxnId,
+    causality::spans::simulated_until,
     engine::{events::facts::Fact, faults::script::RandomDecision, network::Endpoint},
     report::{
         event_format::{is_global, legend_label, symbol},

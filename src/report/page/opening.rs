@@ -14,33 +14,10 @@ use crate::{
         charts::{self, deadlock::Deadlock},
         picture::Colour,
         prelude::*,
-        story::{Faults, Story, waterfall::Waterfall},
+        story::{Faults, Story, sequence::Sequence, waterfall::Waterfall},
         svg::{escape, prose},
     },
 };
-
-/// Returns the run's story, in which each fault has the event with which it begins.
-pub(super) fn story(run: &Run) -> Option<Story> {
-    let mut story = Story::of(run)?;
-    locate_faults(run, &mut story.steps);
-    Some(story)
-}
-
-/// Gives each fault the event with which it begins.
-pub(crate) fn locate_faults(run: &Run, steps: &mut [Step]) {
-    for step in steps.iter_mut().filter(|step| step.kind == StepKind::Fault) {
-        let later = &run.entries[run.entries.partition_point(|entry| entry.at < step.at)..];
-        let is_fault = |entry: &&TraceEntry| match step.node {
-            Some(node) => {
-                matches!(entry.kind, TraceKind::Crash | TraceKind::Pause)
-                    && entry.who == node.into()
-            }
-            None => entry.kind == TraceKind::Cut,
-        };
-        let entry = later.iter().take_while(|entry| entry.at == step.at).find(is_fault);
-        step.event = step.event.or(entry.map(|entry| entry.event));
-    }
-}
 
 /// Returns the wide and the narrow waterfall of a system as SVG, for a page with their style sheet.
 pub(crate) fn waterfall_drawings(run: &Run, story: Option<&Story>) -> Option<[String; 2]> {
@@ -97,7 +74,9 @@ fn steps_html(run: &Run, plan: &Plan, story: &Story, waterfall: Option<&Waterfal
 fn pictures(run: &Run, plan: &Plan, story: &Story, waterfall: Option<&Waterfall>) -> String {
     let deadlock = Deadlock::of(run, &story.steps, waterfall).filter(|deadlock| deadlock.is_told);
     let main = waterfall.map(Waterfall::inline).or_else(|| charts::story_figure(run, plan, story));
-    let layouts = deadlock.map(|deadlock| deadlock.inline()).into_iter().chain(main);
+    let sequence = Sequence::of(run, story).map(|sequence| sequence.inline());
+    let layouts =
+        [sequence, deadlock.map(|deadlock| deadlock.inline()), main].into_iter().flatten();
     drawing(&layouts.flatten().collect::<String>())
 }
 

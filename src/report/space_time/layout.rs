@@ -11,11 +11,11 @@
 use super::notes::{self, Line, Notes, row_height};
 use crate::{
     base::order::Order as _,
+    causality::spans::median_gap,
     engine::network::Endpoint,
     report::{
         event_format::is_global,
         prelude::*,
-        spans::median_gap,
         text::{clip, display_width, sanitize},
     },
 };

@@ -13,8 +13,9 @@ use super::{
 };
 use crate::{
     base::payload_fields::FieldValue,
+    causality::spans::LifelineStatus,
     engine::events::operations::OpOutcome,
-    report::{event_format::OperationFormatter, prelude::*, spans::LifelineStatus, svg::point},
+    report::{event_format::OperationFormatter, prelude::*, svg::point},
 };
 
 /// Returns the run's intervals, without doubts about transactions that no row mentions.

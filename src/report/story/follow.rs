@@ -12,32 +12,55 @@
 
 use super::{
     super::events::events_of,
-    Candidate, Key,
-    activity::{Activity, Event, Place, role_of},
-    facts::cited_step,
-    faults, fold,
+    Key,
+    events::Wording,
+    selection::{Candidate, fold},
 };
 use crate::{
     base::{fields::Fields, symbol::Symbol},
+    causality::{
+        faults::{FaultKind, Faults},
+        graph::{Place, Vertex},
+        system::activity::{Activity, Event, role_of},
+    },
     checkers::rules::Events as _,
     report::prelude::*,
 };
 
 /// Returns the steps that concern a key, in the order of time.
 pub(crate) fn follow(run: &Run, key: &Key) -> Vec<Step> {
+    let faults = Faults::of(run);
+    let wording = Wording::of(run, &faults);
     let mut candidates = match run.catalog.architecture() {
-        Some(_) => of_system(run, key),
-        None => of_events(run, key),
+        Some(_) => of_system(&wording, key),
+        None => of_events(&wording, key),
     };
-    let nodes: Vec<NodeId> = candidates.iter().filter_map(|it| it.step.node).collect();
+
+    let nodes: Set<NodeId> = candidates.iter().filter_map(|it| it.step.node).collect();
     let times = || candidates.iter().map(|it| it.step.at);
-    if let Some(period) = times().min().zip(times().max()) {
-        candidates.extend(faults::during(run, &nodes, period));
+    if let Some((first, last)) = times().min().zip(times().max()) {
+        for (vertex, fault) in faults.lasting() {
+            if fault.overlaps(&(first..=last)) && fault.nodes.iter().any(|it| nodes.contains(it)) {
+                candidates.push(Candidate::new(Some(vertex), wording.fault_step(fault)));
+            }
+        }
     }
     fold(candidates).into_iter().map(|candidate| candidate.step).collect()
 }
 
-fn of_events(run: &Run, key: &Key) -> Vec<Candidate> {
+/// Returns the lost and slow messages among the wanted ones.
+fn message_faults(
+    wording: &Wording<'_>,
+    is_wanted: &dyn Fn(&TraceEntry) -> bool,
+) -> Vec<Candidate> {
+    (wording.faults.of_messages(Time::ZERO..=Time::MAX))
+        .filter(|(_, fault)| fault.kind != FaultKind::Duplicate && is_wanted(fault.entry))
+        .map(|(vertex, fault)| Candidate::new(Some(vertex), wording.fault_step(fault)))
+        .collect()
+}
+
+fn of_events(wording: &Wording<'_>, key: &Key) -> Vec<Candidate> {
+    let run = wording.run;
     let events = events_of(run);
     let has_key = |event: &u32| {
         events
@@ -45,9 +68,8 @@ fn of_events(run: &Run, key: &Key) -> Vec<Candidate> {
             .iter()
             .any(|(name, value)| *name == key.name && value.to_string() == key.value)
     };
-    let step = |event| Step { kind: StepKind::Action, ..cited_step(run, &events.cite(event)) };
-    let own: Vec<_> =
-        events.indices().filter(has_key).map(|index| step(index).at_distance(0)).collect();
+    let step = |event| Candidate::new(None, wording.cited_step(&events.cite(event)));
+    let own: Vec<_> = events.indices().filter(has_key).map(step).collect();
     let told: Set<EventId> = own.iter().filter_map(|it| it.step.event).collect();
     let calls = run.history.iter().filter(|call| told.contains(&call.invoked));
     let operations: Set<_> = calls.map(|call| call.op).collect();
@@ -58,11 +80,12 @@ fn of_events(run: &Run, key: &Key) -> Vec<Candidate> {
             || run.operation(entry).is_some_and(|op| operations.contains(&op))
     };
     // A key that no event has is reported as unknown.
-    let lost = if own.is_empty() { Vec::new() } else { faults::lost(run, &is_own) };
+    let lost = if own.is_empty() { Vec::new() } else { message_faults(wording, &is_own) };
     [own, lost].concat()
 }
 
-fn of_system(run: &Run, key: &Key) -> Vec<Candidate> {
+fn of_system(wording: &Wording<'_>, key: &Key) -> Vec<Candidate> {
+    let run = wording.run;
     let activity = Activity::of(run);
     let name = Symbol::new(&key.name);
     let matches = |fields: &Fields| fields.get(name).map(|value| value.to_string() == key.value);
@@ -74,11 +97,9 @@ fn of_system(run: &Run, key: &Key) -> Vec<Candidate> {
         if execution.all_fields().any(|fields| matches(fields) == Some(true)) {
             let is_wanted =
                 |place: Place| matches(&activity.action(place).action.fields) != Some(false);
-            let hold = activity.hold_step(index).into_iter();
-            let steps = hold.chain(activity.execution_steps(index, &is_wanted));
-            candidates.extend(
-                steps.map(|step| Candidate { execution: Some(index), ..step.at_distance(0) }),
-            );
+            let hold = activity.held_delivery(execution).and_then(|it| activity.arrival_step(it));
+            let steps = hold.into_iter().chain(activity.execution_steps(index, &is_wanted));
+            candidates.extend(steps.map(|step| Candidate::new(Some(Vertex::Start(index)), step)));
             requests.extend(execution.request());
             let actions = activity
                 .places(index)
@@ -99,7 +120,9 @@ fn of_system(run: &Run, key: &Key) -> Vec<Candidate> {
     };
     let events = activity.events.iter().filter(|it| has_key(it) || is_caused(it));
     candidates.extend(
-        events.filter_map(|event| activity.event_step(event)).map(|step| step.at_distance(0)),
+        events
+            .filter_map(|event| activity.event_step(event))
+            .map(|step| Candidate::new(None, step)),
     );
     let is_of_call = |entry: &TraceEntry| {
         let [from, to] = [entry.who, entry.peer].map(|end| NodeId(end.0));
@@ -113,7 +136,6 @@ fn of_system(run: &Run, key: &Key) -> Vec<Candidate> {
     let is_of_request = |entry: &TraceEntry| {
         run.operation(entry).is_some_and(|it| requests.binary_search(&it).is_ok())
     };
-    candidates.extend(faults::slow(run, &is_of_call));
-    candidates.extend(faults::lost(run, &|entry| is_of_call(entry) || is_of_request(entry)));
+    candidates.extend(message_faults(wording, &|entry| is_of_call(entry) || is_of_request(entry)));
     candidates
 }

@@ -9,16 +9,15 @@
 //!
 //! Limits: it counts the rows that the run wrote, without the query's other conditions.
 
-use super::{
-    Candidate,
-    activity::{Activity, Field, value_of},
-    and_list,
-    slice::{Slice, Slicer},
-    system::anchor,
-};
+use super::and_list;
 use crate::{
     base::symbol::Symbol,
     blueprint::events::EventKind,
+    causality::system::{
+        SystemGraph,
+        activity::{Activity, Field, value_of},
+        citations::anchor,
+    },
     checkers::{Citation, Witness},
     report::text::sanitize,
 };
@@ -27,50 +26,39 @@ use std::collections::BTreeSet;
 /// The values of a larger group are not listed.
 const LISTED_MAX: usize = 6;
 
-/// Extends the last step of each table that has more cited rows than the story follows. `evidence`
-/// has the steps of the `followed` citations.
-pub(super) fn add_sizes(
-    (slicer, slice): (&Slicer<'_>, &Slice),
-    (witness, followed): (&Witness, &[&Citation]),
-    evidence: &mut [Candidate],
-) {
-    if slicer.names.is_empty() || followed.len() != evidence.len() {
-        return;
-    }
-    let activity = slicer.activity;
+/// Returns the size for the `nth` followed citation, if it is the last of a table that has more cited
+/// rows than the story follows.
+pub(super) fn size(graph: &SystemGraph<'_>, witness: &Witness, nth: usize) -> Option<String> {
+    let activity = graph.activity;
     let table_of = |row: usize| activity.version(row).store;
     let row_of = |citation: &Citation| {
         let row = anchor(activity, citation)?.index?;
         let event = &activity.events[row];
-        let is_read = slicer.names.contains(&event.version.as_ref()?.store);
+        let is_read = graph.names.contains(&event.version.as_ref()?.store);
         (is_read && matches!(event.kind, EventKind::Inserted | EventKind::Updated)).then_some(row)
     };
     let cited: Vec<usize> = witness.citations.iter().filter_map(row_of).collect();
     // A race on a cited table explains the violation without the sizes of the others.
-    let raced = slice.race.map(|(_, version)| table_of(version));
+    let raced = graph.cause.race.map(|(_, version)| table_of(version));
     let raced = raced.filter(|table| cited.iter().any(|row| table_of(*row) == *table));
-    let mut extended = Vec::<Symbol>::new();
-    for (citation, candidate) in followed.iter().copied().zip(evidence).rev() {
-        let Some(last) = row_of(citation) else { continue };
-        let table = table_of(last);
-        let own: Vec<usize> = cited.iter().copied().filter(|row| table_of(*row) == table).collect();
-        if own.iter().any(|row| !slicer.cited.contains(row))
-            && raced.is_none_or(|raced| raced == table)
-            && !extended.contains(&table)
-        {
-            extended.push(table);
-            candidate.step.text.extend(describe(slicer, last, &own));
-        }
-    }
+
+    let last = row_of(graph.citations[nth].citation)?;
+    let is_own = |row: &usize| table_of(*row) == table_of(last);
+    let mut later = graph.citations[nth + 1..].iter().filter_map(|it| row_of(it.citation));
+    let own: Vec<usize> = cited.iter().copied().filter(is_own).collect();
+    let is_wanted = own.iter().any(|row| !graph.cited.contains(row))
+        && raced.is_none_or(|raced| raced == table_of(last))
+        && !later.any(|row| is_own(&row));
+    is_wanted.then(|| describe(graph, last, &own))?
 }
 
 /// Describes the rows that have the common values of the `cited` ones after the commit of `last`.
-fn describe(slicer: &Slicer<'_>, last: usize, cited: &[usize]) -> Option<String> {
-    let activity = slicer.activity;
-    let version = slicer.activity.version(last);
+fn describe(graph: &SystemGraph<'_>, last: usize, cited: &[usize]) -> Option<String> {
+    let activity = graph.activity;
+    let version = graph.activity.version(last);
     let value = |row: usize, name: Symbol| value_of(&activity.version(row).after, name);
     let has = |row: usize, field: &Field| value(row, field.0) == Some(&field.1);
-    let named = version.after.iter().filter(|field| slicer.names.contains(&field.0));
+    let named = version.after.iter().filter(|field| graph.names.contains(&field.0));
     let (common, others): (Vec<&Field>, Vec<&Field>) =
         named.partition(|field| cited.iter().all(|row| has(*row, field)));
     let mut rows = written_rows(activity, last);

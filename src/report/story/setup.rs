@@ -9,33 +9,56 @@
 //!
 //! Limits: a sentence states a setting that permits the violation, and no rerun confirms it.
 
-use super::{
-    super::text::{clip, sanitize},
-    Candidate, Subject, WIDTH,
-};
 use crate::{
-    base::order::Order as _,
-    blueprint::architecture::Occasion,
-    engine::api::protocol::StepInfo,
-    report::{prelude::*, text::wrap_clipped},
+    base::{order::Order as _, symbol::Symbol},
+    blueprint::{
+        architecture::{Harm, Occasion},
+        events::EventKind,
+    },
+    causality::{
+        faults::FaultKind,
+        graph::{Slice, Vertex},
+        system::{SystemGraph, activity::role_of, citations::Anchor},
+    },
+    engine::{
+        api::protocol::StepInfo,
+        observe::work::{ActionEffect, Input, RequeueCause},
+    },
+    report::{prelude::*, text::sanitize},
 };
 
-/// The width of a line, without its heading.
-const TEXT_WIDTH: usize = WIDTH - 8;
+const SENTENCES_MAX: usize = 3;
+
+/// What happened in the slice of a system, as far as it selects settings.
+#[derive(Default)]
+pub(super) struct Circumstances {
+    pub(super) handlers: Vec<Symbol>,
+    /// What happened at the components, by role.
+    pub(super) occasions: Vec<(&'static str, Occasion)>,
+    harms: Vec<Harm>,
+    /// Sentences about the choices that the seed has made for a database.
+    choices: Vec<String>,
+}
 
 /// Returns the sentences, the likeliest cause first.
-pub(super) fn of(run: &Run, property: &str, subject: &Subject) -> Vec<String> {
-    let steps = (0..).zip(run.catalog.steps).filter(|(index, _)| run.catalog.is_omitted(*index));
-    let (guards, others): (Vec<&StepInfo>, Vec<_>) =
-        steps.map(|(_, step)| step).partition(|step| step.guards == property);
-    let mut sentences: Vec<String> = guards.into_iter().map(safeguard).collect();
+pub(super) fn of(run: &Run, property: &str, slice: &Slice, system: &Circumstances) -> Vec<String> {
+    let is_in_slice = |label: u16| {
+        slice.vertices.keys().any(|vertex| match *vertex {
+            Vertex::Omitted(event) => run.entry(event).is_some_and(|skip| skip.label == label),
+            _ => false,
+        })
+    };
+    let omitted = || (0..).zip(run.catalog.steps).filter(|(it, _)| run.catalog.is_omitted(*it));
+
+    let guards = omitted().filter(|(_, step)| step.guards == property);
+    let mut sentences: Vec<String> = guards.map(|(_, step)| safeguard(step)).collect();
     if sentences.is_empty() {
-        sentences.extend(others.into_iter().map(safeguard));
+        sentences.extend(omitted().filter(|it| is_in_slice(it.0)).map(|(_, step)| safeguard(step)));
         sentences.extend(run.finding(property).setup.iter().cloned());
     }
-    sentences.extend(subject.choices.iter().cloned());
-    sentences.extend(caveats(run, subject));
-    sentences.iter().map(|sentence| sanitize(sentence)).collect()
+    sentences.extend(system.choices.iter().cloned());
+    sentences.extend(system.caveats(run));
+    sentences.iter().take(SENTENCES_MAX).map(|sentence| sanitize(sentence)).collect()
 }
 
 /// Describes an omitted step by the first sentence of its documentation.
@@ -45,72 +68,133 @@ pub(in crate::report) fn safeguard(step: &StepInfo) -> String {
     format!("Safeguard disabled in this run: {}", sentence.trim_end())
 }
 
-fn caveats(run: &Run, subject: &Subject) -> Vec<String> {
-    let Some(architecture) = run.catalog.architecture() else { return Vec::new() };
-    let spans = RunSpans::of(run);
-    let fault = |Candidate { step, .. }: &Candidate| {
-        let node = step.node.filter(|_| step.kind == StepKind::Fault)?;
-        let is_down = spans.down.iter().any(|it| (it.subject.node, it.since) == (node, step.at));
-        let is_paused = spans.paused.iter().any(|it| (it.subject, it.since) == (node, step.at));
-        let occasion = if is_down || is_paused {
-            Occasion::Outage
-        } else {
-            super::faults::is_clock_jump(run, step).then_some(Occasion::ClockJump)?
-        };
-        Some((super::activity::role_of(run, node), occasion))
-    };
-    let faults: Vec<_> = subject.candidates.iter().filter_map(fault).collect();
-    let mut caveats: Vec<_> = architecture.caveats.iter().collect();
-    caveats.retain(|caveat| {
-        subject.occasions.iter().chain(&faults).any(|it| *it == (caveat.role, caveat.occasion))
-            && caveat.harm.is_none_or(|harm| subject.harms.contains(&harm))
-    });
-    // Handlers that a wrong clock let overlap are not a matter of isolation.
-    if caveats.iter().any(|caveat| caveat.occasion == Occasion::ClockJump) {
-        caveats.retain(|caveat| caveat.occasion != Occasion::Race);
-    }
-    caveats.order_by_key(|caveat| caveat.occasion);
-    let mut known = Set::new();
-    caveats.into_iter().filter(|it| known.insert(&it.text)).map(|it| it.text.clone()).collect()
-}
+impl Circumstances {
+    pub(super) fn of(graph: &SystemGraph<'_>, slice: &Slice) -> Self {
+        let mut found = Self { choices: choices(graph, slice), ..Self::default() };
+        found.harms.extend((graph.horizon == Time::MAX).then_some(Harm::Loss));
+        found.add_citations(graph);
+        found.occasions.extend(unprotected_read(graph).map(|role| (role, Occasion::Race)));
 
-/// Wraps the sentences that [`fit`] has kept for this many lines, and clips the last line.
-pub(super) fn lines(sentences: &[String], room: usize) -> Vec<String> {
-    let mut lines: Vec<String> =
-        sentences.iter().flat_map(|sentence| wrap_clipped(sentence, TEXT_WIDTH)).collect();
-    if room < lines.len() {
-        let rest = lines.split_off(room - 1).join(" ");
-        lines.push(clip(&rest, TEXT_WIDTH));
+        let executions: Set<usize> =
+            slice.vertices.keys().filter_map(|it| it.execution()).collect();
+        for index in executions.iter() {
+            found.add_execution(graph, *index);
+        }
+        // A queue's events precede its requeues, which correct them.
+        for vertex in slice.vertices.keys().rev() {
+            found.add_step(graph, *vertex);
+        }
+        found
     }
-    lines
-}
 
-/// Keeps the sentences that fit into this many lines. Only the first may exceed them.
-pub(super) fn fit(sentences: Vec<String>, mut room: usize) -> Vec<String> {
-    let mut kept = Vec::new();
-    for sentence in sentences {
-        let needed = wrap_clipped(&sentence, TEXT_WIDTH).len();
-        if needed <= room {
-            room -= needed;
-            kept.push(sentence);
-        } else if kept.is_empty() && 0 < room {
-            return vec![sentence];
+    fn add_citations(&mut self, graph: &SystemGraph<'_>) {
+        let role = |node| role_of(graph.activity.run, node);
+        let nodes = graph.citations.iter().filter_map(|cited| cited.citation.node);
+        self.occasions.extend(nodes.map(|node| (role(node), Occasion::Use)));
+
+        let anchors: Vec<&Anchor> = graph.anchors().collect();
+        for index in anchors.iter().filter_map(|anchor| anchor.index) {
+            self.add_step(graph, Vertex::Event(index));
+        }
+        if let [Anchor { event: one, .. }, Anchor { event: other, .. }] = anchors[..]
+            && (one.name, one.kind) == (other.name, EventKind::Inserted)
+        {
+            self.occasions.push((role(one.node), Occasion::Inserts(one.owner.into())));
         }
     }
-    kept
+
+    fn add_step(&mut self, graph: &SystemGraph<'_>, vertex: Vertex) {
+        let activity = graph.activity;
+        let role = |node| role_of(activity.run, node);
+        match vertex {
+            Vertex::Event(index) => {
+                let event = &activity.events[index];
+                let roles = [event.owner, role(event.node)];
+                self.occasions.extend(roles.map(|role| (role, Occasion::Event(event.kind))));
+            }
+            // A closed connection has the event of a visibility timeout, but not its caveats.
+            Vertex::Requeued(delivery) => {
+                let (note, cause) = activity.deliveries.requeued[&delivery];
+                let expiry = (role(note.node), Occasion::Event(EventKind::Expired));
+                self.occasions.retain(|occasion| *occasion != expiry);
+                self.occasions.extend((cause == RequeueCause::VisibilityTimeout).then_some(expiry));
+            }
+            Vertex::Fault(index) => {
+                let fault = &graph.faults.all[index];
+                let occasion = match fault.kind {
+                    FaultKind::Crash(_) | FaultKind::Pause => Occasion::Outage,
+                    FaultKind::Clock => Occasion::ClockJump,
+                    _ => return,
+                };
+                self.occasions.extend(fault.nodes.iter().map(|node| (role(*node), occasion)));
+            }
+            _ => {}
+        }
+    }
+
+    fn add_execution(&mut self, graph: &SystemGraph<'_>, index: usize) {
+        let role = |node| role_of(graph.activity.run, node);
+        let execution = &graph.activity.executions[index];
+        let is_repeated = graph.activity.previous_delivery(index).is_some();
+        self.handlers.push(execution.name);
+
+        if matches!(execution.end, Some((_, Some(_)))) {
+            self.occasions.push((role(execution.node), Occasion::Failure));
+        }
+        if is_repeated && execution.input == Input::Event {
+            self.occasions.push((role(execution.node), Occasion::Redelivery));
+        }
+        if is_repeated || execution.actions.iter().any(|action| !action.retries.is_empty()) {
+            self.harms.extend((graph.horizon < Time::MAX).then_some(Harm::Duplicate));
+        }
+        let targets = execution.actions.iter().filter_map(|performed| performed.action.target);
+        self.occasions.extend(targets.map(|target| (role(target), Occasion::Use)));
+    }
+
+    fn caveats(&self, run: &Run) -> Vec<String> {
+        let Some(architecture) = run.catalog.architecture() else { return Vec::new() };
+        let mut caveats: Vec<_> = architecture.caveats.iter().collect();
+        caveats.retain(|caveat| {
+            self.occasions.contains(&(caveat.role, caveat.occasion))
+                && caveat.harm.is_none_or(|harm| self.harms.contains(&harm))
+        });
+        // Handlers that a wrong clock let overlap are not a matter of isolation.
+        if caveats.iter().any(|caveat| caveat.occasion == Occasion::ClockJump) {
+            caveats.retain(|caveat| caveat.occasion != Occasion::Race);
+        }
+        caveats.order_by_key(|caveat| caveat.occasion);
+        let mut known = Set::new();
+        caveats.into_iter().filter(|it| known.insert(&it.text)).map(|it| it.text.clone()).collect()
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Returns the database of a racing read that a stronger isolation level could have protected.
+fn unprotected_read(graph: &SystemGraph<'_>) -> Option<&'static str> {
+    let activity = graph.activity;
+    let (place, version) = graph.cause.race?;
+    let read = activity.action(place);
+    // No isolation level protects a read that has no write in its transaction.
+    let mut actions = activity.executions[place.execution].actions.iter();
+    let has_write =
+        actions.any(|it| it.commit == read.commit && it.action.kind == ActionEffect::Write);
+    let is_concurrent = activity.served_at(place) <= activity.events[version].at;
+    let target = read.action.target.filter(|_| has_write && is_concurrent && !read.is_write())?;
+    Some(role_of(activity.run, target))
+}
 
-    #[test]
-    fn a_long_sentence_stays_whole_and_only_its_lines_are_clipped() {
-        let long = "word ".repeat(TEXT_WIDTH) + "end";
-        let kept = fit(vec![long.clone(), "short".to_owned()], 2);
-        assert_eq!(kept, [long]);
-        let lines = lines(&kept, 2);
-        assert!(lines.len() == 2 && lines[1].ends_with('…'), "{lines:?}");
-        assert!(fit(kept, 0).is_empty());
+/// Describes the seed's choices for the actions of a slice: the nearest one of each kind.
+fn choices(graph: &SystemGraph<'_>, slice: &Slice) -> Vec<String> {
+    let activity = graph.activity;
+    let mut remedies = Set::new();
+    let mut sentences = Vec::new();
+    for path in &slice.edges {
+        let Vertex::Action(place) = path.edge.to else { continue };
+        for (choice, remedy) in &activity.action(place).choices {
+            if remedies.insert(*remedy) {
+                let actor = activity.actor(&activity.executions[place.execution]);
+                sentences.push(format!("For {actor}, {choice}; {remedy}."));
+            }
+        }
     }
+    sentences
 }

@@ -5,18 +5,22 @@
 //!   Event ──────▶ db1 committed an update of accounts (id 1, balance 302 (was 285), request 11)
 //! ```
 
-use super::{
-    ActionPart,
-    activity::{Activity, Event, Field, Place, kind_of, value_of},
-    executions::{Execution, Performed, REQUEST},
-    versions::Version,
-};
+use super::step::{ActionPart, ArrowStyle, Shape};
 use crate::{
     base::symbol::Symbol,
     blueprint::{
         actions::{self, ListRole},
         architecture::ComponentKind,
         events::{EventKind, is_data},
+    },
+    causality::{
+        faults::node_at,
+        graph::Place,
+        system::{
+            activity::{Activity, Event, Field, kind_of, role_of, value_of},
+            executions::{Execution, Performed, REQUEST},
+            versions::Version,
+        },
     },
     engine::observe::work::{ActionEffect, Input, Work, WorkNote},
     report::{prelude::*, text::format_duration},
@@ -85,22 +89,56 @@ impl Event {
     }
 }
 
+/// Names an execution on its node: `deposit #11`, with the number of its client request.
+fn title(execution: &Execution<'_>) -> String {
+    let handler = execution.handler();
+    match execution.origin() {
+        (Some(request), _) => format!("{handler} #{}", request.0),
+        (None, Some(tick)) => format!("{handler}, tick {tick}"),
+        (None, None) => handler.to_owned(),
+    }
+}
+
 impl Activity<'_> {
-    /// Names an execution: `bank1 (deposit #11)`, with the number of its client request.
+    /// Names an execution: `bank1 (deposit #11)`.
     pub(super) fn actor(&self, execution: &Execution<'_>) -> String {
-        let node = self.run.catalog.node(execution.node);
-        let handler = execution.handler();
-        match (execution.request(), execution.fields.get("tick".into())) {
-            (Some(request), _) => format!("{node} ({handler} #{})", request.0),
-            (None, Some(tick)) => format!("{node} ({handler}, tick {tick})"),
-            (None, None) => format!("{node} ({handler})"),
-        }
+        format!("{} ({})", self.run.catalog.node(execution.node), title(execution))
     }
 
-    fn step(&self, execution: &Execution<'_>, note: &WorkNote, predicate: &str) -> Step {
+    pub(super) fn step(&self, execution: &Execution<'_>, note: &WorkNote, predicate: &str) -> Step {
         let text = format!("{} {predicate}", self.actor(execution));
-        let step = Step::new(StepKind::Action, note.at, Some(execution.node), &text);
-        Step { event: Some(note.event), operation: execution.request(), ..step }
+        let label = format!("{}: {predicate}", title(execution));
+        let mark = Shape::Note(execution.node.into()).mark(note.at, &label);
+        let step = Step::new(Some(execution.node), &text, mark).in_event(note.event);
+        Step { operation: execution.request(), ..step }
+    }
+
+    /// Returns the sender of the message whose handler took a note.
+    fn sender_of(&self, note: &WorkNote) -> Option<NodeId> {
+        let receipt = self.run.entry(note.event).filter(|it| it.kind == TraceKind::Deliver)?;
+        node_at(self.run, receipt.peer).filter(|sender| *sender != note.node)
+    }
+
+    /// Returns the step of an action's request, with its result unless that is empty.
+    fn exchange(&self, place: Place, note: &WorkNote, request: &str, result: &str) -> Step {
+        let execution = &self.executions[place.execution];
+        let performed = self.action(place);
+        let separator = if result.is_empty() { "" } else { " → " };
+        let mut step = self.step(execution, note, &format!("{request}{separator}{result}"));
+        let Some(target) = performed.action.target else { return step };
+
+        let answer = performed.answer.and_then(|(note, _)| Some((note.at, self.sender_of(note)?)));
+        let answer = answer.filter(|it| role_of(self.run, it.1) == role_of(self.run, target));
+        let arrow = ArrowStyle::Message.between(execution.node, answer.map_or(target, |it| it.1));
+        match answer.filter(|_| !result.is_empty() && performed.retries.is_empty()) {
+            Some((at, server)) => {
+                step.marks = vec![arrow.mark(note.at, &format!("{}: {request}", title(execution)))];
+                step.ending =
+                    Some(ArrowStyle::Response.between(server, execution.node).mark(at, result));
+            }
+            None => step.marks[0].shape = arrow,
+        }
+        step
     }
 
     /// Returns the start and the end of an execution, and the steps of its wanted actions.
@@ -121,7 +159,7 @@ impl Activity<'_> {
         let input = match execution.input {
             Input::Request => "received the request",
             Input::Event => "received the event",
-            Input::Job if self.hold_step(index).is_some() => "started the job",
+            Input::Job if self.held_delivery(execution).is_some() => "started the job",
             Input::Job => "received the job",
             Input::Webhook => "received the webhook",
             Input::Tick => "started",
@@ -137,7 +175,22 @@ impl Activity<'_> {
         if self.is_enqueued_again(index) {
             text += ", because it was enqueued again";
         }
-        self.step(execution, execution.start, &text)
+        let mut step = self.step(execution, execution.start, &text);
+        // A job that had to wait starts in the turn of an unrelated message.
+        let is_source = |node: &NodeId| {
+            use ComponentKind::{Broker, External, Gateway, Queue, Topic};
+            matches!(
+                (execution.input, kind_of(self.run, *node)),
+                (Input::Request, Some(Gateway))
+                    | (Input::Event, Some(Broker | Topic))
+                    | (Input::Job, Some(Queue))
+                    | (Input::Webhook, Some(External))
+            )
+        };
+        if let Some(source) = self.sender_of(execution.start).filter(is_source) {
+            step.marks[0].shape = ArrowStyle::Message.between(source, execution.node);
+        }
+        step
     }
 
     /// Returns the outcome of an execution, or the step that a crash kept it from taking.
@@ -145,6 +198,7 @@ impl Activity<'_> {
         let execution = &self.executions[index];
         if let Some((note, failure)) = execution.end {
             let text = match failure {
+                None if execution.is_loop() => "returned, and did no more work".to_owned(),
                 None => "succeeded".to_owned(),
                 Some("no_handler") => "has no handler for it in its version".to_owned(),
                 Some(reason) => execution.describe_failure(reason),
@@ -154,7 +208,8 @@ impl Activity<'_> {
         let at = self.crash_of(execution).filter(|_| execution.input != Input::Saga)?;
         let missing = execution.planned.map(str::to_owned).or_else(|| self.unsent(execution));
         let text = format!("never {}", missing.as_deref().unwrap_or("finished"));
-        let step = self.step(execution, execution.start, &text);
+        let mut step = self.step(execution, execution.start, &text);
+        step.marks[0].at = at;
         Some(Step { at, event: None, kind: StepKind::Missing, ..step })
     }
 
@@ -187,7 +242,7 @@ impl Activity<'_> {
 
     /// Returns the retries of an action, its wait for a lock, and its result.
     pub(super) fn action_steps(&self, place: Place) -> Vec<Step> {
-        let execution = &self.executions[place.0];
+        let execution = &self.executions[place.execution];
         let performed = self.action(place);
         let action = performed.action;
         let mut steps = Vec::new();
@@ -204,8 +259,8 @@ impl Activity<'_> {
         let is_unprotected = self.is_call_of_provider(place) && !action.has_idempotency_key;
         let manner = if is_unprotected { " with no idempotency key" } else { "" };
         for (note, reason) in &performed.retries {
-            let text = format!("{} → {reason}, so it retried{manner}", action.text);
-            steps.push(self.step(execution, note, &text));
+            let result = format!("{reason}, so it retried{manner}");
+            steps.push(self.exchange(place, note, &action.text, &result));
         }
         if let Some((note, holder)) = performed.blocked {
             let holder = self.actor(&self.executions[holder]);
@@ -221,28 +276,29 @@ impl Activity<'_> {
             let wait = lasting(note, &|time| format!("waited {time} for {awaited}"));
             steps.push(Step { part: Some(ActionPart::Wait(place)), ..wait });
         }
-        let outcome = |note: &WorkNote, text: &str| Step {
-            part: Some(ActionPart::Outcome(place)),
-            ..self.step(execution, note, text)
-        };
+        steps.extend(self.outcome_step(place, manner));
+        steps.extend(self.expiry_step(place));
+        steps
+    }
+
+    /// Returns the result of an action. A repeated execution also says in what `manner` it called.
+    fn outcome_step(&self, place: Place, manner: &str) -> Option<Step> {
+        let performed = self.action(place);
+        let action = performed.action;
+        let part = Some(ActionPart::Outcome(place));
         let Some((note, answer)) = performed.answer else {
-            steps.push(outcome(performed.start, &format!("{} → no response", action.text)));
-            return steps;
+            return Some(Step {
+                part,
+                ..self.exchange(place, performed.start, &action.text, "no response")
+            });
         };
         let values = performed.values_read().or_else(|| self.changing_values(performed));
         let values = values.unwrap_or_else(|| answer.text.clone());
-        let manner = if self.previous_delivery(place.0).is_some() { manner } else { "" };
-        let mut text = format!(
-            "{}{manner}{}{values}",
-            action.text,
-            if values.is_empty() { "" } else { " → " }
-        );
-        text.extend(
-            self.stall(place).map(|time| format!(", which took {}", format_duration(time))),
-        );
-        if performed.is_undone && performed.is_write() && !performed.has_failed() {
-            text += ", which a rollback to a savepoint undid";
+        // The retries of a call that succeeded in the end have named it already.
+        if !performed.retries.is_empty() && values.is_empty() {
+            return None;
         }
+
         // A commit or a wait counts when it ends, so that no stale read follows it. A pause delays
         // what follows its start.
         let is_early = match self.pause_within(place) {
@@ -252,11 +308,20 @@ impl Activity<'_> {
             None if performed.position.is_some() => action.kind != ActionEffect::Commit,
             None => action.kind != ActionEffect::Commit && performed.blocked.is_none(),
         };
-        let result = outcome(if is_early { performed.start } else { note }, &text);
-        // The retries of a call that succeeded in the end have named it already.
-        steps.extend((performed.retries.is_empty() || !values.is_empty()).then_some(result));
-        steps.extend(self.expiry_step(place));
-        steps
+        let manner = if self.previous_delivery(place.execution).is_some() { manner } else { "" };
+        let request = format!("{}{manner}", action.text);
+        let note = if is_early { performed.start } else { note };
+        let mut step = Step { part, ..self.exchange(place, note, &request, &values) };
+
+        if let Some(time) = self.stall(place) {
+            step.append(&format!(", which took {}", format_duration(time)));
+        }
+        if performed.is_undone && performed.is_write() && !performed.has_failed() {
+            step.append(", which a rollback to a savepoint undid");
+        } else if self.is_rolled_back(place) {
+            step.append(", which was later rolled back");
+        }
+        Some(step)
     }
 
     /// Abridges a wide row to its first column, and those that are updated or that a violated rule reads.
@@ -298,17 +363,15 @@ impl Activity<'_> {
             .rev()
             .filter_map(|version| self.writer(version))
             .find(|writer| *writer != place)?;
-        let holder = &self.executions[previous.0];
+        let holder = &self.executions[previous.execution];
         let (note, _) = grant.answer?;
         (!self.action(previous).action.reads.is_empty() && note.at < self.end_of(holder)).then(
             || {
                 let holder = self.actor(holder);
-                let successor = self.actor(&self.executions[place.0]);
+                let successor = self.actor(&self.executions[place.execution]);
                 let text = format!("the lease of {holder} had expired, and {successor} got it");
-                Step {
-                    event: Some(note.event),
-                    ..Step::new(StepKind::Action, note.at, Some(lease), &text)
-                }
+                let mark = Shape::Note(lease.into()).mark(note.at, &text);
+                Step::new(Some(lease), &text, mark).in_event(note.event)
             },
         )
     }
@@ -325,10 +388,12 @@ impl Activity<'_> {
 
     /// Describes an event. Returns `None` for those that an execution's steps already tell.
     pub(super) fn event_step(&self, event: &Event) -> Option<Step> {
-        let text = event.with_fields(&self.predicate(event)?, &[]);
-        let text = format!("{} {text}", self.run.catalog.node(event.node));
-        let step = Step::new(StepKind::Action, event.at, Some(event.node), &text);
-        Some(Step { event: Some(event.id), operation: event.request(), ..step })
+        Some(self.step_of_event(event, &event.with_fields(&self.predicate(event)?, &[])))
+    }
+
+    pub(super) fn step_of_event(&self, event: &Event, predicate: &str) -> Step {
+        let step = Step::of_node(self.run, event.node, event.at, predicate);
+        Step { operation: event.request(), ..step.in_event(event.id) }
     }
 
     pub(super) fn predicate(&self, event: &Event) -> Option<String> {

@@ -2,7 +2,7 @@
 //!
 //! The stories of other runs are tested through the command, in `tests/command/story`.
 
-use super::{Story, clip_middle};
+use super::{Story, lines::clip_middle};
 use crate::{
     base::{fields::Fields, ids::Seed, text::source::EditedText},
     engine::observe::{trace::Recording, work::Work},

@@ -18,9 +18,10 @@ mod waits;
 
 pub(in crate::report) use waits::lock_cycle;
 
-use super::{Story, activity::Activity};
+use super::Story;
 use crate::{
     base::{ids::OpId, order::Order as _},
+    causality::system::activity::Activity,
     report::{
         charts::{Chart, cell},
         picture::{Badge, Colour},

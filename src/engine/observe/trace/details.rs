@@ -34,6 +34,8 @@ pub(crate) struct RunDetails {
     pub(crate) findings: Vec<(&'static str, Finding)>,
     /// The violated property that every report of the run leads with.
     pub(crate) leading: Option<&'static str>,
+    /// Whether a script leaves nothing to chance, as that of a shrunk run does.
+    pub(crate) is_scripted: bool,
 }
 
 impl RunDetails {

@@ -7,11 +7,12 @@
 use super::log::{EntryId, Index, Log, Predecessors, Term};
 use crate::{
     base::order::Order as _,
+    causality::spans::TimeSpan,
     checkers::{
         Witness,
         rules::{EventIndex, EventTypes, Events as _, Field, Recorder, Value},
     },
-    report::{prelude::*, spans::TimeSpan},
+    report::prelude::*,
     vocabulary::raft::{APPENDED, APPLIED, COMMITTED, ELECTED, SNAPSHOT_INSTALLED, STEPPED_DOWN},
 };
 use std::sync::Arc;

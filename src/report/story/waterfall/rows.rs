@@ -7,18 +7,19 @@
 //!     other event ───▶ a point
 //! ```
 
-use super::{
-    super::{
-        activity::{Activity, Event, Place, kind_of, role_of},
-        executions::{Execution, Performed},
-    },
-    Mark, Owner, Row, RowKind,
-};
+use super::{Mark, Owner, Row, RowKind};
 use crate::{
     base::ids::OpId,
     blueprint::{
         architecture::ComponentKind,
         events::{EventKind, is_data},
+    },
+    causality::{
+        graph::Place,
+        system::{
+            activity::{Activity, Event, kind_of, role_of},
+            executions::{Execution, Performed},
+        },
     },
     engine::{
         events::signal::Signal,
@@ -132,7 +133,7 @@ fn execution_rows(activity: &Activity<'_>, index: usize) -> Vec<Row> {
 
 /// `end` is the end of the execution, which also ends an action without an answer.
 fn action_row(activity: &Activity<'_>, place: Place, end: Time) -> Row {
-    let execution = &activity.executions[place.0];
+    let execution = &activity.executions[place.execution];
     let performed = activity.action(place);
     let action = performed.action;
     let until = performed.end().min(end);

@@ -7,12 +7,12 @@
 //! A wait names only the holder that it found first. It counts as long as that holder stays in the
 //! transaction in which it had the lock.
 
-use super::super::{
-    ActionPart,
-    activity::Place,
-    executions::{self, Execution, Performed},
-};
+use super::super::step::ActionPart;
 use crate::{
+    causality::{
+        graph::Place,
+        system::executions::{self, Execution, Performed},
+    },
     engine::observe::work::{Work, WorkNote},
     report::{
         charts::deadlock::{MEMBERS_MAX, Waiter},
@@ -56,7 +56,13 @@ fn waits<'a>(all: &'a [Execution<'a>], index: usize) -> impl Iterator<Item = Wai
         let (note, holder) = action.blocked?;
         // A wait for a connection ends when any holder returns one, so it is no edge of a cycle.
         let is_for_lock = matches!(note.work, Work::Blocked { .. });
-        is_for_lock.then_some(Wait { place: (index, nth), execution, action, note, holder })
+        is_for_lock.then_some(Wait {
+            place: Place { execution: index, action: nth },
+            execution,
+            action,
+            note,
+            holder,
+        })
     })
 }
 
@@ -99,7 +105,7 @@ impl Wait<'_> {
     fn describe(&self, run: &Run, all: &[Execution<'_>], steps: &[Step]) -> Waiter {
         let Self { place, execution, action: waiting, holder, .. } = *self;
         let badge = |nth: usize| {
-            let part = Some(ActionPart::Outcome((place.0, nth)));
+            let part = Some(ActionPart::Outcome(Place { action: nth, ..place }));
             Badge::select(steps, &|step| step.part == part).pop()
         };
         let earlier = execution.actions.iter().enumerate().filter(|(_, action)| {
@@ -121,7 +127,7 @@ impl Wait<'_> {
             actions,
             wait: (self.badge(steps), wait),
             failure: failure
-                .map(|(_, answer)| (badge(place.1), format!("failed: {}", answer.text))),
+                .map(|(_, answer)| (badge(place.action), format!("failed: {}", answer.text))),
         }
     }
 }

@@ -13,103 +13,104 @@ use crate::{
         symbol::Symbol,
     },
     blueprint::{actions, events::is_data},
+    causality::prelude::*,
+    engine::events::named::EventValue,
     engine::observe::work::{
         Action, ActionEffect, Answer, Delivery, Input, Selection, Work, WorkNote,
     },
-    report::prelude::*,
 };
 use std::{borrow::Cow, collections::BTreeMap};
 
 /// The field that holds the number of the client request that caused some work.
-pub(super) const REQUEST: &str = "request";
+pub(crate) const REQUEST: &str = "request";
 
 /// A client request, or else a tick.
-pub(super) type Origin = (Option<OpId>, Option<i64>);
+pub(crate) type Origin = (Option<OpId>, Option<i64>);
 
 /// One execution of a handler or a saga on one node.
-pub(super) struct Execution<'a> {
-    pub(super) node: NodeId,
-    pub(super) name: Symbol,
-    pub(super) input: Input,
-    pub(super) fields: &'a Fields,
-    pub(super) start: &'a WorkNote,
+pub(crate) struct Execution<'a> {
+    pub(crate) node: NodeId,
+    pub(crate) name: Symbol,
+    pub(crate) input: Input,
+    pub(crate) fields: &'a Fields,
+    pub(crate) start: &'a WorkNote,
     /// The delivery of its job.
-    pub(super) delivery: Option<Delivery>,
+    pub(crate) delivery: Option<Delivery>,
     /// Whether its job was acknowledged before it ran.
-    pub(super) is_acknowledged: bool,
+    pub(crate) is_acknowledged: bool,
     /// Whether a `Refuse` has ended it.
     has_refused: bool,
-    pub(super) actions: Vec<Performed<'a>>,
+    pub(crate) actions: Vec<Performed<'a>>,
     /// The actions of the scenario that it reached, including those that send no request.
-    pub(super) reached: Vec<Reached>,
+    pub(crate) reached: Vec<Reached>,
     /// The action that it would have begun next.
-    pub(super) planned: Option<&'a str>,
+    pub(crate) planned: Option<&'a str>,
     /// Its end, and the reason if it failed.
-    pub(super) end: Option<(&'a WorkNote, Option<&'static str>)>,
+    pub(crate) end: Option<(&'a WorkNote, Option<&'static str>)>,
 }
 
-pub(super) struct Reached {
-    pub(super) at: Time,
+pub(crate) struct Reached {
+    pub(crate) at: Time,
     /// An index into the blueprint's actions.
-    pub(super) action: usize,
+    pub(crate) action: usize,
     /// The index of its request among the execution's actions.
-    pub(super) performed: Option<usize>,
+    pub(crate) performed: Option<usize>,
 }
 
-pub(super) struct Performed<'a> {
-    pub(super) action: &'a Action,
-    pub(super) start: &'a WorkNote,
+pub(crate) struct Performed<'a> {
+    pub(crate) action: &'a Action,
+    pub(crate) start: &'a WorkNote,
     slot: usize,
     /// The statements of a session share it.
-    pub(super) call: u64,
+    pub(crate) call: u64,
     /// The failed attempts that were repeated, with their reasons.
-    pub(super) retries: Vec<(&'a WorkNote, &'static str)>,
+    pub(crate) retries: Vec<(&'a WorkNote, &'static str)>,
     /// The start of a wait for a lock or a connection, and the index of the execution that held it.
-    pub(super) blocked: Option<(&'a WorkNote, usize)>,
+    pub(crate) blocked: Option<(&'a WorkNote, usize)>,
     /// The execution that it waited for last, if that is another one.
-    pub(super) last_holder: Option<usize>,
+    pub(crate) last_holder: Option<usize>,
     /// The seed's choices for it, each with the way to remove it.
-    pub(super) choices: Vec<(&'a str, &'static str)>,
+    pub(crate) choices: Vec<(&'a str, &'static str)>,
     /// Whether a rollback to a savepoint has undone it.
-    pub(super) is_undone: bool,
-    pub(super) answer: Option<(&'a WorkNote, &'a Answer)>,
+    pub(crate) is_undone: bool,
+    pub(crate) answer: Option<(&'a WorkNote, &'a Answer)>,
     /// The values of the answer, and the number of rows of a SQL statement.
-    pub(super) returned: Option<(&'a Fields, Option<u64>)>,
+    pub(crate) returned: Option<(&'a Fields, Option<u64>)>,
     /// Whether it has ended one of several transactions of its session.
     ends_transaction: bool,
     /// The index of the last action of its transaction.
-    pub(super) commit: usize,
+    pub(crate) commit: usize,
     /// The term and the index of the log entry that it committed, if a session wrote one.
-    pub(super) position: Option<(u32, u32)>,
+    pub(crate) position: Option<(u32, u32)>,
 }
 
 impl Performed<'_> {
-    pub(super) fn end(&self) -> Time {
+    pub(crate) fn end(&self) -> Time {
         self.answer.map_or(Time::MAX, |(note, _)| note.at)
     }
 
-    pub(super) fn is_write(&self) -> bool {
+    pub(crate) fn is_write(&self) -> bool {
         matches!(self.action.kind, ActionEffect::Write | ActionEffect::Commit)
     }
 
-    pub(super) fn is_access(&self) -> bool {
+    pub(crate) fn is_access(&self) -> bool {
         self.is_write() || self.action.kind == ActionEffect::Read
     }
 
-    pub(super) fn rows(&self) -> Option<u64> {
+    pub(crate) fn rows(&self) -> Option<u64> {
         self.returned?.1
     }
 
-    pub(super) fn reads(&self) -> Cow<'_, [Selection]> {
+    pub(crate) fn reads(&self) -> Cow<'_, [Selection]> {
         self.or_tables(&self.action.reads, true)
     }
 
-    pub(super) fn writes(&self) -> Cow<'_, [Selection]> {
+    pub(crate) fn writes(&self) -> Cow<'_, [Selection]> {
         self.or_tables(&self.action.writes, self.is_write())
     }
 
     /// Returns whether only the tables that it names are known.
-    pub(super) fn is_opaque(&self) -> bool {
+    pub(crate) fn is_opaque(&self) -> bool {
         self.action.reads.is_empty() && self.action.writes.is_empty()
     }
 
@@ -130,7 +131,7 @@ impl Performed<'_> {
     }
 
     /// Returns whether the answer has set a field, even to the value that it had.
-    pub(super) fn has_loaded(&self, field: Symbol) -> bool {
+    pub(crate) fn has_loaded(&self, field: Symbol) -> bool {
         let is_read = |selection: &Selection| {
             selection.has_column(field) && selection.fixed.get(field).is_none()
         };
@@ -140,7 +141,7 @@ impl Performed<'_> {
     }
 
     /// Lists the values of a read without SQL, whose answer names only the fields that it changed.
-    pub(super) fn values_read(&self) -> Option<String> {
+    pub(crate) fn values_read(&self) -> Option<String> {
         let (fields, None) = self.returned? else { return None };
         let is_read = !self.action.reads.is_empty() && self.action.writes.is_empty();
         let loaded =
@@ -149,48 +150,65 @@ impl Performed<'_> {
         (!values.is_empty()).then(|| values.join(", "))
     }
 
-    pub(super) fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         !self.retries.is_empty() || self.answer.is_some_and(|(_, answer)| answer.is_failure)
     }
 }
 
 impl Execution<'_> {
     /// Returns its name without that of its service.
-    pub(super) fn handler(&self) -> &'static str {
+    pub(crate) fn handler(&self) -> &'static str {
         let name = self.name.as_str();
         name.split_once('.').map_or(name, |(_, handler)| handler)
     }
 
+    pub(crate) fn task(&self) -> u64 {
+        let Work::Started { task, .. } = self.start.work else {
+            unreachable!("an execution begins with the start of its task")
+        };
+        task
+    }
+
+    /// Returns whether it is a `Boot` handler, such as a worker's loop.
+    pub(crate) fn is_loop(&self) -> bool {
+        self.input == Input::Tick && self.origin() == (None, None)
+    }
+
+    /// Returns whether its input has a field with this value.
+    pub(super) fn has(&self, (name, value): &(Symbol, EventValue)) -> bool {
+        self.fields.get(*name).is_some_and(|own| *value == own.into())
+    }
+
     /// Describes an end that was no success.
-    pub(super) fn describe_failure(&self, reason: &str) -> String {
+    pub(crate) fn describe_failure(&self, reason: &str) -> String {
         format!("{}: {reason}", if self.has_refused { "refused" } else { "gave up" })
     }
 
-    pub(super) fn request(&self) -> Option<OpId> {
+    pub(crate) fn request(&self) -> Option<OpId> {
         let number = self.fields.get(REQUEST.into()).and_then(Scalar::as_int)?;
         Some(OpId(number.try_into().ok()?))
     }
 
     /// Identifies the client request or the tick that caused it.
-    pub(super) fn origin(&self) -> Origin {
+    pub(crate) fn origin(&self) -> Origin {
         let tick = self.fields.get("tick".into()).and_then(Scalar::as_int);
         (self.request(), tick.filter(|_| self.request().is_none()))
     }
 
-    pub(super) fn last_note(&self) -> (Time, EventId) {
+    pub(crate) fn last_note(&self) -> (Time, EventId) {
         let last = self.actions.last().map(|it| it.answer.map_or(it.start, |(note, _)| note));
         let note = self.end.map(|(note, _)| note).or(last).unwrap_or(self.start);
         (note.at, note.event)
     }
 
     /// Returns the fields at its start and before each action.
-    pub(super) fn all_fields(&self) -> impl Iterator<Item = &Fields> {
+    pub(crate) fn all_fields(&self) -> impl Iterator<Item = &Fields> {
         std::iter::once(self.fields).chain(self.actions.iter().map(|it| &it.action.fields))
     }
 }
 
 /// Returns the executions of a run, in the order of their start.
-pub(super) fn of(run: &Run) -> Vec<Execution<'_>> {
+pub(crate) fn of(run: &Run) -> Vec<Execution<'_>> {
     let mut executions: Vec<Execution<'_>> = Vec::new();
     let mut tasks = BTreeMap::new();
     let code = &run.catalog.blueprint().expect("the run is of a system").code;

@@ -14,7 +14,7 @@
 
 use crate::{
     base::{ids::TxnId, order::Order as _},
-    report::prelude::*,
+    causality::prelude::*,
     trackers::{
         self,
         prepared::{self, PreparedInterval, PreparedState, PreparedTracker},
@@ -23,13 +23,13 @@ use crate::{
 
 /// A time interval with an associated value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct TimeSpan<T> {
+pub(crate) struct TimeSpan<T> {
     /// The state that lasts for this interval, such as a lock or a partition.
-    pub(super) subject: T,
+    pub(crate) subject: T,
     /// The start time.
-    pub(super) since: Time,
+    pub(crate) since: Time,
     /// The end time, or `None` if the span was still open at the end of the run.
-    pub(super) until: Option<Time>,
+    pub(crate) until: Option<Time>,
 }
 
 impl<T> TimeSpan<T> {
@@ -38,65 +38,65 @@ impl<T> TimeSpan<T> {
     }
 
     /// Returns the duration, treating an open span as ending at `end`.
-    pub(super) fn length(&self, end: Time) -> Duration {
+    pub(crate) fn length(&self, end: Time) -> Duration {
         self.until.unwrap_or(end).saturating_since(self.since)
     }
 }
 
 /// A transaction that a node has prepared but not decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct InDoubt {
-    pub(super) txn: TxnId,
-    pub(super) node: NodeId,
+pub(crate) struct InDoubt {
+    pub(crate) txn: TxnId,
+    pub(crate) node: NodeId,
 }
 
 /// A key that a node has locked for a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct KeyLock {
-    pub(super) txn: TxnId,
-    pub(super) node: NodeId,
-    pub(super) key: u32,
+pub(crate) struct KeyLock {
+    pub(crate) txn: TxnId,
+    pub(crate) node: NodeId,
+    pub(crate) key: u32,
 }
 
 /// A crash and the work that it interrupted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Downtime {
-    pub(super) node: NodeId,
+pub(crate) struct Downtime {
+    pub(crate) node: NodeId,
     /// The step that the node was about to execute.
-    pub(super) next_step: Option<u16>,
+    pub(crate) next_step: Option<u16>,
     /// The last step that the node executed.
-    pub(super) last_step: Option<u16>,
+    pub(crate) last_step: Option<u16>,
     /// The record whose forced write was in progress.
-    pub(super) forcing: Option<String>,
+    pub(crate) forcing: Option<String>,
     /// A description of any data lost besides volatile memory.
-    pub(super) data_loss: String,
+    pub(crate) data_loss: String,
     /// Whether a deploy ended the process. `data_loss` then says how.
-    pub(super) is_planned: bool,
+    pub(crate) is_planned: bool,
 }
 
 /// A network partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Partition {
+pub(crate) struct Partition {
     /// The id of the fault rule that caused it.
-    pub(super) rule: String,
+    pub(crate) rule: String,
     cause: EventId,
 }
 
 /// The periods of downtime, pauses, in-doubt transactions, locks and partitions in a run. Each list
 /// is sorted by start time.
 #[derive(Debug, Default)]
-pub(super) struct RunSpans {
-    pub(super) down: Vec<TimeSpan<Downtime>>,
-    pub(super) paused: Vec<TimeSpan<NodeId>>,
-    pub(super) in_doubt: Vec<TimeSpan<InDoubt>>,
-    pub(super) locks: Vec<TimeSpan<KeyLock>>,
-    pub(super) partitions: Vec<TimeSpan<Partition>>,
-    pub(super) healed_at: Option<Time>,
+pub(crate) struct RunSpans {
+    pub(crate) down: Vec<TimeSpan<Downtime>>,
+    pub(crate) paused: Vec<TimeSpan<NodeId>>,
+    pub(crate) in_doubt: Vec<TimeSpan<InDoubt>>,
+    pub(crate) locks: Vec<TimeSpan<KeyLock>>,
+    pub(crate) partitions: Vec<TimeSpan<Partition>>,
+    pub(crate) healed_at: Option<Time>,
 }
 
 impl RunSpans {
     /// Derives all periods from the trace and the checker events of `run`.
-    pub(super) fn of(run: &Run) -> Self {
+    pub(crate) fn of(run: &Run) -> Self {
         let mut spans = Self {
             in_doubt: prepared_spans(run, |node, txn: TxnId| InDoubt { txn, node }),
             locks: prepared_spans(run, |node, prepared::Lock { txn, key }| KeyLock {
@@ -171,7 +171,7 @@ fn close<T>(spans: &mut [TimeSpan<T>], at: Time, matches: impl Fn(&T) -> bool) {
 
 /// The status of a node as drawn on its lifeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum LifelineStatus {
+pub(crate) enum LifelineStatus {
     /// The node is running normally.
     Running,
     /// The node has a prepared transaction with an unknown outcome.
@@ -184,11 +184,11 @@ pub(super) enum LifelineStatus {
 
 /// The state transitions of one node, in chronological order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Lifeline(Vec<(Time, LifelineStatus)>);
+pub(crate) struct Lifeline(Vec<(Time, LifelineStatus)>);
 
 impl Lifeline {
     /// Returns the node's state at the given time.
-    pub(super) fn at(&self, at: Time) -> LifelineStatus {
+    pub(crate) fn at(&self, at: Time) -> LifelineStatus {
         match self.0.partition_point(|change| change.0 <= at) {
             0 => LifelineStatus::Running,
             after => self.0[after - 1].1,
@@ -196,14 +196,14 @@ impl Lifeline {
     }
 
     /// Returns all state transitions.
-    pub(super) fn changes(&self) -> &[(Time, LifelineStatus)] {
+    pub(crate) fn changes(&self) -> &[(Time, LifelineStatus)] {
         &self.0
     }
 }
 
 impl RunSpans {
     /// Builds a node's lifeline. Where states overlap, the most severe wins.
-    pub(super) fn lifeline(&self, node: NodeId) -> Lifeline {
+    pub(crate) fn lifeline(&self, node: NodeId) -> Lifeline {
         let mut changes = Vec::new();
         let mut add = |status: LifelineStatus, since: Time, until: Option<Time>| {
             changes.push((since, status, 1));
@@ -275,12 +275,12 @@ fn interrupted_work(node: NodeId, crash: &TraceEntry, before: &[TraceEntry]) -> 
 }
 
 /// Returns the time up to which the run was simulated.
-pub(super) fn simulated_until(run: &Run) -> Time {
+pub(crate) fn simulated_until(run: &Run) -> Time {
     trackers::simulated_until(&run.end)
 }
 
 /// Returns the median non-zero gap between instants, at least 1 µs.
-pub(super) fn median_gap(instants: impl Iterator<Item = Time>) -> Duration {
+pub(crate) fn median_gap(instants: impl Iterator<Item = Time>) -> Duration {
     let instants: Vec<Time> = instants.collect();
     let gaps = instants.windows(2).map(|pair| pair[1].saturating_since(pair[0]));
     let mut gaps: Vec<Duration> = gaps.filter(|gap| !gap.is_zero()).collect();
@@ -291,7 +291,8 @@ pub(super) fn median_gap(instants: impl Iterator<Item = Time>) -> Duration {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::fixture::TestScenario, *};
+    use super::*;
+    use crate::report::fixture::TestScenario;
 
     #[test]
     fn a_crash_records_interrupted_work_and_in_doubt_lasts_until_the_decision() {

@@ -9,19 +9,19 @@
 //! of the violated rule's, or else on its reads of data that changed while it ran.
 
 use super::{
-    activity::{Activity, Place},
+    activity::Activity,
     executions::{Execution, Performed, Reached},
 };
 use crate::{
     base::symbol::Symbol,
     blueprint::actions::{ActionKind, Code, RowAccess},
+    causality::prelude::*,
     engine::observe::work,
-    report::prelude::*,
 };
 
 /// The number of actions before a step of a `Boot` handler that may feed it.
 const LOOP_ACTIONS_MAX: usize = 4;
-/// The number of commands to Redis that may guard a step.
+/// The number of accesses of a cache that may guard a step.
 const GUARDS_MAX: usize = 2;
 
 /// The step of an execution whose inputs are wanted.
@@ -62,7 +62,7 @@ pub(super) fn inputs(
     };
     // A write takes effect only if the rest of its transaction reaches the commit.
     if let (Target::Action(action), Some(_)) = (target, position)
-        && let (_, commit) = activity.commit_of((index, action))
+        && let commit = execution.actions[action].commit
         && execution.actions[action].is_write()
         && action < commit
     {
@@ -74,7 +74,7 @@ pub(super) fn inputs(
     if position.is_none() || execution.reached.iter().any(is_program) {
         actions.extend(opaque_inputs(activity, index, target, names));
     }
-    actions.into_iter().map(|action| (index, action)).collect()
+    actions.into_iter().map(|action| Place { execution: index, action }).collect()
 }
 
 fn code_of<'a>(activity: &Activity<'a>) -> &'a Code {
@@ -193,13 +193,15 @@ fn is_guard(code: &Code, action: usize) -> bool {
     }
 }
 
-/// Returns whether a command uses a key of Redis that another execution writes, such as a lock.
+/// Returns whether an action uses a key of a cache that another execution writes, such as a lock.
 pub(super) fn is_contended(activity: &Activity<'_>, place: Place) -> bool {
     let has_other_writer = |selection| {
         let mut versions = activity.split_at_read(place, selection).into_iter().flatten();
-        versions.any(|version| activity.writer(version).is_some_and(|(other, _)| other != place.0))
+        versions.any(|version| {
+            activity.writer(version).is_some_and(|other| other.execution != place.execution)
+        })
     };
-    activity.is_of_redis(place) && activity.action(place).action.reads.iter().any(has_other_writer)
+    activity.is_of_cache(place) && activity.action(place).action.reads.iter().any(has_other_writer)
 }
 
 fn opaque_inputs(
@@ -226,29 +228,28 @@ fn opaque_inputs(
         own.contains(table) || names.contains(table) || names.iter().any(is_row_event)
     };
     // A worker's loop is one execution, whose earlier rounds feed nothing.
-    let reach = if execution.input == work::Input::Tick && execution.origin() == (None, None) {
-        LOOP_ACTIONS_MAX
-    } else {
-        count
-    };
+    let reach = if execution.is_loop() { LOOP_ACTIONS_MAX } else { count };
     let earlier =
         || (0..count).rev().take(reach).map(|action| (action, &execution.actions[action]));
     let named = earlier().filter(|(_, performed)| performed.action.tables.iter().any(is_named));
     let mut named: Vec<usize> = named.map(|(action, _)| action).collect();
     let has_read = named.iter().any(|action| !execution.actions[*action].is_write());
-    let guards =
-        earlier().map(|(action, _)| action).filter(|it| is_contended(activity, (index, *it)));
+    let guards = earlier()
+        .map(|(action, _)| action)
+        .filter(|it| is_contended(activity, Place { execution: index, action: *it }));
     named.extend(guards.take(GUARDS_MAX));
     if has_read {
         return named;
     }
     let is_stale = |(action, performed): &(usize, &Performed<'_>)| {
         let has_changed = |selection| {
-            let [_, missed] = activity.split_at_read((index, *action), selection);
+            let [_, missed] =
+                activity.split_at_read(Place { execution: index, action: *action }, selection);
             let mut concurrent = missed
                 .into_iter()
                 .take_while(|event| activity.events[*event].at <= activity.end_of(execution));
-            concurrent.any(|event| activity.writer(event).is_none_or(|(writer, _)| writer != index))
+            concurrent
+                .any(|event| activity.writer(event).is_none_or(|writer| writer.execution != index))
         };
         !performed.is_write() && performed.reads().iter().any(has_changed)
     };

@@ -1,4 +1,4 @@
-//! Finds the races of a slice.
+//! Finds the races of a system.
 //!
 //! ```text
 //!   read ─────── another execution's write ─────── the read's effect        it missed that write
@@ -8,24 +8,19 @@
 //! Every read misses later writes. One counts if it is concurrent, and could have changed the result.
 
 use super::{
-    activity::Place,
+    SystemGraph,
     inputs::{Target, inputs},
-    slice::{Item, Slice, Slicer},
 };
 use crate::{
     base::{order::Order as _, symbol::Symbol},
-    blueprint::{
-        architecture::{REDIS, REDIS_KEY},
-        events::EventKind,
-    },
+    causality::prelude::*,
     engine::observe::work::Selection,
-    report::prelude::*,
 };
 
 /// The number of versions after a read, and of reads around a version, that are examined.
 const NEIGHBOURS_MAX: usize = 20;
 
-impl Slicer<'_> {
+impl SystemGraph<'_> {
     /// Returns the version that a read missed, among those after its snapshot. It prefers one that the
     /// witness is about, then one whose writer has read the same store, and then the first.
     pub(super) fn missed(
@@ -41,7 +36,7 @@ impl Slicer<'_> {
         for &index in later.iter().take(NEIGHBOURS_MAX) {
             let version = activity.version(index);
             let writer = activity.writer(index);
-            if writer.is_some_and(|writer| writer.0 == place.0) {
+            if writer.is_some_and(|writer| writer.execution == place.execution) {
                 // What follows the execution's own write of an item is ordered after it.
                 own.extend((writer != Some(place)).then_some(version));
                 continue;
@@ -51,11 +46,11 @@ impl Slicer<'_> {
             {
                 continue;
             }
-            let execution = writer.map(|(execution, _)| execution);
+            let execution = writer.map(|writer| writer.execution);
             let is_cited =
                 self.cited.iter().any(|&cited| activity.version(cited).is_of_item(version));
             let has_cited_writer = self.cited.iter().any(|&cited| {
-                execution.is_some() && activity.writer(cited).map(|(own, _)| own) == execution
+                execution.is_some() && activity.writer(cited).map(|own| own.execution) == execution
             });
             let is_mutual = execution.is_some_and(|execution| self.reads(execution, version.store));
             let changes_result = selection.counts_items
@@ -66,42 +61,6 @@ impl Slicer<'_> {
             }
         }
         found.into_iter().min().map(|(_, index)| index)
-    }
-
-    /// Finds a key of Redis that expired and was taken again while its writer, an execution of the
-    /// slice, was still running. Returns the first write, the expiry and the second write.
-    pub(super) fn expired_lock(&self, slice: &Slice) -> Option<[Item; 3]> {
-        let activity = self.activity;
-        let is_in_slice = |execution: usize| {
-            activity.places(execution).any(|place| slice.items.contains_key(&Item::Action(place)))
-        };
-        let takeover = |&version: &usize| {
-            let previous = activity.version(version).previous?;
-            let holder = activity.writer(previous).filter(|holder| is_in_slice(holder.0))?;
-            let successor = activity.writer(version).filter(|other| other.0 != holder.0)?;
-            let key = activity.events[version].get(REDIS_KEY.into());
-            let expiry = (previous..version).find(|index| {
-                let event = &activity.events[*index];
-                event.kind == EventKind::Expired && event.get(REDIS_KEY.into()) == key
-            })?;
-            let held_until = activity.end_of(&activity.executions[holder.0]).min(self.horizon);
-            (activity.events[version].at < held_until).then_some([
-                Item::Action(holder),
-                Item::Event(expiry),
-                Item::Action(successor),
-            ])
-        };
-        activity.stores.get(&REDIS.into())?.iter().find_map(takeover)
-    }
-
-    /// Returns the latest restart of Redis that may have lost a write of this run.
-    pub(super) fn lost_keys(&self) -> Option<Item> {
-        let first_write = *self.activity.stores.get(&REDIS.into())?.first()?;
-        let is_restart = |index: &usize| {
-            let event = &self.activity.events[*index];
-            (event.owner, event.kind) == (REDIS, EventKind::Restored) && event.at <= self.horizon
-        };
-        (first_write..self.activity.events.len()).rfind(is_restart).map(Item::Event)
     }
 
     fn reads(&self, execution: usize, store: Symbol) -> bool {
@@ -117,12 +76,12 @@ impl Slicer<'_> {
         let event = &self.activity.events[version];
         let Some(writer) = activity.writer(version) else { return event.at <= until };
         let mut senders =
-            std::iter::successors(Some(writer), |(execution, _)| activity.sender(*execution));
+            std::iter::successors(Some(writer), |place| activity.sender(place.execution));
         let write = activity.action(writer);
-        let request = activity.executions[place.0].request();
+        let request = activity.executions[place.execution].request();
         let was_open = write.blocked.is_none() && write.end() <= activity.action(place).end();
         (event.at <= until || was_open || request.is_some() && event.request() == request)
-            && senders.all(|(execution, _)| execution != place.0)
+            && senders.all(|sender| sender.execution != place.execution)
     }
 
     /// Returns the version that a write replaced without reading it, if a later request wrote that.
@@ -147,25 +106,26 @@ impl Slicer<'_> {
             let columns: Vec<Symbol> = activity.version(own).changed().filter(is_blind).collect();
             let recent = activity
                 .history(own)
-                .take_while(|earlier| origin(place.0) <= activity.events[*earlier].at);
+                .take_while(|earlier| origin(place.execution) <= activity.events[*earlier].at);
             let rivals = recent.filter(|earlier| {
                 activity.version(*earlier).changed().any(|column| columns.contains(&column))
             });
             let (since, newest) = rivals
-                .filter_map(|earlier| Some((origin(activity.writer(earlier)?.0), earlier)))
+                .filter_map(|earlier| Some((origin(activity.writer(earlier)?.execution), earlier)))
                 .max()?;
-            (origin(place.0) < since).then_some(newest)
+            (origin(place.execution) < since).then_some(newest)
         };
         let writes = activity.action(place).action.writes.iter();
-        writes.filter(|selection| !self.reads(place.0, selection.store)).find_map(replaced)
+        writes.filter(|selection| !self.reads(place.execution, selection.store)).find_map(replaced)
     }
 
     /// Returns the action that waited long for a lock between the write of a version and its commit,
     /// if the racing action of another execution ran during or after that wait.
     pub(super) fn delayed_commit(&self, racing: Place, version: usize) -> Option<Place> {
         let activity = self.activity;
-        let write = activity.writer(version).filter(|write| write.0 != racing.0)?;
-        let mut later = (write.1 + 1..activity.commit_of(write).1).map(|action| (write.0, action));
+        let write = activity.writer(version).filter(|write| write.execution != racing.execution)?;
+        let mut later = (write.action + 1..activity.commit_of(write).action)
+            .map(|action| Place { action, ..write });
         later.find(|place| {
             let waiting = activity.action(*place);
             activity.waited_long(*place)
@@ -176,9 +136,9 @@ impl Slicer<'_> {
 
     /// Returns the writes that a read feeds.
     pub(super) fn fed_writes(&self, read: Place) -> impl DoubleEndedIterator<Item = Place> {
-        self.activity.places(read.0).filter(move |write| {
+        self.activity.places(read.execution).filter(move |write| {
             !self.activity.action(*write).writes().is_empty()
-                && inputs(self.activity, read.0, Target::Action(write.1), self.names)
+                && inputs(self.activity, read.execution, Target::Action(write.action), &self.names)
                     .contains(&read)
         })
     }
@@ -186,8 +146,8 @@ impl Slicer<'_> {
     /// Returns the read of the same item that fed the write of a version.
     pub(super) fn rival_read(&self, version: usize) -> Option<Place> {
         let activity = self.activity;
-        let (index, write) = self.activity.writer(version)?;
-        inputs(activity, index, Target::Action(write), self.names).into_iter().find(|place| {
+        let Place { execution: index, action: write } = self.activity.writer(version)?;
+        inputs(activity, index, Target::Action(write), &self.names).into_iter().find(|place| {
             let read = activity.action(*place);
             !read.is_write() && read.reads().iter().any(|own| activity.version(version).is_in(own))
         })
@@ -215,7 +175,7 @@ impl Slicer<'_> {
                 activity.served_at(*place).as_nanos().abs_diff(event.at.as_nanos())
             });
             readers.into_iter().take(NEIGHBOURS_MAX).find_map(|place| {
-                let execution = &activity.executions[place.0];
+                let execution = &activity.executions[place.execution];
                 let is_missed = |selection: &Selection| {
                     activity.split_at_read(place, selection)[1].contains(&version)
                 };

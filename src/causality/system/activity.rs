@@ -12,9 +12,11 @@ use super::{
 use crate::{
     base::{fields::Fields, ids::OpId, symbol::Symbol},
     blueprint::{
-        architecture::{ComponentKind, REDIS},
+        architecture::ComponentKind,
         events::{EventKind, is_data},
     },
+    causality::{prelude::*, spans::RunSpans},
+    checkers::support::surviving_logs::SurvivingLogs,
     engine::{
         events::{
             custom::{DecodedValue, FactDecoder},
@@ -22,27 +24,22 @@ use crate::{
         },
         observe::work::Input,
     },
-    report::prelude::*,
+    vocabulary::system::SurvivingEntries,
 };
 use std::{cell::OnceCell, collections::BTreeMap};
 
-/// A shorter computation or wait is not notable.
-pub(super) const LONG: Duration = Duration::from_millis(100);
+pub(crate) type Field = (Symbol, EventValue);
 
-pub(super) type Field = (Symbol, EventValue);
-/// The index of an execution, and that of one of its actions.
-pub(super) type Place = (usize, usize);
-
-pub(super) fn value_of(fields: &[Field], name: Symbol) -> Option<&EventValue> {
+pub(crate) fn value_of(fields: &[Field], name: Symbol) -> Option<&EventValue> {
     fields.iter().find(|(known, _)| *known == name).map(|(_, value)| value)
 }
 
-pub(super) fn role_of(run: &Run, node: NodeId) -> &'static str {
+pub(crate) fn role_of(run: &Run, node: NodeId) -> &'static str {
     run.catalog.roles[usize::from(run.catalog.role_of[usize::from(node.0)])]
 }
 
 /// Returns the kind of the component that a node runs.
-pub(super) fn kind_of(run: &Run, node: NodeId) -> Option<ComponentKind> {
+pub(crate) fn kind_of(run: &Run, node: NodeId) -> Option<ComponentKind> {
     let role = role_of(run, node);
     let mut components = run.catalog.architecture()?.components.iter();
     components.find(|component| component.role == role).map(|component| component.kind)
@@ -50,21 +47,21 @@ pub(super) fn kind_of(run: &Run, node: NodeId) -> Option<ComponentKind> {
 
 /// A named event of a system.
 #[derive(Clone)]
-pub(super) struct Event {
-    pub(super) at: Time,
-    pub(super) id: EventId,
-    pub(super) node: NodeId,
-    pub(super) name: Symbol,
+pub(crate) struct Event {
+    pub(crate) at: Time,
+    pub(crate) id: EventId,
+    pub(crate) node: NodeId,
+    pub(crate) name: Symbol,
     /// The handler, table or component that the name begins with.
-    pub(super) owner: &'static str,
-    pub(super) kind: EventKind,
-    pub(super) fields: Vec<Field>,
+    pub(crate) owner: &'static str,
+    pub(crate) kind: EventKind,
+    pub(crate) fields: Vec<Field>,
     /// What it wrote, if it changed a row, a cache entry, a lease or a provider's object.
-    pub(super) version: Option<Version>,
+    pub(crate) version: Option<Version>,
 }
 
 impl Event {
-    pub(super) fn of(run: &Run, value: &DecodedValue) -> Option<Self> {
+    pub(crate) fn of(run: &Run, value: &DecodedValue) -> Option<Self> {
         let NamedEvent { name, fields } = NamedEvent::decode(&value.said)?;
         let (owner, kind) = run.catalog.event_kind(name);
         let at = value.signal.at;
@@ -73,51 +70,66 @@ impl Event {
         Some(Self { at, id, node, name, owner, kind, fields, version: None })
     }
 
-    pub(super) fn get(&self, name: Symbol) -> Option<&EventValue> {
+    pub(crate) fn get(&self, name: Symbol) -> Option<&EventValue> {
         value_of(&self.fields, name)
     }
 
-    pub(super) fn request(&self) -> Option<OpId> {
+    pub(crate) fn request(&self) -> Option<OpId> {
         let EventValue::Int(number) = self.get(REQUEST.into())? else { return None };
         Some(OpId((*number).try_into().ok()?))
     }
 
     /// Returns whether the first field of its data that `fields` also has is equal there. That field
     /// is usually its key, and a write changes later ones.
-    pub(super) fn agrees(&self, fields: &Fields) -> bool {
+    pub(crate) fn agrees(&self, fields: &Fields) -> bool {
         let mut data = self.fields.iter().filter(|(name, _)| is_data(*name));
         data.find_map(|(name, value)| Some(*value == fields.get(*name)?.into())).unwrap_or(true)
     }
 
+    /// Returns whether it reports that a message was turned away, repeated or dropped.
+    pub(super) const fn is_setback(&self) -> bool {
+        use EventKind::*;
+        matches!(
+            self.kind,
+            Rejected | Duplicate | DeadLettered | Expired | Duplicated | Deduplicated | Ignored
+        )
+    }
+
     /// Returns whether it concerns the request of an execution, or else its key.
-    pub(super) fn concerns(&self, execution: &Execution<'_>) -> bool {
+    pub(crate) fn concerns(&self, execution: &Execution<'_>) -> bool {
         self.request() == execution.request()
             && (execution.request().is_some() || self.agrees(execution.fields))
     }
 }
 
-pub(super) struct Activity<'a> {
-    pub(super) run: &'a Run,
-    pub(super) executions: Vec<Execution<'a>>,
-    pub(super) deliveries: Deliveries<'a>,
-    pub(super) values: Vec<DecodedValue>,
-    pub(super) events: Vec<Event>,
+pub(crate) struct Activity<'a> {
+    pub(crate) run: &'a Run,
+    pub(crate) executions: Vec<Execution<'a>>,
+    pub(crate) deliveries: Deliveries<'a>,
+    pub(crate) values: Vec<DecodedValue>,
+    pub(crate) events: Vec<Event>,
     /// The events that wrote each store, in order.
-    pub(super) stores: Table<Symbol, Vec<usize>>,
+    pub(crate) stores: Table<Symbol, Vec<usize>>,
     /// The executions that committed a log entry with each term and index, in any database.
-    pub(super) committers: BTreeMap<(u32, u32), Vec<usize>>,
+    pub(crate) committers: BTreeMap<(u32, u32), Vec<usize>>,
     by_request: BTreeMap<Option<OpId>, Vec<usize>>,
     by_origin: BTreeMap<Origin, Vec<usize>>,
     senders: Vec<OnceCell<Option<Place>>>,
     spans: RunSpans,
+    pub(super) logs: SurvivingLogs,
 }
 
 impl<'a> Activity<'a> {
-    pub(super) fn of(run: &'a Run) -> Self {
+    pub(crate) fn of(run: &'a Run) -> Self {
         let values: Vec<_> =
             FactDecoder::all(&run.signals).filter(|value| !value.replayed).collect();
         let executions = executions::of(run);
+        let segments: Vec<_> = values
+            .iter()
+            .filter_map(|it| Some((it.node, it.said.decode::<SurvivingEntries>()?)))
+            .collect();
         let mut activity = Self {
+            logs: SurvivingLogs::of(&segments),
             run,
             senders: vec![OnceCell::new(); executions.len()],
             executions,
@@ -141,30 +153,60 @@ impl<'a> Activity<'a> {
         activity
     }
 
-    pub(super) fn action(&self, (execution, action): Place) -> &Performed<'a> {
+    pub(crate) fn action(&self, Place { execution, action }: Place) -> &Performed<'a> {
         &self.executions[execution].actions[action]
     }
 
-    pub(super) fn is_of_redis(&self, place: Place) -> bool {
+    pub(super) fn is_of_cache(&self, place: Place) -> bool {
         let target = self.action(place).action.target;
-        self.run.catalog.blueprint().is_some_and(|system| system.race.has_redis)
-            && target.is_some_and(|node| role_of(self.run, node) == REDIS)
+        target.and_then(|node| kind_of(self.run, node)) == Some(ComponentKind::Cache)
+    }
+
+    /// Returns the tables and other stores that an action uses.
+    pub(super) fn stores_of(&self, place: Place) -> Vec<Symbol> {
+        let action = self.action(place).action;
+        let selections = action.reads.iter().chain(&action.writes);
+        action.tables.iter().copied().chain(selections.map(|it| it.store)).collect()
+    }
+
+    /// Returns whether an execution was running at the time of an event that concerns it.
+    pub(crate) fn is_running_for(&self, index: usize, event: &Event) -> bool {
+        let execution = &self.executions[index];
+        (execution.start.at..=self.end_of(execution)).contains(&event.at)
+            && event.concerns(execution)
+    }
+
+    /// Returns the action for which each execution on a node was waiting at a time.
+    pub(crate) fn open_actions(&self, node: NodeId, at: Time) -> impl Iterator<Item = Place> {
+        let all = self.executions.iter().enumerate();
+        let running = all.filter(move |(_, it)| it.node == node && at < self.end_of(it));
+        running.filter_map(move |(index, _)| {
+            self.places(index)
+                .find(|it| (self.action(*it).start.at..self.action(*it).end()).contains(&at))
+        })
+    }
+
+    /// Returns the first earlier event of the same node, name and fields.
+    pub(crate) fn first_copy(&self, index: usize) -> Option<usize> {
+        let own = &self.events[index];
+        let mut earlier = self.events[..index].iter();
+        earlier.position(|it| (it.node, it.name, &it.fields) == (own.node, own.name, &own.fields))
     }
 
     /// Returns the executions that a request caused, or with `None` those that timers caused.
-    pub(super) fn of_request(&self, request: Option<OpId>) -> &[usize] {
+    pub(crate) fn of_request(&self, request: Option<OpId>) -> &[usize] {
         self.by_request.get(&request).map_or(&[], Vec::as_slice)
     }
 
-    pub(super) fn places(
+    pub(crate) fn places(
         &self,
         execution: usize,
     ) -> impl DoubleEndedIterator<Item = Place> + use<> {
-        (0..self.executions[execution].actions.len()).map(move |action| (execution, action))
+        (0..self.executions[execution].actions.len()).map(move |action| Place { execution, action })
     }
 
     /// Returns the action that sent an execution its input.
-    pub(super) fn sender(&self, index: usize) -> Option<Place> {
+    pub(crate) fn sender(&self, index: usize) -> Option<Place> {
         *self.senders[index].get_or_init(|| self.find_sender(index))
     }
 
@@ -189,15 +231,15 @@ impl<'a> Activity<'a> {
     }
 
     /// Returns the executions that an action started.
-    pub(super) fn receivers(&self, place: Place) -> impl Iterator<Item = usize> {
+    pub(crate) fn receivers(&self, place: Place) -> impl Iterator<Item = usize> {
         let starts = &self.action(place).action.starts;
-        self.related(place.0).iter().copied().filter(move |&other| {
+        self.related(place.execution).iter().copied().filter(move |&other| {
             starts.contains(&self.executions[other].name) && self.sender(other) == Some(place)
         })
     }
 
     /// Returns the latest earlier execution of the same handler that had the same input.
-    pub(super) fn previous_delivery(&self, index: usize) -> Option<usize> {
+    pub(crate) fn previous_delivery(&self, index: usize) -> Option<usize> {
         let own = Some(&self.executions[index]).filter(|own| own.input != Input::Tick)?;
         self.related(index).iter().copied().rfind(|&other| {
             let earlier = &self.executions[other];
@@ -206,14 +248,14 @@ impl<'a> Activity<'a> {
     }
 
     /// Returns the time of the crash that cut an execution off.
-    pub(super) fn crash_of(&self, execution: &Execution<'_>) -> Option<Time> {
+    pub(crate) fn crash_of(&self, execution: &Execution<'_>) -> Option<Time> {
         let (last, _) = execution.last_note();
         let crashes = self.spans.down.iter().filter(|down| down.subject.node == execution.node);
         crashes.map(|down| down.since).find(|since| last <= *since && execution.end.is_none())
     }
 
     /// Returns the time up to which an execution was running.
-    pub(super) fn end_of(&self, execution: &Execution<'_>) -> Time {
+    pub(crate) fn end_of(&self, execution: &Execution<'_>) -> Time {
         execution
             .end
             .map(|(note, _)| note.at)
@@ -222,14 +264,14 @@ impl<'a> Activity<'a> {
     }
 
     /// Returns the time from a moment of an action to its end.
-    pub(super) fn time_since(&self, since: Time, place: Place) -> Duration {
-        let end = self.action(place).end().min(self.end_of(&self.executions[place.0]));
+    pub(crate) fn time_since(&self, since: Time, place: Place) -> Duration {
+        let end = self.action(place).end().min(self.end_of(&self.executions[place.execution]));
         end.min(self.run.end.end).saturating_since(since)
     }
 
     /// Returns the length of a slow access to a store that no retry, lock or pause explains. A session
     /// repeats a lost message without a retry of its action.
-    pub(super) fn stall(&self, place: Place) -> Option<Duration> {
+    pub(crate) fn stall(&self, place: Place) -> Option<Duration> {
         let performed = self.action(place);
         let time = performed.answer?.0.at.saturating_since(performed.start.at);
         let is_explained = || {
@@ -241,8 +283,8 @@ impl<'a> Activity<'a> {
     }
 
     /// Returns the start of a pause that began while an action was open.
-    pub(super) fn pause_within(&self, place: Place) -> Option<Time> {
-        let node = self.executions[place.0].node;
+    pub(crate) fn pause_within(&self, place: Place) -> Option<Time> {
+        let node = self.executions[place.execution].node;
         let performed = self.action(place);
         let pauses = self.spans.paused.iter().filter(|pause| pause.subject == node);
         pauses
@@ -250,7 +292,7 @@ impl<'a> Activity<'a> {
             .find(|since| (performed.start.at..performed.end()).contains(since))
     }
 
-    pub(super) fn waited_long(&self, place: Place) -> bool {
+    pub(crate) fn waited_long(&self, place: Place) -> bool {
         self.action(place).blocked.is_some_and(|(note, _)| LONG <= self.time_since(note.at, place))
     }
 }

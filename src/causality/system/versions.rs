@@ -10,7 +10,7 @@
 //! for a database whose statements are opaque.
 
 use super::{
-    activity::{Activity, Event, Field, Place, kind_of, value_of},
+    activity::{Activity, Event, Field, kind_of, value_of},
     executions::Performed,
 };
 use crate::{
@@ -20,25 +20,28 @@ use crate::{
         events::{EventKind, is_data},
         tables::TableShape,
     },
-    engine::{events::named::EventValue, observe::work::Selection},
-    report::prelude::*,
+    causality::prelude::*,
+    engine::{
+        events::named::EventValue,
+        observe::work::{ActionEffect, Selection},
+    },
     vocabulary::system::{CommitId, RowChanged, RowCommitted},
 };
 use std::{cell::OnceCell, collections::BTreeMap};
 
 /// The state of an item after a write.
 #[derive(Clone)]
-pub(super) struct Version {
-    pub(super) store: Symbol,
+pub(crate) struct Version {
+    pub(crate) store: Symbol,
     /// The event of the item's previous version.
-    pub(super) previous: Option<usize>,
+    pub(crate) previous: Option<usize>,
     /// Empty if the item did not exist.
-    pub(super) before: Vec<Field>,
+    pub(crate) before: Vec<Field>,
     /// For a deletion, the item that it removed.
-    pub(super) after: Vec<Field>,
+    pub(crate) after: Vec<Field>,
     /// Only rows have these.
-    pub(super) key: Vec<Symbol>,
-    pub(super) commit: Option<CommitId>,
+    pub(crate) key: Vec<Symbol>,
+    pub(crate) commit: Option<CommitId>,
     /// The hidden id of a SQL row, or the item's key. A provider's effects have none.
     item: Option<EventValue>,
     writer: OnceCell<Option<Place>>,
@@ -48,7 +51,7 @@ fn fields_of(fields: &Fields) -> Vec<Field> {
     fields.iter().map(|(name, value)| (name, value.into())).collect()
 }
 
-fn is_selected(row: &[Field], selection: &Selection) -> bool {
+pub(super) fn is_selected(row: &[Field], selection: &Selection) -> bool {
     // A statement can give a number as a text.
     let is_equal = |own: &EventValue, fixed: EventValue| match (own, &fixed) {
         (EventValue::Int(own), EventValue::Int(fixed)) => own == fixed,
@@ -75,7 +78,7 @@ impl Version {
     }
 
     /// Returns the columns that differ from the previous version, including those that became NULL.
-    pub(super) fn changed(&self) -> impl Iterator<Item = Symbol> {
+    pub(crate) fn changed(&self) -> impl Iterator<Item = Symbol> {
         let removed = self.before.iter().filter(|(name, _)| value_of(&self.after, *name).is_none());
         let differs = |field: &&Field| !self.before.contains(field);
         self.after
@@ -86,13 +89,13 @@ impl Version {
             .filter(|name| is_data(*name))
     }
 
-    pub(super) fn is_in(&self, selection: &Selection) -> bool {
+    pub(crate) fn is_in(&self, selection: &Selection) -> bool {
         self.store == selection.store && is_selected(&self.after, selection)
             || self.was_in(selection)
     }
 
     /// Returns whether the item's previous version was in a selection.
-    pub(super) fn was_in(&self, selection: &Selection) -> bool {
+    pub(crate) fn was_in(&self, selection: &Selection) -> bool {
         self.store == selection.store
             && !self.before.is_empty()
             && is_selected(&self.before, selection)
@@ -107,7 +110,7 @@ impl Version {
         self.commit.is_some() && write.is_opaque() && !write.writes().is_empty()
     }
 
-    pub(super) fn is_of_item(&self, other: &Self) -> bool {
+    pub(crate) fn is_of_item(&self, other: &Self) -> bool {
         self.store == other.store && self.item.is_some() && self.item == other.item
     }
 
@@ -133,7 +136,7 @@ impl Version {
 }
 
 /// Returns the named events of a run with their versions, and the events that wrote each store.
-pub(super) fn events(activity: &Activity<'_>) -> (Vec<Event>, Table<Symbol, Vec<usize>>) {
+pub(crate) fn events(activity: &Activity<'_>) -> (Vec<Event>, Table<Symbol, Vec<usize>>) {
     let mut events = Vec::<Event>::new();
     let mut shapes = Table::<Symbol, TableShape>::new();
     let system = activity.run.catalog.blueprint().expect("the run is of a system");
@@ -203,12 +206,12 @@ fn effect_version(activity: &Activity<'_>, event: &Event) -> Option<Version> {
 }
 
 impl Activity<'_> {
-    pub(super) fn version(&self, event: usize) -> &Version {
+    pub(crate) fn version(&self, event: usize) -> &Version {
         self.events[event].version.as_ref().expect("the event has written an item")
     }
 
     /// Returns an event, and those of the earlier versions of its item.
-    pub(super) fn history(&self, event: usize) -> impl Iterator<Item = usize> {
+    pub(crate) fn history(&self, event: usize) -> impl Iterator<Item = usize> {
         std::iter::successors(Some(event), |event| self.version(*event).previous)
     }
 
@@ -233,17 +236,17 @@ impl Activity<'_> {
     }
 
     /// Returns the last action of a statement's transaction, which commits it.
-    pub(super) fn commit_of(&self, place: Place) -> Place {
-        (place.0, self.action(place).commit)
+    pub(crate) fn commit_of(&self, place: Place) -> Place {
+        Place { action: self.action(place).commit, ..place }
     }
 
     /// Returns the action that wrote a version.
-    pub(super) fn writer(&self, index: usize) -> Option<Place> {
+    pub(crate) fn writer(&self, index: usize) -> Option<Place> {
         *self.version(index).writer.get_or_init(|| self.find_writer(index))
     }
 
     /// Returns whether a version has a new value in a wanted column, or the same value written again.
-    pub(super) fn has_written(&self, index: usize, is_wanted: &dyn Fn(Symbol) -> bool) -> bool {
+    pub(crate) fn has_written(&self, index: usize, is_wanted: &dyn Fn(Symbol) -> bool) -> bool {
         let version = self.version(index);
         if self.events[index].kind != EventKind::Updated || version.changed().any(is_wanted) {
             return true;
@@ -284,12 +287,25 @@ impl Activity<'_> {
             ))
         };
         let ranked = self.writes_of(self.version(index), event).filter_map(|place| rank(&place));
-        ranked.max().map(|(_, place)| place)
+        ranked.max().map(|(_, place)| place).or_else(|| self.committer(index))
+    }
+
+    /// Returns the statement that committed a version. A query can write through a function.
+    fn committer(&self, index: usize) -> Option<Place> {
+        let commit = self.version(index).commit.as_ref()?;
+        let position = (commit.term, commit.index);
+        let places = self.committers.get(&position)?.iter().flat_map(|it| self.places(*it));
+        let own = places.filter(|place| {
+            let last = self.action(self.commit_of(*place));
+            last.position == Some(position)
+                && (last.start.at..=last.end()).contains(&self.events[index].at)
+        });
+        own.max_by_key(|place| self.action(*place).action.kind != ActionEffect::Commit)
     }
 
     /// Returns the versions that can change the result of a read: those before its snapshot, and
     /// those after it.
-    pub(super) fn split_at_read(&self, place: Place, selection: &Selection) -> [Vec<usize>; 2] {
+    pub(crate) fn split_at_read(&self, place: Place, selection: &Selection) -> [Vec<usize>; 2] {
         let affects = |index: &usize| {
             self.version(*index).is_in(selection)
                 && self.has_written(*index, &|name| selection.has_column(name))
@@ -323,23 +339,23 @@ impl Activity<'_> {
         [seen, missed]
     }
 
-    /// Returns the event of the expiry after which an action found its item missing, and that of the
-    /// version which expired.
-    pub(super) fn expiry_before(&self, place: Place, selection: &Selection) -> Option<[usize; 2]> {
-        let served_at = self.served_at(place);
-        let is_earlier_change = |index: &usize| {
-            let event = &self.events[*index];
-            event.at < served_at
-                && event.owner == selection.store.as_str()
-                && is_selected(&event.fields, selection)
-        };
-        let mut changes = (0..self.events.len()).rev().filter(is_earlier_change);
-        let expiry = changes.next().filter(|it| self.events[*it].kind == EventKind::Expired)?;
-        Some([expiry, changes.next().unwrap_or(expiry)])
+    /// Returns the versions that an action wrote.
+    pub(super) fn versions_of(&self, place: Place) -> impl Iterator<Item = usize> {
+        let write = self.action(place);
+        let request = self.executions[place.execution].request();
+        let until = self.action(self.commit_of(place)).end();
+        let first = self.events.partition_point(|event| event.at < write.start.at);
+        let is_write = !write.writes().is_empty();
+        (first..self.events.len())
+            .take_while(move |index| is_write && self.events[*index].at <= until)
+            .filter(move |it| {
+                self.events[*it].version.is_some() && self.events[*it].request() == request
+            })
+            .filter(move |index| self.writer(*index) == Some(place))
     }
 
     /// Returns the time at which a store sent the answer to an action.
-    pub(super) fn served_at(&self, place: Place) -> Time {
+    pub(crate) fn served_at(&self, place: Place) -> Time {
         let performed = self.action(place);
         let Some((note, _)) = performed.answer else { return performed.start.at };
         let delivery = self.run.entry(note.event).filter(|entry| entry.kind == TraceKind::Deliver);

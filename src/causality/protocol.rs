@@ -1,0 +1,177 @@
+//! The causal graph of a protocol that reports facts.
+//!
+//! ```text
+//!   witness ──▶ the cited facts and calls ──▶ their subjects, such as a transaction or a write
+//!      ├─▶ `roots`           the progress of those subjects, and where it stopped
+//!      ├─▶ `dependencies`    the messages, timers and earlier values behind each step
+//!      └─▶ `interruptions`   the faults and omitted steps that hit them
+//! ```
+//!
+//! Limits: a node's memory is not recorded, so a step depends on it only through a common subject.
+
+mod dependencies;
+mod interruptions;
+mod roots;
+pub(crate) mod subjects;
+pub(crate) mod turns;
+
+pub(crate) use dependencies::reply_to;
+
+use super::faults::Faults;
+use crate::{
+    causality::prelude::*,
+    checkers::{Citation, FindingKind, Witness},
+    engine::events::operations::OpOutcome,
+};
+use subjects::Subject;
+use turns::{Statement, Turns};
+
+/// The number of cited steps that a slice starts from. The last ones are kept.
+const CITED_MAX: usize = 6;
+/// The number of unanswered calls that stand in for a witness without a subject.
+const UNANSWERED_MAX: usize = 2;
+
+pub(crate) struct ProtocolGraph<'a> {
+    pub(crate) run: &'a Run,
+    pub(crate) faults: &'a Faults<'a>,
+    pub(crate) turns: Turns<'a>,
+    /// The last one first.
+    pub(crate) cited: Vec<Vertex>,
+    pub(crate) subjects: Set<Subject>,
+    witness: &'a Witness,
+    /// Whether the violation is that something came late or never.
+    is_waiting: bool,
+    /// Nothing after this time is a cause.
+    horizon: Time,
+}
+
+impl<'a> ProtocolGraph<'a> {
+    pub(crate) fn of(
+        run: &'a Run,
+        faults: &'a Faults<'a>,
+        property: &str,
+        witness: &'a Witness,
+    ) -> Self {
+        let kind = run.finding(property).kind;
+        let horizon = match (kind, &witness.citations[..]) {
+            (FindingKind::Unfinished, _) | (FindingKind::Late, [_]) => None,
+            (_, citations) => citations.iter().map(|citation| citation.at).max(),
+        };
+        let mut graph = Self {
+            run,
+            faults,
+            turns: Turns::of(run),
+            cited: Vec::new(),
+            subjects: Set::new(),
+            witness,
+            is_waiting: kind != FindingKind::Occurred,
+            horizon: horizon.unwrap_or(Time::MAX),
+        };
+
+        for (index, citation) in witness.citations.iter().enumerate().rev() {
+            if graph.cited.len() < CITED_MAX {
+                let vertex = graph.cited_vertex(index, citation);
+                graph.cited.extend(vertex.filter(|vertex| !graph.cited.contains(vertex)));
+            }
+        }
+        if let [Vertex::Call(index)] = graph.cited[..] {
+            let ending = run.history[index].ending;
+            graph.is_waiting |= !matches!(ending, Some((_, OpOutcome::Ok(_))));
+            graph.horizon = graph.horizon.max(ending.map_or(Time::MAX, |(at, _)| at));
+        }
+        graph.subjects = graph.cited_subjects();
+        graph
+    }
+
+    pub(crate) fn slice(&self) -> Slice {
+        let mut roots = self.roots();
+        roots.extend(self.interruptions());
+        Slice::of(roots, &|path| self.edges(path))
+    }
+
+    fn cited_vertex(&self, index: usize, citation: &Citation) -> Option<Vertex> {
+        let run = self.run;
+        // A rule cites an event that is derived from a signal.
+        let derived_from = || {
+            let mut own =
+                (0..run.signals.len()).filter(|it| run.signals[*it].event == citation.event);
+            own.next().filter(|_| citation.node.is_none() || own.next().is_none())
+        };
+        let signal = run.cited_event(citation).and_then(|it| it.signal).or_else(derived_from);
+        let Some(signal) = signal else { return Some(Vertex::Citation(index)) };
+
+        match run.signals[signal].what {
+            SignalKind::Healed | SignalKind::Disturbed => None,
+            SignalKind::Crashed(node) | SignalKind::Booted(node) => {
+                Some(self.faults.crash_before(node, citation.event)?.0)
+            }
+            SignalKind::Invoked(op, ..) | SignalKind::Ended(op, _) => {
+                run.history.iter().position(|call| call.op == op).map(Vertex::Call)
+            }
+            _ if self.turns.statement(signal).is_some() => Some(Vertex::Fact(signal)),
+            _ => Some(Vertex::Citation(index)),
+        }
+    }
+
+    fn cited_subjects(&self) -> Set<Subject> {
+        let mut found = Vec::new();
+        for vertex in &self.cited {
+            match *vertex {
+                Vertex::Call(index) => found.extend(subjects::of_call(&self.run.history[index])),
+                Vertex::Fact(signal) => found.extend(&self.statement(signal).subjects),
+                Vertex::Citation(index) => {
+                    found.extend(self.turns.subjects(self.witness.citations[index].event));
+                }
+                _ => {}
+            }
+        }
+        if self.cited.is_empty() {
+            let unanswered = self.run.history.iter().filter(|call| call.ending.is_none());
+            found.extend(unanswered.take(UNANSWERED_MAX).flat_map(subjects::of_call));
+        }
+        found.retain(|subject| !subject.is_key());
+
+        // A write or a charge is also known by the request that asked for it.
+        let calls = self.run.history.iter().filter(|call| call.invoked_at <= self.horizon);
+        let calls =
+            calls.map(subjects::of_call).filter(|it| it.iter().any(|it| found.contains(it)));
+        let of_calls = calls.rev().take(CITED_MAX).flatten().filter(|it| !it.is_key());
+        of_calls.chain(found.iter().copied()).collect()
+    }
+
+    pub(crate) fn statement(&self, signal: usize) -> &Statement<'a> {
+        self.turns.statement(signal).expect("the vertex of a fact has a statement")
+    }
+
+    pub(crate) fn entry(&self, event: EventId) -> &'a TraceEntry {
+        self.run.entry(event).expect("the vertex of an event has an entry")
+    }
+
+    /// Returns whether one of these is a subject of the witness.
+    pub(crate) fn concerns(&self, subjects: &[Subject]) -> bool {
+        subjects.iter().any(|subject| self.subjects.contains(subject))
+    }
+
+    /// Returns whether an event, or a fact of its turn, concerns the witness.
+    pub(crate) fn is_on_subject(&self, event: EventId) -> bool {
+        let is_own = |step: &Vertex| match *step {
+            Vertex::Fact(signal) => self.concerns(&self.statement(signal).subjects),
+            _ => false,
+        };
+        self.concerns(self.turns.subjects(event)) || self.turns.steps(event).iter().any(is_own)
+    }
+
+    /// Returns the entries up to the horizon that concern the witness.
+    fn own_entries(&self) -> impl DoubleEndedIterator<Item = &'a TraceEntry> {
+        let entries = self.turns.between(Time::ZERO, self.horizon).iter();
+        entries.filter(|entry| self.concerns(self.turns.subjects(entry.event)))
+    }
+
+    /// Returns the cited facts, and the progress of the witness's subjects up to the horizon.
+    fn own_statements(&self) -> impl DoubleEndedIterator<Item = &Statement<'a>> {
+        self.turns.statements.iter().filter(|it| {
+            it.is_progress && it.at <= self.horizon && self.concerns(&it.subjects)
+                || self.cited.contains(&Vertex::Fact(it.signal))
+        })
+    }
+}

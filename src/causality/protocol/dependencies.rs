@@ -1,0 +1,275 @@
+//! The edges from one step of a protocol to those that it depends on.
+//!
+//! ```text
+//!   response or fact ─Message─▶ the messages of its quorum ─▶ the turns that sent them ─▶ a timer
+//!   cited change ─ReadFrom─▶ the earlier value of its key     ─MissedWrite─▶ a poll without it
+//! ```
+
+use super::{
+    ProtocolGraph,
+    subjects::{self, Subject},
+    turns::Statement,
+};
+use crate::{
+    base::fields::Scalar,
+    causality::{faults::node_at, graph::Path, prelude::*},
+    engine::{
+        events::{
+            facts::Fact,
+            operations::{HistoryEntry, OpOutcome, Operation},
+        },
+        observe::work::Work,
+    },
+};
+
+/// The number of turns before a cited step that are searched for a timeout or a late message.
+const TURNS_MAX: usize = 32;
+/// The number of entries before a message that are searched for the rest of its quorum.
+const QUORUM_ENTRIES_MAX: usize = 2_000;
+
+/// Returns the reply that a client received.
+pub(crate) fn reply_to<'r>(run: &'r Run, call: &HistoryEntry) -> Option<&'r TraceEntry> {
+    let (at, _) = call.ending.filter(|(_, outcome)| *outcome != OpOutcome::Unknown)?;
+    let later = &run.entries[run.entries.partition_point(|entry| entry.at < at)..];
+    let end = (later.iter().take_while(|entry| entry.at == at))
+        .find(|entry| entry.kind == TraceKind::End && run.operation(entry) == Some(call.op))?;
+    run.entry(end.cause).filter(|entry| entry.kind == TraceKind::Reply)
+}
+
+impl<'a> ProtocolGraph<'a> {
+    pub(super) fn edges(&self, path: &Path) -> Vec<Edge> {
+        let is_cited = path.edge.kind == EdgeKind::Cited;
+        match path.edge.to {
+            Vertex::Call(index) if is_cited => self.call_edges(index),
+            Vertex::Fact(signal) => self.fact_edges(self.statement(signal), path.edge.kind),
+            Vertex::Citation(index) => self.cited_turn_edges(self.witness.citations[index].event),
+            Vertex::Message(event) => self.message_edges(self.entry(event)),
+            Vertex::Record(event) | Vertex::Omitted(event) => self.turn_edges(event),
+            Vertex::Forgotten(signal) => {
+                let crash = self.crash_that_removed(self.statement(signal));
+                Vec::from_iter(crash.map(|(crash, _)| EdgeKind::InterruptedBy.to(crash)))
+            }
+            Vertex::Fault(index) => self.fault_edges(&self.faults.all[index]),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the dependencies of an event on the input of its turn.
+    pub(super) fn turn_edges(&self, event: EventId) -> Vec<Edge> {
+        let Some(input) = self.turns.input(event) else { return Vec::new() };
+        match input.kind {
+            TraceKind::Boot => {
+                let crash = self.faults.crash_before(NodeId(input.who.0), input.event);
+                Vec::from_iter(crash.map(|(crash, _)| EdgeKind::InterruptedBy.to(crash)))
+            }
+            TraceKind::Timer => vec![EdgeKind::ProgramOrder.to(Vertex::Timer(input.event))],
+            _ if node_at(self.run, input.peer).is_none() => {
+                let op = self.run.operation(input);
+                let call = self.run.history.iter().position(|call| Some(call.op) == op);
+                let again = self.is_repeated(input).then_some(Vertex::Message(input.event));
+                let again = again.map(|receipt| EdgeKind::InterruptedBy.to(receipt));
+                call.map(|it| EdgeKind::Message.to(Vertex::Call(it)))
+                    .into_iter()
+                    .chain(again)
+                    .collect()
+            }
+            _ => {
+                let quorum = self.quorum(input).into_iter();
+                quorum.map(|receipt| EdgeKind::Message.to(Vertex::Message(receipt.event))).collect()
+            }
+        }
+    }
+
+    /// Adds what is unusual further back: a late or repeated message, or a timeout.
+    fn cited_turn_edges(&self, event: EventId) -> Vec<Edge> {
+        let inputs = std::iter::successors(self.turns.input(event), |input| {
+            self.turns.input(input.cause).filter(|_| input.kind == TraceKind::Deliver)
+        });
+        let mut edges = self.turn_edges(event);
+        for input in inputs.take(TURNS_MAX).filter(|input| self.is_on_subject(input.event)) {
+            if input.kind == TraceKind::Timer {
+                edges.push(EdgeKind::ProgramOrder.to(Vertex::Timer(input.event)));
+            } else if self.turns.is_late(input) || self.is_repeated(input) {
+                edges.push(EdgeKind::Message.to(Vertex::Message(input.event)));
+            }
+        }
+        edges
+    }
+
+    /// Returns whether a copy of a message or a request has arrived before, at any node.
+    pub(crate) fn is_repeated(&self, receipt: &TraceEntry) -> bool {
+        let Some(send) = self.turns.send(receipt) else { return false };
+        let mut earlier = self.turns.between(send.at, receipt.at).iter();
+        earlier
+            .any(|it| (it.kind, it.cause) == (receipt.kind, send.event) && it.event < receipt.event)
+    }
+
+    /// Returns a message, and the earlier ones of its type and request from other senders.
+    fn quorum(&self, last: &'a TraceEntry) -> Vec<&'a TraceEntry> {
+        let request = |entry: &TraceEntry| {
+            self.turns.subjects(entry.event).iter().copied().find(|it| it.is_request())
+        };
+        let Some(own) = request(last) else { return vec![last] };
+
+        let earlier =
+            &self.run.entries[..self.run.entries.partition_point(|it| it.event <= last.event)];
+        let local = earlier.iter().rev().take(QUORUM_ENTRIES_MAX).filter(|it| it.who == last.who);
+        let mut senders = Set::new();
+        local
+            .take_while(|entry| entry.kind != TraceKind::Boot)
+            .filter(|it| (it.kind, it.label) == (last.kind, last.label) && request(it) == Some(own))
+            .filter(|receipt| senders.insert(receipt.peer))
+            .collect()
+    }
+
+    fn message_edges(&self, receipt: &TraceEntry) -> Vec<Edge> {
+        let mut edges = self.delays(receipt);
+        let subjects = self.turns.subjects(receipt.event);
+        if subjects.is_empty() || self.is_on_subject(receipt.event) {
+            edges.extend(self.turn_edges(receipt.cause));
+        }
+        edges
+    }
+
+    fn call_edges(&self, index: usize) -> Vec<Edge> {
+        let call = &self.run.history[index];
+        let reply = reply_to(self.run, call);
+        let mut edges = reply.map(|it| self.cited_turn_edges(it.event)).unwrap_or_default();
+
+        match (call.operation, call.ending) {
+            (Operation::Read { key }, Some((_, OpOutcome::Ok(value)))) => {
+                let seen = value.map(|value| Subject::Write { key: key.into(), value });
+                let is_source = |write: &HistoryEntry| {
+                    seen.is_some_and(|seen| subjects::of_call(write).contains(&seen))
+                };
+                let source = self.run.history.iter().position(is_source);
+                edges.extend(source.map(|write| EdgeKind::ReadFrom.to(Vertex::Call(write))));
+                if self.cited[0] == Vertex::Call(index) {
+                    edges.extend(reply.into_iter().flat_map(|it| self.missed_by(it, seen)));
+                }
+            }
+            _ if self.cited.len() == 1 => {
+                edges.extend(self.rival_write(call).map(|it| EdgeKind::MissedWrite.to(it)));
+            }
+            _ => {}
+        }
+        edges
+    }
+
+    /// Returns the writes that reached the sources of a read only after these had answered.
+    fn missed_by(&self, reply: &'a TraceEntry, seen: Option<Subject>) -> Vec<Edge> {
+        let input = self.turns.input(reply.event).filter(|it| node_at(self.run, it.peer).is_some());
+        let receipts = input.map(|last| self.quorum(last)).unwrap_or_default();
+        let answers = receipts.into_iter().map(|it| self.turns.send(it).unwrap_or(it));
+
+        let missed = answers.chain([reply]).filter_map(|answer| {
+            self.turns.statements.iter().find(|write| {
+                (write.is_progress && answer.who == write.node.into() && answer.at <= write.at)
+                    && self.concerns(&write.subjects)
+                    && seen.is_none_or(|seen| !write.subjects.contains(&seen))
+            })
+        });
+        missed.map(|write| EdgeKind::MissedWrite.to(Vertex::Fact(write.signal))).collect()
+    }
+
+    /// Returns the first concurrent change of a call's key through another node.
+    fn rival_write(&self, own: &HistoryEntry) -> Option<Vertex> {
+        let changed = |call: &HistoryEntry| {
+            let key = subjects::of_call(call).into_iter().find(|subject| subject.is_key());
+            key.filter(|_| !matches!(call.operation, Operation::Read { .. }))
+        };
+        let key = changed(own)?;
+        let (end, _) = own.ending.filter(|(_, outcome)| matches!(outcome, OpOutcome::Ok(_)))?;
+        let is_rival = |call: &HistoryEntry| {
+            (call.node != own.node && changed(call) == Some(key) && call.invoked_at <= end)
+                && call.ending.is_none_or(|(at, _)| own.invoked_at <= at)
+        };
+        self.run.history.iter().position(is_rival).map(Vertex::Call)
+    }
+
+    fn fact_edges(&self, statement: &Statement<'_>, reached_by: EdgeKind) -> Vec<Edge> {
+        let event = statement.entry.map(|entry| entry.event);
+        let mut edges = Vec::from_iter(self.sync_of(statement));
+        match reached_by {
+            EdgeKind::Cited => {
+                edges.extend(event.into_iter().flat_map(|event| self.cited_turn_edges(event)));
+                edges.extend(self.earlier_value(statement));
+                edges.extend(self.overtaking_event(statement));
+                if self.cited[0] == Vertex::Fact(statement.signal) {
+                    edges.extend(self.notes_on_key(statement));
+                }
+            }
+            EdgeKind::SameSubject => {
+                edges.extend(event.into_iter().flat_map(|event| self.turn_edges(event)));
+            }
+            EdgeKind::ReadFrom => edges.extend(self.earlier_value(statement)),
+            _ => {}
+        }
+        edges
+    }
+
+    /// Returns the sync that covered a logged write.
+    fn sync_of(&self, write: &Statement<'_>) -> Option<Edge> {
+        let Fact::Logged { lsn, .. } = write.fact else { return None };
+        let crash = self.faults.at(write.node, write.at..=self.horizon).find(|it| it.1.is_crash());
+        let until = crash?.1.entry.at;
+        let later = self.turns.statements.iter().filter(|it| write.signal < it.signal);
+        let mut own = later.take_while(|it| it.at < until).filter(|it| it.node == write.node);
+        let sync = own.find(|it| matches!(it.fact, Fact::Synced(synced) if lsn <= synced))?;
+        Some(EdgeKind::ProgramOrder.to(Vertex::Fact(sync.signal)))
+    }
+
+    /// Returns the previous change of a key at the same node, if the new value builds on it.
+    fn earlier_value(&self, change: &Statement<'_>) -> Option<Edge> {
+        let key = change.subjects.iter().find(|subject| subject.is_key())?;
+        let mut earlier = self.turns.statements.iter().rev().filter(|it| it.signal < change.signal);
+        let previous = earlier.find(|it| {
+            let is_change = match change.fact {
+                Fact::Own { .. } => it.is_progress,
+                Fact::Moves { .. } => {
+                    matches!(self.run.signals[it.signal].what, SignalKind::Stated(..))
+                }
+                _ => false,
+            };
+            is_change && it.node == change.node && it.subjects.contains(key)
+        })?;
+        // Of several cited changes, only what lies between them matters.
+        let first = self.witness.citations.iter().map(|citation| citation.at).min()?;
+        (self.cited.len() == 1 || first <= previous.at)
+            .then(|| EdgeKind::ReadFrom.to(Vertex::Fact(previous.signal)))
+    }
+
+    /// If a committed event was never published, returns the first later event that was.
+    fn overtaking_event(&self, commit: &Statement<'_>) -> Option<Edge> {
+        let Fact::Commits { event: own, .. } = commit.fact else { return None };
+        let mut published = self.turns.statements.iter().filter_map(|it| match it.fact {
+            Fact::Publishes { event, .. } => Some((event, it.signal)),
+            _ => None,
+        });
+        let is_skipped = published.clone().all(|(event, _)| event != own);
+        let (_, signal) = published.find(|(event, _)| is_skipped && own < *event)?;
+        Some(EdgeKind::MissedWrite.to(Vertex::Fact(signal)))
+    }
+
+    /// Returns the nearest decision about a changed key, and the next poll if no poll found the change.
+    fn notes_on_key(&self, change: &Statement<'_>) -> Vec<Edge> {
+        let Some(key) = subjects::changed_key(change.fact) else { return Vec::new() };
+        let mut remarks = Vec::new();
+        let mut polls = Vec::new();
+        for (index, note) in self.run.counters.work.iter().enumerate() {
+            match &note.work {
+                Work::Remark { key: own, .. } if *own == Some(Scalar::Int(key.into())) => {
+                    remarks.push((note.at.as_nanos().abs_diff(change.at.as_nanos()), index));
+                }
+                Work::Polled { keys, .. } if change.at <= note.at => polls.push((keys, index)),
+                _ => {}
+            }
+        }
+
+        let remark = remarks.into_iter().min();
+        let remark = remark.map(|(_, index)| EdgeKind::SameSubject.to(Vertex::Note(index)));
+        let poll = polls.first().filter(|_| polls.iter().all(|(keys, _)| !keys.contains(&key)));
+        let poll = poll.map(|(_, index)| EdgeKind::MissedWrite.to(Vertex::Note(*index)));
+        remark.into_iter().chain(poll).collect()
+    }
+}

@@ -1,0 +1,222 @@
+//! The edges from a protocol's steps to the faults and the omitted steps that hit them.
+//!
+//! ```text
+//!   a message of the subject ──▶ its loss or delay ──▶ the partition, crash or pause behind it
+//!   a node's work on it ──▶ the node's next crash ──▶ its last sync · the record that it lost
+//! ```
+//!
+//! Heartbeats, polls and replication name no subject, but can affect any. A fault of a node that
+//! exchanges such messages therefore has a longer edge from the witness.
+
+use super::{
+    ProtocolGraph,
+    turns::{Statement, omitted},
+};
+use crate::{
+    base::order::Order as _,
+    causality::{
+        faults::{Fault, FaultKind, node_at},
+        prelude::*,
+    },
+    checkers::Verdict,
+    engine::{
+        events::facts::Fact,
+        faults::{CrashMode, FaultAction},
+    },
+};
+
+/// The number of faults that join a slice only because they hit shared state.
+const SHARED_FAULTS_MAX: usize = 4;
+/// The number of facts that are checked for a loss in a crash.
+const FACTS_MAX: usize = 100;
+
+/// The times at which each node worked on the witness's subjects, in order.
+type Involvement = Table<NodeId, Vec<Time>>;
+
+impl<'a> ProtocolGraph<'a> {
+    pub(super) fn interruptions(&self) -> Vec<Edge> {
+        let involvement = self.involvement();
+        let mut edges: Vec<Edge> = self.omitted_steps().collect();
+
+        let facts = self.own_statements().take(FACTS_MAX);
+        let lost = facts.filter(|statement| self.crash_that_removed(statement).is_some());
+        edges.extend(lost.map(|it| EdgeKind::RemovedBy.to(Vertex::Forgotten(it.signal))));
+
+        for (node, times) in &involvement {
+            edges.extend(self.node_faults(*node, times));
+        }
+        for (vertex, fault) in self.faults.of_messages(Time::ZERO..=self.horizon) {
+            let is_own = self.concerns(self.turns.subjects(fault.entry.event));
+            if is_own && fault.kind != FaultKind::Duplicate {
+                edges.push(EdgeKind::SameSubject.to(vertex));
+            }
+        }
+        edges.extend(self.shared_faults(&involvement));
+        edges
+    }
+
+    fn involvement(&self) -> Involvement {
+        let entries = self.own_entries().filter(|it| !matches!(it.kind, TraceKind::Lose(_)));
+        let entries = entries.filter_map(|entry| Some((node_at(self.run, entry.who)?, entry.at)));
+        let facts = self.own_statements().map(|statement| (statement.node, statement.at));
+        let cited = self.witness.citations.iter().filter_map(|it| Some((it.node?, it.at)));
+
+        let mut involvement = Involvement::new();
+        for (node, at) in entries.chain(facts).chain(cited) {
+            involvement.entry_or_default(node).push(at);
+        }
+        involvement.values_mut().for_each(|times| times.order());
+        involvement
+    }
+
+    /// Returns the faults that hit a node's work on the subjects, which it did at these times.
+    fn node_faults(&self, node: NodeId, times: &[Time]) -> Vec<Edge> {
+        let work = times[0]..=times[times.len() - 1];
+        // A lone citation is wrong because of what did not follow it.
+        let is_open = self.is_waiting || self.cited.len() == 1;
+        let until = if is_open { self.horizon.max(*work.end() + LONG) } else { self.horizon };
+
+        let mut edges = Vec::new();
+        let mut booted_at = Time::ZERO;
+        for (vertex, fault) in self.faults.at(node, Time::ZERO..=until) {
+            let at = fault.entry.at;
+            let kind = match fault.kind {
+                FaultKind::Crash(_) => {
+                    let last_work = times.iter().rfind(|time| (booted_at..=at).contains(time));
+                    booted_at = fault.until;
+                    match last_work {
+                        Some(_) if at <= *work.end() => Some(EdgeKind::RemovedBy),
+                        Some(time) if is_open && at <= *time + LONG => Some(EdgeKind::RemovedBy),
+                        _ if self.may_lose_synced_data(fault) => Some(EdgeKind::SharedState),
+                        Some(_) if is_open => Some(EdgeKind::SharedState),
+                        _ => None,
+                    }
+                }
+                FaultKind::Pause if fault.overlaps(&work) => Some(EdgeKind::SameSubject),
+                FaultKind::Slowdown | FaultKind::Disk
+                    if self.is_waiting && fault.overlaps(&work) =>
+                {
+                    Some(EdgeKind::SharedState)
+                }
+                FaultKind::Clock if fault.overlaps(&work) => Some(EdgeKind::SharedState),
+                _ => None,
+            };
+            edges.extend(kind.map(|kind| kind.to(vertex)));
+        }
+        edges
+    }
+
+    fn may_lose_synced_data(&self, crash: &Fault<'_>) -> bool {
+        let action = self.run.injection(crash.entry).map(|injection| &injection.what);
+        matches!(action, Some(FaultAction::Crash { disk: CrashMode::Wipe, .. }))
+            || crash.until == Time::MAX
+            || !self.faults.edges(crash).is_empty()
+    }
+
+    /// Returns the faults that are nearest to the work, among those that can affect any subject.
+    fn shared_faults(&self, involvement: &Involvement) -> Vec<Edge> {
+        let mut nodes = Set::new();
+        for entry in &self.run.entries {
+            if entry.kind == TraceKind::Send && self.turns.subjects(entry.event).is_empty() {
+                nodes.extend([NodeId(entry.who.0), NodeId(entry.peer.0)]);
+            }
+        }
+        let since = involvement.values().map(|times| times[0]).min().unwrap_or(Time::ZERO);
+        let cited_at = self.witness.citations.iter().map(|it| it.at).max().unwrap_or(since);
+
+        let mut faults: Vec<_> = self.faults.lasting().collect();
+        faults.retain(|(_, fault)| {
+            let is_shared =
+                self.subjects.is_empty() || fault.nodes.iter().any(|it| nodes.contains(it));
+            is_shared && fault.entry.at <= self.horizon && fault.kind != FaultKind::Disk
+        });
+        faults.order_by_key(|(_, fault)| {
+            since.saturating_since(fault.until).max(fault.entry.at.saturating_since(cited_at))
+        });
+        faults.truncate(SHARED_FAULTS_MAX);
+        faults.into_iter().map(|(vertex, _)| EdgeKind::SharedState.to(vertex)).collect()
+    }
+
+    /// Returns the faults that held a late message up.
+    pub(super) fn delays(&self, receipt: &TraceEntry) -> Vec<Edge> {
+        let Some(send) = self.turns.send(receipt).filter(|_| self.turns.is_late(receipt)) else {
+            return Vec::new();
+        };
+        let faults = self.faults.at(NodeId(receipt.who.0), send.at..=receipt.at);
+        let delays = faults.filter(|(_, fault)| match &fault.kind {
+            FaultKind::Partition(blocked) => blocked.is_empty(),
+            kind => matches!(kind, FaultKind::Pause | FaultKind::Slowdown),
+        });
+        delays.map(|(vertex, _)| EdgeKind::InterruptedBy.to(vertex)).collect()
+    }
+
+    pub(super) fn fault_edges(&self, fault: &Fault<'_>) -> Vec<Edge> {
+        let mut edges = self.faults.edges(fault);
+        let crash = fault.entry;
+        if fault.is_crash() {
+            if self.is_on_subject(crash.cause) {
+                edges.extend(self.turn_edges(crash.event));
+            }
+            let sync = self.turns.statements.iter().rfind(|it| {
+                matches!(it.fact, Fact::Synced(_))
+                    && it.entry.is_some_and(|own| own.who == crash.who && own.event < crash.event)
+            });
+            edges.extend(sync.map(|sync| EdgeKind::ReadFrom.to(Vertex::Fact(sync.signal))));
+        }
+        edges
+    }
+
+    /// Returns the crash after which a node did not replay the record of a fact.
+    pub(crate) fn crash_that_removed(
+        &self,
+        statement: &Statement<'_>,
+    ) -> Option<(Vertex, &Fault<'a>)> {
+        let node = statement.node;
+        let record =
+            statement.entry.filter(|it| matches!(it.kind, TraceKind::Write | TraceKind::Force))?;
+        let (vertex, crash) = (self.faults.at(node, record.at..=self.horizon))
+            .find(|(_, fault)| fault.is_crash() && record.event < fault.entry.event)
+            .filter(|(_, crash)| crash.until <= self.horizon.min(self.run.end.end))?;
+
+        // A checkpoint also drops records, but only together with a sync.
+        let is_synced = self.turns.between(record.at, crash.entry.at).iter().any(|it| {
+            (it.kind, it.who) == (TraceKind::Durable, record.who) && record.event < it.event
+        });
+        let later = self.run.signals[statement.signal..].iter();
+        let is_replayed = later
+            .take_while(|signal| signal.at <= crash.until)
+            .any(|signal| signal.what == SignalKind::Replayed(node, statement.fact));
+        (!is_replayed && (!is_synced || self.may_lose_synced_data(crash)))
+            .then_some((vertex, crash))
+    }
+
+    /// Returns one skip of each omitted step: for the subjects if possible, and then the one that a
+    /// crash of its node followed soonest, or else the last.
+    fn omitted_steps(&self) -> impl Iterator<Item = Edge> {
+        let steps = (0..).zip(self.run.catalog.steps);
+        steps.filter(|(label, _)| self.run.catalog.is_omitted(*label)).filter_map(
+            |(label, step)| {
+                let is_guard = (self.run.judgements.iter()).any(|it| {
+                    it.property == step.guards && matches!(it.verdict, Verdict::Violated(_))
+                });
+                let rank = |skip: &&TraceEntry| {
+                    let mut later = self.faults.at(NodeId(skip.who.0), skip.at..=self.horizon);
+                    let crash = later.find(|(_, it)| it.is_crash() && skip.event < it.entry.event);
+                    let gap = crash.map(|(_, crash)| crash.entry.at.saturating_since(skip.at));
+                    // Without a horizon, later skips are repetitions.
+                    let recency =
+                        (self.horizon < Time::MAX).then_some(std::cmp::Reverse(skip.event));
+                    (!self.is_on_subject(skip.event), gap.is_none(), gap, recency)
+                };
+                let skips =
+                    omitted(self.run).filter(|it| it.label == label && it.at <= self.horizon);
+                let skip = skips.min_by_key(rank)?;
+                let kind = match is_guard || self.is_on_subject(skip.event) {
+                    true => EdgeKind::ProgramOrder,
+                    false => EdgeKind::SharedState,
+                };
+                Some(kind.to(Vertex::Omitted(skip.event)))
+            },
+        )
+    }
+}

@@ -1,0 +1,115 @@
+//! The edges from the witness of a protocol's violation to the work on its subjects.
+//!
+//! ```text
+//!   witness ─SameSubject─▶ calls, facts, decisions     ─WaitsFor─▶ the last messages
+//!           ─SharedState─▶ elections, and decisions that name no subject
+//! ```
+
+use super::{ProtocolGraph, subjects};
+use crate::{
+    causality::{faults::node_at, prelude::*},
+    checkers::rules::{EventTypes, Events as _, Recorder},
+    engine::observe::work::Work,
+};
+use std::sync::Arc;
+
+/// In a run with no more calls than these, each probably matters.
+const CALLS_MAX: usize = 6;
+/// The numbers of elections, of different remarks and of different last messages in a slice.
+const ELECTIONS_MAX: usize = 2;
+const REMARKS_MAX: usize = 3;
+const LAST_MESSAGES_MAX: usize = 2;
+
+impl ProtocolGraph<'_> {
+    pub(super) fn roots(&self) -> Vec<Edge> {
+        let mut edges: Vec<Edge> = self.cited.iter().map(|it| EdgeKind::Cited.to(*it)).collect();
+        let facts = self.own_statements().map(|statement| Vertex::Fact(statement.signal));
+        edges.extend(facts.map(|fact| EdgeKind::SameSubject.to(fact)));
+        edges.extend(self.calls());
+        edges.extend(self.records());
+        edges.extend(self.elections());
+        edges.extend(self.remarks());
+        if self.is_waiting {
+            edges.extend(self.last_messages());
+        }
+        edges
+    }
+
+    fn calls(&self) -> impl Iterator<Item = Edge> {
+        let is_small = self.run.history.len() <= CALLS_MAX;
+        let calls = self.run.history.iter().enumerate();
+        calls.filter(|(_, it)| it.invoked_at <= self.horizon).filter_map(move |(index, call)| {
+            let kind = match self.concerns(&subjects::of_call(call)) {
+                true => EdgeKind::SameSubject,
+                false => is_small.then_some(EdgeKind::SharedState)?,
+            };
+            Some(kind.to(Vertex::Call(index)))
+        })
+    }
+
+    /// Returns the last record of each node that stored something about the subjects without
+    /// reporting a fact, such as a hint or a refusal.
+    fn records(&self) -> impl Iterator<Item = Edge> {
+        let mut nodes: Set<NodeId> = self.own_statements().map(|it| it.node).collect();
+        let records = self.own_entries().rev().filter(|entry| entry.kind == TraceKind::Force);
+        records
+            .filter(move |record| nodes.insert(NodeId(record.who.0)))
+            .map(|record| EdgeKind::SharedState.to(Vertex::Record(record.event)))
+    }
+
+    /// Returns the last changes of leader.
+    fn elections(&self) -> Vec<Edge> {
+        let is_election = |name: &str| name.ends_with(".elected");
+        if !self.run.catalog.derived.iter().any(|event| is_election(event.name)) {
+            return Vec::new();
+        }
+        let events = Recorder::of(Arc::new(EventTypes::of(&self.run.catalog)), &self.run.signals);
+        let elections = events.indices().filter(|it| is_election(events.name(*it)));
+        let changes: Vec<u32> =
+            elections.skip(1).filter(|it| events.time(*it) <= self.horizon).collect();
+
+        let fact = |election: u32| {
+            let mut signals = self.turns.statements.iter().map(|statement| statement.signal);
+            signals.find(|it| self.run.signals[*it].event == events.event_id(election))
+        };
+        let facts = changes.into_iter().rev().filter_map(fact).map(Vertex::Fact);
+        let uncited = facts.filter(|fact| !self.cited.contains(fact));
+        uncited.take(ELECTIONS_MAX).map(|fact| EdgeKind::SharedState.to(fact)).collect()
+    }
+
+    /// Returns the decisions about the subjects, and all repetitions of the last ones without a key.
+    fn remarks(&self) -> Vec<Edge> {
+        let mut general = Set::new();
+        let mut edges = Vec::new();
+        for (index, note) in self.run.counters.work.iter().enumerate().rev() {
+            let Work::Remark { text, key } = &note.work else { continue };
+            let remark = (note.node, text);
+            if self.horizon < note.at {
+                continue;
+            }
+            if self.is_on_subject(note.event) {
+                edges.push(EdgeKind::SameSubject.to(Vertex::Note(index)));
+            } else if key.is_none()
+                && (general.contains(&remark)
+                    || general.len() < REMARKS_MAX && general.insert(remark))
+            {
+                edges.push(EdgeKind::SharedState.to(Vertex::Note(index)));
+            }
+        }
+        edges
+    }
+
+    /// Returns the messages with which the work on the subjects stopped, or which it kept repeating.
+    fn last_messages(&self) -> impl Iterator<Item = Edge> {
+        let receipts = self.own_entries().rev().filter(|entry| {
+            entry.kind == TraceKind::Deliver && node_at(self.run, entry.peer).is_some()
+        });
+        let mut last = Set::new();
+        receipts
+            .take_while(move |receipt| {
+                last.insert(&receipt.text);
+                last.len() <= LAST_MESSAGES_MAX
+            })
+            .map(|receipt| EdgeKind::WaitsFor.to(Vertex::Message(receipt.event)))
+    }
+}

@@ -1,0 +1,122 @@
+//! Puts the steps that protocols and systems have in common into words.
+//!
+//! ```text
+//!   a client's call · a citation · an omitted step · a node's remark ──▶ Step
+//! ```
+
+use super::step::{ArrowStyle, Shape};
+use crate::{
+    causality::{
+        faults::{Faults, node_at},
+        protocol::reply_to,
+    },
+    checkers::Citation,
+    engine::{
+        network::Endpoint,
+        observe::work::{Work, WorkNote},
+    },
+    report::{
+        event_format::OperationFormatter,
+        prelude::*,
+        text::{clip, plural},
+    },
+};
+
+/// The number of characters of a message, a record or a timer.
+const PAYLOAD_CHARS_MAX: usize = 72;
+
+pub(super) struct Wording<'a> {
+    pub(super) run: &'a Run,
+    pub(super) faults: &'a Faults<'a>,
+    operations: OperationFormatter<'a>,
+}
+
+impl<'a> Wording<'a> {
+    pub(super) fn of(run: &'a Run, faults: &'a Faults<'a>) -> Self {
+        Self { run, faults, operations: OperationFormatter::of(run) }
+    }
+
+    /// Describes a client's call together with its outcome. Other steps know it by `name`.
+    pub(super) fn call_step(&self, call: &HistoryEntry, name: Option<&str>) -> Step {
+        let run = self.run;
+        let reply = reply_to(run, call);
+        let server = reply.map_or(call.node, |reply| NodeId(reply.who.0));
+        let client = Endpoint(run.catalog.nodes.len() as u16 + call.client.0);
+        let name = name.map(|name| format!(" ({name})")).unwrap_or_default();
+        let request = self.operations.format_request(call) + &name;
+
+        let ending = call.ending.map(|(at, outcome)| {
+            let shape = match reply {
+                Some(_) => ArrowStyle::Response.between(server, client),
+                None => Shape::Note(client),
+            };
+            shape.mark(at, &self.operations.format_outcome(call, outcome))
+        });
+        let outcome = ending.as_ref().map_or("got no response".to_owned(), |ending| {
+            format!("{} at {}", ending.label, ending.at.as_seconds_text(3))
+        });
+
+        let asked = run.catalog.node(server);
+        let text = format!("{} asked {asked} to {request} → {outcome}", call.client);
+        let label = if ending.is_some() { request } else { format!("{request}, never answered") };
+        let mark = ArrowStyle::Message.between(client, server).mark(call.invoked_at, &label);
+        Step {
+            until: call.ending.map(|(at, _)| at),
+            operation: Some(call.op),
+            ending,
+            ..Step::new(Some(server), &text, mark).in_event(call.invoked)
+        }
+    }
+
+    pub(super) fn cited_step(&self, citation: &Citation) -> Step {
+        let Citation { at, says, .. } = citation;
+        let name = self.run.cited_event(citation).map(|event| event.name.as_str());
+        let is_derived = self.run.catalog.derived.iter().any(|it| Some(it.name) == name);
+        let step = match citation.node {
+            Some(node) if is_derived => {
+                Step::of_node(self.run, node, *at, &format!("emitted {says}"))
+            }
+            Some(node) => Step::of_node(self.run, node, *at, says),
+            None => Step::new(None, says, Shape::Band.mark(*at, says)),
+        };
+        step.in_event(citation.event)
+    }
+
+    pub(super) fn omitted_step(&self, skip: &TraceEntry, request: Option<&str>) -> Step {
+        let name = self.run.catalog.step(skip.label);
+        let request = request.map(|request| format!(" for {request}")).unwrap_or_default();
+        let predicate = format!("skipped the step {name}{request}, which the scenario omits");
+        let step = Step::of_node(self.run, NodeId(skip.who.0), skip.at, &predicate);
+        step.in_event(skip.event).of_kind(StepKind::Missing)
+    }
+}
+
+/// Describes a remark or a poll.
+pub(super) fn note_step(run: &Run, note: &WorkNote) -> Option<Step> {
+    let predicate = match &note.work {
+        Work::Remark { text, .. } => text.clone(),
+        Work::Polled { text, keys } => format!("{text} → {}", plural(keys.len() as u64, "row")),
+        _ => return None,
+    };
+    Some(Step::of_node(run, note.node, note.at, &predicate).in_event(note.event))
+}
+
+/// Describes the message, record or timer of an entry. Of a system's message, the type says enough.
+pub(super) fn payload_text(run: &Run, entry: &TraceEntry) -> String {
+    let (from, to) = ends(entry);
+    if node_at(run, from).is_none() {
+        return "the request".to_owned();
+    }
+    if node_at(run, to).is_none() {
+        return "the response".to_owned();
+    }
+    match run.catalog.messages.names().get(usize::from(entry.label)) {
+        Some(name) if run.catalog.is_system() || entry.text.is_empty() => name.clone(),
+        _ => clip(&entry.text, PAYLOAD_CHARS_MAX),
+    }
+}
+
+/// Returns the sender and the receiver of an entry's message.
+pub(super) fn ends(entry: &TraceEntry) -> (Endpoint, Endpoint) {
+    if entry.kind == TraceKind::Deliver { (entry.peer, entry.who) } else { (entry.who, entry.peer) }
+}

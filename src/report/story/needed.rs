@@ -1,0 +1,126 @@
+//! Completes a story with the faults and requests that reruns have shown the failure to need.
+//!
+//! ```text
+//!   shrink, why ──▶ what the failure needs ──minus the selected steps──▶ further steps
+//! ```
+//!
+//! One run does not show every dependency: a request may only shift the timing of another. If many
+//! such steps remain, each kind gets one line.
+
+use super::{
+    and_list,
+    events::Wording,
+    selection::{Candidate, fold},
+    step::Shape,
+};
+use crate::{
+    causality::{
+        faults::{Fault, FaultKind},
+        graph::Vertex,
+    },
+    engine::faults::script::RandomDecision,
+    report::{prelude::*, screen::format_fault},
+};
+
+/// The number of further faults of one kind, or of further requests, that each get a step.
+const SEPARATE_MAX: usize = 8;
+
+/// Returns the faults that are not told, apart from those of the rules with these indexes.
+pub(super) fn faults(
+    wording: &Wording<'_>,
+    told: &[Candidate],
+    unneeded: &[usize],
+) -> Vec<Candidate> {
+    let run = wording.run;
+    let told: Set<Vertex> = told.iter().flat_map(|it| &it.vertices).copied().collect();
+    let mut kinds = Table::<&str, Vec<(Vertex, &Fault<'_>)>>::new();
+    for (index, fault) in wording.faults.all.iter().enumerate() {
+        let vertex = Vertex::Fault(index);
+        let is_told = told.contains(&vertex) || told.contains(&Vertex::Message(fault.entry.event));
+        if !is_told && !fault.is_consequence() && !is_of_rules(run, fault, unneeded) {
+            kinds.entry_or_default(plural_name(&fault.kind)).push((vertex, fault));
+        }
+    }
+
+    let mut steps = delay_rules(wording, unneeded);
+    for (kind, faults) in kinds {
+        if faults.len() <= SEPARATE_MAX {
+            steps.extend(
+                faults.iter().map(|it| Candidate::new(Some(it.0), wording.fault_step(it.1))),
+            );
+            continue;
+        }
+        let nodes: Set<NodeId> = faults.iter().flat_map(|(_, it)| &it.nodes).copied().collect();
+        let names: Vec<String> = nodes.iter().map(|node| run.catalog.name(*node)).collect();
+        let place = if names.is_empty() { "the network".to_owned() } else { and_list(&names) };
+        let times: Vec<Time> = faults.iter().map(|(_, fault)| fault.entry.at).collect();
+        let step = summary(&format!("{} {kind} hit {place}", faults.len()), &times);
+        steps.push(Candidate::new(None, step.of_kind(StepKind::Fault)));
+    }
+    let (lasting, of_messages): (Vec<_>, Vec<_>) =
+        steps.into_iter().partition(|it| it.step.is_lasting_fault());
+    [lasting, fold(of_messages)].concat()
+}
+
+/// Returns whether these rules alone injected a fault at its time.
+fn is_of_rules(run: &Run, fault: &Fault<'_>, rules: &[usize]) -> bool {
+    let decisions = if rules.is_empty() { &[][..] } else { &run.decisions };
+    let strikes = decisions.iter().filter_map(|decision| match decision {
+        RandomDecision::Strike(strike) if strike.at == fault.entry.at => Some(strike.rule),
+        _ => None,
+    });
+    strikes.map(|rule| rules.contains(&rule.into())).reduce(|one, other| one && other) == Some(true)
+}
+
+const fn plural_name(kind: &FaultKind) -> &'static str {
+    match kind {
+        FaultKind::Crash(_) => "crashes or restarts",
+        FaultKind::Pause => "pauses",
+        FaultKind::Partition(_) => "partitions",
+        FaultKind::Clock | FaultKind::Disk | FaultKind::Slowdown => {
+            "faults of clocks, disks or speed"
+        }
+        FaultKind::Loss(_) | FaultKind::Duplicate | FaultKind::Delay(_) => "message faults",
+    }
+}
+
+/// Returns the rules that only delay messages a little. The trace has no entries for them.
+fn delay_rules(wording: &Wording<'_>, unneeded: &[usize]) -> Vec<Candidate> {
+    let has_long_delay = wording.faults.all.iter().any(|it| matches!(it.kind, FaultKind::Delay(_)));
+    let mut steps = Vec::new();
+    for (index, rule) in wording.run.rules.iter().enumerate() {
+        let is_untold = rule.class == "slow_link" || rule.class == "delay" && !has_long_delay;
+        if is_untold && 0 < rule.counts.effects && !unneeded.contains(&index) {
+            let text = format!("during the run, the fault {}", format_fault(rule));
+            let step = Step::new(None, &text, Shape::Band.mark(Time::ZERO, &text));
+            steps.push(Candidate::new(None, step.of_kind(StepKind::Fault)));
+        }
+    }
+    steps
+}
+
+/// Returns the requests that no told step belongs to.
+pub(super) fn requests(wording: &Wording<'_>, told: &[Candidate]) -> Vec<Candidate> {
+    let run = wording.run;
+    let is_told = |call: &HistoryEntry| told.iter().any(|it| it.step.operation == Some(call.op));
+    let calls: Vec<_> = run.history.iter().enumerate().filter(|(_, it)| !is_told(it)).collect();
+    if SEPARATE_MAX < calls.len() {
+        let times: Vec<Time> = calls.iter().map(|(_, call)| call.invoked_at).collect();
+        let text = format!("the clients sent {} other requests", calls.len());
+        return vec![Candidate::new(None, summary(&text, &times))];
+    }
+
+    let step = |(index, call): (usize, &HistoryEntry)| {
+        let name =
+            if run.catalog.is_system() { format!("#{}", call.op.0) } else { call.op.to_string() };
+        Candidate::new(Some(Vertex::Call(index)), wording.call_step(call, Some(&name)))
+    };
+    calls.into_iter().map(step).collect()
+}
+
+/// Returns one step for events at these times, which are in order.
+fn summary(text: &str, times: &[Time]) -> Step {
+    let last = times[times.len() - 1];
+    let text = format!("{text}, the last at {}", last.as_seconds_text(3));
+    Step { until: Some(last), ..Step::new(None, &text, Shape::Band.mark(times[0], &text)) }
+}

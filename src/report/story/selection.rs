@@ -1,0 +1,204 @@
+//! Selects the steps of every story from those of its slice.
+//!
+//! ```text
+//!   candidates ──fold repetitions──▶ the nearest that fit ──▶ merge equal steps of several nodes
+//! ```
+//!
+//! The further a step is from the witness, the shorter the story must be to have room for it.
+
+use super::{
+    and_list,
+    step::{Mark, Shape},
+};
+use crate::{
+    base::order::Order as _,
+    causality::{
+        faults::node_at,
+        graph::{DISTANCE_MAX, Path, Vertex},
+    },
+    report::{prelude::*, text::sanitize},
+};
+use std::collections::BTreeMap;
+
+/// For each distance, the number of steps up to which a story takes one at that distance.
+const ROOM: [usize; DISTANCE_MAX as usize + 1] = [14, 14, 14, 12, 9];
+/// The distance that an ordinary step gains if another line implies it.
+const IMPLIED: u32 = 2;
+/// The numbers of faults of nodes and links, and of different faults of messages.
+const FAULTS_MAX: usize = 5;
+const MESSAGE_FAULTS_MAX: usize = 3;
+/// Equal steps of several nodes within this time share a line.
+const TOGETHER: Duration = Duration::from_millis(20);
+
+#[derive(Clone, Debug)]
+pub(crate) struct Candidate {
+    pub(crate) step: Step,
+    /// Its vertex, and those of its repetitions.
+    pub(crate) vertices: Vec<Vertex>,
+    pub(super) distance: u32,
+    /// Whether its sentence consists of its label and its lanes.
+    pub(super) can_merge: bool,
+}
+
+impl Candidate {
+    pub(super) fn new(vertex: Option<Vertex>, step: Step) -> Self {
+        Self { step, vertices: Vec::from_iter(vertex), distance: 0, can_merge: false }
+    }
+
+    pub(super) fn on(path: &Path, step: Step) -> Self {
+        Self { distance: path.distance, ..Self::new(Some(path.edge.to), step) }
+    }
+
+    pub(super) fn implied_if(self, is_implied: bool) -> Self {
+        Self { distance: self.distance + if is_implied { IMPLIED } else { 0 }, ..self }
+    }
+}
+
+/// Orders steps by time. Those of one event keep their order.
+pub(super) fn in_order(candidates: Vec<Candidate>) -> Vec<Candidate> {
+    let mut numbered: Vec<_> = candidates.into_iter().enumerate().collect();
+    numbered
+        .order_by_key(|(index, it)| (it.step.at, it.step.event.is_none(), it.step.event, *index));
+    numbered.into_iter().map(|(_, candidate)| candidate).collect()
+}
+
+/// Orders steps by time, and counts the repetitions of each in its first one. No repetition moves
+/// across a fault, and no fault across another step.
+pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
+    let mut folded = Vec::<(Candidate, usize)>::new();
+    let mut open = BTreeMap::new();
+    for candidate in in_order(candidates) {
+        let step = &candidate.step;
+        let first = if step.is_lasting_fault() {
+            open.clear();
+            folded.last_mut().filter(|(last, _)| last.step.text == step.text)
+        } else if step.kind == StepKind::Evidence {
+            None
+        } else {
+            let key = (candidate.vertices.first().and_then(|it| it.execution()), step.text.clone());
+            let index = *open.entry(key).or_insert(folded.len());
+            folded.get_mut(index)
+        };
+
+        let Some((first, count)) = first else {
+            folded.push((candidate, 1));
+            continue;
+        };
+        first.step.until = step.until.or(Some(step.at));
+        if step.is_lasting_fault() {
+            first.step.ending.clone_from(&step.ending);
+        }
+        first.distance = first.distance.min(candidate.distance);
+        first.vertices.extend(candidate.vertices);
+        *count += 1;
+    }
+
+    for (candidate, count) in &mut folded {
+        if let Some(until) = candidate.step.until.filter(|_| 1 < *count) {
+            candidate.step.append(&format!(" ({count} times, to {})", until.as_seconds_text(3)));
+            candidate.can_merge = false;
+        }
+    }
+    folded.into_iter().map(|(candidate, _)| candidate).collect()
+}
+
+/// Returns the nearest steps that fit, in the order of time.
+pub(super) fn select(run: &Run, mut candidates: Vec<Candidate>) -> Vec<Candidate> {
+    candidates.retain(|candidate| candidate.distance <= DISTANCE_MAX);
+    let candidates = fold(candidates);
+    let last_cited = candidates.iter().rfind(|it| it.step.kind == StepKind::Evidence);
+    let violated_at = last_cited.map_or(Time::MAX, |cited| cited.step.at);
+    let mut ranked: Vec<usize> = (0..candidates.len()).collect();
+    ranked.order_by_key(|index| {
+        let Candidate { step, distance, .. } = &candidates[*index];
+        let gap = step.at.as_nanos().abs_diff(violated_at.as_nanos());
+        (*distance, step.kind != StepKind::Evidence, !step.is_lasting_fault(), gap, *index)
+    });
+
+    let mut chosen = Set::new();
+    for index in ranked {
+        chosen.insert(index);
+        let lines = lines(run, chosen.iter().map(|index| &candidates[*index]));
+        let faults = || lines.iter().map(|it| &it[0].step).filter(|it| it.kind == StepKind::Fault);
+        let lasting = faults().filter(|fault| fault.is_lasting_fault()).count();
+        // A fault is seldom incidental, so it has the room of the nearest steps.
+        let Candidate { step, distance, .. } = &candidates[index];
+        let room = ROOM[if step.is_lasting_fault() { 0 } else { *distance as usize }];
+        if room < lines.len()
+            || FAULTS_MAX < lasting
+            || MESSAGE_FAULTS_MAX < faults().count() - lasting
+        {
+            chosen.remove(&index);
+        }
+    }
+    chosen.iter().map(|index| candidates[*index].clone()).collect()
+}
+
+/// Groups ordered steps into lines. A step joins an earlier line only across steps of other nodes.
+fn lines<'c>(run: &Run, steps: impl Iterator<Item = &'c Candidate>) -> Vec<Vec<&'c Candidate>> {
+    let mut lines = Vec::<Vec<&Candidate>>::new();
+    for candidate in steps {
+        let actor = candidate.step.node.map(Into::into);
+        let is_barrier = |other: &&Candidate| {
+            other.step.is_lasting_fault()
+                || other.step.operation.is_some()
+                || actor.is_some_and(|actor| other.step.marks[0].shape.lanes().contains(&actor))
+        };
+        let is_alike = |line: &[&Candidate]| line.iter().all(|it| are_alike(run, it, candidate));
+        match lines.iter_mut().rfind(|line| is_alike(line) || line.iter().any(is_barrier)) {
+            Some(line) if is_alike(line) => line.push(candidate),
+            _ => lines.push(vec![candidate]),
+        }
+    }
+    lines
+}
+
+/// Returns whether two steps differ only in one lane, and its nodes have the same role.
+fn are_alike(run: &Run, earlier: &Candidate, later: &Candidate) -> bool {
+    let [one, other] = [earlier, later].map(|candidate| &candidate.step.marks[0]);
+    let role = |lane| node_at(run, lane).map(|node| run.catalog.role_of[usize::from(node.0)]);
+    let lanes = || one.shape.lanes().into_iter().zip(other.shape.lanes());
+    (earlier.can_merge && later.can_merge && one.label == other.label)
+        && other.at <= one.at + TOGETHER
+        && lanes().filter(|(one, other)| one != other).count() == 1
+        && lanes().all(|(one, other)| role(one) == role(other))
+}
+
+/// Returns one step for each line of these ordered steps.
+pub(super) fn merge(run: &Run, candidates: &[Candidate]) -> Vec<Step> {
+    let merged = |line: Vec<&Candidate>| {
+        let mut step = line[0].step.clone();
+        for Candidate { step: other, .. } in &line[1..] {
+            step.marks.extend(other.marks.iter().cloned());
+            step.inputs.extend(other.inputs.iter().cloned());
+            if other.kind == StepKind::Evidence {
+                step.kind = other.kind;
+            }
+            step.text = sentence(run, &step.marks);
+        }
+        step
+    };
+    lines(run, candidates.iter()).into_iter().map(merged).collect()
+}
+
+/// Returns the sentence of one act, or of one message, of several nodes.
+pub(super) fn sentence(run: &Run, marks: &[Mark]) -> String {
+    let names = |end: usize| {
+        let lanes: Set<_> = marks.iter().map(|mark| mark.shape.lanes()[end]).collect();
+        sanitize(&and_list(&Vec::from_iter(lanes.iter().map(|it| run.catalog.endpoint(*it)))))
+    };
+    let [first, last] = [&marks[0], &marks[marks.len() - 1]];
+    let label = &first.label;
+    let text = match first.shape {
+        Shape::Arrow { .. } if names(0) == names(1) => {
+            format!("{} sent {label} to itself", names(0))
+        }
+        Shape::Arrow { .. } => format!("{} sent {label} to {}", names(0), names(1)),
+        _ => format!("{} {label}", names(0)),
+    };
+    if last.at < first.at + Duration::from_millis(1) {
+        return text;
+    }
+    let actor = sanitize(&run.catalog.endpoint(last.shape.lanes()[0]));
+    format!("{text} ({actor} at {})", last.at.as_seconds_text(3))
+}

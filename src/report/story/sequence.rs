@@ -1,0 +1,158 @@
+//! The sequence diagram of a story: a lane for each node that took part, with time running down.
+//!
+//! ```text
+//!                  c                 p1
+//!   ① 0.011s       │── Prepare(t1) ──▶│
+//!   ② 0.013s       │          [■ voted yes on t1]
+//!   ③ 0.014s  [✖ crashed]             │
+//! ```
+//!
+//! It draws the marks of the story's steps and nothing else, so the text and the picture agree. Each
+//! row has its own height, so labels never overlap, and time is not to scale.
+
+mod draw;
+
+use super::{Story, step::Mark};
+use crate::{
+    base::order::Order as _,
+    causality::faults::node_at,
+    engine::network::Endpoint,
+    report::{
+        charts::{Chart, cell},
+        picture::{Badge, Colour, Picture, Width},
+        prelude::*,
+    },
+};
+use std::fmt::Write as _;
+
+pub(in crate::report) struct Sequence<'a> {
+    run: &'a Run,
+    story: &'a Story,
+    lanes: Vec<Endpoint>,
+    rows: Vec<Row<'a>>,
+}
+
+/// Marks with one label.
+struct Row<'a> {
+    marks: Vec<&'a Mark>,
+    /// Only a step's own row has one, and not those of its input and its ending.
+    badge: Option<Badge>,
+    step: &'a Step,
+    colour: Colour,
+}
+
+impl Row<'_> {
+    /// An input is drawn directly above the step that it led to.
+    fn at(&self) -> Time {
+        self.marks[0].at.max(self.step.at)
+    }
+}
+
+impl Story {
+    /// Returns the colour of a step, which tells the requests apart.
+    pub(in crate::report) fn colour_of(&self, step: &Step) -> Colour {
+        let mut known = Set::new();
+        let mut requests =
+            self.steps.iter().filter_map(|it| it.operation).filter(|it| known.insert(*it));
+        match step.kind {
+            StepKind::Fault | StepKind::Missing => Colour::Red,
+            _ => {
+                requests.position(|it| Some(it) == step.operation).map_or(Colour::Grey, Colour::nth)
+            }
+        }
+    }
+}
+
+impl<'a> Sequence<'a> {
+    /// Returns `None` if no step of the story has a node.
+    pub(in crate::report) fn of(run: &'a Run, story: &'a Story) -> Option<Self> {
+        let rows = rows(story);
+        let seen: Vec<Endpoint> =
+            rows.iter().flat_map(|row| &row.marks).flat_map(|mark| mark.shape.lanes()).collect();
+
+        // Clients come first, and then each role in the order of its first step.
+        let role = |lane| node_at(run, lane).map(|node| run.catalog.role_of[usize::from(node.0)]);
+        let mut lanes = seen.clone();
+        lanes.order_by_key(|lane| {
+            (role(*lane).is_some(), seen.iter().position(|it| role(*it) == role(*lane)), *lane)
+        });
+        lanes.dedup();
+        (!lanes.is_empty()).then_some(Self { run, story, lanes, rows })
+    }
+
+    fn title(&self) -> String {
+        match self.story.property {
+            "" => "The steps in sequence".to_owned(),
+            property => format!("{property} violated: the steps in sequence"),
+        }
+    }
+
+    /// Draws the wide and the narrow layout, for a page that has the style sheet.
+    pub(in crate::report) fn inline(&self) -> [String; 2] {
+        Picture::inline(&self.title(), &self.story.violation, &|picture| self.draw(picture))
+    }
+
+    pub(in crate::report) fn chart(&self) -> Chart {
+        let title = self.title();
+        let heading = if self.run.title.is_empty() { &title } else { &self.run.title };
+        let mut picture = Picture::new(Width::Wide);
+        picture.heading(heading);
+        self.draw(&mut picture);
+        let svg = picture.document(heading, &self.story.violation, "");
+
+        let mut csv = "step,time_ns,from,to,what\n".to_owned();
+        for row in &self.rows {
+            let number = row.badge.map(|badge| badge.number.to_string()).unwrap_or_default();
+            for Mark { at, shape, label } in &row.marks {
+                let name = |end| shape.lanes().get(end).map(|it| self.run.catalog.endpoint(*it));
+                let [from, to] = [0_usize, 1].map(|end| name(end).unwrap_or_default());
+                let nanos = at.as_nanos();
+                _ = writeln!(csv, "{number},{nanos},{},{},{}", cell(&from), cell(&to), cell(label));
+            }
+        }
+        Chart { title, svg, csv }
+    }
+}
+
+fn rows(story: &Story) -> Vec<Row<'_>> {
+    let mut drawn: Vec<&Mark> = story.steps.iter().flat_map(|step| &step.marks).collect();
+    let mut rows = Vec::<Row<'_>>::new();
+    let mut endings = Vec::<Row<'_>>::new();
+
+    for (number, step) in (1..).zip(&story.steps) {
+        // The ending of an action stays with it, unless it lasted.
+        let is_due = |ending: &mut Row<'_>| {
+            ending.at() <= step.at || ending.step.until.is_none() && step.kind == StepKind::Action
+        };
+        rows.extend(endings.extract_if(.., is_due));
+
+        for input in &step.inputs {
+            if drawn.iter().any(|mark| (mark.at, mark.shape) == (input.at, input.shape)) {
+                continue;
+            }
+            drawn.push(input);
+            match rows
+                .last_mut()
+                .filter(|it| it.badge.is_none() && it.marks[0].label == input.label)
+            {
+                Some(row) => row.marks.push(input),
+                None => {
+                    rows.push(Row { marks: vec![input], badge: None, step, colour: Colour::Grey })
+                }
+            }
+        }
+
+        let colour = story.colour_of(step);
+        let badge = Some(Badge::of(number, step));
+        rows.push(Row { marks: step.marks.iter().collect(), badge, step, colour });
+        endings.extend(step.ending.iter().map(|it| Row {
+            marks: vec![it],
+            badge: None,
+            step,
+            colour,
+        }));
+        endings.order_by_key(Row::at);
+    }
+    rows.extend(endings);
+    rows
+}

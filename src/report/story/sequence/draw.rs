@@ -1,0 +1,252 @@
+//! Draws a sequence diagram, one row below the other.
+//!
+//! ```text
+//!   headers ──▶ rows: badge · time · arrows or notes ──▶ lifelines behind them ──▶ the violation
+//! ```
+
+use super::{
+    super::step::{ArrowStyle, Shape},
+    Row, Sequence,
+};
+use crate::{
+    engine::network::Endpoint,
+    report::{
+        labels::{block_width, fit_lines, shorten, text_width},
+        picture::{BADGE_RADIUS, FONT_SIZE, LINE_HEIGHT, MARGIN, Picture, Width},
+        prelude::*,
+        svg::{PathKind, Point, point},
+    },
+};
+
+/// The space inside a note, and that between rows.
+const PADDING: f64 = 4.0;
+const GAP: f64 = 6.0;
+/// The distance between the arrows of one row.
+const ARROW_PITCH: f64 = 9.0;
+/// A label may be this wide, even if its arrow is shorter.
+const LABEL_WIDTH: f64 = 460.0;
+const LABEL_LINES_MAX: usize = 12;
+/// Narrower notes are drawn below each other.
+const NOTE_WIDTH_MIN: f64 = 90.0;
+
+/// The rows under construction.
+struct Canvas<'a> {
+    svg: SvgWriter,
+    lanes: &'a [Endpoint],
+    /// The horizontal extent of the lanes.
+    left: f64,
+    right: f64,
+    /// The bottom of what has been drawn.
+    y: f64,
+}
+
+impl Sequence<'_> {
+    pub(super) fn draw(&self, picture: &mut Picture) {
+        let has_times = picture.form == Width::Wide;
+        let mut canvas = Canvas {
+            svg: SvgWriter::fragment(),
+            lanes: &self.lanes,
+            left: MARGIN + 2.0 * BADGE_RADIUS + if has_times { 62.0 } else { GAP },
+            right: picture.width - MARGIN,
+            y: picture.y + MARGIN,
+        };
+        let tops = canvas.headers(self.run);
+
+        let mut bottoms = Vec::new();
+        for row in &self.rows {
+            canvas.row(row, has_times);
+            bottoms.push(canvas.y);
+        }
+        let bottom = canvas.y + 2.0 * GAP;
+
+        for (lane, top) in self.lanes.iter().zip(tops) {
+            picture.svg.line("rule", point(canvas.x(*lane), top), point(canvas.x(*lane), bottom));
+        }
+        for (index, row) in self.rows.iter().enumerate() {
+            let Shape::Outage(lane) = row.marks[0].shape else { continue };
+            let ending =
+                (index + 1..self.rows.len()).find(|it| std::ptr::eq(self.rows[*it].step, row.step));
+            let height = ending.map_or(bottom, |ending| bottoms[ending]) - bottoms[index];
+            let corner = point(canvas.x(lane) - 3.0, bottoms[index]);
+            picture.svg.rect("mark dashed red", corner, point(6.0, height), 0.0);
+        }
+
+        canvas.y = bottom;
+        if !self.story.violation.is_empty() {
+            canvas
+                .band(&format!("✗ {}: {}", self.story.property, self.story.violation), "mark red");
+        }
+        picture.svg.embed(&canvas.svg);
+        picture.y = canvas.y;
+
+        let has_sync = self.rows.iter().any(|row| matches!(row.marks[0].shape, Shape::Sync(_)));
+        let sync = if has_sync { " ■ marks a change that was synced to disk." } else { "" };
+        picture
+            .footnote(&format!("Time runs down, not to scale. A red ring marks evidence.{sync}"));
+    }
+}
+
+impl Canvas<'_> {
+    fn pitch(&self) -> f64 {
+        (self.right - self.left) / self.lanes.len() as f64
+    }
+
+    fn x(&self, lane: Endpoint) -> f64 {
+        let index = self.lanes.iter().position(|it| *it == lane).expect("each mark has its lanes");
+        self.left + self.pitch() * (index as f64 + 0.5)
+    }
+
+    /// Returns the left edge of a block around a centre, moved inside the picture.
+    fn inside(&self, centre: f64, width: f64) -> f64 {
+        (centre - width / 2.0).min(self.right - width).max(self.left)
+    }
+
+    /// Draws each name in the first line that has room for it, and returns the top of each lifeline.
+    fn headers(&mut self, run: &Run) -> Vec<f64> {
+        let height = LINE_HEIGHT + 2.0 * PADDING;
+        let mut ends = Vec::<f64>::new();
+        let mut tops = Vec::new();
+        for &lane in self.lanes {
+            let name = shorten(&run.catalog.endpoint(lane), FONT_SIZE, 160.0);
+            let width = text_width(&name, FONT_SIZE) + 4.0 * PADDING;
+            let left = self.inside(self.x(lane), width);
+            let line = ends.iter().position(|end| *end < left).unwrap_or(ends.len());
+            ends.resize(ends.len().max(line + 1), 0.0);
+            ends[line] = left + width;
+
+            let top = self.y + (height + 2.0) * line as f64;
+            self.frame(left, top, point(width, height), "outline thin ink");
+            self.svg.text("middle strong", point(left + width / 2.0, top + PADDING + 11.5), &name);
+            tops.push(top + height);
+        }
+        self.y += (height + 2.0) * ends.len() as f64;
+        tops
+    }
+
+    fn row(&mut self, row: &Row<'_>, has_time: bool) {
+        self.y += GAP;
+        let top = self.y;
+        let first = row.marks[0];
+        self.svg.event_group(&row.colour.on("row"), "", row.step.event);
+        match first.shape {
+            Shape::Arrow { .. } => self.arrows(row),
+            Shape::Band => self.band(&first.label, "mark pale dashed"),
+            Shape::Note(_) | Shape::Sync(_) | Shape::Outage(_) => self.notes(row),
+        }
+
+        let middle = top.midpoint(self.y);
+        if let Some(badge) = row.badge {
+            badge.draw(&mut self.svg, point(MARGIN + BADGE_RADIUS, middle), row.colour);
+        }
+        let is_timed = row.badge.is_some() || row.step.until == Some(first.at);
+        if has_time && is_timed {
+            let time = row.at().as_seconds_text(3).to_string();
+            self.svg.text("footnote before", point(self.left - GAP, middle + 4.0), &time);
+        }
+        self.svg.end_group();
+    }
+
+    fn arrows(&mut self, row: &Row<'_>) {
+        let ends = || row.marks.iter().flat_map(|mark| mark.shape.lanes()).map(|lane| self.x(lane));
+        let left = ends().fold(f64::MAX, f64::min);
+        let right = ends().fold(f64::MIN, f64::max);
+        let lines = self.wrap(&row.marks[0].label, (right - left).max(LABEL_WIDTH));
+        let width = block_width(&lines, FONT_SIZE);
+        let centre = self.inside(left.midpoint(right), width) + width / 2.0;
+        self.svg.lines("middle halo", point(centre, self.y + 11.5), LINE_HEIGHT, &lines);
+        self.y += LINE_HEIGHT * lines.len() as f64;
+
+        for mark in &row.marks {
+            let Shape::Arrow { from, to, style } = mark.shape else { continue };
+            self.arrow(self.x(from), self.x(to), style);
+            self.y += ARROW_PITCH;
+        }
+    }
+
+    fn arrow(&mut self, from: f64, to: f64, style: ArrowStyle) {
+        const HEAD: f64 = 4.0;
+        const LOOP_WIDTH: f64 = 16.0;
+        let mut points = vec![point(from, self.y + HEAD)];
+        if (from - to).abs() < 1.0 {
+            points.push(point(from + LOOP_WIDTH, self.y + HEAD));
+            self.y += ARROW_PITCH;
+            points.push(point(from + LOOP_WIDTH, self.y + HEAD));
+        }
+
+        let y = self.y + HEAD;
+        let direction = if from < to { 1.0 } else { -1.0 };
+        let tip = if style == ArrowStyle::Lost { to - direction * self.pitch() / 5.0 } else { to };
+        points.push(point(tip, y));
+        let class = if style == ArrowStyle::Response { "arrow dashed" } else { "arrow" };
+        self.svg.path(class, &points, PathKind::Open);
+
+        if style == ArrowStyle::Lost {
+            self.svg.line("curve", point(tip - HEAD, y - HEAD), point(tip + HEAD, y + HEAD));
+            self.svg.line("curve", point(tip - HEAD, y + HEAD), point(tip + HEAD, y - HEAD));
+        } else {
+            let base = tip - direction * 2.0 * HEAD;
+            let head = [point(tip, y), point(base, y - HEAD), point(base, y + HEAD)];
+            self.svg.path("solid", &head, PathKind::Closed);
+        }
+    }
+
+    fn notes(&mut self, row: &Row<'_>) {
+        let is_side_by_side = 1 < row.marks.len() && NOTE_WIDTH_MIN <= self.pitch();
+        let is_missing = row.step.kind == StepKind::Missing;
+        let top = self.y;
+        for mark in &row.marks {
+            let x = self.x(mark.shape.lanes()[0]);
+            let symbol = match mark.shape {
+                Shape::Sync(_) => "■ ",
+                Shape::Outage(_) => "✖ ",
+                _ if is_missing => "∅ ",
+                _ => "",
+            };
+            // A note that is centred on its lane cannot be taken for that of a neighbour.
+            let centred = 2.0 * (x - self.left).min(self.right - x);
+            let room = match is_side_by_side {
+                true => self.pitch() - GAP,
+                false => centred.clamp(2.0 * NOTE_WIDTH_MIN, LABEL_WIDTH),
+            };
+            let lines = self.wrap(&format!("{symbol}{}", mark.label), room);
+            let width = block_width(&lines, FONT_SIZE) + 2.0 * PADDING;
+
+            let bottom = self.y;
+            if is_side_by_side {
+                self.y = top;
+            }
+            let anchor = point(x, self.y);
+            let class = if is_missing { "outline thin dashed" } else { "mark pale" };
+            self.text_box(self.inside(x, width), width, &lines, class);
+            self.svg.circle("solid", anchor, 3.0);
+            self.y = self.y.max(bottom);
+        }
+    }
+
+    fn band(&mut self, text: &str, class: &str) {
+        self.text_box(self.left, self.right - self.left, &self.wrap(text, f64::MAX), class);
+    }
+
+    fn wrap(&self, text: &str, room: f64) -> Vec<String> {
+        fit_lines(
+            text,
+            FONT_SIZE,
+            room.min(self.right - self.left) - 2.0 * PADDING,
+            LABEL_LINES_MAX,
+        )
+    }
+
+    fn text_box(&mut self, left: f64, width: f64, lines: &[String], class: &str) {
+        let height = LINE_HEIGHT * lines.len() as f64 + 2.0 * PADDING;
+        self.frame(left, self.y, point(width, height), class);
+        let baseline = point(left + width / 2.0, self.y + PADDING + 11.5);
+        self.svg.lines("middle", baseline, LINE_HEIGHT, lines);
+        self.y += height;
+    }
+
+    /// Draws a box that hides the lifelines behind it.
+    fn frame(&mut self, left: f64, top: f64, size: Point, class: &str) {
+        self.svg.rect("ground", point(left, top), size, 3.0);
+        self.svg.rect(class, point(left, top), size, 3.0);
+    }
+}
