@@ -47,10 +47,6 @@ pub(crate) struct Fault<'a> {
 }
 
 impl Fault<'_> {
-    pub(crate) const fn is_of_message(&self) -> bool {
-        matches!(self.kind, FaultKind::Loss(_) | FaultKind::Duplicate | FaultKind::Delay(_))
-    }
-
     /// Returns whether it is a loss that a partition, a crash or a full inbox caused.
     pub(crate) const fn is_consequence(&self) -> bool {
         use LossReason::{Cut, Dead, Overflow};
@@ -170,7 +166,7 @@ fn lasting_faults(run: &Run) -> Vec<Fault<'_>> {
                 (FaultKind::Crash(down.subject.clone()), down.until)
             }
             TraceKind::Pause => (FaultKind::Pause, pauses.next().expect(HAS_SPAN).until),
-            TraceKind::Disturb => disturbance(run, entry),
+            TraceKind::Disturb => disturbance(run, entry, &spans),
             TraceKind::Cut => {
                 let until = partitions.next().expect(HAS_SPAN).until;
                 faults.push(partition(run, index, until.unwrap_or(Time::MAX), &spans));
@@ -184,7 +180,7 @@ fn lasting_faults(run: &Run) -> Vec<Fault<'_>> {
     faults
 }
 
-fn disturbance(run: &Run, entry: &TraceEntry) -> (FaultKind, Option<Time>) {
+fn disturbance(run: &Run, entry: &TraceEntry, spans: &RunSpans) -> (FaultKind, Option<Time>) {
     use FaultAction::{BadDisk, JumpClock, Slow, SlowLink, StallDisk};
     match run.injection(entry).map(|injection| &injection.what) {
         Some(JumpClock { .. }) => (FaultKind::Clock, None),
@@ -197,6 +193,17 @@ fn disturbance(run: &Run, entry: &TraceEntry) -> (FaultKind, Option<Time>) {
             FaultDuration::For(length) => (FaultKind::Slowdown, Some(entry.at + length.max())),
             FaultDuration::Forever => (FaultKind::Slowdown, None),
         },
+        // What such a disk has not stored is missing after the next crash, at the latest.
+        Some(BadDisk {
+            how: DiskFault::Lies | DiskFault::Full,
+            span: FaultDuration::For(length),
+            ..
+        }) => {
+            let mut crashes =
+                spans.down.iter().filter(|down| entry.who == down.subject.node.into());
+            let next = crashes.find(|down| entry.at + length.max() <= down.since);
+            (FaultKind::Disk, next.map(|down| down.since + Duration::from_nanos(1)))
+        }
         _ => (FaultKind::Disk, None),
     }
 }

@@ -16,7 +16,7 @@ use crate::{
     },
     engine::observe::work::Delivery,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The greatest distance of a step in the slice of a violation.
 pub(crate) const DISTANCE_MAX: u32 = 4;
@@ -57,6 +57,8 @@ pub(crate) enum Vertex {
     Busy(NodeId, Time),
     /// A restart without the record of the fact with this signal index.
     Forgotten(usize),
+    /// The sync that the logged write with this signal index never got.
+    Unsynced(usize),
     /// A protocol's fact, as an index into the signals.
     Fact(usize),
     /// A synced record that reports no fact.
@@ -125,6 +127,11 @@ impl EdgeKind {
         }
     }
 
+    /// Returns whether it shows something going wrong.
+    pub(crate) const fn is_anomaly(self) -> bool {
+        matches!(self, Self::InterruptedBy | Self::MissedWrite | Self::RemovedBy)
+    }
+
     pub(crate) const fn to(self, to: Vertex) -> Edge {
         Edge { kind: self, to, until: Time::ZERO }
     }
@@ -188,7 +195,7 @@ impl Slice {
             slice.edges.push(path);
             if !slice.contains(path.edge.to) {
                 slice.vertices.insert(path.edge.to, path);
-                if slice.vertices.len() <= EXPANDED_MAX {
+                if queue.expanded <= EXPANDED_MAX {
                     queue.extend(Some(&path), edges_of(&path));
                 }
             }
@@ -211,11 +218,16 @@ impl Slice {
 struct Queue {
     paths: BTreeMap<(u32, usize), Path>,
     count: usize,
+    reached: BTreeSet<Vertex>,
+    /// The number of steps that have led to a new one. A repetition leads to none.
+    expanded: usize,
 }
 
 impl Queue {
     fn extend(&mut self, source: Option<&Path>, edges: Vec<Edge>) {
+        self.expanded += usize::from(edges.iter().any(|edge| !self.reached.contains(&edge.to)));
         for edge in edges {
+            self.reached.insert(edge.to);
             let from = source.map(|path| path.edge.to);
             let distance = source.map_or(0, |path| path.distance) + edge.kind.length();
             self.paths.insert((distance, self.count), Path { from, edge, distance });

@@ -17,7 +17,7 @@ pub(crate) mod turns;
 
 pub(crate) use dependencies::reply_to;
 
-use super::faults::Faults;
+use super::faults::{Faults, node_at};
 use crate::{
     causality::prelude::*,
     checkers::{Citation, FindingKind, Witness},
@@ -38,7 +38,7 @@ pub(crate) struct ProtocolGraph<'a> {
     /// The last one first.
     pub(crate) cited: Vec<Vertex>,
     pub(crate) subjects: Set<Subject>,
-    witness: &'a Witness,
+    pub(crate) witness: &'a Witness,
     /// Whether the violation is that something came late or never.
     is_waiting: bool,
     /// Nothing after this time is a cause.
@@ -118,7 +118,13 @@ impl<'a> ProtocolGraph<'a> {
         for vertex in &self.cited {
             match *vertex {
                 Vertex::Call(index) => found.extend(subjects::of_call(&self.run.history[index])),
-                Vertex::Fact(signal) => found.extend(&self.statement(signal).subjects),
+                Vertex::Fact(signal) => {
+                    let statement = self.statement(signal);
+                    let input = statement.entry.and_then(|entry| self.turns.input(entry.event));
+                    let request = input.filter(|input| node_at(self.run, input.peer).is_none());
+                    found.extend(request.into_iter().flat_map(|it| self.turns.subjects(it.event)));
+                    found.extend(&statement.subjects);
+                }
                 Vertex::Citation(index) => {
                     found.extend(self.turns.subjects(self.witness.citations[index].event));
                 }
@@ -129,13 +135,13 @@ impl<'a> ProtocolGraph<'a> {
             let unanswered = self.run.history.iter().filter(|call| call.ending.is_none());
             found.extend(unanswered.take(UNANSWERED_MAX).flat_map(subjects::of_call));
         }
-        found.retain(|subject| !subject.is_key());
 
         // A write or a charge is also known by the request that asked for it.
         let calls = self.run.history.iter().filter(|call| call.invoked_at <= self.horizon);
-        let calls =
-            calls.map(subjects::of_call).filter(|it| it.iter().any(|it| found.contains(it)));
-        let of_calls = calls.rev().take(CITED_MAX).flatten().filter(|it| !it.is_key());
+        let calls = calls
+            .map(subjects::of_call)
+            .filter(|it| it.iter().any(|it| !it.is_key() && found.contains(it)));
+        let of_calls = calls.rev().take(CITED_MAX).flatten();
         of_calls.chain(found.iter().copied()).collect()
     }
 
@@ -147,9 +153,9 @@ impl<'a> ProtocolGraph<'a> {
         self.run.entry(event).expect("the vertex of an event has an entry")
     }
 
-    /// Returns whether one of these is a subject of the witness.
+    /// Returns whether one of these, other than a key, is a subject of the witness.
     pub(crate) fn concerns(&self, subjects: &[Subject]) -> bool {
-        subjects.iter().any(|subject| self.subjects.contains(subject))
+        subjects.iter().any(|subject| !subject.is_key() && self.subjects.contains(subject))
     }
 
     /// Returns whether an event, or a fact of its turn, concerns the witness.

@@ -66,7 +66,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
     ),
     term(
         &["story", "follow"],
-        "The steps that led to a violation, in at most 12 lines. ✖ marks a fault, and ∅ a step that \
+        "The steps that led to a violation, in the order of time. ✖ marks a fault, and ∅ a step that \
          never happened. `shop1 (checkout #2)` is the handler `checkout` on the node shop1, working \
          for client request 2. `run --follow order=2` lists the work on one key, and \
          `--verbose` adds all verdicts, costs and faults.",

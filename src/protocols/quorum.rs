@@ -607,7 +607,7 @@ impl Quorum {
             self.apply(ctx.force(Step::ForceReplica, Record::Kept(key, merged)));
         } else if merged != *versions {
             ctx.note(|| {
-                Work::remark_on(key, format!("ignored {versions:?}, because it had {merged:?}"))
+                Work::remark_on(key, format!("kept the newer {merged:?}, and ignored {versions:?}"))
             });
         }
     }

@@ -149,7 +149,7 @@ impl Draft {
 
         let graph = &ProtocolGraph::of(run, faults, property, witness);
         let slice = graph.slice();
-        let candidates = ProtocolSlice { graph, slice: &slice, wording, witness }.candidates();
+        let candidates = ProtocolSlice::new(graph, &slice, wording, property).candidates();
         Self { slice, candidates, keys: Vec::new(), circumstances: Circumstances::default() }
     }
 }

@@ -7,6 +7,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod deliveries;
+mod mechanisms;
 mod slices;
 
 use std::{fs, path::Path, process::Command};
@@ -82,11 +83,11 @@ fn story_of(output: &str) -> String {
     lines.take_while(|line| !line.starts_with("checks")).collect::<Vec<_>>().join("\n")
 }
 
-/// Runs a bundled scenario, and asserts that the explanation of its violation has at most 12 lines
+/// Runs a bundled scenario, and asserts that the explanation of its violation has at most 24 lines
 /// and contains `texts` in order.
 fn assert_story_contains(scenario: &str, texts: &[&str]) {
     let story = story_of(&call(0, &format!("run {scenario}")));
-    assert!(story.lines().filter(|line| !line.is_empty()).count() <= 12, "{story}");
+    assert!(story.lines().filter(|line| !line.is_empty()).count() <= 24, "{story}");
     let story = story.split_whitespace().collect::<Vec<_>>().join(" ");
     let mut rest = story.as_str();
     for text in texts {
@@ -350,7 +351,10 @@ fn follow_shows_lost_messages_the_verdict_and_the_model_limits() {
     }
     assert!(!call(0, &format!("{lossy} order=1")).contains("was lost"));
     let transaction = call(0, "run two_phase_commit/partition --follow txn=3");
-    assert!(transaction.contains("Yes from p1 to c was blocked by a partition"), "{transaction}");
+    assert!(
+        transaction.contains("Yes(t3) from p1 to c was blocked by a partition"),
+        "{transaction}"
+    );
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   README.md · book/**.md · "//!" and "///" of src ──▶ blocks of RON ──Scenario(…──▶ load
-//!   README.md ──▶ its screens, its picture, its commands, its links
+//!   README.md ──▶ its screens, its commands, its links
 //!   tutorial.md ──▶ the result of each step      cheat_sheet.md ──▶ every name, its tables load
 //!   five_minutes.md ──▶ commands      beside_others.md ──▶ sources      extending.md ──▶ program
 //! ```
@@ -288,27 +288,6 @@ fn the_first_commands_in_the_readme_run_as_typed() {
         let output = command.args(line.split(' ')).current_dir(folder).output().unwrap();
         assert_eq!(output.status.code(), Some(i32::from(is_judge)), "{line}");
     }
-}
-
-#[test]
-fn the_book_picture_matches_the_diagram_generated_from_its_scenario() {
-    let name = "coordinator_dies_in_the_window";
-    let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("pictures");
-    let scenario = format!("two_phase_commit/{name}");
-    let run = call(&["run", &scenario, "--report", "--out", out.to_str().unwrap()]);
-    assert!(run.status.success(), "{scenario}: {}", String::from_utf8_lossy(&run.stdout));
-    let drawn = fs::read(out.join(name).join("1/space_time.svg")).unwrap();
-    let pictures = Path::new(env!("CARGO_MANIFEST_DIR")).join("book/pictures");
-    let saved = pictures.join(name).with_extension("svg");
-    if std::env::var_os("SPLITBRAIN_BLESS").is_some() {
-        fs::write(&saved, &drawn).unwrap();
-    }
-    assert!(drawn == fs::read(&saved).unwrap(), "SPLITBRAIN_BLESS=1 updates {}", saved.display());
-    assert_eq!(
-        fs::read_dir(pictures).unwrap().count(),
-        1,
-        "the folder must contain only the picture that this test checks"
-    );
 }
 
 #[test]

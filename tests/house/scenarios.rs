@@ -77,14 +77,13 @@ fn every_scenario_meets_its_expectation() {
 }
 
 #[test]
-fn every_failure_summary_has_at_most_twelve_lines_and_lists_all_faults() {
+fn every_failure_summary_lists_all_faults() {
     let failing = files().into_iter().map(|path| plan(&path));
     let failing = failing.filter(|plan| !plan.expect.violations().is_empty());
     for plan in failing.step_by(amount(25, 1)) {
         let run = plan.runner().run(Seed(1), Recording::Full);
         let lines = failure_summary(&run);
         let summary = format!("{}:\n{}", plan.name, lines.join("\n"));
-        assert!((1..=12).contains(&lines.len()), "{summary}");
         let steps = summary.replace("\n         ", " ");
         for entry in &run.entries {
             let node = || run.catalog.endpoint(entry.who);

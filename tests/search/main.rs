@@ -29,6 +29,7 @@ mod repository;
 mod shrink;
 mod shrink_design;
 mod shrink_requests;
+mod stories;
 mod study;
 mod sweep_jobs;
 mod why;

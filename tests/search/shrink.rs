@@ -287,8 +287,9 @@ fn the_trace_reports_a_message_as_lost_however_large_its_payload() {
         .replace("Uniform(\"1ms\", \"3ms\")", "Uniform(\"1ms\", \"3ms\"), loss: \"10%\"");
     let shrunk = shrink_liveness_violation(&plan(&lossy), "publication.no_loss");
     let actual = failure_summary(&shrunk.seen.run);
-    let lost = "Broker.Publish from relay to broker was lost";
-    assert!(actual.iter().any(|line| line.ends_with(lost)), "{actual:#?}");
+    let lost = "from relay to broker was lost";
+    let words: Vec<&str> = actual.iter().flat_map(|line| line.split_whitespace()).collect();
+    assert!(words.join(" ").contains(lost), "{actual:#?}");
 }
 
 #[test]

@@ -152,7 +152,7 @@ def report_growth(command: list[str], folder: Path, seeds: int) -> None:
 
 
 def write_banks(folder: Path) -> None:
-    bank = (ROOT / "README.md").read_text().split("// bank.ron")[1].split("```")[0]
+    bank = (ROOT / "tests/server/bank.ron").read_text()
     (folder / "bank.ron").write_text(bank)
     (folder / "repaired.ron").write_text(bank.replace('$account"),', '$account FOR UPDATE"),', 1))
 

@@ -38,8 +38,9 @@ def test_a_lock_that_expires_during_a_pause_admits_two_holders(splitbrain):
 
     pause = fault('Before(event: Step("web.work.Commit"))', 'Pause(node: Actor, for: "2s")')
     story = splitbrain("run", write(splitbrain, clients=4, more=pause), program=written, code=1)
-    assert story.count("NX PX 1000 [sim.py:11] → OK") == 2, story
-    assert "removed an expired key (key lock)" in story and "was paused" in story
+    before, _, after = story.partition("removed an expired key (key lock)")
+    taken = "NX PX 1000 [sim.py:11] → OK"
+    assert before.count(taken) == 1 and "was paused" in before and taken in after, story
     assert "secret" not in splitbrain("run", "s.ron", "--trace", program=written, code=1)
 
 

@@ -63,7 +63,7 @@ def test_why_finds_the_lock(splitbrain):
 
 
 def test_a_story_has_the_steps_of_the_built_in_database(splitbrain):
-    bank = (ROOT / "README.md").read_text().split("// bank.ron")[1].split("```")[0]
+    bank = (ROOT / "tests/server/bank.ron").read_text()
     splitbrain.write("s.ron", bank)
     built_in, real = (
         splitbrain("run", "s.ron", server=server, code=1).split(" checks ")[0]

@@ -219,8 +219,11 @@ impl<E: Clone> Broker<E> {
             return; // The consumer will poll again.
         }
         let expired = self.durable_state.first(partition);
-        let first =
-            requested.offset.max(self.durable_state.committed(group, partition)).max(expired);
+        let unread = requested.offset.max(self.durable_state.committed(group, partition));
+        if unread < expired {
+            ctx.note(|| Work::remark("skipped unread events, which its retention had deleted"));
+        }
+        let first = unread.max(expired);
         let at = Position { partition, offset: first };
         let is_isolated = self.is_suspect(group, partition);
         let events_max = if is_isolated { 1 } else { config.settings.batch_max };

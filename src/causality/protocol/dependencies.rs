@@ -43,10 +43,13 @@ impl<'a> ProtocolGraph<'a> {
             Vertex::Call(index) if is_cited => self.call_edges(index),
             Vertex::Fact(signal) => self.fact_edges(self.statement(signal), path.edge.kind),
             Vertex::Citation(index) => self.cited_turn_edges(self.witness.citations[index].event),
-            Vertex::Message(event) => self.message_edges(self.entry(event)),
+            // Only one of the repetitions of a message is followed.
+            Vertex::Message(event) if path.edge.kind != EdgeKind::SameSubject => {
+                self.message_edges(self.entry(event))
+            }
             Vertex::Record(event) | Vertex::Omitted(event) => self.turn_edges(event),
-            Vertex::Forgotten(signal) => {
-                let crash = self.crash_that_removed(self.statement(signal));
+            Vertex::Forgotten(signal) | Vertex::Unsynced(signal) => {
+                let crash = self.crash_after(self.statement(signal));
                 Vec::from_iter(crash.map(|(crash, _)| EdgeKind::InterruptedBy.to(crash)))
             }
             Vertex::Fault(index) => self.fault_edges(&self.faults.all[index]),
@@ -105,7 +108,7 @@ impl<'a> ProtocolGraph<'a> {
     }
 
     /// Returns a message, and the earlier ones of its type and request from other senders.
-    fn quorum(&self, last: &'a TraceEntry) -> Vec<&'a TraceEntry> {
+    pub(crate) fn quorum(&self, last: &'a TraceEntry) -> Vec<&'a TraceEntry> {
         let request = |entry: &TraceEntry| {
             self.turns.subjects(entry.event).iter().copied().find(|it| it.is_request())
         };
@@ -133,7 +136,7 @@ impl<'a> ProtocolGraph<'a> {
 
     fn call_edges(&self, index: usize) -> Vec<Edge> {
         let call = &self.run.history[index];
-        let reply = reply_to(self.run, call);
+        let reply = reply_to(self.run, call).filter(|reply| reply.at <= self.horizon);
         let mut edges = reply.map(|it| self.cited_turn_edges(it.event)).unwrap_or_default();
 
         match (call.operation, call.ending) {
@@ -208,15 +211,18 @@ impl<'a> ProtocolGraph<'a> {
         edges
     }
 
-    /// Returns the sync that covered a logged write.
+    /// If the node of a logged write crashed, returns the sync that covered the write or never came.
     fn sync_of(&self, write: &Statement<'_>) -> Option<Edge> {
         let Fact::Logged { lsn, .. } = write.fact else { return None };
-        let crash = self.faults.at(write.node, write.at..=self.horizon).find(|it| it.1.is_crash());
-        let until = crash?.1.entry.at;
+        let (_, crash) = self.crash_after(write).filter(|_| !write.is_in_record())?;
         let later = self.turns.statements.iter().filter(|it| write.signal < it.signal);
-        let mut own = later.take_while(|it| it.at < until).filter(|it| it.node == write.node);
-        let sync = own.find(|it| matches!(it.fact, Fact::Synced(synced) if lsn <= synced))?;
-        Some(EdgeKind::ProgramOrder.to(Vertex::Fact(sync.signal)))
+        let mut own = later
+            .filter(|it| it.node == write.node)
+            .take_while(|it| self.run.signals[it.signal].event < crash.entry.event);
+        Some(match own.find(|it| matches!(it.fact, Fact::Synced(synced) if lsn <= synced)) {
+            Some(sync) => EdgeKind::ProgramOrder.to(Vertex::Fact(sync.signal)),
+            None => EdgeKind::InterruptedBy.to(Vertex::Unsynced(write.signal)),
+        })
     }
 
     /// Returns the previous change of a key at the same node, if the new value builds on it.

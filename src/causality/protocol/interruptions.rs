@@ -10,6 +10,7 @@
 
 use super::{
     ProtocolGraph,
+    roots::CALLS_MAX,
     turns::{Statement, omitted},
 };
 use crate::{
@@ -38,20 +39,30 @@ impl<'a> ProtocolGraph<'a> {
         let involvement = self.involvement();
         let mut edges: Vec<Edge> = self.omitted_steps().collect();
 
-        let facts = self.own_statements().take(FACTS_MAX);
-        let lost = facts.filter(|statement| self.crash_that_removed(statement).is_some());
+        let mut crashes = Set::new();
+        let facts = self.own_statements().rev().take(FACTS_MAX);
+        let lost =
+            facts.filter(|it| self.crash_that_removed(it).is_some_and(|it| crashes.insert(it.0)));
         edges.extend(lost.map(|it| EdgeKind::RemovedBy.to(Vertex::Forgotten(it.signal))));
 
+        for send in self.own_entries().filter(|entry| entry.kind == TraceKind::Send) {
+            let faults = self.faults.at(NodeId(send.peer.0), send.at..=send.at);
+            let pauses = faults.filter(|(_, fault)| fault.kind == FaultKind::Pause);
+            edges.extend(pauses.map(|(pause, _)| EdgeKind::SameSubject.to(pause)));
+        }
         for (node, times) in &involvement {
             edges.extend(self.node_faults(*node, times));
         }
         for (vertex, fault) in self.faults.of_messages(Time::ZERO..=self.horizon) {
             let is_own = self.concerns(self.turns.subjects(fault.entry.event));
-            if is_own && fault.kind != FaultKind::Duplicate {
-                edges.push(EdgeKind::SameSubject.to(vertex));
+            match fault.kind {
+                FaultKind::Loss(_) if is_own => edges.push(EdgeKind::SameSubject.to(vertex)),
+                FaultKind::Delay(_) if is_own => edges.push(EdgeKind::SharedState.to(vertex)),
+                _ => {}
             }
         }
-        edges.extend(self.shared_faults(&involvement));
+        let is_unexplained = edges.iter().all(|edge| !matches!(edge.to, Vertex::Fault(_)));
+        edges.extend(self.shared_faults(&involvement, is_unexplained));
         edges
     }
 
@@ -114,7 +125,8 @@ impl<'a> ProtocolGraph<'a> {
     }
 
     /// Returns the faults that are nearest to the work, among those that can affect any subject.
-    fn shared_faults(&self, involvement: &Involvement) -> Vec<Edge> {
+    /// More of them count if no fault has hit the work itself.
+    fn shared_faults(&self, involvement: &Involvement, is_unexplained: bool) -> Vec<Edge> {
         let mut nodes = Set::new();
         for entry in &self.run.entries {
             if entry.kind == TraceKind::Send && self.turns.subjects(entry.event).is_empty() {
@@ -126,9 +138,16 @@ impl<'a> ProtocolGraph<'a> {
 
         let mut faults: Vec<_> = self.faults.lasting().collect();
         faults.retain(|(_, fault)| {
-            let is_shared =
-                self.subjects.is_empty() || fault.nodes.iter().any(|it| nodes.contains(it));
-            is_shared && fault.entry.at <= self.horizon && fault.kind != FaultKind::Disk
+            let is_earlier = fault.entry.at <= self.horizon;
+            match fault.kind {
+                FaultKind::Disk => false,
+                // A check of the final state cites the writes, and not the later crash that lost them.
+                FaultKind::Crash(_) if is_unexplained && self.may_lose_synced_data(fault) => true,
+                _ if is_unexplained && (self.is_waiting || self.run.history.len() <= CALLS_MAX) => {
+                    is_earlier
+                }
+                _ => is_earlier && fault.nodes.iter().any(|node| nodes.contains(node)),
+            }
         });
         faults.order_by_key(|(_, fault)| {
             since.saturating_since(fault.until).max(fault.entry.at.saturating_since(cited_at))
@@ -166,16 +185,21 @@ impl<'a> ProtocolGraph<'a> {
         edges
     }
 
+    /// Returns the next crash of the node that stated a fact.
+    pub(crate) fn crash_after(&self, statement: &Statement<'_>) -> Option<(Vertex, &Fault<'a>)> {
+        let event = self.run.signals[statement.signal].event;
+        let mut later = self.faults.at(statement.node, statement.at..=self.horizon);
+        later.find(|(_, fault)| fault.is_crash() && event < fault.entry.event)
+    }
+
     /// Returns the crash after which a node did not replay the record of a fact.
     pub(crate) fn crash_that_removed(
         &self,
         statement: &Statement<'_>,
     ) -> Option<(Vertex, &Fault<'a>)> {
         let node = statement.node;
-        let record =
-            statement.entry.filter(|it| matches!(it.kind, TraceKind::Write | TraceKind::Force))?;
-        let (vertex, crash) = (self.faults.at(node, record.at..=self.horizon))
-            .find(|(_, fault)| fault.is_crash() && record.event < fault.entry.event)
+        let record = statement.entry.filter(|_| statement.is_in_record())?;
+        let (vertex, crash) = (self.crash_after(statement))
             .filter(|(_, crash)| crash.until <= self.horizon.min(self.run.end.end))?;
 
         // A checkpoint also drops records, but only together with a sync.

@@ -5,20 +5,26 @@
 //!           ─SharedState─▶ elections, and decisions that name no subject
 //! ```
 
-use super::{ProtocolGraph, subjects};
+use super::{
+    ProtocolGraph,
+    subjects::{self, Subject},
+};
 use crate::{
+    base::fields::Scalar,
     causality::{faults::node_at, prelude::*},
     checkers::rules::{EventTypes, Events as _, Recorder},
     engine::observe::work::Work,
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// In a run with no more calls than these, each probably matters.
-const CALLS_MAX: usize = 6;
+pub(super) const CALLS_MAX: usize = 6;
 /// The numbers of elections, of different remarks and of different last messages in a slice.
 const ELECTIONS_MAX: usize = 2;
 const REMARKS_MAX: usize = 3;
 const LAST_MESSAGES_MAX: usize = 2;
+/// A message that arrives this often has had no effect.
+const IN_VAIN_MIN: usize = 4;
 
 impl ProtocolGraph<'_> {
     pub(super) fn roots(&self) -> Vec<Edge> {
@@ -29,7 +35,8 @@ impl ProtocolGraph<'_> {
         edges.extend(self.records());
         edges.extend(self.elections());
         edges.extend(self.remarks());
-        if self.is_waiting {
+        edges.extend(self.repeated_messages());
+        if self.is_waiting && (self.horizon == Time::MAX || self.cited.len() == 1) {
             edges.extend(self.last_messages());
         }
         edges
@@ -72,8 +79,11 @@ impl ProtocolGraph<'_> {
             let mut signals = self.turns.statements.iter().map(|statement| statement.signal);
             signals.find(|it| self.run.signals[*it].event == events.event_id(election))
         };
-        let facts = changes.into_iter().rev().filter_map(fact).map(Vertex::Fact);
-        let uncited = facts.filter(|fact| !self.cited.contains(fact));
+        let is_cited = |election: &u32| {
+            self.witness.citations.iter().any(|it| it.event == events.event_id(*election))
+        };
+        let uncited =
+            changes.into_iter().rev().filter(|it| !is_cited(it)).filter_map(fact).map(Vertex::Fact);
         uncited.take(ELECTIONS_MAX).map(|fact| EdgeKind::SharedState.to(fact)).collect()
     }
 
@@ -87,7 +97,12 @@ impl ProtocolGraph<'_> {
             if self.horizon < note.at {
                 continue;
             }
-            if self.is_on_subject(note.event) {
+            let has_own_key = key.and_then(Scalar::as_int).is_none_or(|key| {
+                [Subject::Key(key), Subject::Request(key)]
+                    .iter()
+                    .any(|it| self.subjects.contains(it))
+            });
+            if has_own_key && self.is_on_subject(note.event) {
                 edges.push(EdgeKind::SameSubject.to(Vertex::Note(index)));
             } else if key.is_none()
                 && (general.contains(&remark)
@@ -99,17 +114,42 @@ impl ProtocolGraph<'_> {
         edges
     }
 
-    /// Returns the messages with which the work on the subjects stopped, or which it kept repeating.
+    /// Returns the requests that arrived again, and the messages that waiting nodes repeated in vain.
+    fn repeated_messages(&self) -> Vec<Edge> {
+        let mut edges = Vec::new();
+        let mut copies = BTreeMap::<_, Vec<EventId>>::new();
+        for receipt in self.own_entries().filter(|entry| entry.kind == TraceKind::Deliver) {
+            match (node_at(self.run, receipt.peer), self.is_waiting) {
+                (Some(sender), true) => {
+                    copies
+                        .entry((sender, receipt.who, &receipt.text))
+                        .or_default()
+                        .push(receipt.event);
+                }
+                (None, false) if self.is_repeated(receipt) => {
+                    edges.push(EdgeKind::Message.to(Vertex::Message(receipt.event)));
+                }
+                _ => {}
+            }
+        }
+        let in_vain = copies.into_values().filter(|copies| IN_VAIN_MIN <= copies.len()).flatten();
+        edges.extend(in_vain.map(|receipt| EdgeKind::SameSubject.to(Vertex::Message(receipt))));
+        edges
+    }
+
+    /// Returns the messages with which the work on the subjects stopped.
     fn last_messages(&self) -> impl Iterator<Item = Edge> {
         let receipts = self.own_entries().rev().filter(|entry| {
             entry.kind == TraceKind::Deliver && node_at(self.run, entry.peer).is_some()
         });
         let mut last = Set::new();
+        let mut links = Set::new();
         receipts
             .take_while(move |receipt| {
                 last.insert(&receipt.text);
                 last.len() <= LAST_MESSAGES_MAX
             })
+            .filter(move |receipt| links.insert((receipt.peer, receipt.who, &receipt.text)))
             .map(|receipt| EdgeKind::WaitsFor.to(Vertex::Message(receipt.event)))
     }
 }

@@ -47,7 +47,7 @@ impl Subject {
     pub(super) fn of_field(name: &str, number: i64) -> Option<Self> {
         match name {
             "op" | "txn" | "saga" => Some(Self::Request(number)),
-            "event" | "Event" | "Item" => Some(Self::Item(number)),
+            "order" | "event" | "Event" | "Item" => Some(Self::Item(number)),
             "key" | "account" | "row" | "item" | "stream" => Some(Self::Key(number)),
             _ => None,
         }
@@ -61,13 +61,9 @@ fn of_write(key: u32, value: i64) -> Vec<Subject> {
 pub(super) fn of_fact(fact: Fact) -> Vec<Subject> {
     use {Fact::*, Subject::*};
     match fact {
-        Voted(txn, _)
-        | Declined(txn)
-        | Decided(txn, _)
-        | TimedOut(txn)
-        | RestsOn(txn, _)
-        | Remembers(txn)
-        | Forgot(txn) => vec![Request(txn.0.into())],
+        Voted(txn, _) | Declined(txn) | Decided(txn, _) | TimedOut(txn) | RestsOn(txn, _) => {
+            vec![Request(txn.0.into())]
+        }
         Stages { txn, key, .. } => vec![Request(txn.0.into()), Key(key.into())],
         Planned { saga, .. }
         | DidStep(saga, _)
@@ -85,7 +81,8 @@ pub(super) fn of_fact(fact: Fact) -> Vec<Subject> {
         }
         Applied(lsn) => vec![Position(lsn.cast_signed())],
         Lacks { key } => vec![Key(key.into())],
-        Synced(_) | Recovered(_) | Refuses(_) | Own { .. } => Vec::new(),
+        // An outbox or a change log also uses the first two, for numbers that are no requests.
+        Remembers(_) | Forgot(_) | Synced(_) | Recovered(_) | Refuses(_) | Own { .. } => Vec::new(),
     }
 }
 

@@ -21,8 +21,9 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// A message is late if it takes this many times the median latency.
+/// A message is late if it takes this many times the median latency, and at least `LATE_MIN`.
 const LATE_FACTOR: u64 = 5;
+const LATE_MIN: Duration = Duration::from_millis(20);
 
 /// A fact that a node has stated or replayed.
 pub(crate) struct Statement<'a> {
@@ -35,6 +36,13 @@ pub(crate) struct Statement<'a> {
     pub(crate) subjects: Vec<Subject>,
     /// Whether it is news about its subjects, and neither a replay nor a detail of another fact.
     pub(crate) is_progress: bool,
+}
+
+impl Statement<'_> {
+    /// Returns whether a record of the engine's log reported it, so that a restart replays it.
+    pub(super) fn is_in_record(&self) -> bool {
+        self.entry.is_some_and(|entry| matches!(entry.kind, TraceKind::Write | TraceKind::Force))
+    }
 }
 
 pub(crate) struct Turns<'a> {
@@ -68,7 +76,8 @@ impl<'a> Turns<'a> {
         let mut latencies: Vec<_> = run.entries.iter().filter_map(|it| turns.latency(it)).collect();
         latencies.order();
         if let Some(median) = latencies.get(latencies.len() / 2) {
-            turns.late_from = Duration::from_nanos(median.as_nanos().saturating_mul(LATE_FACTOR));
+            turns.late_from =
+                Duration::from_nanos(median.as_nanos().saturating_mul(LATE_FACTOR)).max(LATE_MIN);
         }
         turns
     }

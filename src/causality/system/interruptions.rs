@@ -159,6 +159,10 @@ impl SystemGraph<'_> {
             return own.map(|(vertex, _)| EdgeKind::InterruptedBy.to(vertex)).collect();
         }
 
+        if activity.crash_of(previous).is_some() {
+            return Vec::new();
+        }
+
         // The acknowledgement may have been lost.
         let end = activity.end_of(previous).min(start);
         let mut edges = self.path_outages(role, previous.start.at..=start);

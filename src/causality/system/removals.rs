@@ -28,8 +28,15 @@ impl SystemGraph<'_> {
         let activity = self.activity;
         let removed_by = |event| EdgeKind::RemovedBy.to(Vertex::Event(event));
         match step {
-            Vertex::Action(place) if activity.is_of_cache(place) => {
+            Vertex::Action(place)
+                if activity.is_of_cache(place) && !activity.action(place).has_failed() =>
+            {
                 self.evictions_before(place).into_iter().map(removed_by).collect()
+            }
+            // Its handler has seen a failure, so the commit is news.
+            Vertex::Action(place) if activity.action(place).has_failed() => {
+                let late = activity.versions_of(place).take(1);
+                late.map(|version| EdgeKind::Effect.to(Vertex::Event(version))).collect()
             }
             Vertex::Action(place) => {
                 let written = activity.versions_of(place).next();
@@ -58,7 +65,12 @@ impl SystemGraph<'_> {
             let previous =
                 own.previous.filter(|it| activity.events[*it].kind == EventKind::Updated)?;
             let release = activity.version(previous);
-            let is_released = |it: &Selection| release.is_in(it) && !release.was_in(it);
+            let is_released = |condition: &Selection| {
+                let mut earlier = activity.history(previous).map(|it| activity.version(it));
+                release.is_in(condition)
+                    && !release.was_in(condition)
+                    && earlier.any(|it| it.was_in(condition))
+            };
             return activity.action(write).reads().iter().any(is_released).then_some(previous);
         }
 

@@ -189,14 +189,17 @@ pub(crate) fn events(activity: &Activity<'_>) -> (Vec<Event>, Table<Symbol, Vec<
 
 /// Returns the version that an event of a cache, a lease service or a provider has written.
 fn effect_version(activity: &Activity<'_>, event: &Event) -> Option<Version> {
+    let is_lookup = matches!(event.name.as_str().strip_prefix(event.owner), Some(".hit" | ".miss"));
     match kind_of(activity.run, event.node)? {
         ComponentKind::External if event.kind == EventKind::Other => {
             Some(Version::new(event.name, None, event.fields.clone()))
         }
+        ComponentKind::Cache if is_lookup => None,
         ComponentKind::Cache | ComponentKind::Lease if event.kind == EventKind::Other => {
             let version = Version::new(event.owner.into(), None, event.fields.clone());
+            // A write that has timed out can still take effect.
             let write = (activity.writes_of(&version, event).map(|place| activity.action(place)))
-                .find(|write| event.at <= write.end())?;
+                .find(|write| event.at <= write.end() || write.has_failed())?;
             let written = write.action.writes.iter().find(|it| version.is_in(it))?;
             let item = written.fixed.iter().next().map(|(_, key)| key.into());
             Some(Version { item, ..version })
@@ -343,7 +346,8 @@ impl Activity<'_> {
     pub(super) fn versions_of(&self, place: Place) -> impl Iterator<Item = usize> {
         let write = self.action(place);
         let request = self.executions[place.execution].request();
-        let until = self.action(self.commit_of(place)).end();
+        let commit = self.action(self.commit_of(place));
+        let until = if commit.has_failed() { Time::MAX } else { commit.end() };
         let first = self.events.partition_point(|event| event.at < write.start.at);
         let is_write = !write.writes().is_empty();
         (first..self.events.len())

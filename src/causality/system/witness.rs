@@ -78,8 +78,9 @@ impl SystemGraph<'_> {
             edges.extend(self.last_writes(row));
         }
 
+        let cited_at = self.citations.last().map_or(self.horizon, |last| last.citation.at);
         let mut steps = Set::new();
-        let skips = omitted(run).rev().filter(|it| it.at <= self.horizon && steps.insert(it.label));
+        let skips = omitted(run).rev().filter(|it| it.at <= cited_at && steps.insert(it.label));
         edges.extend(skips.map(|skip| EdgeKind::ProgramOrder.to(Vertex::Omitted(skip.event))));
         edges
     }
@@ -243,7 +244,15 @@ impl SystemGraph<'_> {
             true => EdgeKind::WaitsFor.to(step),
             false => EdgeKind::SharedState.to(step),
         };
-        steps.into_iter().map(edge).collect()
+        let mut edges: Vec<Edge> = steps.into_iter().map(edge).collect();
+
+        // The last access of the last redelivery shows why it did not make up for the earlier ones.
+        let mut executions = self.activity.of_request(Some(request)).iter().copied();
+        let redelivery =
+            executions.rfind(|index| self.activity.previous_delivery(*index).is_some());
+        let last = redelivery.and_then(|index| self.accesses(index).next_back());
+        edges.extend(last.map(|place| EdgeKind::WaitsFor.to(Vertex::Action(place))));
+        edges
     }
 
     /// Returns the cited rows, and then the others that the cited requests wrote.

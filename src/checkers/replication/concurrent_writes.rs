@@ -22,6 +22,7 @@
 use crate::{
     base::{ids::EventId, table::PagedMap},
     checkers::{
+        Finding, FindingKind,
         prelude::*,
         support::{
             evidence::{self, ensure, resolve_citations},
@@ -138,6 +139,10 @@ impl Checker for ConcurrentWrites {
         }
         let note = pluralize(exercised, "concurrent write", "concurrent writes");
         vec![check_result(CONCURRENT, violation, exercised, note)]
+    }
+
+    fn finding(&self, _: &str, _: &Witness) -> Finding {
+        Finding::of_kind(FindingKind::Unfinished)
     }
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {

@@ -20,6 +20,7 @@
 use crate::{
     base::{ids::EventId, table::PagedMap},
     checkers::{
+        Finding, FindingKind,
         prelude::*,
         support::{
             deadline::{Deadline, with_deadlines},
@@ -189,6 +190,10 @@ impl Checker for NoLostAdditions {
         let note =
             pluralize(exercised, "addition", "additions") + " acknowledged and never overwritten";
         vec![check_result(ADDITIONS_KEPT, violation, exercised, note)]
+    }
+
+    fn finding(&self, _: &str, _: &Witness) -> Finding {
+        Finding::of_kind(FindingKind::Unfinished)
     }
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {

@@ -33,7 +33,7 @@
 use crate::{
     base::table::{DenseMap, PagedMap},
     checkers::{
-        Verdict,
+        Finding, FindingKind, Verdict,
         prelude::*,
         support::{
             deadline::{Deadline, changed_register, with_deadlines},
@@ -197,6 +197,10 @@ impl Checker for ReplicaStateChecker {
             ReplicaProperty::Agreement => &[AGREE],
             ReplicaProperty::Retention => &[],
         }
+    }
+
+    fn finding(&self, _: &str, _: &Witness) -> Finding {
+        Finding::of_kind(FindingKind::Unfinished)
     }
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {

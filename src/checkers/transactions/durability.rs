@@ -28,6 +28,7 @@ use crate::{
         table::DenseMap,
     },
     checkers::{
+        Finding, FindingKind,
         prelude::*,
         support::{
             evidence::{self, IndexedSignal, ensure, resolve_citations},
@@ -129,6 +130,10 @@ impl Checker for Durability {
         let restarts = ["later restart", "later restarts"];
         let note = and_count(note, " acknowledged, ", self.restarts, restarts);
         vec![check_result(DURABILITY, violation, self.restarts, note + " of their participants")]
+    }
+
+    fn finding(&self, _: &str, _: &Witness) -> Finding {
+        Finding::of_kind(FindingKind::Unfinished)
     }
 
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {

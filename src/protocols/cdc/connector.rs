@@ -159,11 +159,13 @@ impl Connector {
         }
         match (self.checkpoint, ctx.config().if_gone) {
             (ConnectorProgress::Tails { offset, .. }, OnTruncatedLog::Stop) if after == offset => {
+                ctx.note(|| Work::remark("stopped, because the log no longer had its next change"));
                 self.log_truncated_at = Some(kept_after);
             }
             (ConnectorProgress::Tails { offset, .. }, OnTruncatedLog::SkipAhead)
                 if after == offset =>
             {
+                ctx.note(|| Work::remark("skipped the changes that the log no longer had"));
                 self.publish(ConnectorProgress::Tails { offset: kept_after, schema }, ctx);
             }
             _ => {}

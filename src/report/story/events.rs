@@ -6,21 +6,24 @@
 
 use super::step::{ArrowStyle, Shape};
 use crate::{
+    base::ids::{OpId, TxnId},
     causality::{
         faults::{Faults, node_at},
         protocol::reply_to,
     },
     checkers::Citation,
     engine::{
+        events::facts::Fact,
         network::Endpoint,
         observe::work::{Work, WorkNote},
     },
     report::{
         event_format::OperationFormatter,
         prelude::*,
-        text::{clip, plural},
+        text::{plural, wrap_clipped},
     },
 };
+use std::collections::BTreeSet;
 
 /// The number of characters of a message, a record or a timer.
 const PAYLOAD_CHARS_MAX: usize = 72;
@@ -29,21 +32,45 @@ pub(super) struct Wording<'a> {
     pub(super) run: &'a Run,
     pub(super) faults: &'a Faults<'a>,
     operations: OperationFormatter<'a>,
+    /// With TCP, these include each loss that led to a retransmission.
+    pub(super) causes_of_sends: BTreeSet<EventId>,
 }
 
 impl<'a> Wording<'a> {
     pub(super) fn of(run: &'a Run, faults: &'a Faults<'a>) -> Self {
-        Self { run, faults, operations: OperationFormatter::of(run) }
+        let is_send =
+            |entry: &&TraceEntry| matches!(entry.kind, TraceKind::Send | TraceKind::Reply);
+        let sends = run.entries.iter().filter(|_| run.catalog.uses_tcp).filter(is_send);
+        let mut causes_of_sends = BTreeSet::new();
+        causes_of_sends.extend(sends.map(|send| send.cause));
+        Self { run, faults, causes_of_sends, operations: OperationFormatter::of(run) }
     }
 
-    /// Describes a client's call together with its outcome. Other steps know it by `name`.
-    pub(super) fn call_step(&self, call: &HistoryEntry, name: Option<&str>) -> Step {
+    /// Names a request as the other steps do.
+    fn request_name(&self, request: OpId) -> String {
+        if self.run.catalog.is_system() {
+            return format!("#{}", request.0);
+        }
+        let name = self.run.signals.iter().find_map(|signal| match signal.what {
+            SignalKind::Stated(_, Fact::Voted(..) | Fact::Decided(..)) => {
+                Some(TxnId(request.0).to_string())
+            }
+            SignalKind::Stated(_, Fact::Planned { saga, .. } | Fact::DidStep(saga, _)) => {
+                (saga == u64::from(request.0)).then(|| format!("saga {saga}"))
+            }
+            _ => None,
+        });
+        name.unwrap_or_else(|| request.to_string())
+    }
+
+    /// Describes a client's call together with its outcome.
+    pub(super) fn call_step(&self, call: &HistoryEntry) -> Step {
         let run = self.run;
         let reply = reply_to(run, call);
         let server = reply.map_or(call.node, |reply| NodeId(reply.who.0));
         let client = Endpoint(run.catalog.nodes.len() as u16 + call.client.0);
-        let name = name.map(|name| format!(" ({name})")).unwrap_or_default();
-        let request = self.operations.format_request(call) + &name;
+        let request =
+            format!("{} ({})", self.operations.format_request(call), self.request_name(call.op));
 
         let ending = call.ending.map(|(at, outcome)| {
             let shape = match reply {
@@ -57,7 +84,8 @@ impl<'a> Wording<'a> {
         });
 
         let asked = run.catalog.node(server);
-        let text = format!("{} asked {asked} to {request} → {outcome}", call.client);
+        let verb = if run.catalog.is_system() { "run " } else { "" };
+        let text = format!("{} asked {asked} to {verb}{request} → {outcome}", call.client);
         let label = if ending.is_some() { request } else { format!("{request}, never answered") };
         let mark = ArrowStyle::Message.between(client, server).mark(call.invoked_at, &label);
         Step {
@@ -70,21 +98,17 @@ impl<'a> Wording<'a> {
 
     pub(super) fn cited_step(&self, citation: &Citation) -> Step {
         let Citation { at, says, .. } = citation;
-        let name = self.run.cited_event(citation).map(|event| event.name.as_str());
-        let is_derived = self.run.catalog.derived.iter().any(|it| Some(it.name) == name);
         let step = match citation.node {
-            Some(node) if is_derived => {
-                Step::of_node(self.run, node, *at, &format!("emitted {says}"))
-            }
             Some(node) => Step::of_node(self.run, node, *at, says),
             None => Step::new(None, says, Shape::Band.mark(*at, says)),
         };
         step.in_event(citation.event)
     }
 
-    pub(super) fn omitted_step(&self, skip: &TraceEntry, request: Option<&str>) -> Step {
+    pub(super) fn omitted_step(&self, skip: &TraceEntry, request: Option<OpId>) -> Step {
         let name = self.run.catalog.step(skip.label);
-        let request = request.map(|request| format!(" for {request}")).unwrap_or_default();
+        let request =
+            request.map(|it| format!(" for {}", self.request_name(it))).unwrap_or_default();
         let predicate = format!("skipped the step {name}{request}, which the scenario omits");
         let step = Step::of_node(self.run, NodeId(skip.who.0), skip.at, &predicate);
         step.in_event(skip.event).of_kind(StepKind::Missing)
@@ -112,7 +136,10 @@ pub(super) fn payload_text(run: &Run, entry: &TraceEntry) -> String {
     }
     match run.catalog.messages.names().get(usize::from(entry.label)) {
         Some(name) if run.catalog.is_system() || entry.text.is_empty() => name.clone(),
-        _ => clip(&entry.text, PAYLOAD_CHARS_MAX),
+        _ => match &wrap_clipped(&entry.text, PAYLOAD_CHARS_MAX)[..] {
+            [first, _, ..] => format!("{first} …"),
+            whole => whole.concat(),
+        },
     }
 }
 

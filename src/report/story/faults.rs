@@ -8,7 +8,7 @@
 use super::{
     and_list,
     events::{Wording, ends, payload_text},
-    selection::Candidate,
+    selection::{Candidate, Form},
     step::{ArrowStyle, Shape},
 };
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
         spans::Downtime,
     },
     engine::{
-        faults::{DiskFault, FaultAction},
+        faults::{DiskFault, FaultAction, FaultDuration},
         network::{Endpoint, LossReason},
     },
     report::{event_format::describe_injection, prelude::*, text::format_duration},
@@ -27,9 +27,15 @@ use crate::{
 impl Wording<'_> {
     pub(super) fn fault_candidate(&self, path: &Path, index: usize) -> Candidate {
         let fault = &self.faults.all[index];
+        let mut candidate = Candidate::on(path, self.fault_step(fault));
         // A loss says less than the partition or the crash behind it.
-        let distance = path.distance + u32::from(fault.is_consequence());
-        Candidate { distance, ..Candidate::on(path, self.fault_step(fault)) }
+        candidate.distance += u32::from(fault.is_consequence());
+        if let FaultKind::Loss(reason) = fault.kind {
+            let content = payload_text(self.run, fault.entry);
+            candidate.form =
+                Form::Fate { content, fate: fate(self, fault.entry, reason).to_owned() };
+        }
+        candidate
     }
 
     pub(super) fn fault_step(&self, fault: &Fault<'_>) -> Step {
@@ -49,7 +55,7 @@ impl Wording<'_> {
             }
             FaultKind::Clock | FaultKind::Disk | FaultKind::Slowdown => disturbance(run, entry),
             FaultKind::Loss(reason) => {
-                message(run, entry, ArrowStyle::Lost, fate(run, entry, *reason))
+                message(run, entry, ArrowStyle::Lost, fate(self, entry, *reason))
             }
             FaultKind::Duplicate => message(run, entry, ArrowStyle::Message, "arrived again"),
             FaultKind::Delay(latency) => message(
@@ -59,7 +65,8 @@ impl Wording<'_> {
                 &format!("took {}", format_duration(*latency)),
             ),
         };
-        let until = Some(fault.until).filter(|until| *until < Time::MAX);
+        let until =
+            Some(fault.until).filter(|until| *until < Time::MAX && fault.kind != FaultKind::Disk);
         Step { until, ..step.in_event(entry.event).of_kind(StepKind::Fault) }
     }
 }
@@ -93,7 +100,11 @@ fn crash_text(run: &Run, crash: &Fault<'_>, down: &Downtime) -> String {
         (false, true) => format!("crashed{moment}"),
         (false, false) => format!("crashed{moment}, {data_loss},"),
     };
+    let action = run.injection(crash.entry).map(|injection| &injection.what);
+    let is_temporary =
+        matches!(action, Some(FaultAction::Crash { down: FaultDuration::For(_), .. }));
     match crash.until {
+        Time::MAX if is_temporary => format!("{event} and was still down at the end"),
         Time::MAX => format!("{event} and never restarted"),
         until if until == crash.entry.at => format!("{event} and restarted at once"),
         _ => format!("{event} and was down {}", length(crash)),
@@ -115,23 +126,18 @@ fn disturbance(run: &Run, entry: &TraceEntry) -> Step {
 fn message(run: &Run, entry: &TraceEntry, style: ArrowStyle, fate: &str) -> Step {
     let (from, to) = ends(entry);
     let content = payload_text(run, entry);
-    let [sender, receiver] = [from, to].map(|end| run.catalog.endpoint(end));
-    let text = format!("{content} from {sender} to {receiver} {fate}");
     let mark = style.between(from, to).mark(entry.at, &format!("{content} {fate}"));
+    let text =
+        Form::Fate { content, fate: fate.to_owned() }.sentence(run, std::slice::from_ref(&mark));
     Step::new(node_at(run, entry.who).or(node_at(run, entry.peer)), &text, mark)
 }
 
-fn fate(run: &Run, lost: &TraceEntry, reason: LossReason) -> &'static str {
-    let is_resent = || {
-        let later = &run.entries[run.entries.partition_point(|it| it.event <= lost.event)..];
-        (later.iter().filter(|entry| entry.cause == lost.event))
-            .any(|entry| matches!(entry.kind, TraceKind::Send | TraceKind::Reply))
-    };
+fn fate(wording: &Wording<'_>, lost: &TraceEntry, reason: LossReason) -> &'static str {
     match reason {
         LossReason::Cut => "was blocked by a partition",
         LossReason::Dead => "was lost, because its receiver was down",
         LossReason::Overflow => "was lost, because its receiver's inbox was full",
-        _ if run.catalog.uses_tcp && is_resent() => "was lost, and retransmitted",
+        _ if wording.causes_of_sends.contains(&lost.event) => "was lost, and retransmitted",
         LossReason::Dropped | LossReason::Corrupt => "was lost",
     }
 }

@@ -14,7 +14,7 @@ use super::{
     super::events::events_of,
     Key,
     events::Wording,
-    selection::{Candidate, fold},
+    selection::{Candidate, fold, merge},
 };
 use crate::{
     base::{fields::Fields, symbol::Symbol},
@@ -45,7 +45,7 @@ pub(crate) fn follow(run: &Run, key: &Key) -> Vec<Step> {
             }
         }
     }
-    fold(candidates).into_iter().map(|candidate| candidate.step).collect()
+    merge(run, &fold(candidates))
 }
 
 /// Returns the lost and slow messages among the wanted ones.

@@ -33,11 +33,13 @@ pub(super) fn faults(
 ) -> Vec<Candidate> {
     let run = wording.run;
     let told: Set<Vertex> = told.iter().flat_map(|it| &it.vertices).copied().collect();
+    let is_unneeded_at = times_of_rules(run, unneeded);
     let mut kinds = Table::<&str, Vec<(Vertex, &Fault<'_>)>>::new();
     for (index, fault) in wording.faults.all.iter().enumerate() {
         let vertex = Vertex::Fault(index);
         let is_told = told.contains(&vertex) || told.contains(&Vertex::Message(fault.entry.event));
-        if !is_told && !fault.is_consequence() && !is_of_rules(run, fault, unneeded) {
+        if !is_told && !fault.is_consequence() && is_unneeded_at.get(&fault.entry.at) != Some(&true)
+        {
             kinds.entry_or_default(plural_name(&fault.kind)).push((vertex, fault));
         }
     }
@@ -62,14 +64,15 @@ pub(super) fn faults(
     [lasting, fold(of_messages)].concat()
 }
 
-/// Returns whether these rules alone injected a fault at its time.
-fn is_of_rules(run: &Run, fault: &Fault<'_>, rules: &[usize]) -> bool {
-    let decisions = if rules.is_empty() { &[][..] } else { &run.decisions };
-    let strikes = decisions.iter().filter_map(|decision| match decision {
-        RandomDecision::Strike(strike) if strike.at == fault.entry.at => Some(strike.rule),
-        _ => None,
-    });
-    strikes.map(|rule| rules.contains(&rule.into())).reduce(|one, other| one && other) == Some(true)
+/// Returns, for each time at which a fault was injected, whether only these rules injected one.
+fn times_of_rules(run: &Run, rules: &[usize]) -> Table<Time, bool> {
+    let mut times = Table::new();
+    for decision in &run.decisions {
+        if let RandomDecision::Strike(strike) = decision {
+            *times.or_insert_with(strike.at, || true) &= rules.contains(&strike.rule.into());
+        }
+    }
+    times
 }
 
 const fn plural_name(kind: &FaultKind) -> &'static str {
@@ -110,11 +113,7 @@ pub(super) fn requests(wording: &Wording<'_>, told: &[Candidate]) -> Vec<Candida
         return vec![Candidate::new(None, summary(&text, &times))];
     }
 
-    let step = |(index, call): (usize, &HistoryEntry)| {
-        let name =
-            if run.catalog.is_system() { format!("#{}", call.op.0) } else { call.op.to_string() };
-        Candidate::new(Some(Vertex::Call(index)), wording.call_step(call, Some(&name)))
-    };
+    let step = |(index, call)| Candidate::new(Some(Vertex::Call(index)), wording.call_step(call));
     calls.into_iter().map(step).collect()
 }
 

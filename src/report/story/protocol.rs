@@ -9,7 +9,7 @@
 
 use super::{
     events::{Wording, note_step, payload_text},
-    selection::{Candidate, sentence},
+    selection::{Candidate, Form},
     step::{ArrowStyle, Mark, Shape},
 };
 use crate::{
@@ -23,20 +23,44 @@ use crate::{
             turns::Statement,
         },
     },
-    checkers::Witness,
+    checkers::Citation,
     engine::events::facts::{Decision, Fact},
     report::prelude::*,
     scenario::findings::describe,
 };
+use std::collections::BTreeMap;
 
 pub(super) struct ProtocolSlice<'a> {
-    pub(super) graph: &'a ProtocolGraph<'a>,
-    pub(super) slice: &'a Slice,
-    pub(super) wording: &'a Wording<'a>,
-    pub(super) witness: &'a Witness,
+    graph: &'a ProtocolGraph<'a>,
+    slice: &'a Slice,
+    wording: &'a Wording<'a>,
+    property: &'a str,
+    /// The receipts of the slice's messages, by the turn that sent them.
+    outputs: BTreeMap<EventId, Vec<&'a TraceEntry>>,
+    /// The types of the messages that nodes send to each other.
+    remote_types: Set<u16>,
 }
 
-impl ProtocolSlice<'_> {
+impl<'a> ProtocolSlice<'a> {
+    pub(super) fn new(
+        graph: &'a ProtocolGraph<'a>,
+        slice: &'a Slice,
+        wording: &'a Wording<'a>,
+        property: &'a str,
+    ) -> Self {
+        let mut outputs = BTreeMap::<_, Vec<_>>::new();
+        for vertex in slice.vertices.keys() {
+            if let Vertex::Message(event) = *vertex
+                && let Some(turn) = graph.turns.input(graph.entry(event).cause)
+            {
+                outputs.entry(turn.event).or_default().push(graph.entry(event));
+            }
+        }
+        let sends = graph.run.entries.iter().filter(|entry| entry.kind == TraceKind::Send);
+        let remote_types = sends.map(|send| send.label).collect();
+        Self { graph, slice, wording, property, outputs, remote_types }
+    }
+
     pub(super) fn candidates(&self) -> Vec<Candidate> {
         self.slice.vertices.values().filter_map(|path| self.candidate(path)).collect()
     }
@@ -46,35 +70,36 @@ impl ProtocolSlice<'_> {
         let run = graph.run;
         let told = |step| Candidate::on(path, step);
         let mut candidate = match path.edge.to {
-            Vertex::Fault(index) => return Some(self.wording.fault_candidate(path, index)),
-            Vertex::Call(index) => {
-                let call = &run.history[index];
-                told(self.wording.call_step(call, Some(&self.request_name(call.op))))
+            Vertex::Fault(index) => {
+                let fault = &graph.faults.all[index];
+                let mut candidate = self.wording.fault_candidate(path, index);
+                if fault.is_crash() && graph.is_on_subject(fault.entry.cause) {
+                    candidate.step.inputs = self.input_marks(fault.entry.event);
+                }
+                return Some(candidate);
             }
+            Vertex::Call(index) => told(self.wording.call_step(&run.history[index])),
             Vertex::Message(event) => self.message(path, graph.entry(event))?,
             Vertex::Fact(signal) => self.fact(path, graph.statement(signal)),
             Vertex::Forgotten(signal) => told(self.forgotten_step(graph.statement(signal))?),
-            Vertex::Citation(index) => {
-                told(self.wording.cited_step(&self.witness.citations[index]))
-            }
-            Vertex::Record(event) => told(self.record_step(graph.entry(event))),
-            Vertex::Timer(event) => {
-                told(self.timer_step(graph.entry(event))).implied_if(!graph.is_on_subject(event))
-            }
+            Vertex::Unsynced(signal) => told(self.unsynced_step(graph.statement(signal))?),
+            Vertex::Citation(index) => told(self.cited_step(&graph.witness.citations[index])),
+            Vertex::Record(event) => told(self.record_step(graph.entry(event)))
+                .implied_if(!self.outputs(event).is_empty()),
+            Vertex::Timer(event) => self.timer(path, graph.entry(event))?,
             Vertex::Omitted(event) => {
-                let request = match graph.turns.subjects(event) {
-                    [Subject::Request(number), ..] => u32::try_from(*number).ok().map(OpId),
+                let request = match *graph.turns.subjects(event) {
+                    [Subject::Request(number), ..] => u32::try_from(number).ok().map(OpId),
                     _ => None,
                 };
-                let name = request.map(|request| self.request_name(request));
-                told(self.wording.omitted_step(graph.entry(event), name.as_deref()))
+                told(self.wording.omitted_step(graph.entry(event), request))
             }
             Vertex::Note(index) => {
                 let mut step = note_step(run, &run.counters.work[index])?;
                 if let Some(key) = self.missed_fact(path).and_then(changed_key) {
                     step.append(&format!(", without key {key}"));
                 }
-                Candidate { can_merge: true, ..told(step) }
+                told(step).in_form(Form::Act)
             }
             other => unreachable!("only a system has the vertex {other:?}"),
         };
@@ -84,19 +109,18 @@ impl ProtocolSlice<'_> {
         Some(candidate)
     }
 
-    /// Names a request as the protocol's facts and messages do.
-    fn request_name(&self, request: OpId) -> String {
-        let mut facts = self.graph.turns.statements.iter().map(|statement| statement.fact);
-        let name = facts.find_map(|fact| match fact {
-            Fact::Voted(txn, _) | Fact::Decided(txn, _) if txn.0 == request.0 => {
-                Some(txn.to_string())
-            }
-            Fact::Planned { saga, .. } | Fact::DidStep(saga, _) if saga == u64::from(request.0) => {
-                Some(format!("saga {saga}"))
-            }
-            _ => None,
-        });
-        name.unwrap_or_else(|| request.to_string())
+    /// A rule cites an event by its name, and a checker by a predicate.
+    fn cited_step(&self, citation: &Citation) -> Step {
+        let is_name = self.property.starts_with("rules.") && citation.node.is_some();
+        let verb = if is_name { "emitted " } else { "" };
+        self.wording
+            .cited_step(&Citation { says: format!("{verb}{}", citation.says), ..citation.clone() })
+    }
+
+    /// Returns the receipts of the slice's messages that were sent in the turn of an event.
+    fn outputs(&self, event: EventId) -> &[&'a TraceEntry] {
+        let outputs = self.graph.turns.input(event).and_then(|turn| self.outputs.get(&turn.event));
+        outputs.map_or(&[], Vec::as_slice)
     }
 
     /// Returns the change that the step of a path has missed.
@@ -117,12 +141,13 @@ impl ProtocolSlice<'_> {
         let mut step = Step::of_node(run, statement.node, statement.at, &predicate).in_event(event);
 
         let input = statement.entry.and_then(|entry| turns.input(entry.event));
-        let is_recovered = input.is_some_and(|input| input.kind == TraceKind::Boot);
+        let is_recovered =
+            input.is_some_and(|input| input.kind == TraceKind::Boot && Time::ZERO < input.at);
         let mut earlier = turns.statements.iter().take_while(|it| it.signal < statement.signal);
         let is_repeated = statement.is_progress
-            && !matches!(statement.fact, Fact::Own { .. })
+            && !matches!(statement.fact, Fact::Own { .. } | Fact::Lacks { .. })
             && earlier.any(|it| (it.node, it.fact) == (statement.node, statement.fact));
-        if is_recovered && statement.is_progress && Time::ZERO < statement.at {
+        if is_recovered && statement.is_progress {
             step.append(" during its recovery");
         } else if is_repeated {
             step.append(" again");
@@ -135,7 +160,7 @@ impl ProtocolSlice<'_> {
             step.at = committed_at;
             step.marks[0].at = committed_at;
         } else {
-            step.inputs.extend(input.and_then(|input| self.input_mark(input)));
+            step.inputs = input.map(|input| self.input_marks(input.event)).unwrap_or_default();
         }
 
         let is_forced = statement.entry.is_some_and(|entry| entry.kind == TraceKind::Force);
@@ -143,7 +168,7 @@ impl ProtocolSlice<'_> {
             step.marks[0].shape = Shape::Sync(statement.node.into());
         }
         let is_implied = is_recovered && path.edge.kind == EdgeKind::SameSubject;
-        Candidate { can_merge: true, ..Candidate::on(path, step) }.implied_if(is_implied)
+        Candidate::on(path, step).in_form(Form::Act).implied_if(is_implied)
     }
 
     /// Returns the later commit of a staged write, which decides the order of its key's versions.
@@ -154,12 +179,18 @@ impl ProtocolSlice<'_> {
         (write.at < commit.at).then_some(commit.at)
     }
 
-    fn input_mark(&self, input: &TraceEntry) -> Option<Mark> {
-        node_at(self.graph.run, input.peer)?;
-        self.graph.turns.send(input).map(|_| self.message_mark(input))
+    /// Returns the messages from other nodes that led to the turn of an event.
+    fn input_marks(&self, event: EventId) -> Vec<Mark> {
+        let is_remote =
+            |it: &&TraceEntry| it.who != it.peer && node_at(self.graph.run, it.peer).is_some();
+        let last = self.graph.turns.input(event).filter(is_remote);
+        let quorum = last.map(|last| self.graph.quorum(last)).unwrap_or_default();
+        let equal =
+            quorum.into_iter().rev().filter(|it| last.is_some_and(|last| last.text == it.text));
+        equal.filter(is_remote).map(|receipt| self.message_mark(receipt)).collect()
     }
 
-    /// A message is drawn at its send, unless it was late.
+    /// A message is drawn at its send, unless it was late or its receiver was down then.
     fn message_mark(&self, receipt: &TraceEntry) -> Mark {
         let turns = &self.graph.turns;
         let shape = ArrowStyle::Message.between(receipt.peer, receipt.who);
@@ -170,7 +201,9 @@ impl ProtocolSlice<'_> {
         } else if turns.is_late(receipt) {
             shape.mark(receipt.at, &format!("{content}, sent at {}", sent_at.as_seconds_text(3)))
         } else {
-            shape.mark(sent_at, &content)
+            let crash = self.graph.faults.crash_before(NodeId(receipt.who.0), receipt.event);
+            let was_down = crash.is_some_and(|(_, crash)| sent_at < crash.until);
+            shape.mark(if was_down { receipt.at } else { sent_at }, &content)
         }
     }
 
@@ -195,33 +228,59 @@ impl ProtocolSlice<'_> {
             return Some(Candidate::on(path, step).implied_if(!is_own));
         }
 
-        let has_told_fact = |event| {
-            let mut steps = graph.turns.steps(event).iter();
-            steps.any(|step| matches!(step, Vertex::Fact(_)) && self.slice.contains(*step))
-        };
-        let is_implied = !is_own || has_told_fact(receipt.event) || has_told_fact(receipt.cause);
+        let turns = [receipt.cause, receipt.event].into_iter();
+        let mut told =
+            turns.flat_map(|it| graph.turns.steps(it)).filter(|it| self.slice.contains(**it));
+        // A decision of either node is understood only with the message.
+        let is_deciding = told.clone().any(|step| matches!(step, Vertex::Note(_)));
+        let is_answered = self.outputs(receipt.event).iter().any(|reply| reply.who == receipt.peer);
+        let is_implied = !is_own
+            || !is_deciding && (is_answered || told.any(|step| matches!(step, Vertex::Fact(_))));
         // A node's message to itself matters only as its part of a quorum.
-        if is_implied && receipt.who == receipt.peer {
+        if receipt.who == receipt.peer
+            && (is_implied || !self.remote_types.contains(&receipt.label))
+        {
             return None;
         }
-        let text = sentence(run, std::slice::from_ref(&mark));
-        let step = Step::new(node_at(run, receipt.peer), &text, mark).in_event(send.event);
-        Some(Candidate { can_merge: true, ..Candidate::on(path, step) }.implied_if(is_implied))
+
+        let (form, end) =
+            if mark.at == send.at { (Form::Sent, send) } else { (Form::Received, receipt) };
+        let text = form.sentence(run, std::slice::from_ref(&mark));
+        let step = Step::new(node_at(run, receipt.peer), &text, mark).in_event(end.event);
+        Some(Candidate::on(path, step).in_form(form).implied_if(is_implied))
     }
 
-    fn timer_step(&self, timer: &TraceEntry) -> Step {
+    /// Returns `None` for a timer that has the name of the message that it sends.
+    fn timer(&self, path: &Path, timer: &TraceEntry) -> Option<Candidate> {
         let run = self.graph.run;
+        let name = run.catalog.timers.names().get(usize::from(timer.label));
+        let outputs = self.outputs(timer.event);
+        if outputs.iter().any(|it| run.catalog.messages.names().get(usize::from(it.label)) == name)
+        {
+            return None;
+        }
+
         let label = format!("timer {} fired", payload_text(run, timer));
         let text = format!("{}'s {label}", run.catalog.endpoint(timer.who));
         let mark = Shape::Note(timer.who).mark(timer.at, &label);
-        Step::new(node_at(run, timer.who), &text, mark).in_event(timer.event)
+        let step = Step::new(node_at(run, timer.who), &text, mark).in_event(timer.event);
+        let is_implied = !outputs.is_empty() || !self.graph.is_on_subject(timer.event);
+        Some(Candidate::on(path, step).implied_if(is_implied))
+    }
+
+    fn unsynced_step(&self, write: &Statement<'_>) -> Option<Step> {
+        let Fact::Logged { lsn, .. } = write.fact else { return None };
+        let (_, crash) = self.graph.crash_after(write)?;
+        let predicate = format!("had not yet synced position {lsn} of its log");
+        let step = Step::of_node(self.graph.run, write.node, crash.entry.at, &predicate);
+        Some(step.in_event(crash.entry.event).of_kind(StepKind::Missing))
     }
 
     fn record_step(&self, record: &TraceEntry) -> Step {
         let run = self.graph.run;
         let predicate = format!("logged: {}", payload_text(run, record));
         let mut step = Step::of_node(run, NodeId(record.who.0), record.at, &predicate);
-        step.inputs.extend(self.graph.turns.input(record.event).and_then(|it| self.input_mark(it)));
+        step.inputs = self.input_marks(record.event);
         step.in_event(record.event)
     }
 

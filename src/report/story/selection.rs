@@ -6,10 +6,7 @@
 //!
 //! The further a step is from the witness, the shorter the story must be to have room for it.
 
-use super::{
-    and_list,
-    step::{Mark, Shape},
-};
+use super::{and_list, step::Mark};
 use crate::{
     base::order::Order as _,
     causality::{
@@ -27,6 +24,8 @@ const IMPLIED: u32 = 2;
 /// The numbers of faults of nodes and links, and of different faults of messages.
 const FAULTS_MAX: usize = 5;
 const MESSAGE_FAULTS_MAX: usize = 3;
+/// The number of the nearest different steps that are considered.
+const CANDIDATES_MAX: usize = 500;
 /// Equal steps of several nodes within this time share a line.
 const TOGETHER: Duration = Duration::from_millis(20);
 
@@ -36,17 +35,78 @@ pub(crate) struct Candidate {
     /// Its vertex, and those of its repetitions.
     pub(crate) vertices: Vec<Vertex>,
     pub(super) distance: u32,
-    /// Whether its sentence consists of its label and its lanes.
-    pub(super) can_merge: bool,
+    /// Whether the edge to it shows something going wrong.
+    is_anomaly: bool,
+    pub(super) form: Form,
+    /// The number of times that the step happened.
+    count: usize,
+}
+
+/// How the sentence of a step follows from its marks, so that several nodes can share it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Form {
+    /// The sentence cannot be shared.
+    Fixed,
+    /// `p1 and p2 voted yes on t1`
+    Act,
+    /// `c sent Prepare(t1) to p1 and p2`
+    Sent,
+    /// `c received Inquire(t1) from p1 and p2`
+    Received,
+    /// `Inquire(t1) from p1 and p2 to c was lost`
+    Fate { content: String, fate: String },
+}
+
+impl Form {
+    pub(super) fn sentence(&self, run: &Run, marks: &[Mark]) -> String {
+        let names = |end: usize| {
+            let lanes: Set<_> = marks.iter().map(|mark| mark.shape.lanes()[end]).collect();
+            and_list(&Vec::from_iter(lanes.iter().map(|lane| run.catalog.endpoint(*lane))))
+        };
+        let [first, last] = [&marks[0], &marks[marks.len() - 1]];
+        let label = &first.label;
+        let actors = names(0);
+        let mut text = match self {
+            Self::Fixed => unreachable!("a fixed sentence is not built from marks"),
+            Self::Act => format!("{actors} {label}"),
+            Self::Sent if actors == names(1) => format!("{actors} sent {label} to itself"),
+            Self::Sent => format!("{actors} sent {label} to {}", names(1)),
+            Self::Received => format!("{} received {label} from {actors}", names(1)),
+            Self::Fate { content, fate } => {
+                format!("{content} from {actors} to {} {fate}", names(1))
+            }
+        };
+
+        if *self == Self::Act && first.at + Duration::from_millis(1) <= last.at {
+            let actor = run.catalog.endpoint(last.shape.lanes()[0]);
+            text = format!("{text} ({actor} at {})", last.at.as_seconds_text(3));
+        }
+        sanitize(&text)
+    }
 }
 
 impl Candidate {
     pub(super) fn new(vertex: Option<Vertex>, step: Step) -> Self {
-        Self { step, vertices: Vec::from_iter(vertex), distance: 0, can_merge: false }
+        Self {
+            step,
+            vertices: Vec::from_iter(vertex),
+            distance: 0,
+            is_anomaly: false,
+            form: Form::Fixed,
+            count: 1,
+        }
+    }
+
+    pub(super) fn in_form(self, form: Form) -> Self {
+        Self { form, ..self }
     }
 
     pub(super) fn on(path: &Path, step: Step) -> Self {
-        Self { distance: path.distance, ..Self::new(Some(path.edge.to), step) }
+        Self {
+            distance: path.distance,
+            is_anomaly: path.edge.kind.is_anomaly(),
+            ..Self::new(Some(path.edge.to), step)
+        }
     }
 
     pub(super) fn implied_if(self, is_implied: bool) -> Self {
@@ -65,13 +125,13 @@ pub(super) fn in_order(candidates: Vec<Candidate>) -> Vec<Candidate> {
 /// Orders steps by time, and counts the repetitions of each in its first one. No repetition moves
 /// across a fault, and no fault across another step.
 pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
-    let mut folded = Vec::<(Candidate, usize)>::new();
+    let mut folded = Vec::<Candidate>::new();
     let mut open = BTreeMap::new();
     for candidate in in_order(candidates) {
         let step = &candidate.step;
         let first = if step.is_lasting_fault() {
             open.clear();
-            folded.last_mut().filter(|(last, _)| last.step.text == step.text)
+            folded.last_mut().filter(|last| last.step.text == step.text)
         } else if step.kind == StepKind::Evidence {
             None
         } else {
@@ -80,8 +140,8 @@ pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
             folded.get_mut(index)
         };
 
-        let Some((first, count)) = first else {
-            folded.push((candidate, 1));
+        let Some(first) = first else {
+            folded.push(candidate);
             continue;
         };
         first.step.until = step.until.or(Some(step.at));
@@ -90,45 +150,49 @@ pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
         }
         first.distance = first.distance.min(candidate.distance);
         first.vertices.extend(candidate.vertices);
-        *count += 1;
+        first.count += 1;
     }
-
-    for (candidate, count) in &mut folded {
-        if let Some(until) = candidate.step.until.filter(|_| 1 < *count) {
-            candidate.step.append(&format!(" ({count} times, to {})", until.as_seconds_text(3)));
-            candidate.can_merge = false;
-        }
-    }
-    folded.into_iter().map(|(candidate, _)| candidate).collect()
+    folded
 }
 
 /// Returns the nearest steps that fit, in the order of time.
-pub(super) fn select(run: &Run, mut candidates: Vec<Candidate>) -> Vec<Candidate> {
-    candidates.retain(|candidate| candidate.distance <= DISTANCE_MAX);
+pub(super) fn select(run: &Run, candidates: Vec<Candidate>) -> Vec<Candidate> {
     let candidates = fold(candidates);
     let last_cited = candidates.iter().rfind(|it| it.step.kind == StepKind::Evidence);
     let violated_at = last_cited.map_or(Time::MAX, |cited| cited.step.at);
     let mut ranked: Vec<usize> = (0..candidates.len()).collect();
     ranked.order_by_key(|index| {
-        let Candidate { step, distance, .. } = &candidates[*index];
+        let Candidate { step, distance, form, is_anomaly, .. } = &candidates[*index];
         let gap = step.at.as_nanos().abs_diff(violated_at.as_nanos());
-        (*distance, step.kind != StepKind::Evidence, !step.is_lasting_fault(), gap, *index)
+        // At equal distances, evidence and faults come first, and ordinary messages last.
+        let rank = (
+            step.kind != StepKind::Evidence,
+            !step.is_lasting_fault(),
+            !is_anomaly,
+            *form == Form::Sent,
+        );
+        (*distance, rank, gap, *index)
     });
 
     let mut chosen = Set::new();
-    for index in ranked {
+    let mut length = 0;
+    for index in ranked.into_iter().take(CANDIDATES_MAX) {
         chosen.insert(index);
         let lines = lines(run, chosen.iter().map(|index| &candidates[*index]));
         let faults = || lines.iter().map(|it| &it[0].step).filter(|it| it.kind == StepKind::Fault);
         let lasting = faults().filter(|fault| fault.is_lasting_fault()).count();
         // A fault is seldom incidental, so it has the room of the nearest steps.
         let Candidate { step, distance, .. } = &candidates[index];
-        let room = ROOM[if step.is_lasting_fault() { 0 } else { *distance as usize }];
+        let room = ROOM.get(if step.is_lasting_fault() { 0 } else { *distance as usize });
+        // A step that joins a line needs no room.
+        let room = room.map_or(length, |room| length.max(*room));
         if room < lines.len()
             || FAULTS_MAX < lasting
             || MESSAGE_FAULTS_MAX < faults().count() - lasting
         {
             chosen.remove(&index);
+        } else {
+            length = lines.len();
         }
     }
     chosen.iter().map(|index| candidates[*index].clone()).collect()
@@ -158,7 +222,8 @@ fn are_alike(run: &Run, earlier: &Candidate, later: &Candidate) -> bool {
     let [one, other] = [earlier, later].map(|candidate| &candidate.step.marks[0]);
     let role = |lane| node_at(run, lane).map(|node| run.catalog.role_of[usize::from(node.0)]);
     let lanes = || one.shape.lanes().into_iter().zip(other.shape.lanes());
-    (earlier.can_merge && later.can_merge && one.label == other.label)
+    earlier.form != Form::Fixed
+        && (&earlier.form, earlier.count, &one.label) == (&later.form, later.count, &other.label)
         && other.at <= one.at + TOGETHER
         && lanes().filter(|(one, other)| one != other).count() == 1
         && lanes().all(|(one, other)| role(one) == role(other))
@@ -174,31 +239,15 @@ pub(super) fn merge(run: &Run, candidates: &[Candidate]) -> Vec<Step> {
             if other.kind == StepKind::Evidence {
                 step.kind = other.kind;
             }
-            step.text = sentence(run, &step.marks);
+            step.until = step.until.max(other.until);
+            step.text = line[0].form.sentence(run, &step.marks);
+        }
+        if let count @ 2.. = line[0].count {
+            let until = step.until.filter(|until| step.at + Duration::from_millis(1) <= *until);
+            let end = until.map(|it| format!(", to {}", it.as_seconds_text(3))).unwrap_or_default();
+            step.append(&format!(" ({count} times{end})"));
         }
         step
     };
     lines(run, candidates.iter()).into_iter().map(merged).collect()
-}
-
-/// Returns the sentence of one act, or of one message, of several nodes.
-pub(super) fn sentence(run: &Run, marks: &[Mark]) -> String {
-    let names = |end: usize| {
-        let lanes: Set<_> = marks.iter().map(|mark| mark.shape.lanes()[end]).collect();
-        sanitize(&and_list(&Vec::from_iter(lanes.iter().map(|it| run.catalog.endpoint(*it)))))
-    };
-    let [first, last] = [&marks[0], &marks[marks.len() - 1]];
-    let label = &first.label;
-    let text = match first.shape {
-        Shape::Arrow { .. } if names(0) == names(1) => {
-            format!("{} sent {label} to itself", names(0))
-        }
-        Shape::Arrow { .. } => format!("{} sent {label} to {}", names(0), names(1)),
-        _ => format!("{} {label}", names(0)),
-    };
-    if last.at < first.at + Duration::from_millis(1) {
-        return text;
-    }
-    let actor = sanitize(&run.catalog.endpoint(last.shape.lanes()[0]));
-    format!("{text} ({actor} at {})", last.at.as_seconds_text(3))
 }

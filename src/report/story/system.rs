@@ -82,7 +82,7 @@ impl SystemSlice<'_> {
                 self.evidence(index).map(|it| it.of_kind(StepKind::Evidence))
             }
             Vertex::Call(index) => {
-                Some(self.wording.call_step(&run.history[index], None).of_kind(StepKind::Evidence))
+                Some(self.wording.call_step(&run.history[index]).of_kind(StepKind::Evidence))
             }
             Vertex::Fault(index) => Some(self.wording.fault_step(&graph.faults.all[index])),
             Vertex::Omitted(event) => {

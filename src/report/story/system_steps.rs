@@ -381,6 +381,7 @@ impl Activity<'_> {
         self.events[index].version.is_some()
             && self.writer(index).is_some_and(|place| {
                 self.commit_of(place) == place
+                    && !self.action(place).has_failed()
                     && !self.is_call_of_provider(place)
                     && !self.action(place).is_opaque()
             })

@@ -29,7 +29,7 @@ fn story(name: &str, queue: &str, [enqueue, work]: [&str; 2], fault: &str) -> St
 }
 
 #[track_caller]
-fn assert_in_order(story: &str, texts: &[&str]) {
+pub(super) fn assert_in_order(story: &str, texts: &[&str]) {
     let mut rest = story;
     for text in texts {
         let Some((_, after)) = rest.split_once(text) else { panic!("no `{text}` in:\n{story}") };

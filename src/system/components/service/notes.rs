@@ -87,13 +87,18 @@ fn sql_of(ops: &[Op]) -> Option<&sql::Statement> {
     })
 }
 
-/// Returns the verb of a statement, and the table of a write. Its values are not known yet.
+/// Returns the verb of a statement, the table of a write, and the first assignment of an update.
 fn beginning(statement: &sql::Statement) -> String {
     let text = statement.with_values(&Fields::default());
-    let words: Vec<&str> = text.split([' ', '(']).take(3).collect();
+    let words: Vec<&str> = text.split([' ', '(']).take(6).collect();
     let count = match words[0].to_ascii_uppercase().as_str() {
         "INSERT" | "DELETE" => 3,
-        "UPDATE" => 2,
+        // An unknown value reads as NULL.
+        "UPDATE" => {
+            let is_known =
+                |word: &&&str| !word.contains("NULL") && !word.eq_ignore_ascii_case("WHERE");
+            words.iter().take_while(is_known).count()
+        }
         _ => 1,
     };
     words[..count.min(words.len())].join(" ")

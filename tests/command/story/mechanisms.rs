@@ -1,0 +1,121 @@
+//! A story has the steps that decide its failure, and none of another subject.
+//!
+//! The scenarios are in the folder `scenarios` beside this file.
+
+use super::{call, deliveries::assert_in_order, run_scenario_text, story_of};
+use std::{fs, path::Path};
+
+/// Asserts that the story of an output has `steps` in order, and none of `absent`.
+#[track_caller]
+fn assert_story(output: &str, steps: &[&str], absent: &[&str]) {
+    let story = story_of(output).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_in_order(&story, steps);
+    for text in absent {
+        assert!(!story.contains(text), "`{text}` is in:\n{story}");
+    }
+}
+
+fn run(name: &str) -> String {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/command/story/scenarios");
+    run_scenario_text(1, name, &fs::read_to_string(folder.join(format!("{name}.ron"))).unwrap())
+}
+
+#[test]
+fn a_lost_decision_has_its_own_omitted_step_the_crash_and_the_answer() {
+    let steps = [
+        "0.073s ∅ c skipped the step ForceDecision for t6",
+        "c crashed",
+        "c restarted without its unsynced record",
+        "p3 sent Inquire(t6",
+        "c found no decision on t6",
+        "c sent Decide(t6, Abort",
+    ];
+    let output = call(1, r#"run two_phase_commit/swarm@18 --set ablate=["ForceDecision"]"#);
+    assert_story(&output, &steps, &["partition", "p1 crashed", "disk stall"]);
+}
+
+#[test]
+fn each_quorum_read_names_the_replicas_that_it_reached_with_their_values() {
+    let steps = [
+        "r3 sent State(o23, [value 4",
+        "r2 sent State(o23, [value 3",
+        "r1 and r2 sent State(o26, [value 3",
+    ];
+    assert_story(&run("read_inversion"), &steps, &["r1 sent State(o23", "r3 sent State(o26"]);
+}
+
+#[test]
+fn a_compensation_is_told_with_the_update_that_it_overwrites() {
+    let steps =
+        ["by -1 for saga 5", "by -1 for saga 8", "now 98, with the 100", "by +2 for saga 5"];
+    assert_story(&run("overwriting_compensation"), &steps, &["saga 6"]);
+}
+
+#[test]
+fn a_lost_write_is_told_with_the_last_sync() {
+    let steps = ["synced its log up to position 8", "crashed", "had not yet synced position 9"];
+    assert_story(&run("unsynced_write"), &steps, &[]);
+}
+
+#[test]
+fn an_omitted_step_that_was_never_due_is_not_blamed() {
+    assert_story(
+        &run("unrelated_omission"),
+        &["setup", "`acknowledge:"],
+        &["Safeguard", "skipped"],
+    );
+}
+
+#[test]
+fn whatever_removed_or_withheld_a_value_is_told() {
+    assert_story(
+        &run("deleted_booking"),
+        &["#1) ran INSERT", "#2) ran DELETE", "#3) ran INSERT"],
+        &[],
+    );
+
+    let steps = ["mine true", "VALUES (1), which was later rolled back", "mine false"];
+    assert_story(&run("rolled_back_insert"), &steps, &[]);
+
+    let steps = ["#1) received the webhook", "hotel1 crashed", "never ran UPDATE", "= 'void'"];
+    assert_story(&run("interrupted_webhook"), &steps, &["#2"]);
+
+    let steps = ["invalidated its entry", "read memo → miss", "committed an update"];
+    assert_story(&run("early_invalidation"), &steps, &[]);
+}
+
+#[test]
+fn a_stuck_job_has_the_last_write_of_its_row_and_the_crash_of_its_worker() {
+    let steps = ["SET state = 'doing' WHERE id = 1", "worker1 crashed", "SET state = 'done'"];
+    assert_story(&run("stuck_job"), &steps, &["web1 crashed", "id = 2"]);
+}
+
+#[test]
+fn a_call_that_finds_no_free_worker_has_the_executions_that_occupy_them() {
+    assert_story(&run("busy_workers"), &["#8) called", "#9) called", "2 workers busy"], &[]);
+}
+
+#[test]
+fn a_statement_that_commits_after_its_timeout_has_its_commit() {
+    let steps = ["timed out", "sold 1 (was 0)", "sold 2 (was 1)"];
+    assert_story(&run("commit_after_timeout"), &steps, &["rolled back"]);
+}
+
+#[test]
+fn a_cache_fill_that_lands_after_its_timeout_is_told_with_its_read() {
+    let steps = ["→ price 0", "sent its result to mc → timed out", "invalidated", "mc.filled"];
+    assert_story(&run("late_fill"), &steps, &[]);
+}
+
+#[test]
+fn a_check_of_the_final_state_has_the_crash_after_its_cited_writes() {
+    let output = call(0, "run quorum/write_one_read_all_loses_with_one_disk");
+    assert_story(&output, &["r1 stored 65", "r1 crashed, losing its disk"], &[]);
+}
+
+#[test]
+fn a_lost_update_omits_the_jump_of_a_clock_that_no_handler_reads() {
+    let jump = r#"[(id:"jump",when:At("1ms"),do:JumpClock(node:Node("bank1"),by:"+1s"))]"#;
+    let output = call(0, &format!("run system/lost_deposit --set faults={jump}"));
+    assert_story(&output, &["ran SELECT", "ran SELECT"], &["clock"]);
+}

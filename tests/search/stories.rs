@@ -1,0 +1,223 @@
+//! Stories agree with the trace, and with what shrinking shows a failure to need.
+//!
+//! ```text
+//!   shipped failures · omitted steps under random faults · planted bugs ──▶ story ──▶ the trace
+//!                                                              └──shrink──▶ story ──▶ all that was kept
+//! ```
+//!
+//! The checks read the printed lines, so they share no code with the causal graph.
+
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
+
+use crate::{
+    amount::{amount, rng_seed},
+    parallel::map_in_parallel,
+    planted_systems::generator::plant,
+};
+use splitbrain::{
+    base::{ids::Seed, time::Time},
+    checkers::Verdict,
+    engine::{
+        events::signal::SignalKind,
+        network::LossReason,
+        observe::trace::{TraceEntry, TraceKind},
+    },
+    report::failure_summary::failure_summary,
+    scenario::{
+        load::{edit, load},
+        plan::Plan,
+        registry::Registry,
+        run::Run,
+    },
+    search::shrink::{CapturedRun, ShrinkContext, shrink},
+};
+use std::{fs, path::Path};
+
+/// The seeds that are tried for a failure, and the events that shrinking it may simulate.
+const SEEDS_MAX: u64 = 30;
+const SHRINK_EVENTS_MAX: u64 = 2_000_000;
+
+/// A printed step, with its time in milliseconds.
+struct Line {
+    at: u64,
+    text: String,
+}
+
+impl Line {
+    fn words(&self) -> impl Iterator<Item = &str> {
+        self.text.split(|it: char| !it.is_alphanumeric() && it != '_' && it != '#')
+    }
+
+    /// Returns whether it is at this time, or stands for repetitions that include this time.
+    fn covers(&self, at: Time) -> bool {
+        let rest = [" times, to ", ", the last at "].iter().find_map(|it| self.text.split_once(it));
+        let until = rest.and_then(|(_, rest)| parse_time(rest.trim_end_matches(')')));
+        (self.at..=until.unwrap_or(self.at)).contains(&millis(at))
+    }
+}
+
+fn millis(at: Time) -> u64 {
+    at.as_nanos() / 1_000_000
+}
+
+fn parse_time(text: &str) -> Option<u64> {
+    text.strip_suffix('s')?.replace('.', "").parse().ok()
+}
+
+fn story(run: &Run) -> Vec<Line> {
+    let mut lines = Vec::<Line>::new();
+    for line in failure_summary(run).iter().take_while(|line| !line.starts_with("setup")) {
+        let (first, rest) = line.trim_start().split_once(' ').unwrap_or_default();
+        match (parse_time(first).filter(|_| rest.starts_with([' ', '✖', '∅'])), lines.last_mut())
+        {
+            (Some(at), _) => lines.push(Line { at, text: rest.trim().to_owned() }),
+            (None, Some(last)) => last.text = format!("{} {}", last.text, line.trim()),
+            (None, None) => {}
+        }
+    }
+    lines
+}
+
+/// Returns whether a node that the step names did something at its time, about its transaction.
+fn is_in_trace(run: &Run, line: &Line) -> bool {
+    let is_named = |name: &str| line.words().any(|word| word == name);
+    let is_own = |entry: &&TraceEntry| {
+        millis(entry.at) == line.at
+            && (entry.kind == TraceKind::Cut
+                || !run.catalog.nodes.iter().any(|node| is_named(node))
+                || [entry.who, entry.peer].iter().any(|end| is_named(&run.catalog.endpoint(*end))))
+    };
+    let entries = run.entries.iter().filter(is_own).map(|entry| entry.text.clone());
+    let facts =
+        run.signals.iter().filter(|signal| millis(signal.at) == line.at).filter_map(|it| match it
+            .what
+        {
+            SignalKind::Stated(node, fact) | SignalKind::Replayed(node, fact) => {
+                is_named(&run.catalog.name(node)).then(|| format!("{fact:?}"))
+            }
+            _ => None,
+        });
+    let texts: Vec<String> = entries.chain(facts).collect();
+
+    // A restart and a call have no text that names a transaction.
+    let names_subject =
+        [" sent ", " voted ", " decided ", " presumed "].iter().any(|it| line.text.contains(it));
+    let is_id =
+        |word: &&str| word.strip_prefix(['t', 'o']).is_some_and(|it| it.parse::<u32>().is_ok());
+    match line.words().find(is_id).filter(|_| names_subject && !line.text.contains("restarted")) {
+        Some(subject) => texts.iter().any(|text| text.contains(subject)),
+        // A step that never came stands at the end, and a lasting delay at the start.
+        None => !texts.is_empty() || [0, millis(run.end.end)].contains(&line.at),
+    }
+}
+
+/// Returns the requests and faults of a run that its story lacks.
+fn untold(run: &Run, story: &[Line]) -> Vec<String> {
+    let calls = run.history.iter().filter(|call| {
+        let number = call.op.0;
+        let names = [format!("#{number})"), format!("request {number})")];
+        !story.iter().any(|line| {
+            let is_call = line.text.starts_with(&format!("{} asked", call.client))
+                || line.text.contains("other requests");
+            is_call && line.covers(call.invoked_at) || names.iter().any(|it| line.text.contains(it))
+        })
+    });
+    let faults = run.entries.iter().filter(|entry| {
+        let word = match entry.kind {
+            TraceKind::Crash | TraceKind::Disturb | TraceKind::Lose(LossReason::Dropped) => "✖",
+            TraceKind::Pause => "pause",
+            TraceKind::Cut => "partition",
+            _ => return false,
+        };
+        !story.iter().any(|line| line.text.contains(word) && line.covers(entry.at))
+    });
+    calls.map(|call| format!("{call:?}")).chain(faults.map(|entry| format!("{entry:?}"))).collect()
+}
+
+/// Returns the number of steps of a scenario's first failure, and what is wrong with its stories.
+fn examine(plan: &Plan) -> Option<(usize, Vec<String>)> {
+    let mut runner = plan.runner();
+    let seed = (1..=SEEDS_MAX).map(Seed).find(|seed| {
+        runner.judge(*seed).1.iter().any(|result| matches!(result.verdict, Verdict::Violated(_)))
+    })?;
+    let catch = &|work: &mut dyn FnMut()| {
+        work();
+        Ok(())
+    };
+    let original = CapturedRun::of(plan, seed, catch);
+    let runs_max = (SHRINK_EVENTS_MAX / original.run.counters.events).min(amount(50, 1_000)) as u32;
+    let context = ShrinkContext { registry: &Registry::built_in(), catch, runs_max };
+    let shrunk = shrink(context, plan, seed, &original.fingerprints()[0]).unwrap().seen.run;
+
+    let mut problems = untold(&shrunk, &story(&shrunk));
+    for run in [&original.run, &shrunk] {
+        let invented = story(run).into_iter().filter(|line| !is_in_trace(run, line));
+        problems.extend(invented.map(|line| format!("not at {} ms: {}", line.at, line.text)));
+    }
+    let problems = problems.iter().map(|problem| format!("{}@{seed}: {problem}", plan.name));
+    Some((story(&original.run).len(), problems.collect()))
+}
+
+fn assert_stories(plans: &[Plan], failures_min: usize) {
+    let results = map_in_parallel(plans, examine).into_iter().flatten();
+    let (mut lengths, problems): (Vec<usize>, Vec<Vec<String>>) = results.unzip();
+    lengths.sort_unstable();
+    let median = lengths[lengths.len() / 2];
+    println!("{} failures, with a median of {median} steps", lengths.len());
+
+    assert_eq!(problems.concat().join("\n"), "");
+    assert!(failures_min <= lengths.len() && (1..=12).contains(&median));
+}
+
+fn plan(name: &str, text: &str, sets: &[(String, String)]) -> Plan {
+    load(&Registry::built_in(), name, &edit(text, sets).unwrap()).unwrap()
+}
+
+/// Returns the name and the text of each shipped scenario.
+fn shipped() -> Vec<(String, String)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+    let list = |folder: &Path| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let folders = list(&root).filter(|folder| folder.is_dir() && !folder.ends_with("studies"));
+    let files =
+        folders.flat_map(|it| list(&it)).filter(|it| it.extension() == Some("ron".as_ref()));
+    let mut all: Vec<_> = files
+        .map(|it| {
+            (
+                it.strip_prefix(&root).unwrap().display().to_string(),
+                fs::read_to_string(&it).unwrap(),
+            )
+        })
+        .collect();
+    all.sort();
+    all
+}
+
+#[test]
+fn the_stories_of_shipped_failures_are_true_and_complete() {
+    let is_wanted = |(name, text): &(String, String)| {
+        text.contains("\n    expect: Violates") && amount(name.ends_with("first_failure.ron"), true)
+    };
+    let plans: Vec<Plan> = shipped()
+        .into_iter()
+        .filter(is_wanted)
+        .map(|(name, text)| plan(&name, &text, &[]))
+        .collect();
+    assert_stories(&plans, plans.len());
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_stories_of_generated_failures_are_true_and_complete() {
+    let numbers = (rng_seed(0)..).take(amount(4, 120));
+    let mut plans: Vec<Plan> = numbers
+        .map(|number| plan(&format!("planted {number}"), &plant(number).broken, &[]))
+        .collect();
+
+    for (name, text) in shipped().iter().filter(|(name, _)| name.ends_with("/swarm.ron")) {
+        for step in plan(name, text, &[]).catalog.steps.iter().take(amount(1, usize::MAX)) {
+            let omission = ("ablate".to_owned(), format!("[\"{}\"]", step.name));
+            plans.push(plan(&format!("{name} without {}", step.name), text, &[omission]));
+        }
+    }
+    assert_stories(&plans, amount(4, 200));
+}
