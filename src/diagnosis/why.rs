@@ -10,6 +10,7 @@
 
 mod commands;
 mod diff;
+mod json;
 
 pub(crate) use self::commands::Commands;
 use self::commands::{Command, expecting_no_violation};
@@ -29,13 +30,12 @@ use crate::{
     search::{
         shrink::CapturedRun,
         why::{
-            self, Baseline, Change, CounterfactualKind, CounterfactualOutcome, Evidence,
-            Experiment, Experimenter, Explanation, FailingRun, FixStatus, FixValidation, Involved,
-            Seeds,
+            self, Baseline, CounterfactualKind, CounterfactualOutcome, Evidence, Experiment,
+            Experimenter, Explanation, FailingRun, FixStatus, FixValidation, Involved, RateEffect,
+            Rates, Seeds,
         },
     },
 };
-use serde_json::{Value, json};
 
 /// The width at which a witness wraps, in characters. Events arrive wrapped more narrowly.
 const SUMMARY_WIDTH: usize = 96;
@@ -99,13 +99,17 @@ impl Report<'_> {
         text + &self.advice()
     }
 
-    /// Returns the scenario with the best fix, if one is confirmed.
+    /// Returns the scenario with the best repair, if there is one.
     pub(crate) fn repaired_scenario(&self) -> Option<String> {
-        let change = &self.explanation.best_fix()?.0.change;
+        let (Experiment { change, .. }, confirmation) = self.explanation.best_repair()?;
         let plan = self.failing.plan;
         let sets: Vec<_> =
             change.sets.iter().cloned().chain(expecting_no_violation(plan)).collect();
-        let note = comment(&format!("The repair of {}, {}.", plan.name, change.description));
+        let limit = match confirmation.status {
+            FixStatus::Limit => format!("; {}", confirmation.reason),
+            _ => String::new(),
+        };
+        let note = comment(&format!("The repair of {}, {}{limit}.", plan.name, change.description));
         Some(note + &rewrite(&plan.text, &sets).ok()?)
     }
 
@@ -128,9 +132,37 @@ impl Report<'_> {
         }
     }
 
+    /// Lists the causes that other seeds confirm, and then those for which too few seeds fail.
+    fn cause_sections(
+        &self,
+        causes: &[&Experiment],
+        row: &dyn Fn(&Experiment) -> String,
+    ) -> String {
+        let mut text = String::new();
+        for (wanted, heading) in [
+            (RateEffect::Lower, "Causes, for this seed"),
+            (
+                RateEffect::Unknown,
+                "Possible causes, for this seed (too few failing seeds to rule out chance)",
+            ),
+        ] {
+            let rows: String =
+                causes.iter().filter(|it| effect(it) == wanted).map(|it| row(it)).collect();
+            if !rows.is_empty() {
+                text += &format!("\n{heading}:\n{rows}");
+            }
+        }
+        if text.is_empty() { self.no_cause() } else { text }
+    }
+
+    /// Returns the experiments on causes, without those that help only by chance.
+    fn causes(&self) -> impl Iterator<Item = &Experiment> {
+        self.explanation.causes.iter().filter(|cause| effect(cause) != RateEffect::NotLower)
+    }
+
     /// Lists every fault that the failure needs, and the first message that it needs.
     fn brief_causes(&self) -> String {
-        let mut needed: Vec<&Experiment> = self.explanation.causes.iter().collect();
+        let mut needed: Vec<&Experiment> = self.causes().collect();
         needed.retain(|cause| {
             cause.change.kind == CounterfactualKind::Without
                 && !cause.observation.violates(&self.failing.target.property)
@@ -141,25 +173,21 @@ impl Report<'_> {
             let is_repeated = cause.change.series.is_some() && Some(*index) != first_message;
             is_fault || !is_repeated && *index < CAUSES_MAX
         });
-        let rows = rows.map(|(_, it)| format!("  {}: {}\n", description(it), self.verdict(it)));
-        match rows.collect::<String>() {
-            rows if rows.is_empty() => self.no_cause(),
-            rows => format!("\nCauses, for this seed:\n{rows}"),
-        }
+        let shown: Vec<&Experiment> = rows.map(|(_, cause)| *cause).collect();
+        self.cause_sections(&shown, &|it| format!("  {}: {}\n", description(it), self.verdict(it)))
     }
 
     fn all_causes(&self) -> String {
         let entry = |it: &Experiment| entry(it, &self.verdict(it), &self.command(it));
-        match self.shown_causes().into_iter().map(entry).collect::<String>() {
-            rows if rows.is_empty() => self.no_cause(),
-            rows => format!("\nCauses, for this seed:\n{rows}"),
-        }
+        self.cause_sections(&self.shown_causes(), &entry)
     }
 
     /// Shows the best fix, or else the changes that come closest.
     fn brief_fixes(&self) -> String {
-        if let Some((fix, confirmation)) = self.explanation.best_fix() {
-            let heading = format!("\nFix{}:\n", self.baseline());
+        if let Some((fix, confirmation)) = self.explanation.best_repair() {
+            let title =
+                if confirmation.status == FixStatus::Fixes { "Fix" } else { "Repair with a limit" };
+            let heading = format!("\n{title}{}:\n", self.baseline());
             return heading + &self.fix_entry(fix, confirmation) + &self.best_diff();
         }
         let mut shown = self.shown_candidates();
@@ -169,18 +197,28 @@ impl Report<'_> {
         });
         shown.order_by_key(|(it, _)| it.change.kind != CounterfactualKind::Restored);
         shown.truncate(NEAR_MISSES_MAX);
+        self.add_partial_fix(&mut shown);
         let entries: String = shown.iter().map(|(one, it)| self.fix_entry(one, it)).collect();
         self.fixes_heading(&shown) + &entries
     }
 
+    /// Adds the change that removes most failures, unless it is listed.
+    fn add_partial_fix<'s>(&'s self, shown: &mut Vec<(&'s Experiment, &'s FixValidation)>) {
+        let partial = self.explanation.best_partial_fix();
+        let unlisted = partial
+            .filter(|(best, _)| shown.iter().all(|(it, _)| it.change.sets != best.change.sets));
+        shown.extend(unlisted);
+    }
+
     fn all_fixes(&self) -> String {
-        let shown = self.shown_candidates();
+        let mut shown = self.shown_candidates();
+        self.add_partial_fix(&mut shown);
         let entries: String = shown.iter().map(|(one, it)| self.fix_entry(one, it)).collect();
         self.fixes_heading(&shown) + &entries + &self.best_diff()
     }
 
     fn best_diff(&self) -> String {
-        let rows = self.explanation.best_fix().map(|(fix, _)| self.diff(fix).join("\n"));
+        let rows = self.explanation.best_repair().map(|(fix, _)| self.diff(fix).join("\n"));
         rows.map(|rows| format!("\n{rows}\n")).unwrap_or_default()
     }
 
@@ -199,7 +237,7 @@ impl Report<'_> {
     /// Says what was left out, and how to get more.
     fn advice(&self) -> String {
         let Explanation { causes, candidates, untried, .. } = &self.explanation;
-        let has_fix = self.explanation.best_fix().is_some();
+        let has_fix = self.explanation.best_repair().is_some();
         let mut text = format!("\nChanges tried: {}", causes.len() + candidates.len());
         text += match self.surface {
             Surface::Terminal { is_verbose: false } => "; `--verbose` lists more of them.",
@@ -233,7 +271,7 @@ impl Report<'_> {
     fn shown_causes(&self) -> Vec<&Experiment> {
         let property = &self.failing.target.property;
         let mut shown: Vec<&Experiment> = Vec::new();
-        for cause in &self.explanation.causes {
+        for cause in self.causes() {
             let series = &cause.change.series;
             let is_repeated =
                 series.is_some() && shown.iter().any(|it| it.change.series == *series);
@@ -258,13 +296,13 @@ impl Report<'_> {
         let candidates = self.explanation.candidates.iter();
         let mut all: Vec<_> =
             candidates.filter_map(|it| Some((it, it.confirmation.as_ref()?))).collect();
-        let best = self.explanation.best_fix().map(|(fix, _)| &fix.change.sets);
+        let best = self.explanation.best_repair().map(|(fix, _)| &fix.change.sets);
         all.order_by_key(|(it, confirmation)| (confirmation.status, Some(&it.change.sets) != best));
         let mut shown: Vec<(&Experiment, &FixValidation)> = Vec::new();
         for (candidate, confirmation) in all {
             let is_repeated = shown.iter().any(|it| choices(it.0).eq(choices(candidate)));
             let room = match confirmation.status {
-                FixStatus::Fixes | FixStatus::Rarer => FIXES_MAX,
+                FixStatus::Fixes | FixStatus::Limit | FixStatus::Rarer => FIXES_MAX,
                 _ => CANDIDATES_MIN,
             };
             let is_step = candidate.change.kind == CounterfactualKind::Restored;
@@ -288,6 +326,7 @@ impl Report<'_> {
                 return format!("\nFound no fix among {tried} to the design.\n");
             }
             Some(FixStatus::Fixes) => "Fixes",
+            Some(FixStatus::Limit) => "Found no fix for every workload",
             Some(FixStatus::Unconfirmed) => "Found no confirmed fix",
             Some(_) => "Found no fix",
         };
@@ -295,10 +334,10 @@ impl Report<'_> {
     }
 
     fn baseline(&self) -> String {
-        let text = |Baseline { seeds, failing }| {
-            format!(" (without a change, {failing} of {} fail)", plural(seeds, "seed"))
+        let text = |Baseline { seeds, failing, .. }: &Baseline| {
+            format!(" (without a change, {} of {} fail)", failing.len(), plural(*seeds, "seed"))
         };
-        self.explanation.baseline.map(text).unwrap_or_default()
+        self.explanation.baseline.as_ref().map(text).unwrap_or_default()
     }
 
     /// Describes the outcome of rerunning the failing seed with the experiment's change.
@@ -334,6 +373,7 @@ impl Report<'_> {
                 format!("fixed in all {}{varied}", plural(seeds, "seed"))
             }
             (FixStatus::Fixes | FixStatus::Unconfirmed, _) => "unconfirmed".to_owned(),
+            (FixStatus::Limit, _) => "a limit".to_owned(),
             (FixStatus::Rarer, _) => "makes the failure rarer".to_owned(),
             (FixStatus::OnlyThisSeed, _) => "not a fix".to_owned(),
             (FixStatus::Rejected, _) => "rejected".to_owned(),
@@ -372,79 +412,6 @@ impl Report<'_> {
     fn repeat(&self, experiment: &Experiment, evidence: &Evidence) -> Command {
         self.commands.repeat(self.failing.plan, &experiment.change.sets, evidence)
     }
-
-    pub(crate) fn json(&self) -> Value {
-        let Explanation { causes, candidates, baseline, untried, .. } = &self.explanation;
-        let experiments = causes.iter().chain(candidates).map(|one| self.experiment_json(one));
-        let baseline = baseline.map(|Baseline { seeds, failing }| {
-            let command = self.commands.line(Seeds::UpTo(seeds), &[]);
-            json!({ "seeds": seeds, "failing": failing, "command": command })
-        });
-        let repair = self.explanation.best_fix().map(|(fix, _)| {
-            let Change { description, sets, .. } = &fix.change;
-            json!({ "change": description, "sets": sets, "diff": self.diff(fix).join("\n") })
-        });
-        json!({
-            "schema": "splitbrain.event/1",
-            "type": "why",
-            "scenario": self.path,
-            "seed": self.seed().to_string(),
-            "fingerprint": self.failing.target.to_string(),
-            "causes": experiments.collect::<Vec<_>>(),
-            "baseline": baseline,
-            "untried": untried,
-            "repair": repair,
-        })
-    }
-
-    fn experiment_json(&self, experiment: &Experiment) -> Value {
-        let Experiment { change, outcome, observation, confirmation } = experiment;
-        let kind = match change.kind {
-            CounterfactualKind::Without => "without",
-            CounterfactualKind::Shorter => "shorter",
-            CounterfactualKind::Restored => "restored",
-            CounterfactualKind::Setting => "setting",
-        };
-        let outcome = match outcome {
-            CounterfactualOutcome::Holds => "holds",
-            CounterfactualOutcome::StillViolated => "still_violated",
-            CounterfactualOutcome::Otherwise(_) => "otherwise",
-        };
-        let command = self.command(experiment);
-        json!({
-            "change": change.description,
-            "kind": kind,
-            "outcome": outcome,
-            "how": self.how(experiment),
-            "failures": observation.failures,
-            "sets": change.sets,
-            "command": command.line,
-            "exit_code": command.exit_code,
-            "fix": confirmation.as_ref().map(|it| self.fix_json(experiment, it)),
-        })
-    }
-
-    fn fix_json(&self, experiment: &Experiment, fix: &FixValidation) -> Value {
-        let status = match fix.status {
-            FixStatus::Fixes => "fixes",
-            FixStatus::Unconfirmed => "unconfirmed",
-            FixStatus::Rarer => "rarer",
-            FixStatus::OnlyThisSeed => "only_this_seed",
-            FixStatus::Rejected => "rejected",
-        };
-        let seeds = if let Seeds::UpTo(seeds) = fix.evidence.seeds { Some(seeds) } else { None };
-        let command = self.repeat(experiment, &fix.evidence);
-        json!({
-            "status": status,
-            "reason": fix.reason,
-            "seeds": seeds,
-            "command": command.line,
-            "exit_code": command.exit_code,
-            "varied_runs": fix.varied_runs,
-            "chaos_runs": fix.chaos_runs,
-            "chaos_failure": fix.chaos_failure.as_ref().map(|it| self.repeat(experiment, it).line),
-        })
-    }
 }
 
 /// Returns the changed paths with their variant names or SQL, but without numbers.
@@ -457,6 +424,10 @@ fn choices(experiment: &Experiment) -> impl Iterator<Item = (&str, Option<&str>)
         let variant = value.split(|letter: char| !letter.is_alphabetic()).next();
         (path.as_str(), if is_sql { Some(value.as_str()) } else { variant })
     })
+}
+
+fn effect(cause: &Experiment) -> RateEffect {
+    cause.rates.map_or(RateEffect::Unknown, Rates::effect)
 }
 
 fn description(experiment: &Experiment) -> String {

@@ -306,10 +306,12 @@ impl Search<'_> {
 impl Bench<'_> {
     /// Tries every hold or crash for the actors of a schedule, whose requests are those of the sample.
     /// Returns the overrides for the first that violates the property.
+    /// It asks `may_run` before each schedule.
     pub(crate) fn find_variation(
         &self,
         schedule: &Schedule,
         property: &str,
+        may_run: &mut dyn FnMut() -> bool,
     ) -> Option<Vec<Override>> {
         let participants = |actors: &[Actor]| -> Option<Vec<Participant>> {
             actors.iter().map(|actor| self.sample.participant(*actor)).collect()
@@ -329,7 +331,8 @@ impl Bench<'_> {
             }
         };
         let violates = |trial: &Trial| trial.causes.iter().any(|cause| cause.property == property);
-        groups.iter().map(Group::cases).find_map(|cases| {
+        groups.iter().map(Group::cases).find_map(|mut cases| {
+            cases.retain(|_| may_run());
             let index = self.try_all(&cases).iter().position(violates)?;
             let (requests, schedule) = self.arrange(&cases[index]);
             Some(schedules::overrides(&requests, &schedule))

@@ -4,7 +4,7 @@
 //!   scenario@seed ─┬─ without a fault, loss or delay ──▶ holds │ still violated │ fails otherwise
 //!                  ├─ with a shorter fault ────────────▶ a threshold, for this seed
 //!                  └─ with a step, a repair, a setting ─▶ holds ──other seeds, other faults──▶
-//!                                                         a fix │ makes it rarer │ rejected
+//!                                                         a fix │ a limit │ rarer │ rejected
 //! ```
 //!
 //! Every experiment is a list of `--set` overrides on the original scenario and seed, so a user can
@@ -14,23 +14,29 @@
 //! Work is limited by counting events, in a fixed order, so the result depends on neither the
 //! machine nor the number of threads.
 //!
-//! Limits: a fix that needs two changes is found only if it is a declared alternative, if one of them
-//! is a standard repair, or if the second lets the run reach a verdict.
+//! Limits: a fix that needs two changes is found only if it is a declared alternative, or if the first
+//! lowers the failure rate, exposes another violation or leaves the run without a verdict.
 
 mod candidates;
 mod causes;
+mod change;
 mod confirm;
 mod experimenter;
+mod rates;
 mod relevance;
 mod repairs;
 mod script;
 mod variations;
+mod workloads;
 
+use self::{candidates::Candidates, change::Caveat, confirm::Confirmer};
 use crate::base::{order::Order as _, symbol::Symbol};
 
 pub(crate) use self::{
+    change::Change,
     confirm::{Baseline, FixStatus, FixValidation},
     experimenter::{CommandResult, Evidence, Experimenter, FailingRun, Observation, Seeds},
+    rates::{RateEffect, Rates},
 };
 pub use script::{Counterfactual, CounterfactualKind, CounterfactualOutcome, counterfactuals};
 
@@ -42,6 +48,9 @@ pub(crate) use crate::scenario::load::Override;
 
 /// The percentage of the budget after which the search for causes stops.
 const CAUSES_SHARE: u64 = 25;
+/// The percentage after which the search for fixes stops. The rest completes the tests of the first
+/// fix, and measures the failure rate without each cause.
+const SEARCH_SHARE: u64 = 92;
 /// The number of changes per tier that expose another violation and are paired with the repairs.
 const HALF_FIXES_MAX: usize = 2;
 
@@ -54,49 +63,11 @@ fn fault_path(index: usize, id: &str) -> String {
     }
 }
 
-/// One change to the scenario.
-#[derive(Clone, Debug)]
-pub(crate) struct Change {
-    /// A phrase such as `without the crash of c (window)`.
-    pub(crate) description: String,
-    pub(crate) kind: CounterfactualKind,
-    pub(crate) sets: Vec<Override>,
-    /// A key that groups changes differing only in a numeric value or in the message they affect.
-    pub(crate) series: Option<String>,
-    caveat: Option<Caveat>,
-}
-
-/// What a change to a system is known to do, apart from its effect on the failure.
-#[derive(Clone, Debug)]
-enum Caveat {
-    /// It only makes work happen later.
-    Postpones,
-    /// It raises a limit. The clause says when the change holds.
-    RaisesLimit(String),
-    /// A clause about what it forbids, or about an answer that it changes.
-    Changes(String),
-}
-
 /// The parts of a system that the slice of its failure contains.
 #[derive(Default)]
 pub(crate) struct Involved {
     pub(crate) handlers: Vec<Symbol>,
     pub(crate) roles: Vec<&'static str>,
-}
-
-impl Change {
-    fn new(kind: CounterfactualKind, description: String, path: &str, value: &str) -> Self {
-        Self::of(kind, description, vec![(path.to_owned(), value.to_owned())])
-    }
-
-    const fn of(kind: CounterfactualKind, description: String, sets: Vec<Override>) -> Self {
-        Self { description, kind, sets, series: None, caveat: None }
-    }
-
-    /// Whether it disables a mechanism, such as failover. For a system, that is the last resort.
-    fn switches_off(&self) -> bool {
-        matches!(&self.sets[..], [(_, value)] if value == "None" || value == "Never")
-    }
 }
 
 /// A change and its effect on the failing seed.
@@ -107,6 +78,8 @@ pub(crate) struct Experiment {
     pub(crate) observation: Observation,
     /// The result on other seeds, for a setting or step that removes the failure from this one.
     pub(crate) confirmation: Option<FixValidation>,
+    /// The failure rates, for a cause and for a change that removes many of the failures.
+    pub(crate) rates: Option<Rates>,
 }
 
 /// The results of all experiments.
@@ -117,21 +90,36 @@ pub(crate) struct Explanation {
     pub(crate) unneeded_rules: Vec<usize>,
     /// Changes to the design: steps, repairs, protocol settings and the client policy.
     pub(crate) candidates: Vec<Experiment>,
-    /// The results of the unchanged scenario over many seeds, if needed to confirm a fix.
+    /// The results of the unchanged scenario over many seeds, if a fix or a cause needed them.
     pub(crate) baseline: Option<Baseline>,
     /// The number of changes not evaluated because the budget ran out or the user interrupted.
     pub(crate) untried: usize,
+    /// The part of the budget that was used, in runs.
+    pub(crate) spent: u64,
 }
 
 impl Explanation {
+    /// Returns the change that removes most failures, among those that leave some.
+    pub(crate) fn best_partial_fix(&self) -> Option<(&Experiment, &FixValidation)> {
+        let measured = self.candidates.iter().filter_map(|it| Some((it, it.rates?.changed)));
+        let (best, _) = measured.min_by_key(|(_, failing)| *failing)?;
+        Some((best, best.confirmation.as_ref().expect("a measured candidate has a status")))
+    }
+
     /// Returns the first confirmed fix, preferring one that leaves no other violation and raises no limit.
-    pub(crate) fn best_fix(&self) -> Option<(&Experiment, &FixValidation)> {
+    ///
+    /// Without one, returns a change of the design that has a limit: a correct row lock also misses a
+    /// deadline at some load. Another number that has a limit only moves the failure, and is no repair.
+    pub(crate) fn best_repair(&self) -> Option<(&Experiment, &FixValidation)> {
         let confirmed =
             self.candidates.iter().filter_map(|it| Some((it, it.confirmation.as_ref()?)));
-        let fixes = confirmed.filter(|(_, it)| it.status == FixStatus::Fixes);
+        let fixes = confirmed.filter(|(fix, it)| {
+            it.status == FixStatus::Fixes
+                || it.status == FixStatus::Limit && fix.change.series.is_none()
+        });
         fixes.min_by_key(|(fix, confirmation)| {
             let is_limit = matches!(fix.change.caveat, Some(Caveat::RaisesLimit(_)));
-            (is_limit, confirmation.evidence.result == CommandResult::Violated)
+            (confirmation.status, is_limit, confirmation.evidence.result == CommandResult::Violated)
         })
     }
 }
@@ -139,40 +127,103 @@ impl Explanation {
 /// Runs all experiments on a failing run.
 pub(crate) fn explain(mut experimenter: Experimenter<'_>, involved: Involved) -> Explanation {
     experimenter.allow_percent(CAUSES_SHARE);
-    let causes = causes::find_causes(&mut experimenter);
+    let mut causes = causes::find_causes(&mut experimenter);
     let unneeded_rules = causes::unneeded_rules(&mut experimenter, &causes);
+
     let relevance = relevance::Relevance::of(&experimenter, &causes, &involved);
-    let found = candidates::Candidates::of(&experimenter.failing, &relevance);
-    let mut confirmer = confirm::Confirmer::new(involved.handlers);
+    let found = Candidates::of(&experimenter.failing, &relevance);
+    let mut confirmer = Confirmer::new(involved.handlers);
+    let candidates = find_fixes(&mut experimenter, &mut confirmer, &found);
+
+    experimenter.allow_percent(100);
+    if causes.iter().any(|cause| experimenter.helps(cause))
+        && let Some(baseline) = confirmer.measure_baseline(&mut experimenter)
+    {
+        rates::measure_causes(&mut experimenter, &baseline, &mut causes);
+    }
+
+    Explanation {
+        causes,
+        unneeded_rules,
+        candidates,
+        baseline: confirmer.baseline(),
+        untried: experimenter.untried,
+        spent: experimenter.runs_spent(),
+    }
+}
+
+/// Tries the candidates tier by tier, and then pairs of them if none is a fix.
+fn find_fixes(
+    experimenter: &mut Experimenter<'_>,
+    confirmer: &mut Confirmer,
+    found: &Candidates,
+) -> Vec<Experiment> {
     let mut candidates = Vec::new();
-    // An alternative that the protocol declares may equal a derived candidate.
     let mut designs = vec![experimenter.original.design];
-    for tier in &found.tiers {
-        if confirmer.has_enough(&experimenter) {
+    let mut ranked = 0;
+    for (index, tier) in found.tiers.iter().enumerate() {
+        if confirmer.has_enough(experimenter) {
             break;
         }
         experimenter.allow_half_of_the_rest();
-        let mut tried = experimenter.try_all(tier.clone());
-        tried.retain(|one| {
-            let is_new = !designs.contains(&one.observation.design);
-            designs.push(one.observation.design);
-            is_new
-        });
-        let undecided = tried.iter().filter(|one| one.observation.is_unknown());
-        let follow_ups = undecided.flat_map(|one| found.follow_ups(&one.change)).collect();
-        tried.extend(experimenter.try_all(follow_ups));
-        if experimenter.failing.is_system() {
-            let halves = tried.iter().filter(|one| experimenter.exposes_other(one));
-            let pairs = halves.take(HALF_FIXES_MAX).flat_map(|one| found.pairs(&one.change));
-            let pairs = pairs.collect();
-            tried.extend(experimenter.try_all(pairs));
-            tried.order_by_key(|one| one.change.switches_off());
+        let mut tried = try_new(experimenter, tier.clone(), &mut designs);
+        add_follow_ups(experimenter, found, &mut tried);
+        confirmer.confirm_all(experimenter, &mut tried);
+        candidates.extend(tried);
+
+        // The many numbers of the last tier may use up the budget, so the others are ranked before it.
+        if index > 0 && !confirmer.has_fix() {
+            experimenter.allow_half_of_the_rest();
+            confirmer.rank_partial_fixes(experimenter, &mut candidates[ranked..]);
+            ranked = candidates.len();
         }
-        experimenter.allow_percent(100);
-        confirmer.confirm_all(&mut experimenter, &mut tried);
+    }
+
+    for first in confirmer.take_partial_fixes(&candidates) {
+        if confirmer.has_fix() {
+            break;
+        }
+        experimenter.allow_half_of_the_rest();
+        let pairs = confirmer.complete(experimenter, first, &candidates);
+        experimenter.allow_percent(SEARCH_SHARE);
+        let mut tried = try_new(experimenter, pairs, &mut designs);
+        confirmer.confirm_all(experimenter, &mut tried);
         candidates.extend(tried);
     }
     confirm::prefer_robust_fixes(&mut candidates);
-    let baseline = confirmer.baseline();
-    Explanation { causes, unneeded_rules, candidates, baseline, untried: experimenter.untried }
+    candidates
+}
+
+/// Runs the failing seed with each change, and keeps those that give a design not yet in `designs`.
+/// An alternative that the protocol declares, for example, may equal a derived candidate.
+fn try_new(
+    experimenter: &mut Experimenter<'_>,
+    changes: Vec<Change>,
+    designs: &mut Vec<u64>,
+) -> Vec<Experiment> {
+    let mut tried = experimenter.try_all(changes);
+    tried.retain(|one| {
+        let is_new = !designs.contains(&one.observation.design);
+        designs.push(one.observation.design);
+        is_new
+    });
+    tried
+}
+
+/// Extends the changes whose run has no verdict or exposes another violation.
+fn add_follow_ups(
+    experimenter: &mut Experimenter<'_>,
+    found: &Candidates,
+    tried: &mut Vec<Experiment>,
+) {
+    let undecided = tried.iter().filter(|one| one.observation.is_unknown());
+    let follow_ups = undecided.flat_map(|one| found.follow_ups(&one.change)).collect();
+    tried.extend(experimenter.try_all(follow_ups));
+
+    if experimenter.failing.is_system() {
+        let halves = tried.iter().filter(|one| experimenter.exposes_other(one));
+        let pairs = halves.take(HALF_FIXES_MAX).flat_map(|one| found.pairs(&one.change)).collect();
+        tried.extend(experimenter.try_all(pairs));
+        tried.order_by_key(|one| one.change.switches_off());
+    }
 }

@@ -12,7 +12,10 @@ pub(crate) mod generator;
 use crate::{
     amount::{amount, has_fixed_seeds, rng_seed},
     parallel::map_in_parallel,
-    why::commands::{json, scratch, stdout},
+    why::{
+        commands::{json, scratch, stdout},
+        standards::fixes_failing_under_load,
+    },
 };
 use generator::{Planted, plant};
 use splitbrain::{
@@ -144,6 +147,8 @@ fn check_fixes(number: u64) -> (Option<String>, Vec<String>) {
             .or(change)
             .map(|fault| format!("{number} {:?}: {} {fault}", planted.bug, fix["change"]))
     });
+    let overloaded = fixes_failing_under_load(&planted.broken, &result);
+    let refuted = refuted.chain(overloaded.iter().map(|fix| format!("{number}: {fix}")));
     ((!is_repair).then(|| format!("{number} {:?}: {first}", planted.bug)), refuted.collect())
 }
 

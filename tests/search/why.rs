@@ -9,6 +9,7 @@ pub(crate) mod commands;
 mod false_fixes;
 mod repairs;
 mod spellings;
+pub(crate) mod standards;
 
 use crate::repository::read_file;
 use splitbrain::{

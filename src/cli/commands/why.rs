@@ -37,8 +37,7 @@ const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 /// Arguments of `why`.
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("budget", |budget| budget.help(
-    "Number of runs to spend, and up to a quarter more to confirm the first fix; a long run counts \
-     once per 2000 events, or 400 of a System"
+    "Maximum number of runs to spend; a long run counts once per 2000 events, or 400 of a System"
 )))]
 pub(crate) struct Arguments {
     #[command(flatten)]

@@ -20,6 +20,7 @@ const CALM_SEEDS_MAX = 50;
 /** @type {Record<string, string>} */
 const FIX_STATUSES = {
   fixes: "A fix",
+  limit: "A limit: it fails with more load or later repeats",
   unconfirmed: "Not confirmed with other seeds",
   rarer: "Not a fix: it fails with other faults",
   only_this_seed: "Not a fix: other seeds still fail",

@@ -116,19 +116,10 @@ impl Candidates {
         }
     }
 
-    /// Combines a setting that exposes another violation with each standard repair.
+    /// Combines a change that exposes another violation with each standard repair.
     pub(super) fn pairs(&self, change: &Change) -> Vec<Change> {
-        // The paths of two repairs may not survive each other's edits.
         let [repairs, ..] = &self.tiers;
-        if repairs.iter().any(|repair| repair.sets == change.sets) {
-            return Vec::new();
-        }
-        let pair = |repair: &Change| Change {
-            description: format!("{}, and {}", change.description, repair.description),
-            sets: [&change.sets[..], &repair.sets[..]].concat(),
-            ..change.clone()
-        };
-        repairs.iter().map(pair).collect()
+        repairs.iter().filter_map(|repair| change.and(repair)).collect()
     }
 
     /// Extends a change whose run ends while work still waits, so that it can reach a verdict: by
@@ -289,7 +280,12 @@ impl Walk<'_> {
             let variant: String = value.chars().take_while(char::is_ascii_alphabetic).collect();
             let has_number = value[variant.len()..].contains(['(', '"']) || variant.is_empty();
             let series = has_number.then(|| format!("{} {variant}", shown.path));
-            self.changes.push(Change { series, caveat, ..change });
+            let duration = value.split('"').filter_map(nanos).max().map(Duration::from_nanos);
+            let growth = match (place.node.text(self.text).parse::<u64>(), value.parse::<u64>()) {
+                (Ok(old @ 1..), Ok(new @ 1..)) if self.failing.is_system() => new.div_ceil(old),
+                _ => 1,
+            };
+            self.changes.push(Change { series, caveat, duration, growth, ..change });
         }
     }
 

@@ -6,25 +6,34 @@
 //!                            ├─ another property breaks, or work stops ─▶ rejected
 //!                            ├─ the baseline hardly fails either ───────▶ unconfirmed
 //!                            ├─ a system behaves differently ───────────▶ rejected
-//!                            └─ varied faults, ─┬─ one run fails ───────▶ makes it rarer
-//!                               stalled steps   └─ none does ───────────▶ a fix
+//!                            ├─ varied faults or stalled steps fail ────▶ makes it rarer
+//!                            ├─ more load or later repeats fail ────────▶ a limit
+//!                            └─ otherwise ──────────────────────────────▶ a fix
 //! ```
 //!
 //! Almost any change moves a rare race out of one seed, so passing seeds are evidence only if the
 //! same seeds fail often enough without the change. N grows until they do, within the budget.
 
+mod events;
+mod limits;
 mod other_faults;
+mod partial;
 mod serial;
 mod side_effects;
+mod successes;
 mod totals;
 
 pub(super) use self::other_faults::prefer_robust_fixes;
 use self::{
+    partial::PartialFix,
     serial::SerialRuns,
-    side_effects::Failures,
-    totals::{FAILURES_MIN, Requirements, Totals, compare},
+    side_effects::Answers,
+    totals::{Exemptions, Requirements, Totals, compare},
 };
-use super::{Caveat, Evidence, Experiment, Experimenter, Observation, experimenter::event_limit};
+use super::{
+    Caveat, Change, Evidence, Experiment, Experimenter, Observation, SEARCH_SHARE,
+    experimenter::event_limit, rates::FAILURES_MIN,
+};
 use crate::{base::symbol::Symbol, search::prelude::*};
 use std::ops::ControlFlow;
 
@@ -35,10 +44,7 @@ const SWEEP_SIZES: [u64; 12] =
 const SEEDS_WANTED: u64 = 100;
 /// The search ends with this many fixes, or with one once it has spent the percentage below.
 const FIXES_WANTED: usize = 5;
-const ALTERNATIVES_SHARE: u64 = 40;
-/// The percentage of the budget up to which the first change that passes its sweep is tested further.
-/// Without this reserve, a system with long runs would get no confirmed fix.
-const FIRST_FIX_SHARE: u64 = 125;
+const ALTERNATIVES_SHARE: u64 = 50;
 
 /// The result of testing a candidate fix on other seeds and faults.
 #[derive(Clone, Debug)]
@@ -58,6 +64,8 @@ pub(crate) struct FixValidation {
     /// The number of such runs with `--chaos`, and the run that ended them by failing.
     pub(crate) chaos_runs: u64,
     pub(crate) chaos_failure: Option<Evidence>,
+    /// The number of passing runs with at least ten times the load.
+    pub(crate) load_runs: u64,
 }
 
 impl FixValidation {
@@ -72,6 +80,7 @@ impl FixValidation {
             varied_runs: 0,
             chaos_runs: 0,
             chaos_failure: None,
+            load_runs: 0,
         }
     }
 }
@@ -80,6 +89,8 @@ impl FixValidation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FixStatus {
     Fixes,
+    /// It passes the scenario's own workload, but not more load or later repeats.
+    Limit,
     Unconfirmed,
     /// It passes the scenario's own faults, but not their variations.
     Rarer,
@@ -88,11 +99,13 @@ pub(crate) enum FixStatus {
 }
 
 /// The result of the unchanged scenario on the seeds from 1 to `seeds`.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Baseline {
     pub(crate) seeds: u64,
-    /// The number of seeds that violate the property.
-    pub(crate) failing: u64,
+    /// The seeds that violate the property, in order.
+    pub(crate) failing: Vec<u64>,
+    /// The events of the longest run.
+    pub(super) events_max: u64,
 }
 
 /// Tests candidate fixes, and keeps what they have in common.
@@ -108,7 +121,9 @@ pub(super) struct Confirmer {
     handlers: Vec<Symbol>,
     /// What the unchanged system does, once a candidate needs it.
     serial: Option<SerialRuns>,
-    failures: Option<Failures>,
+    answers: Answers,
+    /// The changes that remove many failures but not all. Each removes more than the one before it.
+    partial_fixes: Vec<PartialFix>,
 }
 
 impl Confirmer {
@@ -117,14 +132,33 @@ impl Confirmer {
     }
 
     pub(super) fn baseline(&self) -> Option<Baseline> {
-        let Totals { seeds, failing, .. } = self.unchanged;
-        (seeds > 0).then_some(Baseline { seeds, failing })
+        let Totals { seeds, events_max, .. } = self.unchanged;
+        (seeds > 0).then(|| Baseline {
+            seeds,
+            failing: self.unchanged.failing_seeds.clone(),
+            events_max,
+        })
+    }
+
+    /// Returns the baseline, which it sweeps on the first call.
+    pub(super) fn measure_baseline(
+        &mut self,
+        experimenter: &mut Experimenter<'_>,
+    ) -> Option<Baseline> {
+        if self.unchanged.seeds == 0 {
+            self.unchanged = sweep_baseline(experimenter)?;
+        }
+        self.baseline()
+    }
+
+    pub(super) fn has_fix(&self) -> bool {
+        !self.fixes.is_empty()
     }
 
     /// Whether further fixes are not worth their time.
     pub(super) fn has_enough(&self, experimenter: &Experimenter<'_>) -> bool {
         self.fixes.len() >= FIXES_WANTED
-            || !self.fixes.is_empty() && experimenter.has_spent_percent(ALTERNATIVES_SHARE)
+            || self.has_fix() && experimenter.has_spent_percent(ALTERNATIVES_SHARE)
     }
 
     /// Tests each candidate fix that removes the failure. Skips a candidate if a smaller change to
@@ -140,6 +174,7 @@ impl Confirmer {
             if !experimenter.helps(candidate) || series.is_some() && self.fixes.contains(&series) {
                 continue;
             }
+            experimenter.allow_percent(SEARCH_SHARE);
             let has_enough = self.has_enough(experimenter);
             let confirmation = object_in_this_seed(experimenter, candidate)
                 .or_else(|| if has_enough { None } else { self.confirm(experimenter, candidate) })
@@ -153,7 +188,6 @@ impl Confirmer {
                 });
             self.fixes.extend((confirmation.status == FixStatus::Fixes).then_some(series));
             candidate.confirmation = Some(confirmation);
-            experimenter.allow_percent(100);
         }
     }
 
@@ -163,48 +197,95 @@ impl Confirmer {
         experimenter: &mut Experimenter<'_>,
         candidate: &Experiment,
     ) -> Option<FixValidation> {
-        if self.unchanged.seeds == 0 {
-            self.unchanged = sweep_baseline(experimenter)?;
+        self.measure_baseline(experimenter)?;
+        let failing = experimenter.failing;
+        let change = &candidate.change;
+        let plan = failing.plan_with(&change.sets)?;
+        let totals = match sweep_changed(experimenter, &plan, &self.unchanged)? {
+            ControlFlow::Continue(totals) => totals,
+            ControlFlow::Break(objection) => return Some(objection),
+        };
+        if !self.has_fix() {
+            experimenter.allow_percent(100);
         }
-        let plan = experimenter.failing.plan_with(&candidate.change.sets)?;
-        let mut confirmation = sweep_changed(experimenter, &plan, &self.unchanged)?;
-        if confirmation.status == FixStatus::Fixes && self.fixes.is_empty() {
-            experimenter.allow_percent(FIRST_FIX_SHARE);
-        }
-        let changed = (&candidate.change, &plan);
+
+        let exemptions = self.exemptions(experimenter, change)?;
+        let required = Requirements::of(&plan);
+        let mut fix =
+            compare(&totals, &self.unchanged, &required, &failing.target.property, exemptions);
         let mut remarks = Vec::new();
-        if confirmation.status <= FixStatus::Unconfirmed && experimenter.failing.is_system() {
-            match self.compare_behaviour(experimenter, changed) {
-                Ok(found) => remarks = found,
+        if let Some(Caveat::RaisesLimit(remark) | Caveat::Changes(remark)) = &change.caveat {
+            remarks.push(remark.clone());
+        }
+        if fix.status <= FixStatus::Unconfirmed && failing.is_system() {
+            match self.compare_behaviour(experimenter, (change, &plan))? {
+                Ok(found) => remarks.extend(found),
                 Err(reason) => {
-                    return Some(FixValidation::new(
-                        FixStatus::Rejected,
-                        reason,
-                        confirmation.evidence,
-                    ));
+                    return Some(FixValidation::new(FixStatus::Rejected, reason, fix.evidence));
                 }
             }
         }
-        // A schedule has neither faults nor free timing to vary.
+
+        if fix.status == FixStatus::Fixes {
+            self.try_to_refute(experimenter, (change, &plan), &mut fix);
+        }
+        if fix.status <= FixStatus::Limit {
+            remarks.iter().for_each(|remark| fix.add_remark(remark));
+        }
+        Some(fix)
+    }
+
+    fn exemptions(
+        &mut self,
+        experimenter: &mut Experimenter<'_>,
+        change: &Change,
+    ) -> Option<Exemptions> {
+        let failing = experimenter.failing;
+        if !failing.is_system() {
+            return Some(Exemptions::default());
+        }
+        self.observe_unchanged(experimenter)?;
+        Some(Exemptions {
+            is_about_symptoms: events::cited_names(&failing)
+                .any(|name| self.is_symptom(&failing, name)),
+            is_compared_per_handler: change.is_repair && self.serial.as_ref()?.is_complete,
+        })
+    }
+
+    /// Tests a change that has passed its sweep with other faults, timing and workloads.
+    fn try_to_refute(
+        &mut self,
+        experimenter: &mut Experimenter<'_>,
+        changed @ (_, plan): (&Change, &Plan),
+        fix: &mut FixValidation,
+    ) {
+        // A schedule has neither faults, free timing nor a load to vary.
         let is_scheduled = plan.setup.schedule().is_some();
-        if confirmation.status == FixStatus::Fixes && is_scheduled {
-            side_effects::try_other_holds(experimenter, changed, &mut confirmation);
+        if is_scheduled {
+            side_effects::try_other_holds(experimenter, changed, fix);
+        } else {
+            self.try_other_faults(experimenter, changed, fix);
+            if fix.status == FixStatus::Fixes {
+                self.try_stalls(experimenter, changed, fix);
+            }
+            if fix.status == FixStatus::Fixes {
+                self.try_harder_workloads(experimenter, changed, fix);
+            }
         }
-        if confirmation.status == FixStatus::Fixes && !is_scheduled {
-            self.try_other_faults(experimenter, changed, &mut confirmation);
-        }
-        if confirmation.status == FixStatus::Fixes && !is_scheduled {
-            self.try_stalls(experimenter, changed, &mut confirmation);
-        }
-        if let Some(Caveat::RaisesLimit(remark) | Caveat::Changes(remark)) =
-            &candidate.change.caveat
+
+        if matches!(fix.status, FixStatus::Fixes | FixStatus::Unconfirmed)
+            && experimenter.remaining() == 0
         {
-            remarks.insert(0, remark.clone());
+            fix.status = FixStatus::Unconfirmed;
+            fix.needs_budget = true;
+            "the swept seeds pass, but its other tests were not finished"
+                .clone_into(&mut fix.reason);
         }
-        if confirmation.status == FixStatus::Fixes {
-            remarks.iter().for_each(|remark| confirmation.add_remark(remark));
+        // Chaos only ranks the fixes, so it may end with the budget.
+        if fix.status == FixStatus::Fixes && !is_scheduled {
+            experimenter.allow_percent(SEARCH_SHARE);
+            self.try_chaos(experimenter, changed, fix);
         }
-        Some(confirmation)
     }
 }
 
@@ -241,17 +322,17 @@ fn sweep_baseline(experimenter: &mut Experimenter<'_>) -> Option<Totals> {
     if !failing.can_sweep {
         return None;
     }
-    let remaining = experimenter.remaining();
+    let unspent = experimenter.unspent();
     let mut totals = Totals::default();
     let mut cost_per_seed = experimenter.original.cost;
     for size in SWEEP_SIZES {
-        let Some(size) = next_size(size, &totals, remaining, cost_per_seed) else { break };
+        let Some(size) = next_size(size, &totals, unspent, cost_per_seed) else { break };
         let seeds = totals.seeds + 1..=size;
-        let is_complete = experimenter.sweep(failing.plan, seeds, u64::MAX, &mut |_, observed| {
+        experimenter.sweep(failing.plan, seeds, u64::MAX, &mut |_, observed| {
             totals.add(&observed, &failing.target.property);
             ControlFlow::Continue(())
         });
-        if !is_complete {
+        if totals.seeds < size {
             return None;
         }
         cost_per_seed = totals.cost / totals.seeds;
@@ -275,32 +356,26 @@ fn next_size(size: u64, totals: &Totals, budget: u64, cost_per_seed: u64) -> Opt
     (!has_enough && size <= affordable && totals.seeds < size).then_some(size)
 }
 
-/// Sweeps a changed scenario over the baseline's seeds. Returns `None` if the budget or an interrupt
-/// prevents that.
+/// Sweeps a changed scenario over the baseline's seeds, and breaks at the first objection. Returns
+/// `None` if the budget or an interrupt ends the sweep.
 fn sweep_changed(
     experimenter: &mut Experimenter<'_>,
     plan: &Plan,
     baseline: &Totals,
-) -> Option<FixValidation> {
-    let failing = experimenter.failing;
-    let property = &failing.target.property;
-    let cost_max = experimenter.remaining();
-    if cost_max == 0 {
-        return None;
-    }
+) -> Option<ControlFlow<FixValidation, Totals>> {
+    let property = &experimenter.failing.target.property;
     let mut totals = Totals::default();
     let mut objection = None;
     let events_max = event_limit(baseline.events_max);
-    let is_complete =
-        experimenter.sweep(plan, 1..=baseline.seeds, events_max, &mut |seed, seen| {
-            totals.add(&seen, property);
-            objection = object_in_other_seed(seed, &seen, property, baseline);
-            let must_stop = objection.is_some() || cost_max < totals.cost;
-            if must_stop { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        });
-    let is_swept = is_complete && totals.seeds == baseline.seeds;
-    objection
-        .or_else(|| is_swept.then(|| compare(&totals, baseline, &Requirements::of(plan), property)))
+    experimenter.sweep(plan, 1..=baseline.seeds, events_max, &mut |seed, seen| {
+        totals.add(&seen, property);
+        objection = object_in_other_seed(seed, &seen, property, baseline);
+        if objection.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    match objection {
+        Some(objection) => Some(ControlFlow::Break(objection)),
+        None => (totals.seeds == baseline.seeds).then_some(ControlFlow::Continue(totals)),
+    }
 }
 
 fn object_in_other_seed(

@@ -5,10 +5,11 @@
 //! ```
 //!
 //! The budget is charged while results are folded in order, and results beyond it are discarded, so
-//! thread timing cannot change which experiments count.
+//! thread timing cannot change which experiments count. No run starts once the budget is spent.
 
 use super::{
-    Change, CounterfactualOutcome, Experiment, Override, fault_path, variations::Variation,
+    Change, CounterfactualOutcome, Experiment, Override, SEARCH_SHARE, fault_path,
+    variations::Variation,
 };
 use crate::{
     base::digest::hash_text,
@@ -28,7 +29,7 @@ use crate::{
         fingerprint::PANIC,
         prelude::*,
         shrink::CapturedRun,
-        sweep::{JobExecutor, JobFn, SequentialExecutor, WorkerStopReason},
+        sweep::{JobExecutor, JobFn, SequentialExecutor},
     },
 };
 use std::ops::{ControlFlow, RangeInclusive};
@@ -151,6 +152,15 @@ impl FailingRun<'_> {
         self.plan.catalog.is_system()
     }
 
+    fn event_cost(&self) -> u64 {
+        if self.is_system() { SYSTEM_EVENT_COST } else { 1 }
+    }
+
+    /// Returns the charge for a run with this many events.
+    fn cost_of(&self, events: u64) -> u64 {
+        (events * self.event_cost()).max(EVENTS_PER_RUN)
+    }
+
     /// Returns the scenario as written, before names are resolved.
     pub(super) fn scenario(&self) -> Option<Scenario> {
         Scenario::parse(&self.plan.text)
@@ -170,7 +180,6 @@ impl FailingRun<'_> {
         let unfired =
             unfired.filter(|(_, (rule, counts))| !rule.when.is_random() && counts.fired == 0);
         let unexercised = results.iter().filter(|one| one.verdict == Verdict::NotExercised);
-        let event_cost = if self.is_system() { SYSTEM_EVENT_COST } else { 1 };
         Observation {
             failures: results
                 .iter()
@@ -181,7 +190,7 @@ impl FailingRun<'_> {
                 .cloned(),
             completed: counters.operations.ok,
             events: counters.events,
-            cost: (counters.events * event_cost).max(EVENTS_PER_RUN),
+            cost: self.cost_of(counters.events),
             occasions: result.map_or(0, |one| one.exercised),
             unexercised: unexercised.map(|one| one.property).collect(),
             has_unknown: results.iter().any(|one| matches!(one.verdict, Verdict::Unknown(_))),
@@ -276,12 +285,14 @@ impl<'a> Experimenter<'a> {
 
     /// Makes this share of the total budget available, including the part already spent.
     pub(super) fn allow_percent(&mut self, percent: u64) {
+        assert!(percent <= 100, "the budget is a maximum");
         self.allowed = self.budget * percent / 100;
     }
 
-    /// Makes half of the unspent budget available.
+    /// Makes half of what is left for the search for fixes available.
     pub(super) fn allow_half_of_the_rest(&mut self) {
-        self.allowed = self.spent + self.budget.saturating_sub(self.spent) / 2;
+        self.allowed =
+            self.spent + self.percent_of_budget(SEARCH_SHARE).saturating_sub(self.spent) / 2;
     }
 
     /// Returns a share of the total budget, in events.
@@ -303,9 +314,35 @@ impl<'a> Experimenter<'a> {
         if has_stopped() { 0 } else { self.allowed.saturating_sub(self.spent) }
     }
 
-    fn charge(&mut self, observation: &Observation) {
-        self.spent += observation.cost;
+    /// Returns the length of a run that would use up the available budget.
+    pub(super) fn remaining_events(&self) -> u64 {
+        self.remaining().div_ceil(self.failing.event_cost())
+    }
+
+    /// Returns the rest of the total budget, including the part that is not available yet.
+    pub(super) fn unspent(&self) -> u64 {
+        self.budget.saturating_sub(self.spent)
+    }
+
+    pub(super) fn runs_spent(&self) -> u64 {
+        self.spent.div_ceil(EVENTS_PER_RUN)
+    }
+
+    /// Charges for one run. Breaks if no other may follow.
+    pub(super) fn charge(&mut self, cost: u64) -> ControlFlow<()> {
+        assert!(self.spent < self.budget, "a run started after the budget was spent");
+        self.spent += cost;
         (self.on_progress)((self.spent * 100 / self.budget.max(1)).min(100));
+        if self.remaining() == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    /// Records the failing seed of a changed scenario in full, if the budget allows.
+    pub(super) fn capture(&mut self, plan: &Plan) -> Option<Run> {
+        let FailingRun { captured, catch, .. } = self.failing;
+        let run =
+            (self.remaining() > 0).then(|| CapturedRun::of(plan, captured.run.seed, catch).run)?;
+        _ = self.charge(self.failing.cost_of(run.counters.events));
+        Some(run)
     }
 
     /// Runs a changed scenario with its signals. Returns `None` if it is invalid or does not finish.
@@ -314,13 +351,16 @@ impl<'a> Experimenter<'a> {
     }
 
     pub(super) fn record_plan(&mut self, plan: &Plan, seed: Seed, events_max: u64) -> Option<Run> {
+        if self.remaining() == 0 {
+            return None;
+        }
         let mut run = None;
         (self.failing.catch)(&mut || {
             run = Some(limited_runner(plan, events_max).run_with_signals(seed));
         })
         .ok()?;
         let run = run?;
-        self.spent += (run.counters.events * SYSTEM_EVENT_COST).max(EVENTS_PER_RUN);
+        _ = self.charge(self.failing.cost_of(run.counters.events));
         (run.end.outcome != StopReason::LimitReached && !has_stopped()).then_some(run)
     }
 
@@ -341,7 +381,7 @@ impl<'a> Experimenter<'a> {
         workers.run(jobs, &make_worker, &mut |job, mut observed| {
             self.untried -= 1;
             if let Some(observation) = observed.pop() {
-                self.charge(&observation);
+                _ = self.charge(observation.cost);
                 if !observation.is_cut_off {
                     experiments.push(self.evaluate(&changes[job as usize], observation));
                 }
@@ -357,7 +397,7 @@ impl<'a> Experimenter<'a> {
             found if found.contains(self.failing.target) => CounterfactualOutcome::StillViolated,
             found => CounterfactualOutcome::Otherwise(found.to_vec()),
         };
-        Experiment { change: change.clone(), outcome, observation, confirmation: None }
+        Experiment { change: change.clone(), outcome, observation, confirmation: None, rates: None }
     }
 
     /// Whether the experiment's run reaches its end without violating the target's property.
@@ -373,7 +413,7 @@ impl<'a> Experimenter<'a> {
     }
 
     /// Runs a change with each variation, and passes the results to `visit`, in order, until that
-    /// breaks. Variations that are invalid for the scenario are omitted.
+    /// breaks or the budget is spent. Invalid variations are omitted.
     pub(super) fn vary(
         &mut self,
         change: &[Override],
@@ -393,23 +433,27 @@ impl<'a> Experimenter<'a> {
             })
         };
         let workers = self.workers;
-        workers.run(variations.len() as u64, &make_worker, &mut |job, observed| {
+        let jobs = if self.remaining() == 0 { 0 } else { variations.len() as u64 };
+        workers.run(jobs, &make_worker, &mut |job, observed| {
             observed.into_iter().try_for_each(|observation| {
-                self.charge(&observation);
-                visit(&variations[job as usize], observation)
+                let budget = self.charge(observation.cost);
+                visit(&variations[job as usize], observation)?;
+                budget
             })
         });
     }
 
-    /// Passes the result of each seed to `visit`, in order, until that breaks. Returns false if the
-    /// sweep was interrupted.
+    /// Passes the result of each seed to `visit`, in order, until that breaks or the budget is spent.
     pub(super) fn sweep(
         &mut self,
         plan: &Plan,
         seeds: RangeInclusive<u64>,
         events_max: u64,
         visit: &mut dyn FnMut(Seed, Observation) -> ControlFlow<()>,
-    ) -> bool {
+    ) {
+        if self.remaining() == 0 {
+            return;
+        }
         let failing = self.failing;
         let first = *seeds.start();
         let last = *seeds.end();
@@ -431,12 +475,12 @@ impl<'a> Experimenter<'a> {
         };
         let workers = self.workers;
         let jobs = (last + 1 - first).div_ceil(SEEDS_PER_JOB);
-        let stop_reason = workers.run(jobs, &make_worker, &mut |job, observed| {
+        workers.run(jobs, &make_worker, &mut |job, observed| {
             seeds_of(job).zip(observed).try_for_each(|(seed, observation)| {
-                self.charge(&observation);
-                visit(seed, observation)
+                let budget = self.charge(observation.cost);
+                visit(seed, observation)?;
+                budget
             })
         });
-        stop_reason == WorkerStopReason::Done && !has_stopped()
     }
 }

@@ -33,7 +33,7 @@ use crate::{
 type Recipe = fn(Action<'_>) -> Option<Change>;
 
 /// The repairs of single actions, each with the description of applying it everywhere.
-const RECIPES: [(Recipe, &str); 15] = [
+const RECIPES: [(Recipe, &str); 16] = [
     (outbox, "an outbox in place of every direct publish"),
     (fencing_token, "a fencing token in every transaction under a lease"),
     (version_check, "a version check before every copy of a version"),
@@ -45,6 +45,7 @@ const RECIPES: [(Recipe, &str); 15] = [
     (conditional_update::across_transactions, "every check repeated in its later update"),
     (sql::for_update, "FOR UPDATE in every query that precedes a write"),
     (conditional_update::within_transaction, "every check repeated in its transaction's update"),
+    (sql::handled_conflict, "ON CONFLICT DO NOTHING in every insert after a check"),
     (sql::ordered_locks, "rows locked in key order in every transaction"),
     (row_lock, "a row lock on every read that precedes a write"),
     (after_commit, "every effect after its transaction"),
@@ -123,7 +124,8 @@ pub(super) fn split_accesses(failing: &FailingRun<'_>) -> Vec<SplitAccess> {
 }
 
 fn repair(description: String, sets: Vec<Override>) -> Change {
-    Change::of(CounterfactualKind::Setting, format!("with {description}"), sets)
+    let change = Change::of(CounterfactualKind::Setting, format!("with {description}"), sets);
+    Change { is_repair: true, ..change }
 }
 
 /// Adds the combination of all changes, if there are several.
@@ -286,9 +288,8 @@ fn retried_transaction(action: Action<'_>) -> Option<Change> {
     if !action.is_transaction() || action.is_in_try() {
         return None;
     }
-    // The last abort keeps its reason, and any other reason counts as a refusal.
-    let again = r#"If(when: "$reason IN ('conflict', 'timeout', 'unavailable')", then: [Fail("$reason")]), Refuse("$reason")"#;
-    let retried = format!("Try(attempts: 3, do: [{}], on_failure: [{again}])", action.source());
+    // The last abort keeps its reason and its SQLSTATE, so a rule about either still sees it.
+    let retried = format!("Try(attempts: 3, do: [{}], rethrow: true)", action.source());
     let description =
         format!("up to three attempts of the transaction in {}", action.handler().name);
     Some(repair(description, vec![action.replace(retried)]))

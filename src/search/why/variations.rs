@@ -30,12 +30,18 @@ const AIMED_EVERY: u64 = 3;
 /// The first seed of the variations. It lies beyond those of all but the largest baselines.
 const FIRST_SEED: u64 = 10_001;
 
-/// One run with varied faults.
+/// One run with varied faults, or with other overrides beside a change.
 pub(super) struct Variation {
     pub(super) sets: Vec<Override>,
     pub(super) seed: Seed,
     /// Whether a scheduled fault happens at an unrelated moment.
     pub(super) is_moved: bool,
+}
+
+impl Variation {
+    pub(super) fn new(seed: Seed, sets: &[Override]) -> Self {
+        Self { sets: sets.to_vec(), seed, is_moved: false }
+    }
 }
 
 /// Returns `count` variations for a changed scenario, whose nodes `changed` lists. `moments` are the

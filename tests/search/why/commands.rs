@@ -50,7 +50,7 @@ pub(crate) fn scratch(name: &str) -> PathBuf {
 
 /// One experiment in the output.
 #[derive(Debug)]
-struct Line {
+pub(super) struct Line {
     change: String,
     claim: String,
     command: String,
@@ -58,7 +58,7 @@ struct Line {
 
 /// Runs `splitbrain why`, then runs each reproduction command that it prints to verify the claimed
 /// result. Returns stdout and the parsed claims.
-fn checked_why(arguments: &str) -> (String, Vec<Line>) {
+pub(super) fn checked_why(arguments: &str) -> (String, Vec<Line>) {
     let output = shell(&format!("splitbrain why {arguments} --verbose"));
     let seed_passes = String::from_utf8_lossy(&output.stderr).contains("violates nothing");
     assert!(output.status.success() || seed_passes, "{arguments}: {output:?}");
@@ -87,6 +87,10 @@ fn claim_holds(Line { claim, command, .. }: &Line, property: &str) -> bool {
     let (verdict, reason) = claim.split_once("; ").unwrap_or((claim, ""));
     if result["type"] == "sweep" {
         let (counts, seeds) = (&result["counts"], &result["counts"]["seeds"]);
+        if verdict == "not a fix" {
+            let failing = &counts["properties"][property]["violated"];
+            return reason == format!("only {failing} of {seeds} seeds still fail");
+        }
         let is_fix = verdict.starts_with(&format!("fixed in all {seeds} seeds"))
             && counts["properties"][property]["exercised"] != 0;
         return counts["properties"][property]["violated"] == 0
@@ -104,9 +108,10 @@ fn claim_holds(Line { claim, command, .. }: &Line, property: &str) -> bool {
             violated.is_empty() && verdict_on(property) == "not_exercised"
         }
         "the verdict is unknown" => violated.is_empty() && verdict_on(property) == "unknown",
-        "still violated" | "still violated, in another way" | "makes the failure rarer" => {
-            violated.contains(&property)
-        }
+        "still violated"
+        | "still violated, in another way"
+        | "makes the failure rarer"
+        | "a limit" => violated.contains(&property),
         "not a fix" => {
             violated.contains(&property)
                 && reason == format!("seed {} still fails", result["seed"].as_str().unwrap())

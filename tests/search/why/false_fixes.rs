@@ -26,7 +26,7 @@ fn why(schema: &str, components: &str, handlers: &str, rest: &str) -> Value {
 /// Finds the first candidate fix in the output of `why` whose description contains `change`.
 /// Asserts that it has this `status`, and that its explanation contains `reason`.
 #[track_caller]
-fn assert_verdict(result: &Value, change: &str, status: &str, reason: &str) {
+pub(super) fn assert_verdict(result: &Value, change: &str, status: &str, reason: &str) {
     let mut validated = result["causes"]
         .as_array()
         .unwrap()
@@ -41,7 +41,7 @@ fn assert_verdict(result: &Value, change: &str, status: &str, reason: &str) {
     );
 }
 
-fn recommended_repair(result: &Value) -> &str {
+pub(super) fn recommended_repair(result: &Value) -> &str {
     result["repair"]["change"].as_str().unwrap_or_default()
 }
 

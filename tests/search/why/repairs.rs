@@ -8,7 +8,10 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
-use super::commands::{json, scratch, shell, stdout};
+use super::{
+    commands::{json, scratch, shell, stdout},
+    standards::fixes_failing_under_load,
+};
 use crate::amount::amount;
 use serde_json::Value;
 use splitbrain::{
@@ -53,7 +56,10 @@ fn shipped_text(name: &str) -> String {
 }
 
 /// Returns the candidate fixes in the JSON output of `why` that have this status.
-fn with_status<'a>(result: &'a Value, status: &'a str) -> impl Iterator<Item = &'a Value> {
+pub(super) fn with_status<'a>(
+    result: &'a Value,
+    status: &'a str,
+) -> impl Iterator<Item = &'a Value> {
     result["causes"]
         .as_array()
         .unwrap()
@@ -160,7 +166,8 @@ fn why_repairs_at_least_75_percent_of_failing_shipped_systems_with_no_false_fix(
         let result = why_of_copy(&failing, "");
         missed.extend(result["repair"].is_null().then_some(name));
         let repaired = shipped_text(&format!("system/{name}_repaired"));
-        let own = false_fixes(&failing, &repaired, &result);
+        let mut own = false_fixes(&failing, &repaired, &result);
+        own.extend(fixes_failing_under_load(&failing, &result));
         refuted.extend(own.into_iter().map(|fix| format!("{name}: {fix}")));
     }
     assert!(names.len() >= 30 && 4 * missed.len() <= names.len(), "no repair for {missed:?}");
@@ -309,6 +316,8 @@ fn why_does_not_confirm_a_fix_that_only_removes_the_event_being_checked() {
 fn stricter_isolation_is_not_reported_as_a_fix_if_the_read_and_write_are_separate_transactions() {
     let aliased =
         shipped_text("system/reconciliation_race").replace("FROM orders W", "FROM orders o W");
+    // With only one tick, which aborts, the level would be rejected before it is doubted.
+    let aliased = aliased.replace("3500ms", "5500ms");
     let (read, write) = (
         r#"Sql("SELECT balance FROM cards WHERE id = 1"), If(when: "$balance < 10", then: [Refuse("empty")])"#,
         r#"Sql("UPDATE cards SET balance = balance - 10 WHERE id = 1")"#,

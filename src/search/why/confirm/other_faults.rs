@@ -14,22 +14,19 @@ use super::{
         Change, CounterfactualKind, Evidence, Experiment, Experimenter, FailingRun, Observation,
         Override, Seeds,
         experimenter::event_limit,
+        rates::FAILURES_MIN,
         repairs::split_accesses,
         variations::{Variation, variations},
     },
     Confirmer, FixStatus, FixValidation,
-    totals::FAILURES_MIN,
+    events::{events_of, occurs},
 };
 use crate::{
-    checkers::{
-        FindingKind,
-        rules::{EventTypes, Events as _, Recorder},
-    },
     engine::faults::script::ScriptFallback,
     scenario::{chaos, model::Scenario},
-    search::{prelude::*, shrink::CapturedRun},
+    search::prelude::*,
 };
-use std::{ops::ControlFlow, sync::Arc};
+use std::ops::ControlFlow;
 
 /// The number of runs with other faults that a fix must pass, and the most that are tried.
 const RUNS_MIN: u64 = 10;
@@ -50,6 +47,8 @@ const EVENTS_GROWTH_MAX: u64 = 4;
 struct Trial<'a> {
     property: &'a str,
     cost_left: u64,
+    /// The part of `cost_left` that it leaves to later tests, once enough runs have passed.
+    reserve: u64,
     passed: u64,
     failure: Option<Evidence>,
 }
@@ -60,7 +59,8 @@ impl<'a> Trial<'a> {
         let wanted = wanted.max(2 * RUNS_MIN * experimenter.original.cost);
         let cost_left = wanted.min(experimenter.remaining());
         let property = &experimenter.failing.target.property;
-        Self { property, cost_left, passed: 0, failure: None }
+        let reserve = cost_left.saturating_sub(experimenter.remaining() / 3);
+        Self { property, cost_left, reserve, passed: 0, failure: None }
     }
 
     fn add(&mut self, observed: &Observation, evidence: Evidence) -> ControlFlow<()> {
@@ -70,7 +70,8 @@ impl<'a> Trial<'a> {
             true => self.failure = Some(evidence),
             false => self.passed += 1,
         }
-        let is_over = self.failure.is_some() || self.cost_left == 0;
+        let has_enough = self.passed >= RUNS_MIN && self.cost_left <= self.reserve;
+        let is_over = self.failure.is_some() || has_enough || self.cost_left == 0;
         if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 }
@@ -87,10 +88,8 @@ impl Confirmer {
             (fix.status, fix.reason) = (FixStatus::Unconfirmed, doubt);
             return;
         }
-        let FailingRun { captured, catch, .. } = experimenter.failing;
-        let changed = CapturedRun::of(plan, captured.run.seed, catch).run;
-        let property = &experimenter.failing.target.property;
-        if let Some(name) = vanished_event(&captured.run, &changed, property) {
+        let Some(changed) = experimenter.capture(plan) else { return };
+        if let Some(name) = self.vanished_work(&experimenter.failing, &changed) {
             let doubt =
                 format!("{name} no longer occurs, so the check may have nothing to compare");
             (fix.status, fix.reason) = (FixStatus::Unconfirmed, doubt);
@@ -127,10 +126,6 @@ impl Confirmer {
             "too few runs with varied faults were checked".clone_into(&mut fix.reason);
         } else if let Some(doubt) = self.doubt(experimenter, change) {
             (fix.status, fix.reason) = (FixStatus::Unconfirmed, doubt);
-        } else if plan.setup.script.chaos.is_none()
-            && plan.setup.script.otherwise != ScriptFallback::Calm
-        {
-            self.try_chaos(experimenter, change, fix);
         }
     }
 
@@ -164,12 +159,16 @@ impl Confirmer {
         (!*fails).then(|| doubt.to_owned())
     }
 
-    fn try_chaos(
+    pub(super) fn try_chaos(
         &self,
         experimenter: &mut Experimenter<'_>,
-        change: &Change,
+        (change, plan): (&Change, &Plan),
         fix: &mut FixValidation,
     ) {
+        if plan.setup.script.chaos.is_some() || plan.setup.script.otherwise == ScriptFallback::Calm
+        {
+            return;
+        }
         let flag: [Override; 1] = [(chaos::FLAG.to_owned(), String::new())];
         let Some(plan) = experimenter.failing.plan_with(&[&change.sets[..], &flag].concat()) else {
             return;
@@ -181,26 +180,6 @@ impl Confirmer {
         });
         (fix.chaos_runs, fix.chaos_failure) = (trial.passed, trial.failure);
     }
-}
-
-/// Returns a cited event that never occurs after a change, if the violation is about the final state.
-fn vanished_event<'r>(original: &'r Run, changed: &Run, property: &str) -> Option<&'r str> {
-    let finding = original.finding(property);
-    if finding.kind != FindingKind::Unfinished {
-        return None;
-    }
-    let before = events_of(original);
-    let after = events_of(changed);
-    let mut names = finding.cited.iter().map(|cited| cited.name.as_str());
-    names.find(|name| occurs(&before, name) && !occurs(&after, name))
-}
-
-fn events_of(run: &Run) -> Recorder {
-    Recorder::of(Arc::new(EventTypes::of(&run.catalog)), &run.signals)
-}
-
-fn occurs(events: &Recorder, name: &str) -> bool {
-    events.indices().any(|it| events.name(it) == name)
 }
 
 /// Doubts an isolation level that aborts a handler whose read and write are separate transactions.

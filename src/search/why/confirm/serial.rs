@@ -10,7 +10,10 @@
 //! A repair must change the result of a request that violates the rule even so, and therefore such
 //! requests are left out.
 
-use super::super::{Experimenter, Override};
+use super::{
+    super::{Experimenter, Override},
+    events::{cited_names, events_of, occurs},
+};
 use crate::{
     base::symbol::Symbol,
     blueprint::{
@@ -57,6 +60,8 @@ pub(super) struct SerialRuns {
 struct SerialRun {
     variant: Variant,
     outcome: Outcome,
+    /// The events that the failure cites and this run lacks. Empty if a request was left out.
+    absent: Vec<String>,
 }
 
 #[derive(Clone)]
@@ -87,6 +92,17 @@ impl SerialRuns {
         self.runs.iter().flat_map(|run| &run.outcome.executions).any(|it| it.handler == handler)
     }
 
+    pub(super) fn has_succeeded(&self, handler: &str) -> bool {
+        let executions = self.runs.iter().flat_map(|run| &run.outcome.executions);
+        let mut own = executions.filter(|it| it.handler == handler);
+        own.any(|it| it.answer().is_some_and(|answer| answer.kind == EventKind::Succeeded))
+    }
+
+    /// Whether an event that the failure cites is known not to occur with one request at a time.
+    pub(super) fn lacks(&self, event: &str) -> bool {
+        self.is_complete && self.runs.iter().all(|run| run.absent.iter().any(|name| name == event))
+    }
+
     pub(super) fn has_answer(&self, handler: &str, answer: &Answer) -> bool {
         let mut answers = self.runs.iter().flat_map(|run| last_answers(&run.outcome));
         answers.any(|((_, own), given)| (own, given) == (handler, answer))
@@ -107,7 +123,7 @@ impl SerialRuns {
     ) -> Result<Option<String>, ()> {
         self.runs.first().ok_or(())?;
         let unchanged = experimenter.failing.plan;
-        for SerialRun { variant, outcome: before } in &self.runs {
+        for SerialRun { variant, outcome: before, .. } in &self.runs {
             let after = variant.outcome(experimenter, sets, plan, false).ok_or(())?;
             if let Some(difference) = other_answer(before, &after) {
                 return Ok(Some(difference));
@@ -179,13 +195,20 @@ fn other_answer(before: &Outcome, after: &Outcome) -> Option<String> {
 
 fn original(experimenter: &mut Experimenter<'_>, mut variant: Variant) -> Option<SerialRun> {
     let failing = experimenter.failing;
-    for _ in 0..=DROPPED_MAX {
+    for dropped in 0..=DROPPED_MAX {
         let run = variant.run(experimenter, &[], failing.plan, false)?;
         let outcome = Outcome::of(&run.signals, &run.catalog);
         let result =
             run.judgements.iter().find(|result| result.property == failing.target.property);
         let Some(Verdict::Violated(witness)) = result.map(|result| &result.verdict) else {
-            return Some(SerialRun { variant, outcome });
+            let events = events_of(&run);
+            let absent =
+                cited_names(&failing).filter(|name| dropped == 0 && !occurs(&events, name));
+            return Some(SerialRun {
+                variant,
+                outcome,
+                absent: absent.map(str::to_owned).collect(),
+            });
         };
         let at = witness.citations.last()?.at;
         let culprit =

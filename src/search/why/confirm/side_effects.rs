@@ -3,6 +3,7 @@
 //! ```text
 //!   one request at a time ──other outcomes, effects or rows──▶ rejected
 //!   a rule about failures ──another kind of failure grows────▶ rejected
+//!   a few seeds ──a handler no longer succeeds───────────────▶ rejected
 //!   each step 50 ms slower in turn ──a run fails─────────────▶ makes the failure rarer
 //!   a schedule, with other holds ────a run fails─────────────▶ the same
 //! ```
@@ -12,7 +13,9 @@
 use super::{
     super::{Change, CommandResult, Evidence, Experimenter, Override, Seeds},
     Confirmer, FixStatus, FixValidation,
+    events::{cited_names, is_failure},
     serial::{SerialRuns, last_answers},
+    successes::Successes,
 };
 use crate::{
     base::table::Table,
@@ -32,10 +35,19 @@ const DEADLINE_MIN: Duration = Duration::from_secs(1);
 const STALL_SHARE: u64 = 5;
 const STALL_SEEDS: (u64, u64) = (2, 12);
 
+/// A step, and the override that sometimes delays it.
+type Stall = (&'static str, [Override; 1]);
 /// A handler, and an answer of it that is no success.
 type Failure = (&'static str, Answer);
 /// The number of requests by their handler's last answer.
-pub(super) type Failures = Table<Failure, u64>;
+type Failures = Table<Failure, u64>;
+
+/// How the handlers end in a few seeds.
+#[derive(Default)]
+pub(super) struct Answers {
+    failures: Failures,
+    successes: Successes,
+}
 
 impl FixValidation {
     pub(super) fn add_remark(&mut self, remark: &str) {
@@ -45,14 +57,35 @@ impl FixValidation {
 }
 
 impl Confirmer {
-    /// Rejects a change that alters what the system does. Returns the remarks on any other.
+    /// Records what the unchanged system does, unless that is known or the budget does not suffice.
+    pub(super) fn observe_unchanged(&mut self, experimenter: &mut Experimenter<'_>) -> Option<()> {
+        if self.serial.is_none() {
+            let serial = SerialRuns::of(experimenter);
+            self.answers = answers(experimenter, &[], self.events_max());
+            self.serial = (experimenter.remaining() > 0).then_some(serial);
+        }
+        self.serial.is_some().then_some(())
+    }
+
+    /// Rejects a change that alters what the system does, and returns the remarks on any other.
+    /// Returns `None` if the budget ends first, since missing runs would look like a difference.
     pub(super) fn compare_behaviour(
         &mut self,
+        experimenter: &mut Experimenter<'_>,
+        changed: (&Change, &Plan),
+    ) -> Option<Result<Vec<String>, String>> {
+        self.observe_unchanged(experimenter)?;
+        let result = self.find_side_effects(experimenter, changed);
+        (experimenter.remaining() > 0).then_some(result)
+    }
+
+    fn find_side_effects(
+        &self,
         experimenter: &mut Experimenter<'_>,
         (change, plan): (&Change, &Plan),
     ) -> Result<Vec<String>, String> {
         let events_max = self.events_max();
-        let serial = self.serial.get_or_insert_with(|| SerialRuns::of(experimenter));
+        let serial = self.serial.as_ref().expect("the unchanged system was observed");
         let mut remarks = Vec::new();
         match serial.difference(experimenter, &change.sets, plan) {
             Ok(Some(difference)) => {
@@ -81,8 +114,16 @@ impl Confirmer {
         if let Some(clause) = conflated_request(serial, experimenter.failing.plan, plan) {
             return Err(format!("with one request at a time, {clause}"));
         }
-        let before = self.failures.get_or_insert_with(|| failures(experimenter, &[], events_max));
-        let after = failures(experimenter, &change.sets, events_max);
+
+        let before = &self.answers.failures;
+        let Answers { failures: after, successes } =
+            answers(experimenter, &change.sets, events_max);
+        if let Some(loss) = self.answers.successes.lost_in(&successes, serial)
+            && loses_handler_without_faults(experimenter, serial, change, events_max)
+        {
+            return Err(loss);
+        }
+
         let removed: u64 =
             before.iter().map(|(outcome, old)| old.saturating_sub(count(&after, outcome))).sum();
         // Other timing alone changes the counts a little.
@@ -95,7 +136,8 @@ impl Confirmer {
             let old = count(before, outcome);
             let (handler, answer) = outcome;
             let growth = format!("{handler} now {answer} for {new} requests instead of {old}");
-            if cites_failure(experimenter) {
+            let failing = experimenter.failing;
+            if cited_names(&failing).any(|name| is_failure(&failing, name)) {
                 return Err(growth);
             }
             if fails_alone(experimenter, serial, (change, plan), outcome, events_max) {
@@ -106,22 +148,14 @@ impl Confirmer {
         Ok(remarks)
     }
 
-    /// Lowers the status of a fix that fails once a step of the slice's handlers is slower.
-    pub(super) fn try_stalls(
-        &self,
-        experimenter: &mut Experimenter<'_>,
-        (change, plan): (&Change, &Plan),
-        fix: &mut FixValidation,
-    ) {
+    /// Returns a stall before each step of the slice's handlers, and the number of seeds for each.
+    pub(super) fn stalls(&self, experimenter: &Experimenter<'_>, plan: &Plan) -> (Vec<Stall>, u64) {
         let failing = experimenter.failing;
         let property = &failing.target.property;
         let deadline = failing.captured.run.finding(property).deadline;
-        let Some(system) = plan
-            .catalog
-            .blueprint()
-            .filter(|_| deadline.is_none_or(|deadline| DEADLINE_MIN <= deadline.limit))
-        else {
-            return;
+        let has_time = deadline.is_none_or(|deadline| DEADLINE_MIN <= deadline.limit);
+        let Some(system) = plan.catalog.blueprint().filter(|_| has_time) else {
+            return (Vec::new(), 0);
         };
         let code = &system.code;
         let is_step = |action: &usize| {
@@ -135,14 +169,28 @@ impl Confirmer {
                 && self.handlers.contains(&code.handler_of(*action).name)
         };
         let steps: Vec<usize> = (0..code.actions.len()).filter(is_step).collect();
-        let affordable = experimenter.percent_of_budget(STALL_SHARE)
-            / experimenter.original.cost
-            / steps.len().max(1) as u64;
+        let affordable =
+            experimenter.percent_of_budget(STALL_SHARE).min(experimenter.remaining() / 4)
+                / experimenter.original.cost
+                / steps.len().max(1) as u64;
         let seeds = affordable.clamp(STALL_SEEDS.0, STALL_SEEDS.1);
-        for action in steps {
-            let stall: [Override; 1] = [(code.path_before(action), STALL.to_owned())];
+        let stall = |action| (code.step_of(action), [(code.path_before(action), STALL.to_owned())]);
+        (steps.into_iter().map(stall).collect(), seeds)
+    }
+
+    /// Lowers the status of a fix that fails once a step of the slice's handlers is slower.
+    pub(super) fn try_stalls(
+        &self,
+        experimenter: &mut Experimenter<'_>,
+        (change, plan): (&Change, &Plan),
+        fix: &mut FixValidation,
+    ) {
+        let failing = experimenter.failing;
+        let property = &failing.target.property;
+        let (stalls, seeds) = self.stalls(experimenter, plan);
+        for (step, stall) in stalls {
             let Some(stalled) = failing.plan_with(&[&change.sets[..], &stall].concat()) else {
-                fix.add_remark(&format!("no stall was tried before {}", code.step_of(action)));
+                fix.add_remark(&format!("no stall was tried before {step}"));
                 continue;
             };
             let mut failure = None;
@@ -152,10 +200,7 @@ impl Confirmer {
                 if failure.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             });
             if let Some(evidence) = failure {
-                let reason = format!(
-                    "it still fails if a handler stalls for 50ms before {}",
-                    code.step_of(action)
-                );
+                let reason = format!("it still fails if a handler stalls for 50ms before {step}");
                 *fix = FixValidation::new(FixStatus::Rarer, reason, evidence);
                 return;
             }
@@ -173,9 +218,13 @@ pub(super) fn try_other_holds(
     let schedule = plan.setup.schedule().expect("the scenario has a schedule");
     let calm = failing.plan_with(&[change.sets.clone(), schedules::calm(&plan.text)].concat());
     let Some(calm) = calm else { return fix.add_remark("no other holds were tried") };
-    if let Some(sets) =
-        Bench::new(&calm, failing.catch).find_variation(schedule, &failing.target.property)
-    {
+    let cost = experimenter.original.cost;
+    let mut may_run = || experimenter.remaining() > 0 && experimenter.charge(cost).is_continue();
+    if let Some(sets) = Bench::new(&calm, failing.catch).find_variation(
+        schedule,
+        &failing.target.property,
+        &mut may_run,
+    ) {
         let evidence = Evidence { seeds: Seeds::One(SEED), sets, result: CommandResult::Violated };
         *fix = FixValidation::new(
             FixStatus::Rarer,
@@ -183,6 +232,23 @@ pub(super) fn try_other_holds(
             evidence,
         );
     }
+}
+
+/// Repeats the count of successes without the faults, if there are any. A fault may hit a handler's
+/// only execution, and a fix may rightly abort that one.
+fn loses_handler_without_faults(
+    experimenter: &mut Experimenter<'_>,
+    serial: &SerialRuns,
+    change: &Change,
+    events_max: u64,
+) -> bool {
+    if experimenter.failing.plan.setup.written_rules().is_empty() {
+        return true;
+    }
+    let no_faults = [("faults".to_owned(), "[]".to_owned())];
+    let before = answers(experimenter, &no_faults, events_max);
+    let after = answers(experimenter, &[&change.sets[..], &no_faults].concat(), events_max);
+    before.successes.lost_in(&after.successes, serial).is_some()
 }
 
 fn count(groups: &Failures, outcome: &Failure) -> u64 {
@@ -199,8 +265,9 @@ fn fails_alone(
 ) -> bool {
     let sets = serial.with_latency(experimenter.failing.plan).zip(serial.with_latency(plan));
     let Some((original, changed)) = sets else { return false };
-    let [old, new] = [original, [&change.sets[..], &changed].concat()]
-        .map(|sets| count(&failures(experimenter, &sets, events_max.max(EVENTS_MAX)), outcome));
+    let [old, new] = [original, [&change.sets[..], &changed].concat()].map(|sets| {
+        count(&answers(experimenter, &sets, events_max.max(EVENTS_MAX)).failures, outcome)
+    });
     2 * old + 1 < new
 }
 
@@ -212,26 +279,19 @@ fn conflated_request(serial: &SerialRuns, original: &Plan, changed: &Plan) -> Op
     added.find_map(|(_, handler)| serial.conflated(handler.name.as_str(), handler.once_per?))
 }
 
-fn failures(experimenter: &mut Experimenter<'_>, sets: &[Override], events_max: u64) -> Failures {
-    let mut groups = Failures::new();
+fn answers(experimenter: &mut Experimenter<'_>, sets: &[Override], events_max: u64) -> Answers {
+    let mut answers = Answers::default();
     let own = experimenter.failing.captured.run.seed;
-    let Some(plan) = experimenter.failing.plan_with(sets) else { return groups };
+    let Some(plan) = experimenter.failing.plan_with(sets) else { return answers };
     for seed in (1..=GROUPED_SEEDS).map(Seed).filter(|seed| *seed != own).chain([own]) {
         let Some(run) = experimenter.record_plan(&plan, seed, events_max) else { continue };
-        for ((_, handler), answer) in last_answers(&Outcome::of(&run.signals, &run.catalog)) {
+        let outcome = Outcome::of(&run.signals, &run.catalog);
+        answers.successes.add(&outcome);
+        for ((_, handler), answer) in last_answers(&outcome) {
             if answer.kind != EventKind::Succeeded {
-                *groups.entry_or_default((handler, answer.clone())) += 1;
+                *answers.failures.entry_or_default((handler, answer.clone())) += 1;
             }
         }
     }
-    groups
-}
-
-fn cites_failure(experimenter: &Experimenter<'_>) -> bool {
-    let run = &experimenter.failing.captured.run;
-    let mut cited = run.finding(&experimenter.failing.target.property).cited.iter();
-    cited.any(|event| {
-        let (_, kind) = run.catalog.event_kind(event.name.as_str().into());
-        matches!(kind, EventKind::Failed | EventKind::Refused | EventKind::Rejected)
-    })
+    answers
 }

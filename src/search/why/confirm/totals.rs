@@ -7,18 +7,25 @@
 //! A change can remove a violation by removing the work, or the situations that the property checks.
 
 use super::{
-    super::{CommandResult, Evidence, Observation, Seeds},
+    super::{CommandResult, Evidence, Observation, Seeds, rates::FAILURES_MIN},
     FixStatus, FixValidation,
 };
 use crate::{base::table::Table, scenario::plan::Plan, search::floors::CoverageFloor};
 
-/// The number of seeds that must fail in the unchanged scenario to confirm a fix. An ineffective
-/// change then passes all seeds by chance with a probability below 1 %.
-pub(super) const FAILURES_MIN: u64 = 5;
 /// The percentage of the baseline's successful operations, and of its occasions to violate the
 /// property, that a fix must keep. It is low because a real fix, such as synchronous replication,
 /// may cost two thirds of the throughput.
-const WORK_PERCENT_MIN: u64 = 20;
+pub(super) const WORK_PERCENT_MIN: u64 = 20;
+
+/// What a change may reduce without raising a doubt.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Exemptions {
+    /// The rule is about events that a correct run lacks, so a fix may leave it nothing to check.
+    pub(super) is_about_symptoms: bool,
+    /// The serial runs and the counts per handler decide whether the change keeps the work. The
+    /// totals cannot, since most successes of a race may be wrong.
+    pub(super) is_compared_per_handler: bool,
+}
 
 /// The number of seeds in which `sweep` requires each property to be exercised.
 pub(super) struct Requirements {
@@ -43,6 +50,7 @@ pub(super) struct Totals {
     pub(super) seeds: u64,
     /// The number of seeds that violate the investigated property.
     pub(super) failing: u64,
+    pub(super) failing_seeds: Vec<u64>,
     pub(super) cost: u64,
     pub(super) events_min: Option<u64>,
     pub(super) events_max: u64,
@@ -53,13 +61,14 @@ pub(super) struct Totals {
     unfired: Table<usize, u64>,
     has_unknown: bool,
     occasions: u64,
-    completed: u64,
+    pub(super) completed: u64,
 }
 
 impl Totals {
     pub(super) fn add(&mut self, observation: &Observation, property: &str) {
         self.seeds += 1;
         self.failing += u64::from(observation.violates(property));
+        self.failing_seeds.extend(observation.violates(property).then_some(self.seeds));
         for failure in &observation.failures {
             *self.violations.entry_or_default(failure.property.clone()) += 1;
         }
@@ -101,6 +110,7 @@ pub(super) fn compare(
     baseline: &Totals,
     required: &Requirements,
     property: &str,
+    exemptions: Exemptions,
 ) -> FixValidation {
     let seeds = changed.seeds;
     let completed = (changed.completed * 100).checked_div(baseline.completed).unwrap_or(100);
@@ -108,6 +118,8 @@ pub(super) fn compare(
     let is_exercised = changed.unexercised.get(property).is_none_or(|idle| *idle < seeds);
     // A `Never` rule has one occasion in a run that keeps it, and one per violation otherwise.
     let is_checked_per_run = changed.occasions == seeds;
+    let Exemptions { is_about_symptoms, is_compared_per_handler } = exemptions;
+    let may_check_less = is_checked_per_run || is_about_symptoms || is_compared_per_handler;
     let less_work = format!("only {completed} % as many operations succeed");
     let mut violations = changed.violations.iter();
     let worse = violations.find(|(other, count)| **count > 2 * baseline.violating(other) + 2);
@@ -115,11 +127,11 @@ pub(super) fn compare(
     let (status, reason) = if let Some((other, count)) = worse {
         let before = baseline.violating(other);
         (FixStatus::Rejected, format!("seeds that violate {other} rise from {before} to {count}"))
-    } else if completed < WORK_PERCENT_MIN {
+    } else if completed < WORK_PERCENT_MIN && !is_compared_per_handler {
         (FixStatus::Rejected, less_work)
-    } else if !is_exercised {
+    } else if !is_exercised && !is_about_symptoms {
         (FixStatus::Unconfirmed, format!("{property} is no longer exercised"))
-    } else if occasions < WORK_PERCENT_MIN && !is_checked_per_run {
+    } else if occasions < WORK_PERCENT_MIN && !may_check_less {
         (FixStatus::Unconfirmed, format!("{property} is exercised only {occasions} % as often"))
     } else if baseline.failing < FAILURES_MIN {
         needs_budget = true;
@@ -160,8 +172,9 @@ mod tests {
     fn a_fix_keeps_the_work_and_the_other_properties_and_needs_a_failing_baseline() {
         let baseline = totals(&[("p", 40), ("q", 10)], 1_000);
         let required = Requirements { general: 1, floors: Vec::new() };
-        let status =
-            |changed: &Totals, baseline: &Totals| compare(changed, baseline, &required, "p").status;
+        let status = |changed: &Totals, baseline: &Totals| {
+            compare(changed, baseline, &required, "p", Exemptions::default()).status
+        };
         assert_eq!(status(&totals(&[("q", 12)], 800), &baseline), FixStatus::Fixes);
         assert_eq!(status(&totals(&[("q", 60)], 1_000), &baseline), FixStatus::Rejected);
         assert_eq!(status(&totals(&[], 100), &baseline), FixStatus::Rejected);

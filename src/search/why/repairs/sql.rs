@@ -4,6 +4,7 @@
 //!   SELECT … FROM t WHERE c; UPDATE t …  ──▶ FOR UPDATE · SKIP LOCKED · UPDATE t … AND c
 //!   UPDATE t WHERE k = $a; … k = $b      ──▶ first lock both rows, in the order of k
 //!   a rule that forbids duplicates       ──▶ CREATE UNIQUE INDEX
+//!   SELECT … FROM t; INSERT INTO t …     ──▶ that index · ON CONFLICT DO NOTHING
 //!   Let({"clock": "now()"})              ──▶ now() in the statement
 //! ```
 //!
@@ -21,6 +22,7 @@ use crate::{
     blueprint::{
         Blueprint,
         actions::ActionKind,
+        events::EventKind,
         sql_text::{Edit, SqlText, TableName, Verb, WhereClause, quoted, with_statement},
     },
 };
@@ -156,17 +158,61 @@ pub(super) fn unique_indexes(goal: &Goal<'_>, system: &Blueprint, text: &str) ->
     let of_rule = rule.iter().filter_map(|rule| {
         Some((rule.table.as_ref()?, &rule.group_by[..], rule.condition.as_ref()))
     });
+    let index = |(table, columns, condition)| unique_index(table, columns, condition, system, text);
+    let mut changes: Vec<Change> = of_rule.filter_map(index).collect();
+
     let actions =
         system.code.handlers.iter().flat_map(|handler| actions_of(handler, &system.code, text));
-    let of_checks = actions.filter_map(|action| {
-        let (query, table) = plain_query(action)?;
-        let mut statements = action.following().filter_map(Action::sql).map(|next| &next.clauses);
-        let inserts = statements
-            .any(|next| next.verb == Some(Verb::Insert) && next.table.as_ref() == Some(table));
-        inserts.then_some((table, std::slice::from_ref(&key_of(query)?.0), None))
+    for check in actions {
+        let Some((query, table)) = plain_query(check) else { continue };
+        let Some(condition) = &query.clauses.condition else { continue };
+        let columns = match &condition.key {
+            Some((column, _)) => std::slice::from_ref(column),
+            None => &condition.fixed_columns,
+        };
+        if columns.is_empty() || checked_insert(check).is_none() {
+            continue;
+        }
+        let Some(index) = unique_index(table, columns, None, system, text) else { continue };
+        // With the index alone, the loser of the race gets an error that no serial run has.
+        let handled = handled_conflict(check).and_then(|handling| index.and(&handling));
+        changes.push(index);
+        changes.extend(handled);
+    }
+    changes
+}
+
+/// Returns the first insert into the table that a query has checked.
+fn checked_insert(check: Action<'_>) -> Option<Action<'_>> {
+    let (_, table) = plain_query(check)?;
+    check.following().find(|next| {
+        next.sql().is_some_and(|SqlText { clauses, .. }| {
+            clauses.verb == Some(Verb::Insert) && clauses.table.as_ref() == Some(table)
+        })
+    })
+}
+
+/// Lets an insert that meets a duplicate end as if its check had found the row: with the check's
+/// refusal, or by doing nothing.
+pub(super) fn handled_conflict(check: Action<'_>) -> Option<Change> {
+    let insert = checked_insert(check)?;
+    let branch = check.later().next().filter(|next| matches!(next.kind, ActionKind::If))?;
+    let refusal = branch.body().find(|inner| {
+        matches!(inner.kind, ActionKind::Exit) && inner.exit == Some(EventKind::Refused)
     });
-    let index = |(table, columns, condition)| unique_index(table, columns, condition, system, text);
-    of_rule.chain(of_checks).filter_map(index).collect()
+    let only_inserts = branch.within().all(|inner| inner.span == insert.span);
+    if refusal.is_none() && !only_inserts {
+        return None;
+    }
+
+    let statement = insert.sql()?;
+    let clause = "ON CONFLICT DO NOTHING";
+    let literal = statement.with_insertion(check.text, statement.clauses.end, format!(" {clause}"));
+    let mut sets = vec![set_statement(insert, literal)];
+    sets.extend(refusal.map(|refusal| {
+        insert.insert_after(format!("If(when: \"$rows = 0\", then: [{}])", refusal.source()))
+    }));
+    Some(repair(format!("{clause} in {}", check.handler().name), sets))
 }
 
 fn unique_index(

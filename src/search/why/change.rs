@@ -1,0 +1,112 @@
+//! One change to a scenario: its overrides, and what is known about it before any run.
+//!
+//! Two changes combine by appending their overrides, unless one would disturb the paths of the other.
+
+use super::{CounterfactualKind, Override};
+use crate::base::time::Duration;
+
+/// One change to the scenario.
+#[derive(Clone, Debug)]
+pub(crate) struct Change {
+    /// A phrase such as `without the crash of c (window)`.
+    pub(crate) description: String,
+    pub(crate) kind: CounterfactualKind,
+    pub(crate) sets: Vec<Override>,
+    /// A key that groups changes differing only in a numeric value or in the message they affect.
+    pub(crate) series: Option<String>,
+    pub(super) caveat: Option<Caveat>,
+    /// Whether it consists of standard repairs of a system.
+    pub(super) is_repair: bool,
+    /// The duration that it gives to a setting.
+    pub(super) duration: Option<Duration>,
+    /// The factor by which it raises a count of a system, rounded up; otherwise 1.
+    pub(super) growth: u64,
+}
+
+/// What a change to a system is known to do, apart from its effect on the failure.
+#[derive(Clone, Debug)]
+pub(super) enum Caveat {
+    /// It only makes work happen later.
+    Postpones,
+    /// It raises a limit. The clause says when the change holds.
+    RaisesLimit(String),
+    /// A clause about what it forbids, or about an answer that it changes.
+    Changes(String),
+}
+
+impl Change {
+    pub(super) fn new(
+        kind: CounterfactualKind,
+        description: String,
+        path: &str,
+        value: &str,
+    ) -> Self {
+        Self::of(kind, description, vec![(path.to_owned(), value.to_owned())])
+    }
+
+    pub(super) const fn of(
+        kind: CounterfactualKind,
+        description: String,
+        sets: Vec<Override>,
+    ) -> Self {
+        Self {
+            description,
+            kind,
+            sets,
+            series: None,
+            caveat: None,
+            is_repair: false,
+            duration: None,
+            growth: 1,
+        }
+    }
+
+    /// Whether it disables a mechanism, such as failover. For a system, that is the last resort.
+    pub(super) fn switches_off(&self) -> bool {
+        matches!(&self.sets[..], [(_, value)] if value == "None" || value == "Never")
+    }
+
+    /// Combines two changes. Returns `None` if they edit the same part, or if one only postpones work.
+    pub(super) fn and(&self, other: &Self) -> Option<Self> {
+        let overlaps = |own| other.parts().any(|part| contains(own, part) || contains(part, own));
+        if self.parts().any(overlaps) {
+            return None;
+        }
+
+        let caveat = match (self.caveat.clone(), other.caveat.clone()) {
+            (Some(Caveat::Postpones), _) | (_, Some(Caveat::Postpones)) => return None,
+            (None, only) | (only, None) => only,
+            (Some(Caveat::Changes(first)), Some(Caveat::Changes(second))) => {
+                Some(Caveat::Changes(format!("{first}; {second}")))
+            }
+            (
+                Some(Caveat::Changes(first) | Caveat::RaisesLimit(first)),
+                Some(Caveat::Changes(second) | Caveat::RaisesLimit(second)),
+            ) => Some(Caveat::RaisesLimit(format!("{first}; {second}"))),
+        };
+        Some(Self {
+            description: format!("{}, and {}", self.description, other.description),
+            kind: CounterfactualKind::Setting,
+            sets: [&self.sets[..], &other.sets[..]].concat(),
+            series: self.series.clone().or_else(|| other.series.clone()),
+            caveat,
+            is_repair: self.is_repair && other.is_repair,
+            duration: self.duration.max(other.duration),
+            growth: self.growth.max(other.growth),
+        })
+    }
+
+    /// Returns the paths that it edits. An edit of an action may renumber the others of its handler,
+    /// so it counts as an edit of them all.
+    fn parts(&self) -> impl Iterator<Item = &str> {
+        self.sets.iter().map(|(path, _)| {
+            let end = path.match_indices('[').nth(1).map_or(path.len(), |(start, _)| start);
+            &path[..end]
+        })
+    }
+}
+
+/// Whether the path `inner` is `outer` or lies within it.
+fn contains(outer: &str, inner: &str) -> bool {
+    inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+}

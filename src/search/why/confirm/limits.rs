@@ -1,0 +1,199 @@
+//! Tells a fix from a limit: a change that holds only up to some load, or some delay of a repeat.
+//!
+//! ```text
+//!   10 times the load ──fails──▶ 5 times ──fails──▶ 2 times ──holds──▶ a limit: up to 2 times
+//!   repeats 10s apart ──fails──▶ 5s ── … ──▶ 500ms ──holds──▶ a limit: up to 500ms
+//! ```
+//!
+//! The first level is relative to what the change adds. Four times the workers meet forty times the
+//! load, and a window meets repeats at ten times its length, so a large value cannot hide a limit.
+//! The levels descend because a failing level ends after few runs. They also descend from a load
+//! without a verdict, at which the system may be too stuck to fail before the run ends.
+
+use super::{
+    super::{
+        Change, Evidence, Experimenter, Override, experimenter::event_limit, variations::Variation,
+        workloads::WrittenWorkload,
+    },
+    Confirmer, FixStatus, FixValidation,
+};
+use crate::search::prelude::*;
+use std::ops::ControlFlow;
+
+const FACTOR: u64 = 10;
+/// The window that repeats must outlast if the change sets no longer one.
+const WINDOW_MIN: Duration = Duration::from_secs(1);
+const GAP_MIN: Duration = Duration::from_millis(1);
+/// The most seeds of one level.
+const SEEDS_MAX: u64 = 20;
+
+/// A way to make a workload harder.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stress {
+    /// Its level is a factor.
+    Load,
+    /// Its level is the time between a request and its repeat, in nanoseconds.
+    Gap,
+}
+
+impl Stress {
+    fn describe(self, level: u64) -> String {
+        match self {
+            Self::Load if level == 1 => "the scenario's load".to_owned(),
+            Self::Load => format!("{level} times the load"),
+            Self::Gap => format!("{} between repeats", Duration::from_nanos(level)),
+        }
+    }
+
+    /// Returns the percentage of the budget for the runs of one level.
+    fn share(self) -> u64 {
+        match self {
+            Self::Load => 10,
+            Self::Gap => 2,
+        }
+    }
+}
+
+/// The result of the runs at one level.
+enum LevelResult {
+    /// With the number of runs.
+    Holds(u64),
+    Fails(Evidence),
+    /// The scenario is invalid at this level, or half of the runs have no verdict.
+    Undecided,
+}
+
+/// The runs of one change under one kind of stress.
+struct StressTest<'a> {
+    stress: Stress,
+    change: &'a Change,
+    workload: &'a WrittenWorkload<'a>,
+    /// The events of the longest run of the unchanged scenario.
+    events: u64,
+}
+
+impl Confirmer {
+    /// Turns a fix into a limit if it fails with later repeats or under more load.
+    pub(super) fn try_harder_workloads(
+        &self,
+        experimenter: &mut Experimenter<'_>,
+        (change, plan): (&Change, &Plan),
+        fix: &mut FixValidation,
+    ) {
+        assert_eq!(fix.status, FixStatus::Fixes, "only a fix can turn out to be a limit");
+        let workload = &WrittenWorkload::of(plan);
+        let mut levels = Vec::new();
+        if change.duration.is_some() || workload.has_repeats() {
+            let window = change.duration.unwrap_or(WINDOW_MIN).max(WINDOW_MIN);
+            levels.push((Stress::Gap, window.as_nanos().saturating_mul(FACTOR)));
+        }
+        levels.push((Stress::Load, change.growth * FACTOR));
+
+        for (stress, level) in levels {
+            let test = StressTest { stress, change, workload, events: self.unchanged.events_max };
+            if test.overrides(level).is_empty() {
+                continue;
+            }
+            let failure = match test.run(experimenter, level) {
+                LevelResult::Holds(runs) => {
+                    fix.load_runs = if stress == Stress::Load { runs } else { 0 };
+                    continue;
+                }
+                LevelResult::Fails(evidence) => Some((level, evidence)),
+                LevelResult::Undecided => None,
+            };
+            if (failure.is_some() || stress == Stress::Load)
+                && let Some(limit) = test.find_limit(experimenter, level, failure)
+            {
+                *fix = limit;
+                return;
+            }
+            fix.add_remark(&format!("no verdict with {}", stress.describe(level)));
+        }
+    }
+}
+
+impl StressTest<'_> {
+    fn overrides(&self, level: u64) -> Vec<Override> {
+        match self.stress {
+            Stress::Load => self.workload.with_load(level),
+            Stress::Gap => self.workload.with_gap(Duration::from_nanos(level)),
+        }
+    }
+
+    fn run(&self, experimenter: &mut Experimenter<'_>, level: u64) -> LevelResult {
+        let property = &experimenter.failing.target.property;
+        let sets = self.overrides(level);
+        let runs: Vec<_> = (1..=SEEDS_MAX).map(|seed| Variation::new(Seed(seed), &sets)).collect();
+        let growth = if self.stress == Stress::Load { level } else { 1 };
+        let events_max = event_limit(self.events * growth).min(experimenter.remaining_events());
+        let share = experimenter.percent_of_budget(self.stress.share());
+        let mut cost_left = share.min(experimenter.remaining() / 2);
+
+        let expects_successes = experimenter.original.completed > 0;
+        let mut passed = 0;
+        let mut unknown = 0;
+        let mut failure = None;
+        experimenter.vary(&self.change.sets, &runs, events_max, &mut |run, seen| {
+            if seen.is_cut_off {
+                return ControlFlow::Break(());
+            }
+            if seen.violates(property) {
+                failure = Some(seen.evidence(run.seed, &sets));
+                return ControlFlow::Break(());
+            }
+            // A system that is stuck keeps most rules by doing nothing.
+            let is_undecided = seen.is_unknown() || expects_successes && seen.completed == 0;
+            unknown += u64::from(is_undecided);
+            passed += u64::from(!is_undecided);
+            cost_left = cost_left.saturating_sub(seen.cost);
+            if cost_left < seen.cost { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        });
+
+        match failure {
+            Some(evidence) => LevelResult::Fails(evidence),
+            None if passed <= unknown => LevelResult::Undecided,
+            None => LevelResult::Holds(passed),
+        }
+    }
+
+    /// Descends from a level that does not hold to the first one that does. `failure` is the lowest
+    /// failing level so far, with its run. Returns `None` if no level fails.
+    fn find_limit(
+        &self,
+        experimenter: &mut Experimenter<'_>,
+        mut level: u64,
+        mut failure: Option<(u64, Evidence)>,
+    ) -> Option<FixValidation> {
+        let level_min = if self.stress == Stress::Load { 2 } else { GAP_MIN.as_nanos() };
+        // The change has already passed the scenario's own load.
+        let mut holding = (self.stress == Stress::Load).then_some(1);
+        while level > level_min {
+            level = level_below(level);
+            match self.run(experimenter, level) {
+                LevelResult::Fails(evidence) => failure = Some((level, evidence)),
+                LevelResult::Holds(_) => {
+                    holding = Some(level);
+                    break;
+                }
+                LevelResult::Undecided => {}
+            }
+        }
+
+        let (failing, evidence) = failure?;
+        let fails = format!("fails with {}", self.stress.describe(failing));
+        let reason = match holding {
+            Some(level) => format!("it holds up to {}, and {fails}", self.stress.describe(level)),
+            None => format!("it {fails}"),
+        };
+        Some(FixValidation::new(FixStatus::Limit, reason, evidence))
+    }
+}
+
+/// Returns the next lower number of the series 1, 2, 5, 10, 20, and so on.
+fn level_below(level: u64) -> u64 {
+    assert!(level > 1, "1 is the lowest level");
+    let power = 10_u64.pow((level - 1).ilog10());
+    let mut lower = [5, 2, 1].into_iter().map(|digit| power.saturating_mul(digit));
+    lower.find(|lower| *lower < level).expect("the power itself is lower")
+}
