@@ -800,8 +800,17 @@ fn the_failure_summary_is_shown_first_and_clicking_a_step_selects_its_event() {
         shown.browser.size(1280, 800);
         assert!(edge(".steps", "right") <= edge(".drawing", "left"));
         let natural = shown.number("document.querySelector('.drawing svg').viewBox.baseVal.height");
-        assert!(natural * 95 <= edge(".drawing", "height") * 100, "the picture must not shrink");
-        assert!(edge("#opening", "bottom") <= edge(".scrub", "top"));
+        assert!(
+            natural * 95 <= edge(".drawing svg", "height") * 100,
+            "the picture must not shrink"
+        );
+        // A long story runs past the first screen, but its fault must be on it.
+        let last = if scenario == WINDOW { ".drawing .row.red" } else { "#opening" };
+        assert!(edge(last, "bottom") <= edge(".scrub", "top"), "{scenario}");
+        let row = |side| edge(".drawing .row.red", side) as f64;
+        shown.browser.click(row("right") - 20.0, row("top") + 8.0);
+        assert_eq!(shown.run.entries[shown.selected() as usize - 1].kind, TraceKind::Crash);
+        shown.click_element(".steps button");
         shown.click_element(".steps .fault button");
         let selected = &shown.run.entries[shown.selected() as usize - 1];
         assert_eq!(selected.kind, TraceKind::Crash, "{scenario}");

@@ -14,7 +14,10 @@ use super::{
     too_long_message,
 };
 use crate::{
-    base::ids::{NodeId, Seed},
+    base::{
+        ids::{NodeId, Seed},
+        order::Order as _,
+    },
     engine::{
         api::card::{Card, Tone},
         events::operations::{HistoryEntry, OpOutcome},
@@ -41,6 +44,9 @@ pub(super) struct CardsRequest {
     #[serde(flatten)]
     subject: Subject,
     event: u32,
+    /// The requests of the story, which the clients' card prefers to later ones.
+    #[serde(default)]
+    requests: Vec<u32>,
 }
 
 #[derive(Serialize)]
@@ -59,11 +65,16 @@ pub(super) struct InspectRequest {
 
 pub(super) fn cards(backend: &Backend<'_>, request: &CardsRequest) -> Result<String, String> {
     let plan = backend.plan(&request.subject)?;
-    let cards = cards_after(&plan, request.subject.seed.0, request.event)?;
+    let cards = cards_after(&plan, request.subject.seed.0, request.event, &request.requests)?;
     serde_json::to_string(&cards).map_err(|error| error.to_string())
 }
 
-pub(super) fn cards_after(plan: &Plan, seed: Seed, event: u32) -> Result<Cards, String> {
+pub(super) fn cards_after(
+    plan: &Plan,
+    seed: Seed,
+    event: u32,
+    preferred: &[u32],
+) -> Result<Cards, String> {
     let initial = start(plan, seed);
     let simulation = rerun(plan, seed, event)?;
     let names = &plan.catalog.nodes;
@@ -80,7 +91,7 @@ pub(super) fn cards_after(plan: &Plan, seed: Seed, event: u32) -> Result<Cards, 
         })
     };
     let mut cards: Vec<Card> = (0..names.len() as u16).map(NodeId).map(card).collect();
-    cards.push(clients_card(simulation.history(), &plan.catalog));
+    cards.push(clients_card(simulation.history(), &plan.catalog, preferred));
     Ok(Cards { event, cards })
 }
 
@@ -114,8 +125,8 @@ fn rerun(plan: &Plan, seed: Seed, event: u32) -> Result<Box<dyn Simulation>, Str
     Ok(simulation)
 }
 
-/// Lists the latest requests, and counts those that wait or have recently timed out.
-fn clients_card(history: &[HistoryEntry], catalog: &Catalog) -> Card {
+/// Lists the preferred and the latest requests, and counts those that wait or have recently timed out.
+fn clients_card(history: &[HistoryEntry], catalog: &Catalog, preferred: &[u32]) -> Card {
     let mut finished = 0;
     let mut timeouts = 0;
     let outcomes = history.iter().rev().filter_map(|entry| entry.ending);
@@ -131,7 +142,13 @@ fn clients_card(history: &[HistoryEntry], catalog: &Catalog) -> Card {
     if timeouts > 0 && history.len() > LISTED_REQUESTS {
         card = card.badge(format!("{timeouts} of last {finished} timed out"), Tone::Bad);
     }
-    for entry in &history[history.len().saturating_sub(LISTED_REQUESTS)..] {
+
+    let is_preferred = |entry: &&HistoryEntry| preferred.contains(&entry.op.0);
+    let others = history.iter().rev().filter(|entry| !is_preferred(entry));
+    let mut listed: Vec<_> =
+        history.iter().rev().filter(is_preferred).chain(others).take(LISTED_REQUESTS).collect();
+    listed.order_by_key(|entry| (!is_preferred(entry), entry.invoked));
+    for entry in listed {
         let (request, outcome) = summarize_operation(catalog, entry);
         card = card.field(&request, outcome);
     }

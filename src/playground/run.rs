@@ -12,7 +12,7 @@ use super::{
     cards::{Cards, cards_after},
     faults::faults,
     settings,
-    story::failure,
+    story::{failure, requests_of, story_of},
 };
 use crate::{
     base::{
@@ -25,6 +25,7 @@ use crate::{
         highlights::{Highlight, highlights},
         page::{PageOptions, ViewerData},
         panic::with_panic,
+        story::Story,
     },
     scenario::{
         plan::{ExpectationResult, Plan},
@@ -97,11 +98,13 @@ pub(super) fn run(backend: &Backend<'_>, request: &RunRequest) -> Result<String,
         warning.before_edits(&plan.text, text).unwrap_or_else(|| warning.clone())
     };
     let warnings: Vec<_> = plan.warnings.iter().map(as_written).collect();
-    let summary = summary(backend, &plan, &run);
+    let story = story_of(&run);
+    let summary = summary(backend, &plan, &run, story.as_ref());
+    let requests = story.as_ref().map(requests_of).unwrap_or_default();
     let cards = request.cards_at.and_then(|at| {
         let happened = run.entries.partition_point(|entry| entry.at <= Time::from_nanos(at));
         let event = run.entries[..happened].last().map_or(0, |entry| entry.event.0);
-        backend.guarded(|| cards_after(&plan, seed.0, event)).ok()?.ok()
+        backend.guarded(|| cards_after(&plan, seed.0, event, &requests)).ok()?.ok()
     });
     respond(&warnings, Some(RunDetails { summary, page, cards }))
 }
@@ -124,7 +127,7 @@ pub(super) fn diagnostic(text: &str, diagnostic: &Diagnostic) -> Value {
     })
 }
 
-fn summary(backend: &Backend<'_>, plan: &Plan, run: &Run) -> Value {
+fn summary(backend: &Backend<'_>, plan: &Plan, run: &Run, story: Option<&Story>) -> Value {
     let (met, reason) = match plan.expectation_of(run) {
         ExpectationResult::Yes => ("yes", String::new()),
         ExpectationResult::No(reason) => ("no", reason),
@@ -152,7 +155,7 @@ fn summary(backend: &Backend<'_>, plan: &Plan, run: &Run) -> Value {
         "expectation": { "met": met, "expected": plan.expect.describe(), "reason": reason },
         "verdicts": run.judgements.iter().map(|result| verdict(plan, result)).collect::<Value>(),
         "highlights": highlights(run).into_iter().map(highlight).collect::<Value>(),
-        "failure": failure(run),
+        "failure": story.map(|story| failure(run, story)),
         "architecture": outline(run),
         "faults": faults(plan, run),
         "has_random_faults": plan.setup.script.chaos.is_some()

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   run ──Story::of───────────▶ steps ──┬──▶ time · event · nodes · caption
-//!   key ──follow──▶ the nearest steps ──┴──▶ a system's waterfall, with the same numbers
+//!   key ──follow──▶ the nearest steps ──┴──▶ the sequence diagram and a system's waterfall, with the same numbers
 //! ```
 //!
 //! Limits: a key that many requests use is followed through those nearest to the page's cursor.
@@ -10,14 +10,14 @@
 use super::{Backend, Subject};
 use crate::{
     base::{
-        ids::{NodeId, OpId},
+        ids::{NodeId, OpId, TxnId},
         order::Order as _,
         time::Time,
     },
-    engine::observe::trace::TraceKind,
+    engine::{events::named::EventValue, observe::trace::TraceKind},
     report::{
         architecture::partitioned_nodes,
-        page::waterfall_drawings,
+        page::{sequence_drawings, waterfall_drawings},
         story::{self, Key, Step, StepKind, Story},
     },
     scenario::run::Run,
@@ -30,22 +30,47 @@ const REQUESTS_MAX: usize = 3;
 const STEPS_MAX: usize = 40;
 
 /// Returns the story that `splitbrain run` prints.
-fn story_of(run: &Run) -> Option<Story> {
+pub(super) fn story_of(run: &Run) -> Option<Story> {
     Story::of(run).filter(|_| !run.has_panicked())
 }
 
-pub(super) fn failure(run: &Run) -> Option<Value> {
-    let Story { property, violation, steps, keys, setup, .. } = story_of(run)?;
-    Some(json!({
-        "property": property,
-        "violation": violation,
-        "steps": steps_json(run, &steps),
-        "setup": setup,
-        "keys": keys.iter().map(Key::to_string).collect::<Value>(),
-    }))
+pub(super) fn failure(run: &Run, story: &Story) -> Value {
+    // The page's summary already states the violation.
+    let drawn = Story { violation: String::new(), ..story.clone() };
+    json!({
+        "property": story.property,
+        "violation": story.violation,
+        "steps": steps_json(run, story),
+        "setup": story.setup,
+        "keys": story.keys.iter().map(Key::to_string).collect::<Value>(),
+        "subjects": subject_names(run, story),
+        "sequence": sequence_drawings(run, &drawn),
+    })
 }
 
-fn steps_json(run: &Run, steps: &[Step]) -> Value {
+/// Returns the names that cards may have for what a story is about, the most important first.
+fn subject_names(run: &Run, story: &Story) -> Vec<String> {
+    let of_request = |it: u32| [OpId(it).to_string(), TxnId(it).to_string(), format!("saga {it}")];
+    let mut names = Vec::new();
+    for (field, value) in &run.finding(story.property).subjects {
+        match (*field, value) {
+            ("op" | "txn" | "saga", EventValue::Int(it)) => names.extend(of_request(*it as u32)),
+            ("key", EventValue::Int(key)) => {
+                names.extend([format!("key {key}"), format!("k{key}")])
+            }
+            (_, EventValue::Int(number)) => names.push(format!("{field} {number}")),
+            _ => {}
+        }
+    }
+    names.extend(requests_of(story).into_iter().flat_map(of_request));
+    names
+}
+
+pub(super) fn requests_of(story: &Story) -> Vec<u32> {
+    story.steps.iter().filter_map(|step| Some(step.operation?.0)).collect()
+}
+
+fn steps_json(run: &Run, story: &Story) -> Value {
     let step_json = |step: &Step| {
         let kind = match step.kind {
             StepKind::Action => "action",
@@ -60,10 +85,11 @@ fn steps_json(run: &Run, steps: &[Step]) -> Value {
             "nodes": nodes_of(run, step).iter().map(|node| node.0).collect::<Value>(),
             "request": step.operation.map(|operation| operation.0),
             "kind": kind,
+            "colour": story.colour_name(step),
             "text": step.text,
         })
     };
-    steps.iter().map(step_json).collect()
+    story.steps.iter().map(step_json).collect()
 }
 
 /// Returns a step's actor, or the nodes that its partition cuts off.
@@ -107,8 +133,9 @@ pub(super) fn follow(backend: &Backend<'_>, request: &FollowRequest) -> Result<V
     let setup = Vec::new();
     let story = Story { property: "", violation, steps, keys: vec![key], setup };
     Ok(json!({
-        "steps": steps_json(&run, &story.steps),
+        "steps": steps_json(&run, &story),
         "total": total,
+        "sequence": sequence_drawings(&run, &story),
         "waterfall": waterfall_drawings(&run, Some(&story)),
     }))
 }

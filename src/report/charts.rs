@@ -1,6 +1,7 @@
 //! SVG charts of a run, each with its data as CSV.
 //!
 //! ```text
+//!   sequence     │──▶│◀──│        the steps of the story, with a lane per node
 //!   waterfall    ▬▬▬ ▬ ●          a system's story: its requests across the components
 //!   violation    ▬●▬ ▬▬ ●         the first violation: cited events and the state around them
 //!   deadlock     t1 ⇄ t2          a cycle of transactions that wait for each other
@@ -29,7 +30,7 @@
 //!
 //! A chart is drawn whenever the run's facts, history or probes provide the data it needs,
 //! regardless of the protocol. Time charts mark faults and violations, and have a caption that
-//! describes them. Except for the first three and `raft_logs`, they share the time axis, so they
+//! describes them. Except for the first four and `raft_logs`, they share the time axis, so they
 //! can be stacked and compared. Their titles state a finding and its sample size. The `plotters`
 //! dependency is private to this module; `frame` lists its pitfalls.
 
@@ -62,7 +63,7 @@ mod totals;
 mod violation;
 
 pub use frame::cell;
-pub(super) use violation::{omitted_safeguards, story_figure};
+pub(super) use violation::{omitted_safeguards, state_figure};
 
 use super::{
     event_format::OperationFormatter,
@@ -109,7 +110,7 @@ pub fn in_doubt(run: &Run) -> Chart {
 }
 
 /// Returns every chart for which the run has data, with its name. If the run violates a property,
-/// the chart that shows the violation best comes first.
+/// its sequence diagram comes first, and then the chart that shows the violation best.
 ///
 /// # Panics
 /// Panics if `run` was not produced from `plan`.
@@ -127,7 +128,7 @@ pub fn all(run: &Run, plan: &Plan) -> Vec<(&'static str, Chart)> {
     }
     let waterfall = story.as_ref().and_then(|story| Waterfall::of(run, Some(story)));
     let steps = story.as_ref().map_or(&[][..], |story| &story.steps);
-    if let Some(deadlock) = deadlock::Deadlock::of(run, steps, waterfall.as_ref()) {
+    if let Some(deadlock) = deadlock::Deadlock::of(run, steps) {
         charts.insert(
             if deadlock.is_told { 0 } else { charts.len() },
             ("deadlock", deadlock.chart()),

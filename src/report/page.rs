@@ -23,7 +23,7 @@ mod strings;
 
 pub(crate) use self::{
     document::viewer_module,
-    opening::{story_html, waterfall_drawings},
+    opening::{sequence_drawings, story_html, waterfall_drawings},
     states::snapshot_fields,
 };
 

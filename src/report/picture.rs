@@ -56,10 +56,25 @@ impl Colour {
         [Self::Blue, Self::Green, Self::Purple, Self::Orange][nth % 4]
     }
 
+    /// Returns the colour of one of a story's steps, in every list and picture: that of its request,
+    /// grey without one, and red for a fault or a missing step.
+    pub(super) fn of_step(steps: &[Step], step: &Step) -> Self {
+        let mut known = Set::new();
+        let mut requests =
+            steps.iter().filter_map(|it| it.operation).filter(|it| known.insert(*it));
+        match step.kind {
+            StepKind::Fault | StepKind::Missing => Self::Red,
+            _ => requests.position(|it| Some(it) == step.operation).map_or(Self::Grey, Self::nth),
+        }
+    }
+
+    pub(super) const fn name(self) -> &'static str {
+        ["blue", "green", "purple", "orange", "grey", "red", "ink"][self as usize]
+    }
+
     /// Returns `classes` with the class that sets this colour.
     pub(super) fn on(self, classes: &str) -> String {
-        let names = ["blue", "green", "purple", "orange", "grey", "red", "ink"];
-        format!("{classes} {}", names[self as usize])
+        format!("{classes} {}", self.name())
     }
 }
 

@@ -40,6 +40,7 @@ const FAILURES: &[&str] = &[
     "multi_master/an_emptied_cart_is_full_again",
     "outbox/dual_write_database_first",
     "primary_replica/an_asynchronous_failover_loses_the_lag",
+    "quorum/first_failure",
     "quorum/partial_quorums_are_stale",
     "raft/figure_8",
     "relay/disks_that_forget",
@@ -228,6 +229,9 @@ fn the_playground_of_a_failure_of_each_pattern_fits_every_screen() {
         let mut inspector = Inspector::new(page.browser);
         for name in FAILURES.iter().chain(&["system/checkout"]) {
             page.open(&format!("#scenario={name}"));
+            let has_diagram = page.count("#sequence-view:not([hidden]) .step") > 0;
+            assert_eq!(has_diagram, FAILURES.contains(name), "{name}");
+            open_tab(page, "cluster");
             // The first two steps of the story, and the violation.
             for keys in ["", "]", "]]]]]]]]]]]]]]]]]]]]"] {
                 page.press(keys);
@@ -237,7 +241,7 @@ fn the_playground_of_a_failure_of_each_pattern_fits_every_screen() {
                     assert_eq!(page.eval(COVERING), json!([]), "{name} at {screen:?}");
                 }
             }
-            for view in ["diagram", "charts", "waterfall"] {
+            for view in ["sequence", "diagram", "charts", "waterfall"] {
                 if page.count(&format!("#tab-{view}[hidden]")) > 0 {
                     continue;
                 }
@@ -290,6 +294,9 @@ fn the_playground_fills_a_projector_and_shows_its_picture_on_a_phones_first_scre
         let card_width = || number("$('.node rect').getBoundingClientRect().width");
         for name in ["system/lost_deposit", "raft/figure_8"] {
             page.open(&format!("#scenario={name}"));
+            resize(page, SCREENS[0]);
+            assert!(number("$('#sequence-view').getBoundingClientRect().top + scrollY") < 400.0);
+            open_tab(page, "cluster");
             resize(page, SCREENS[1]);
             let on_laptop = card_width();
             resize(page, SCREENS[2]);

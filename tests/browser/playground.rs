@@ -36,6 +36,7 @@ fn crash(page: &Page<'_>, node: &str) {
 pub(crate) fn open_tab(page: &Page<'_>, tab: &str) {
     page.click(&format!("#tab-{tab}"));
     page.wait_for("!$('[aria-busy=true]')");
+    page.browser.wait_for_render();
 }
 
 #[test]
@@ -173,6 +174,7 @@ fn raising_the_request_rate_makes_the_retry_storm_outlast_the_outage() {
         page.click("[id='double-workload.rate']");
         assert!(page.scenario().contains("rate: \"8/s\""));
         assert!(page.text("#summary").contains("goodput.recovers is violated"));
+        open_tab(page, "cluster");
         page.enter("#clock", "8");
         assert_eq!(page.status("server"), "up");
 
@@ -236,6 +238,7 @@ fn the_link_and_the_downloaded_file_reproduce_the_run() {
             page.open(fragment);
             assert_eq!(page.hash(), hash);
         }
+        open_tab(page, "cluster");
         assert_eq!(page.status("c"), "down", "the link has the time");
 
         let name = format!("downloads-{}-{}", std::process::id(), page.is_static);

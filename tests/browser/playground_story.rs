@@ -20,27 +20,79 @@ fn involved_nodes(page: &Page<'_>) -> String {
     page.string("$$('[data-involved]').map((node) => node.dataset.node).join(' ')")
 }
 
+/// Goes to the first step of the story that contains this text.
+fn go_to_step(page: &Page<'_>, text: &str) {
+    let step = format!("$$('#story li button').find((it) => it.textContent.includes('{text}'))");
+    page.click(&format!("#{}", page.string(&format!("{step}.id"))));
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn a_failing_run_opens_on_its_sequence_diagram_which_follows_the_narration() {
+    with_playground(|page| {
+        for scenario in [BLOCKED, LOST_DEPOSIT] {
+            page.open(scenario);
+            assert_eq!(page.text("#views [aria-selected=true]"), "Sequence");
+            assert_eq!(
+                page.eval("$$('#sequence-rows .wide .disc').map((it) => getComputedStyle(it).fill)"),
+                page.eval("$$('#story .disc').slice(0, -1).map((it) => getComputedStyle(it).backgroundColor)"),
+            );
+            page.press("]");
+            assert_eq!(page.text("#sequence-rows .wide .current"), "2");
+
+            page.click("#story li:last-child button");
+            let bottom = |selector| format!("$('{selector}').getBoundingClientRect().bottom");
+            let in_view =
+                format!("{} < {} + 2", bottom(".result.current"), bottom("#sequence-rows"));
+            assert_eq!(page.eval(&in_view), true);
+            page.click("#sequence-rows .wide .step");
+            assert!(page.text("#caption-place").starts_with("Story, step 1 of "));
+        }
+        page.open(HAPPY);
+        assert_eq!(page.eval("$('#tab-sequence').hidden && !$('#cluster-view').hidden"), true);
+    });
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn cards_show_the_transaction_of_the_story_first() {
+    with_playground(|page| {
+        page.open(BLOCKED);
+        open_tab(page, "cluster");
+        go_to_step(page, "c crashed");
+        for node in ["p1", "p2", "p3"] {
+            assert_eq!(page.text(&format!("[data-node={node}] .cell small")), "t15", "{node}");
+        }
+        assert!(page.text("#story").contains(&page.text(".clients .field span")));
+    });
+}
+
 #[test]
 #[ignore = "needs Chromium"]
 fn a_failing_run_opens_at_its_failure_summary_and_can_play_its_steps() {
     with_playground(|page| {
         page.open(BLOCKED);
-        assert_eq!(page.text("#caption-place"), "Story, step 1 of 5, at 0.193 s");
+        assert!(page.text("#caption-place").starts_with("Story, step 1 of "));
+        open_tab(page, "cluster");
+        go_to_step(page, "voted yes on t15");
         assert!(page.text("#caption-text").contains("voted yes on t15"));
         assert!(page.string("$('#clock').value").starts_with("0.193"));
         assert_eq!(involved_nodes(page), "p1 p2 p3");
 
+        go_to_step(page, "c crashed");
+        page.click("#story-back");
         page.click("#story-next");
         assert_eq!((involved_nodes(page), page.status("c")), ("c".into(), "down".into()));
         assert!(page.text("#story [aria-current]").contains("c crashed"));
         page.press("[");
         assert_eq!(page.status("c"), "up");
-        page.enter("#clock", "1");
+        page.enter("#clock", "0.206");
         assert!(
             page.text("#caption-text").contains("c crashed"),
             "the caption must describe the event at the playback position"
         );
 
+        page.click("#story li:nth-last-child(3) button");
         page.click("#story-play");
         page.wait_for("$('#caption').dataset.kind === 'violation'");
         assert_eq!(page.text("#story-play"), "Play story");
@@ -88,9 +140,8 @@ fn adding_a_late_fault_extends_the_run_and_searching_seeds_adds_random_faults() 
 fn tables_show_a_lost_update_and_clicking_a_row_follows_its_key() {
     with_playground(|page| {
         page.open(LOST_DEPOSIT);
-        page.eval(
-            "$$('#story button').find((it) => it.textContent.includes('balance = 322')).click()",
-        );
+        open_tab(page, "cluster");
+        go_to_step(page, "balance = 322");
         page.wait_for(
             "$('#contents').textContent.includes('balance 319 (uncommitted, request 10)')",
         );
@@ -159,6 +210,8 @@ fn the_violation_is_stated_once_in_the_words_of_its_rule() {
 fn traffic_outside_the_story_is_dimmed_and_idle_time_is_folded() {
     with_playground(|page| {
         page.open("#scenario=saga_orchestration/dirty_read");
+        open_tab(page, "cluster");
+        go_to_step(page, "free stock");
         assert!(page.count(".message.dimmed") > 0 && page.count(".message:not(.dimmed)") > 0);
         assert_eq!(page.count(".message.dimmed:not(.unlabelled)"), 0);
         assert!(page.text("[data-node=inventory]").contains("free stockitem 0"));
@@ -218,10 +271,13 @@ fn html_in_a_value_is_rendered_as_text_in_tables_summaries_and_waterfalls() {
         let field = format!("\"account\": Is(1), \"memo\": Is({})", json!(SCRIPT_INJECTION));
         page.paste(&page.scenario().replace("\"account\": Is(1)", &field));
         open_tab(page, "overview");
-        page.click("#story-step-2");
+        open_tab(page, "cluster");
+        go_to_step(page, "SELECT balance");
         page.wait_for("$('#contents').textContent.includes('<img')");
         page.click("#caption-keys button");
         page.wait_for("$('#waterfall-view .wide')?.textContent.includes('<img')");
+        open_tab(page, "sequence");
+        assert!(page.text("#sequence-rows .wide").contains("<img"));
         assert_eq!(page.count("body script, [onerror], [onload], img"), 0);
         assert_eq!(page.eval("typeof window.pwned"), "undefined");
     });

@@ -14,6 +14,7 @@
 // Charts, compared with the trace.
 mod charts;
 mod raft_logs;
+mod sequences;
 mod violations;
 mod waterfalls;
 

@@ -43,7 +43,7 @@ struct GalleryRun {
     seed: u64,
     /// What happens in the run.
     what: &'static str,
-    /// The chart that the gallery keeps. The index displays it, unless the run has a story.
+    /// The chart that the gallery keeps. The index shows the pictures of a story first.
     face: &'static str,
     extent: Extent,
 }
@@ -83,6 +83,14 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
         "TwoPhaseCommit",
         &[
             GalleryRun {
+                scenario: "scenarios/two_phase_commit/first_failure.ron",
+                seed: 1,
+                what: "The coordinator crashes after both participants have voted yes, so they \
+                       keep their locks until it restarts.",
+                face: "sequence",
+                extent: Extent::Chart,
+            },
+            GalleryRun {
                 scenario: "scenarios/two_phase_commit/coordinator_dies_in_the_window.ron",
                 seed: 1,
                 what: "The coordinator crashes before its decision is durable, and three \
@@ -111,6 +119,13 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
     (
         "Quorum",
         &[
+            GalleryRun {
+                scenario: "scenarios/quorum/first_failure.ron",
+                seed: 1,
+                what: "A write reaches two of three replicas, and a later read asks only the third.",
+                face: "sequence",
+                extent: Extent::Chart,
+            },
             GalleryRun {
                 scenario: "scenarios/quorum/partial_quorums_are_stale.ron",
                 seed: 1,
@@ -155,6 +170,14 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
         "Wal",
         &[
             GalleryRun {
+                scenario: "scenarios/wal/first_failure.ron",
+                seed: 1,
+                what: "The server acknowledges a write before it syncs its log, and a power \
+                       failure loses the write.",
+                face: "sequence",
+                extent: Extent::Chart,
+            },
+            GalleryRun {
                 scenario: "scenarios/wal/a_lying_sync_loses.ron",
                 seed: 1,
                 what: "The disk acknowledges fsync without persisting the data, so a crash \
@@ -186,6 +209,14 @@ const RUNS: &[(&str, &[GalleryRun])] = &[
     (
         "SagaOrchestration",
         &[
+            GalleryRun {
+                scenario: "scenarios/saga_orchestration/first_failure.ron",
+                seed: 1,
+                what: "The orchestrator crashes after the charge and forgets the order, so the \
+                       customer gets neither the goods nor a refund.",
+                face: "sequence",
+                extent: Extent::Chart,
+            },
             GalleryRun {
                 scenario: "scenarios/saga_orchestration/dirty_read.ron",
                 seed: 1,
@@ -512,14 +543,16 @@ fn add_run_files(files: &mut Files, entry: &GalleryRun) -> String {
     );
     let mut text = format!("<p class=\"verdict\">{} · {verdict}</p>\n<p>{what}</p>", run.protocol);
     let mut picture = picture_of(&format!("{stem}.svg"), &escaped(&chart.title));
-    if let Some(steps) = between(&report, "<ol class=\"steps\">", "</ol>")
-        && ["violation", "waterfall", "raft_logs", "deadlock", "in_doubt"].contains(face)
-    {
+    if let Some(steps) = between(&report, "<ol class=\"steps\">", "</ol>") {
         let steps = steps.replace("<button type=\"button\"", "<div").replace("</button>", "</div>");
         _ = write!(text, "<ol class=\"steps\">{steps}</ol>");
         let drawing = between(&report, "<div class=\"drawing\"", "</div>");
+        // The story's pictures replace a chart of the violation, but not one of the whole run.
+        if ["sequence", "violation", "waterfall", "raft_logs", "deadlock"].contains(face) {
+            picture.clear();
+        }
         picture = format!(
-            "<div class=\"drawing\"{}</div>",
+            "<div><div class=\"drawing\"{}</div>{picture}</div>",
             drawing.expect("a report that lists steps also has a diagram")
         );
     }
@@ -704,14 +737,16 @@ fn every_protocol_has_a_run_in_the_gallery() {
 
 #[test]
 #[ignore = "slow"]
-fn the_first_chart_of_every_protocol_names_its_violation_and_faults() {
+fn the_sequence_diagram_of_every_protocol_precedes_a_chart_of_its_violation_and_faults() {
     for (protocol, runs) in RUNS {
         let GalleryRun { scenario, seed, face, .. } = runs[0];
         let plan = plan(scenario);
         let run = record_run(&plan, seed);
         assert_eq!(run.protocol, *protocol);
-        let (name, chart) = charts::all(&run, &plan).swap_remove(0);
-        assert_eq!(name, face, "{scenario}");
+        let all = charts::all(&run, &plan);
+        assert_eq!(all[0].0, "sequence", "{scenario}");
+        let (name, chart) = &all[1];
+        assert!(["sequence", *name].contains(&face), "{scenario}");
         // The title and the description are not part of the picture.
         let picture = chart.svg.split_once("</style>").expect("the SVG has a style sheet").1;
         let violated = run.judgements.iter().find(|result| result.verdict.word() == "violated");

@@ -35,32 +35,52 @@ const toneClass = (tone) => (typeof tone === "string" ? `tone-${tone}` : `tone-s
  */
 const drawBadge = ({ text, tone }, kind = "badge") => html("span", { class: `${kind} ${toneClass(tone)}` }, text);
 
-/** @param {Cell} cell */
-const drawCell = ({ text, caption, tone, is_tentative }) => html(
+/**
+ * @param {Cell} cell
+ * @param {boolean} isSubject
+ */
+const drawCell = ({ text, caption, tone, is_tentative }, isSubject) => html(
   "span",
-  { class: `cell ${toneClass(tone)} ${is_tentative ? "tentative" : ""}`, title: `${caption} ${text}`.trim() },
+  { class: `cell ${toneClass(tone)} ${is_tentative ? "tentative" : ""} ${isSubject ? "subject" : ""}`, title: `${caption} ${text}`.trim() },
   html("small", {}, caption),
   html("b", {}, text),
 );
 
 /**
- * Draws the last cells that fit, and counts the others.
+ * Returns the position of the first subject that a cell names, or else the number of subjects.
+ * @param {Cell} cell
+ * @param {string[]} subjects
+ */
+function rankOf({ caption, text }, subjects) {
+  const words = ` ${caption} ${text} `.replaceAll("=", " ");
+  const rank = subjects.findIndex((subject) => words.includes(` ${subject} `));
+  // The entries of a log are captioned by their position, and must stay in order.
+  return rank < 0 || /^\d/.test(caption) ? subjects.length : rank;
+}
+
+/**
+ * Draws the story's subjects and then the last cells, as many as fit, and counts the others.
  * @param {Strip} strip
  * @param {number} width
+ * @param {string[]} subjects
  */
-function drawStrip({ label, omitted, cells, wraps }, width) {
-  let first = wraps ? 0 : cells.length;
-  for (let left = width - PADDING; first > 0; first--) {
-    const { text, caption } = cells[first - 1];
-    left -= Math.max(text.length * TEXT_LETTER, caption.length * CAPTION_LETTER) + CELL_EXTRA;
-    if (left < 0 && first < cells.length) break;
+function drawStrip({ label, omitted, cells, wraps }, width, subjects) {
+  const byRank = (/** @type {Cell} */ a, /** @type {Cell} */ b) => rankOf(a, subjects) - rankOf(b, subjects);
+  const fitting = new Set();
+  let left = width - PADDING;
+  for (const cell of [...cells].reverse().sort(byRank)) {
+    left -= Math.max(cell.text.length * TEXT_LETTER, cell.caption.length * CAPTION_LETTER) + CELL_EXTRA;
+    if (left >= 0 || fitting.size === 0) fitting.add(cell);
   }
-  const hidden = omitted + first;
+
+  const shown = wraps ? cells : cells.filter((cell) => fitting.has(cell)).sort(byRank);
+  const drawn = shown.map((cell) => drawCell(cell, rankOf(cell, subjects) < subjects.length));
+  const hidden = omitted + cells.length - shown.length;
   return html(
     "div",
     { class: "strip" },
     html("div", { class: "label" }, html("span", { title: label }, label), hidden > 0 && html("span", {}, `+${hidden}`)),
-    html("div", { class: `cells ${wraps ? "wraps" : ""}` }, ...cells.slice(first).map(drawCell), cells.length === 0 && html("i", {}, "none")),
+    html("div", { class: `cells ${wraps ? "wraps" : ""}` }, ...drawn, cells.length === 0 && html("i", {}, "none")),
   );
 }
 
@@ -103,8 +123,9 @@ export function roleOf({ status }, card) {
  * @param {Heading} heading
  * @param {Card | undefined} card
  * @param {number} width
+ * @param {string[]} subjects What the story is about, such as `t15`, the most important first.
  */
-export function drawCard(heading, card, width) {
+export function drawCard(heading, card, width, subjects = []) {
   const { name, status } = heading, role = roleOf(heading, card);
   const hasKind = !name.startsWith(heading.role) && (!card?.role || status === "down") && heading.role !== role?.text;
   const label = html("b", { class: name.length > SHORT_NAME_MAX && "long-name", title: name }, name);
@@ -119,7 +140,7 @@ export function drawCard(heading, card, width) {
     badges.length > 0 && html("div", { class: "badges" }, ...badges.slice(0, BADGES_MAX).map((badge) => drawBadge(badge))),
     // A crash cancels the timers of a node.
     card.gauge && !(status === "down" && card.gauge.is_countdown) && drawGauge(card.gauge),
-    ...card.strips.map((strip) => drawStrip(strip, width)),
+    ...card.strips.map((strip) => drawStrip(strip, width, subjects)),
     ...card.fields.map(([field, value]) => html("div", { class: "field", title: `${field}: ${value}` }, html("span", {}, field), html("b", {}, value))),
   );
 }

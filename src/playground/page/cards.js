@@ -39,7 +39,8 @@ async function load() {
   if (!trace || !subject || isLoading || (shown?.trace === trace && shown.event === event)) return;
   isLoading = true;
   const release = hold();
-  const request = { type: "cards", ...subject, event: trace.number(event) };
+  const requests = trace.run.failure?.steps.flatMap((step) => step.request ?? []);
+  const request = { type: "cards", ...subject, event: trace.number(event), requests };
   const response = await (includedCards(trace, event) ?? backend.request(request).catch(() => ({ cards: [] })));
   try {
     shown = { trace, event };

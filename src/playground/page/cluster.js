@@ -103,7 +103,7 @@ function headingOf(trace, index) {
 function measure(trace, index, width) {
   const key = `${index} ${width}`;
   probe.style.width = `${width}px`;
-  probe.replaceChildren(drawCard(headingOf(trace, index), cards.current[index], width));
+  probe.replaceChildren(drawCard(headingOf(trace, index), cards.current[index], width, trace.run.failure?.subjects));
   const height = Math.max(needed.heights.get(key) ?? 0, probe.offsetHeight);
   probe.replaceChildren();
   needed.heights.set(key, height);
@@ -183,7 +183,7 @@ function updateNodes(trace) {
   const actor = event >= 0 && trace.events.at[event] === time && !trace.viewer.isEverywhere(event) ? trace.events.who[event] : -1;
   nodes.forEach((node, index) => {
     const heading = headingOf(trace, index), { status } = heading, card = cards.current[index], role = roleOf(heading, card);
-    if (node.card !== card || node.status !== status) node.content.replaceChildren(drawCard(heading, card, node.box.width));
+    if (node.card !== card || node.status !== status) node.content.replaceChildren(drawCard(heading, card, node.box.width, trace.run.failure?.subjects));
     Object.assign(node, { card, status });
     updateGauge(node.content, card, time);
     if (trace.isClient(index)) return;

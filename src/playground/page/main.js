@@ -16,6 +16,7 @@ import "./faults.js";
 import "./keys.js";
 import "./overview.js";
 import "./searches.js";
+import "./sequence.js";
 import "./settings.js";
 import "./state.js";
 import "./steps.js";

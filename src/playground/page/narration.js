@@ -17,8 +17,6 @@ import { Signal } from "./signal.js";
 
 /** How long a step is shown while the story plays. */
 const STEP_MS = 2500;
-/** The number of colours that tell requests apart, as in the waterfall. */
-const COLOURS = 4;
 
 /**
  * @param {Run | null} run
@@ -31,7 +29,7 @@ function storySteps(run) {
   const at = Math.max(cited?.at ?? run.page.about.end, steps.at(-1)?.at ?? 0);
   const nodes = run.page.ends.flatMap(({ name }, node) => (name === cited?.node ? [node] : []));
   const event = cited?.at === at ? cited.event : null;
-  return [...steps, { at, until: null, event, nodes, request: null, kind: "violation", text: `${property} is violated` }];
+  return [...steps, { at, until: null, event, nodes, request: null, kind: "violation", colour: "red", text: `${property} is violated` }];
 }
 
 class Narration {
@@ -47,6 +45,8 @@ class Narration {
   /** Emitted for new steps, before `moved`. */
   loaded = new Signal();
   moved = new Signal();
+  /** Emitted when the page turns to the start of the steps, which an edit never does. */
+  opened = new Signal();
   /** @type {{index: number, cursor: Cursor | null}} Several steps can share an event. */
   #chosen = { index: -1, cursor: null };
   #timer = 0;
@@ -59,7 +59,13 @@ class Narration {
     this.#subject = { name, seed, text };
     if (!isOther && text === before.text && session.run && this.steps.length > 0) return;
     this.#tell(null);
-    if (isOther) this.go(0);
+    if (isOther) this.open();
+  }
+
+  /** Shows the first step. */
+  open() {
+    this.opened.emit();
+    this.go(0);
   }
 
   /**
@@ -154,13 +160,12 @@ class Narration {
   }
 
   /**
-   * Returns the classes of a step's disc: its kind, and the colour of its request in the waterfall.
+   * Returns the classes of a step's disc: its kind, and its colour in the pictures.
    * @param {number} index
    */
   classOf(index) {
-    const { kind, request } = this.steps[index], requests = [...new Set(this.steps.flatMap((step) => step.request ?? []))];
-    const colour = request !== null ? requests.indexOf(request) % COLOURS : requests.length > 0 ? COLOURS : 0;
-    return `is-${kind} request${colour}`;
+    const { kind, colour } = this.steps[index];
+    return `is-${kind} is-${colour}`;
   }
 
   /** @param {Followed | null} followed */

@@ -42,7 +42,7 @@ const limitOf = (timedOut) => (timedOut ? "the time limit" : "its limit of runs"
 
 function showViolation() {
   narration.unfollow();
-  narration.go(0);
+  narration.open();
   showTab("tab-overview");
 }
 

@@ -7,6 +7,7 @@ import { decodeFragment, encodeFragment } from "./fragment.js";
 import { narration } from "./narration.js";
 import { player } from "./player.js";
 import { backend, session, stemOf } from "./session.js";
+import { showTab } from "./tabs.js";
 
 /** @import { Task } from "./activity.js" */
 
@@ -30,8 +31,10 @@ export async function openLink(url, task) {
   else await session.open({ name, text, seed, shipped: false }, task);
   narration.unfollow();
   if (followed && session.run) await narration.followFrom(followed, task).catch((error) => notify(messageOf(error), "error"));
-  if (time === null) narration.go(0);
+  if (time === null) narration.open();
   else player.seek(time);
+  // The sequence diagram has no row for a time between two steps.
+  if (!narration.isAtStep && !byId("sequence-view").hidden) showTab("tab-cluster");
   if (session.run && !session.run.hash.startsWith(hash)) {
     notify("This run has a different hash than the shared one. The link was edited, or made with another version or program.", "error");
   }

@@ -54,5 +54,5 @@ for (const list of document.querySelectorAll("[role=tablist]")) {
       byId(next).focus();
     },
   }));
-  showTab(ids[0]);
+  showTab(ids.filter((id) => !byId(id).hidden)[0]);
 }

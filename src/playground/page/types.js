@@ -73,10 +73,11 @@
  * @property {number[]} nodes
  * @property {number | null} request The number of the client request that it belongs to.
  * @property {"action" | "fault" | "evidence" | "missing" | "violation"} kind
+ * @property {string} colour Its colour in the pictures, such as `blue`.
  * @property {string} text
  */
 
-/** @typedef {{key: string, near: number, steps: Step[], total: number, waterfall: string[] | null}} Followed Those of a key's `total` steps that are near a time. */
+/** @typedef {{key: string, near: number, steps: Step[], total: number, sequence: string[] | null, waterfall: string[] | null}} Followed Those of a key's `total` steps that are near a time. */
 
 /** @typedef {[number, number]} Pair */
 /** @typedef {{name: string, kind: string, is_topic: boolean, is_storage: boolean, nodes: number[], corner: Pair}} Component */
@@ -100,7 +101,7 @@
  * @property {{at: number, until: number | null, symbol: string, text: string}[]} highlights
  * @property {Page} page
  * @property {{event: number, cards: Card[]}} [cards] The cards at the requested time.
- * @property {{property: string, violation: string, steps: Step[], setup: string[], keys: string[]} | null} failure The story of its violation.
+ * @property {{property: string, violation: string, steps: Step[], setup: string[], keys: string[], subjects: string[], sequence: string[] | null} | null} failure The story of its violation.
  * @property {Architecture | null} architecture
  * @property {Fault[]} faults
  * @property {boolean} has_random_faults

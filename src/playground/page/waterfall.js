@@ -2,19 +2,14 @@
 // the slowest request. It is requested only while its tab is open.
 
 import { messageOf } from "./activity.js";
-import { byId, fill, html, reveal } from "./dom.js";
+import { byId, fill, html } from "./dom.js";
+import { drawing, goToClicked, markStep } from "./drawings.js";
 import { narration } from "./narration.js";
 import { player } from "./player.js";
 import { backend, session, subjectOf } from "./session.js";
 import { definePanel, showTab } from "./tabs.js";
 
 const panel = byId("waterfall-view");
-
-/**
- * The back end has escaped all text in this markup, as it does for a report.
- * @param {string} markup
- */
-const drawing = (markup) => new DOMParser().parseFromString(markup, "image/svg+xml").documentElement;
 
 async function render() {
   const { draft, run } = session, { followed } = narration;
@@ -32,18 +27,13 @@ async function render() {
   }
   if (session.run !== run || narration.followed !== followed) return;
   fill(panel, ...content);
-  markStep();
+  markStep(panel);
   panel.ariaBusy = "false";
-}
-
-function markStep() {
-  for (const badge of panel.querySelectorAll(".step")) badge.classList.toggle("current", Number(badge.textContent) === narration.index + 1);
-  if (narration.isAtStep) panel.querySelectorAll(".row:has(.current)").forEach((row) => reveal(panel, row));
 }
 
 const invalidate = definePanel("waterfall-view", render);
 
-narration.moved.listen(markStep);
+narration.moved.listen(() => markStep(panel));
 narration.loaded.listen(() => {
   const isSystem = Boolean(player.trace?.run.architecture);
   byId("tab-waterfall").hidden = !isSystem;
@@ -54,9 +44,4 @@ narration.loaded.listen(() => {
   }
   invalidate();
 });
-panel.addEventListener("click", ({ target }) => {
-  if (!(target instanceof Element)) return;
-  const badge = target.closest(".step") ?? target.closest(".row")?.querySelector(".step"), event = target.closest("[data-event]")?.getAttribute("data-event");
-  if (badge) narration.go(Number(badge.textContent) - 1);
-  else if (event) player.seekEvent(Number(event) - (player.trace?.events.first ?? 0));
-});
+panel.addEventListener("click", goToClicked);

@@ -23,7 +23,7 @@ use crate::{
         labels,
         picture::{Badge, CLEARANCE, Colour, FONT_SIZE, MARGIN, Picture, Width},
         prelude::*,
-        story::waterfall::{Waterfall, lock_cycle},
+        story::waterfall::lock_cycle,
         svg::{PathKind, Point, point},
     },
 };
@@ -59,16 +59,12 @@ pub(in crate::report) struct Deadlock {
 }
 
 impl Deadlock {
-    /// The members have the colours of their requests in the waterfall.
-    pub(in crate::report) fn of(
-        run: &Run,
-        steps: &[Step],
-        waterfall: Option<&Waterfall>,
-    ) -> Option<Self> {
+    /// The members have the colours of their steps.
+    pub(in crate::report) fn of(run: &Run, steps: &[Step]) -> Option<Self> {
         let (cycle, is_told) = lock_cycle(run, steps).or_else(|| unbroken_cycle(run, steps))?;
         let members = cycle.into_iter().enumerate().map(|(nth, waiter)| {
             let badge = waiter.lines().find_map(|(badge, _)| *badge);
-            let colour = badge.and_then(|badge| waterfall?.colour_of(badge.number));
+            let colour = badge.map(|badge| Colour::of_step(steps, &steps[badge.number - 1]));
             (waiter, colour.unwrap_or(Colour::nth(nth)))
         });
         Some(Self { members: members.collect(), is_told })

@@ -13,7 +13,7 @@ mod layout;
 
 use super::{
     frame::format_number,
-    scene::{EVENT, Group, Lane, MISSING, Plot, Scene},
+    scene::{EVENT, Group, Lane, Plot, Scene},
     xy_plot::round_step,
 };
 use crate::report::{
@@ -216,7 +216,7 @@ fn draw_notes(picture: &mut Picture, scene: &Scene, labels_left_out: usize) {
     let mut legend: Vec<(&str, Colour, LegendSymbol)> = Vec::new();
     for item in scene.lanes.iter().flat_map(|lane| &lane.items) {
         let (name, colour) = item.style;
-        if ![EVENT, MISSING].contains(&item.style) && legend.iter().all(|entry| entry.0 != name) {
+        if item.style != EVENT && legend.iter().all(|entry| entry.0 != name) {
             let symbol = item.until.map_or(LegendSymbol::Circle, |_| LegendSymbol::Canvas(0.2));
             legend.push((name, colour, symbol));
         }

@@ -57,7 +57,7 @@ impl<'a> Logs<'a> {
     }
 
     /// Returns a lane per leader, with a bar for each of its terms.
-    pub(super) fn leaders(&self) -> Scene {
+    fn leaders(&self) -> Scene {
         let mut scene = Scene::new("the logs and the leaders");
         for TimeSpan { subject: (node, term), since, until } in &self.replay.leaders {
             let style = ("leader, in the colour of its term", table::term_colour(*term));

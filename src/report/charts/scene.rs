@@ -8,7 +8,7 @@
 
 use super::{frame::cell, open_counts::nanos_cell};
 use crate::{
-    base::{ids::OpId, order::Order as _},
+    base::order::Order as _,
     report::{
         picture::{Badge, Colour},
         prelude::*,
@@ -25,7 +25,6 @@ pub(super) type Style = (&'static str, Colour);
 
 pub(super) const EVENT: Style = ("event", Colour::Blue);
 pub(super) const FAULT: Style = ("fault", Colour::Red);
-pub(super) const MISSING: Style = ("missing step", Colour::Red);
 /// Equal values have the same style.
 pub(super) const STATES: [Style; 2] =
     [("state", Colour::Green), ("state with another value", Colour::Purple)];
@@ -42,9 +41,9 @@ pub(super) struct Item {
     pub(super) node: Option<String>,
     /// The simulation events that the item stands for.
     pub(super) events: Vec<EventId>,
-    /// The request that a client's bar shows, and the event that sent it.
-    pub(super) call: Option<(OpId, EventId)>,
-    /// The numbers of the citations or steps of these events.
+    /// Whether it shows a client's request.
+    pub(super) is_call: bool,
+    /// The numbers of the citations of these events.
     pub(super) badges: Vec<Badge>,
 }
 
@@ -57,7 +56,7 @@ impl Item {
             style,
             node: None,
             events: Vec::new(),
-            call: None,
+            is_call: false,
             badges: Vec::new(),
         }
     }
@@ -82,7 +81,6 @@ pub(super) enum Group {
     /// These lanes keep the order in which they were added.
     Flows,
     Values,
-    Missing,
 }
 
 pub(super) struct Lane {
@@ -221,32 +219,6 @@ impl Scene {
         is_shown
     }
 
-    /// Gives one item of a step's event its number, and returns whether there is one. A marker takes
-    /// the step's words and time, and replaces the other markers of the event.
-    pub(super) fn tell(&mut self, step: &Step, badge: Badge) -> bool {
-        let call = step.operation.zip(step.event);
-        let mut items = self.lanes.iter_mut().flat_map(|lane| &mut lane.items);
-        if let Some(request) = items.find(|item| call.is_some() && item.call == call) {
-            request.badges.push(badge);
-            return true;
-        }
-        let Some(event) = step.event else { return false };
-        let is_free = |item: &Item| {
-            item.events.contains(&event) && (item.until.is_some() || item.badges.is_empty())
-        };
-        let Some(lane) = self.lanes.iter_mut().find(|lane| lane.items.iter().any(is_free)) else {
-            return false;
-        };
-        let item =
-            lane.items.iter_mut().find(|item| is_free(item)).expect("the lane has a matching item");
-        item.badges.push(badge);
-        if item.until.is_none() {
-            (item.since, item.label) = (step.at, step.label().to_owned());
-        }
-        lane.items.retain(|item| item.until.is_some() || !is_free(item));
-        true
-    }
-
     pub(super) fn leave_out(&mut self, count: usize, noun: &str) {
         if count > 0 {
             self.left_out.push(plural(count as u64, noun));
@@ -283,26 +255,20 @@ impl Scene {
         self.leave_out(all - self.lanes.len(), "lane");
     }
 
-    /// Removes the requests and the events of nodes that have no number, if they are so many that they
-    /// would hide those that do.
-    pub(super) fn remove_bystanders(&mut self) {
-        const BYSTANDERS_MAX: usize = 4;
-        for (group, noun) in [(Group::Clients, "other request"), (Group::Nodes, "other event")] {
-            let is_bystander = |item: &Item| match group {
-                _ if !item.badges.is_empty() => false,
-                Group::Clients => item.until.is_some(),
-                _ => !item.events.is_empty(),
-            };
-            let lanes = self.lanes.iter().filter(|lane| lane.group == group);
-            let count =
-                lanes.flat_map(|lane| &lane.items).filter(|item| is_bystander(item)).count();
-            if BYSTANDERS_MAX < count {
-                let lanes = self.lanes.iter_mut().filter(|lane| lane.group == group);
-                lanes.for_each(|lane| lane.items.retain(|item| !is_bystander(item)));
-                self.leave_out(count, noun);
-            }
+    /// Removes the requests and the single events, which a sequence diagram shows better.
+    pub(super) fn remove_steps(&mut self) {
+        let is_step = |item: &Item| item.is_call || item.until.is_none() && !item.events.is_empty();
+        for lane in &mut self.lanes {
+            lane.items.retain(|item| !is_step(item));
         }
-        self.lanes.retain(|lane| !lane.items.is_empty());
+        self.lanes.retain(|lane| lane.group != Group::Flows && !lane.items.is_empty());
+        self.left_out.clear();
+    }
+
+    /// Returns whether it has a curve, a phase or a lease.
+    pub(super) fn has_lasting_state(&self) -> bool {
+        let lanes = self.lanes.iter().filter(|it| matches!(it.group, Group::Phases | Group::Nodes));
+        !self.plots.is_empty() || lanes.flat_map(|lane| &lane.items).any(|it| it.until.is_some())
     }
 
     pub(super) fn to_csv(&self) -> String {

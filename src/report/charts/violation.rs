@@ -41,7 +41,7 @@ use crate::{
     },
 };
 use events::Evidence;
-use scene::{EVENT, FAULT, Group, Item, MISSING, Scene};
+use scene::{EVENT, FAULT, Group, Item, Scene};
 
 /// Maximum number of cited events that the caption lists.
 const CITATIONS_MAX: usize = 10;
@@ -49,14 +49,14 @@ const CITATIONS_MAX: usize = 10;
 const FAULTS_MAX: usize = 8;
 
 /// Returns the view that suits a violation, with the marker of the violation.
-fn view(run: &Run, plan: &Plan, violation: Violation<'_>) -> Scene {
+fn view(run: &Run, plan: &Plan, violation: Violation<'_>, steps: &[Step]) -> Scene {
     let recorder = events::record(run);
     let evidence = Evidence::of(run, violation, &recorder);
     let mut scene = losses::scene(&evidence)
         .or_else(|| log_entry::scene(&evidence, violation.finding))
         .or_else(|| flows::scene(&evidence))
         .or_else(|| load::scene(&evidence, plan))
-        .unwrap_or_else(|| subjects::scene(&evidence));
+        .unwrap_or_else(|| subjects::scene(&evidence, steps));
     scene.marker = violation.marker(run);
     if let Some((at, _)) = scene.marker
         && !violation.is_eventual()
@@ -66,66 +66,35 @@ fn view(run: &Run, plan: &Plan, violation: Violation<'_>) -> Scene {
     scene
 }
 
-/// Draws a violation to stand beside its story, wide and narrow: with the story's numbers and faults,
-/// and without a title or caption. A violation of Raft's safety shows the logs first.
-pub(in crate::report) fn story_figure(
+/// Draws the state that a story's sequence diagram cannot show, wide and narrow: Raft's logs, curves,
+/// leases or phases. Returns `None` if the violation involves none of them.
+pub(in crate::report) fn state_figure(
     run: &Run,
     plan: &Plan,
     story: &Story,
 ) -> Option<[String; 2]> {
+    if story.property.starts_with("raft.")
+        && let Some(logs) = raft_logs::Logs::of(run)
+    {
+        return Some(Picture::inline("The log of each node", &story.violation, &|picture| {
+            logs.draw_table(picture, &story.steps);
+        }));
+    }
+
     let violation = violations(run).into_iter().find(|it| it.property == story.property)?;
-    let logs = story.property.starts_with("raft.").then(|| raft_logs::Logs::of(run)).flatten();
-    let mut scene =
-        logs.as_ref().map_or_else(|| view(run, plan, violation), raft_logs::Logs::leaders);
-    if logs.is_some() {
-        story.steps.iter().for_each(|step| scene.include(step.at));
-        scene.marker = violation.marker(run);
+    let mut scene = view(run, plan, violation, &story.steps);
+    scene.remove_steps();
+    if !scene.has_lasting_state() {
+        return None;
     }
-    violation.witness.citations.iter().take(CITATIONS_MAX).for_each(|it| scene.include(it.at));
     let faults = faults::of(run, &RunSpans::of(run));
-    for (number, step) in (1..).zip(&story.steps) {
-        add_step(&mut scene, run, &faults, step, number);
-    }
-    if story.steps.iter().all(|step| step.kind != StepKind::Fault) {
-        add_faults(&mut scene, run, &faults, violation.at().unwrap_or(Time::MAX));
-    }
+    add_faults(&mut scene, run, &faults, violation.at().unwrap_or(Time::MAX));
     scene.crop();
-    scene.remove_bystanders();
+
     let title = format!("{} violated: {}", violation.property, scene.topic);
     Some(Picture::inline(&title, &story.violation, &|picture| {
-        logs.iter().for_each(|logs| logs.draw_table(picture, &story.steps));
         lanes::draw(picture, &scene, lanes::SCREEN_HEIGHT);
     }))
-}
-
-/// Numbers the item that shows a step, or adds one.
-fn add_step(scene: &mut Scene, run: &Run, faults: &[Fault], step: &Step, number: usize) {
-    let node = step.node.map(|node| run.catalog.node(node));
-    let badge = Badge::of(number, step);
-    let (group, lane, mut item) = match step.kind {
-        StepKind::Fault => (Group::Faults, "faults", fault_of(step, faults, run)),
-        StepKind::Missing => {
-            // A linear axis has no room for a step that is due much later.
-            if scene.plots.is_empty() && step.at < run.end.quiet_at {
-                scene.include(step.at);
-            }
-            let at = step.at.min(scene.window().1);
-            (Group::Missing, "never happens", Item::marker(at, step.text.clone(), MISSING))
-        }
-        StepKind::Action | StepKind::Evidence => {
-            if scene.tell(step, badge) {
-                return scene.include_cause(step.at);
-            }
-            let lane = node.unwrap_or("other steps");
-            (Group::Nodes, lane, Item::marker(step.at, step.label().to_owned(), EVENT))
-        }
-    };
-    // A fault after the view's events would otherwise begin at the edge of the chart.
-    let is_late = scene.window().1 < item.since;
-    item.until.into_iter().filter(|it| is_late && *it < Time::MAX).for_each(|it| scene.include(it));
-    scene.include_cause(item.since);
-    item.badges.push(badge);
-    scene.add(group, lane, item);
 }
 
 /// Returns the item of a story's fault, with the shorter label of the charts if they know it.
@@ -153,12 +122,12 @@ pub(in crate::report) fn omitted_safeguards(run: &Run, plan: &Plan) -> Vec<Strin
 pub(super) fn violation(run: &Run, plan: &Plan, story: Option<&Story>) -> Option<Chart> {
     let violations = violations(run);
     let violation = *violations.first()?;
-    let mut scene = view(run, plan, violation);
+    let steps = story.map_or(&[][..], |story| &story.steps);
+    let mut scene = view(run, plan, violation, steps);
     add_citations(&mut scene, run, violation);
     let faults = faults::of(run, &RunSpans::of(run));
     add_faults(&mut scene, run, &faults, violation.at().unwrap_or(Time::MAX));
-    let steps = story.iter().flat_map(|story| &story.steps);
-    for step in steps.filter(|step| step.kind == StepKind::Fault) {
+    for step in steps.iter().filter(|step| step.kind == StepKind::Fault) {
         let item = fault_of(step, &faults, run);
         scene.include_cause(item.since);
         if !scene.has(&item) {

@@ -1,9 +1,9 @@
-//! The first screen of a failure's report: the violation, its story and one picture.
+//! The first screen of a failure's report: the violation, its story and its pictures.
 //!
 //! ```text
 //!   ✗ property  the violation
-//!   ① 0.124s step     ┌ the waterfall of a system, or else the violation chart, ┐
-//!   ② 0.126s fault    └ with the same numbers, below the cycle of a deadlock    ┘
+//!   ① 0.124s step     the sequence diagram, with the same numbers and colours
+//!   ② 0.126s fault    a view of the state, if it says more
 //! ```
 //!
 //! It is plain markup, so it is readable without scripts. A step selects its event in the diagram.
@@ -24,6 +24,11 @@ pub(crate) fn waterfall_drawings(run: &Run, story: Option<&Story>) -> Option<[St
     Some(Waterfall::of(run, story)?.inline())
 }
 
+/// Like [`waterfall_drawings`], for the sequence diagram of a story.
+pub(crate) fn sequence_drawings(run: &Run, story: &Story) -> Option<[String; 2]> {
+    Some(Sequence::of(run, story)?.inline())
+}
+
 pub(super) fn section(
     run: &Run,
     plan: &Plan,
@@ -35,7 +40,7 @@ pub(super) fn section(
          <div class=\"explained\">{}{}</div>\n</section>\n",
         escape(story.property),
         prose(&story.violation),
-        steps_html(run, plan, story, waterfall),
+        steps_html(run, plan, story),
         pictures(run, plan, story, waterfall),
     )
 }
@@ -48,21 +53,19 @@ pub(crate) fn story_html(
     has_picture: bool,
 ) -> Option<String> {
     let mut story = Story::about(run, result, Faults::Nearby)?;
-    // The waterfall also gives each step the colour of its request.
-    let waterfall = Waterfall::of(run, Some(&story));
-    let pictures = has_picture.then(|| pictures(run, plan, &story, waterfall.as_ref()));
+    let pictures =
+        has_picture.then(|| pictures(run, plan, &story, Waterfall::of(run, Some(&story)).as_ref()));
     // A step with an event would be a button.
     story.steps.iter_mut().for_each(|step| step.event = None);
-    let steps = steps_html(run, plan, &story, waterfall.as_ref());
+    let steps = steps_html(run, plan, &story);
     Some(match pictures {
         Some(pictures) => format!("<div class=\"explained\">{steps}{pictures}</div>\n"),
         None => steps,
     })
 }
 
-fn steps_html(run: &Run, plan: &Plan, story: &Story, waterfall: Option<&Waterfall>) -> String {
-    let colour = |number| waterfall.and_then(|waterfall| waterfall.colour_of(number));
-    let step = |(number, step)| step_html(number, step, colour(number).unwrap_or(Colour::Blue));
+fn steps_html(run: &Run, plan: &Plan, story: &Story) -> String {
+    let step = |(number, step)| step_html(number, step, story.colour_of(step));
     let steps: String = (1..).zip(&story.steps).map(step).collect();
     let safeguards = charts::omitted_safeguards(run, plan);
     let settings = story.setup.iter().filter(|sentence| !safeguards.contains(sentence));
@@ -72,12 +75,14 @@ fn steps_html(run: &Run, plan: &Plan, story: &Story, waterfall: Option<&Waterfal
 }
 
 fn pictures(run: &Run, plan: &Plan, story: &Story, waterfall: Option<&Waterfall>) -> String {
-    let deadlock = Deadlock::of(run, &story.steps, waterfall).filter(|deadlock| deadlock.is_told);
-    let main = waterfall.map(Waterfall::inline).or_else(|| charts::story_figure(run, plan, story));
-    let sequence = Sequence::of(run, story).map(|sequence| sequence.inline());
-    let layouts =
-        [sequence, deadlock.map(|deadlock| deadlock.inline()), main].into_iter().flatten();
-    drawing(&layouts.flatten().collect::<String>())
+    let deadlock = Deadlock::of(run, &story.steps).filter(|deadlock| deadlock.is_told);
+    let state = match (deadlock, waterfall) {
+        (Some(deadlock), _) => Some(deadlock.inline()),
+        (None, Some(waterfall)) => waterfall.has_overlap().then(|| waterfall.inline()),
+        (None, None) => charts::state_figure(run, plan, story),
+    };
+    let layouts = sequence_drawings(run, story).into_iter().chain(state).flatten();
+    drawing(&layouts.collect::<String>())
 }
 
 pub(super) fn waterfall_html(waterfall: &Waterfall) -> String {

@@ -11,8 +11,12 @@
 //! row has its own height, so labels never overlap, and time is not to scale.
 
 mod draw;
+mod partitions;
 
-use super::{Story, step::Mark};
+use super::{
+    Story,
+    step::{ArrowStyle, Mark, Shape},
+};
 use crate::{
     base::order::Order as _,
     causality::faults::node_at,
@@ -23,13 +27,18 @@ use crate::{
         prelude::*,
     },
 };
+use partitions::Partition;
 use std::fmt::Write as _;
+
+/// A restart is drawn at most this much earlier than its time, above a message that it received.
+const IN_FLIGHT_MAX: Duration = Duration::from_millis(10);
 
 pub(in crate::report) struct Sequence<'a> {
     run: &'a Run,
     story: &'a Story,
     lanes: Vec<Endpoint>,
     rows: Vec<Row<'a>>,
+    partitions: Vec<Partition>,
 }
 
 /// Marks with one label.
@@ -46,20 +55,32 @@ impl Row<'_> {
     fn at(&self) -> Time {
         self.marks[0].at.max(self.step.at)
     }
+
+    /// Returns whether this ends an outage while a step's message is on its way to the node. Arrows are
+    /// level, so that message would otherwise seem to reach a node that is down.
+    fn ends_outage_during(&self, step: &Step) -> bool {
+        let is_received = |mark: &Mark| match mark.shape {
+            Shape::Arrow { to, style, .. } => {
+                style != ArrowStyle::Lost && self.step.marks[0].shape == Shape::Outage(to)
+            }
+            _ => false,
+        };
+        self.at() <= step.at + IN_FLIGHT_MAX && step.marks.iter().any(is_received)
+    }
+
+    fn is_input_of(&self, step: &Step) -> bool {
+        std::ptr::eq(self.step, step) && step.inputs.contains(self.marks[0])
+    }
 }
 
 impl Story {
-    /// Returns the colour of a step, which tells the requests apart.
     pub(in crate::report) fn colour_of(&self, step: &Step) -> Colour {
-        let mut known = Set::new();
-        let mut requests =
-            self.steps.iter().filter_map(|it| it.operation).filter(|it| known.insert(*it));
-        match step.kind {
-            StepKind::Fault | StepKind::Missing => Colour::Red,
-            _ => {
-                requests.position(|it| Some(it) == step.operation).map_or(Colour::Grey, Colour::nth)
-            }
-        }
+        Colour::of_step(&self.steps, step)
+    }
+
+    /// Returns the CSS class of a step's colour.
+    pub(crate) fn colour_name(&self, step: &Step) -> &'static str {
+        self.colour_of(step).name()
     }
 }
 
@@ -77,7 +98,12 @@ impl<'a> Sequence<'a> {
             (role(*lane).is_some(), seen.iter().position(|it| role(*it) == role(*lane)), *lane)
         });
         lanes.dedup();
-        (!lanes.is_empty()).then_some(Self { run, story, lanes, rows })
+
+        let partitions = Partition::all(run, &rows, &lanes);
+        if let Some(last) = partitions.last() {
+            last.arrange(&mut lanes);
+        }
+        (!lanes.is_empty()).then_some(Self { run, story, lanes, rows, partitions })
     }
 
     fn title(&self) -> String {
@@ -122,7 +148,9 @@ fn rows(story: &Story) -> Vec<Row<'_>> {
     for (number, step) in (1..).zip(&story.steps) {
         // The ending of an action stays with it, unless it lasted.
         let is_due = |ending: &mut Row<'_>| {
-            ending.at() <= step.at || ending.step.until.is_none() && step.kind == StepKind::Action
+            ending.at() <= step.at
+                || ending.ends_outage_during(step)
+                || ending.step.until.is_none() && step.kind == StepKind::Action
         };
         rows.extend(endings.extract_if(.., is_due));
 
@@ -133,11 +161,11 @@ fn rows(story: &Story) -> Vec<Row<'_>> {
             drawn.push(input);
             match rows
                 .last_mut()
-                .filter(|it| it.badge.is_none() && it.marks[0].label == input.label)
+                .filter(|it| it.is_input_of(step) && it.marks[0].label == input.label)
             {
                 Some(row) => row.marks.push(input),
                 None => {
-                    rows.push(Row { marks: vec![input], badge: None, step, colour: Colour::Grey })
+                    rows.push(Row { marks: vec![input], badge: None, step, colour: Colour::Grey });
                 }
             }
         }

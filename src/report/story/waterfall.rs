@@ -195,6 +195,8 @@ pub(in crate::report) struct Waterfall {
     groups: Vec<Group>,
     /// The number of rows for which there is no room.
     left_out: usize,
+    /// The colour of each step of the story.
+    colours: Vec<Colour>,
 }
 
 impl Waterfall {
@@ -227,7 +229,8 @@ impl Waterfall {
         groups.iter_mut().for_each(Group::fold);
         let happened = steps.iter().filter(|step| step.kind != StepKind::Missing);
         let end = happened.map(|step| step.until.unwrap_or(step.at)).max();
-        let mut waterfall = Self { groups, left_out: 0 };
+        let colours = steps.iter().map(|step| Colour::of_step(steps, step)).collect();
+        let mut waterfall = Self { groups, left_out: 0, colours };
         waterfall.trim(end.unwrap_or(Time::MAX));
         (!waterfall.groups.is_empty()).then_some(waterfall)
     }
@@ -262,19 +265,37 @@ impl Waterfall {
         self.groups.iter().flat_map(|group| &group.rows)
     }
 
-    /// Returns each group with its colour, which tells requests apart.
-    fn coloured_groups(&self) -> impl Iterator<Item = (&Group, Colour)> {
-        let mut colours = (0..).map(Colour::nth);
-        self.groups.iter().map(move |group| {
-            (group, group.owner.and_then(|_| colours.next()).unwrap_or(Colour::Grey))
-        })
+    fn badge_colour(&self, badge: &Badge) -> Colour {
+        self.colours[badge.number - 1]
     }
 
-    /// Returns the colour of the step with this number.
-    pub(in crate::report) fn colour_of(&self, number: usize) -> Option<Colour> {
-        let has_step = |row: &Row| row.badges.iter().any(|badge| badge.number == number);
-        let found = self.coloured_groups().find(|(group, _)| group.rows.iter().any(has_step));
-        found.map(|(_, colour)| colour)
+    /// A request has the colour of its steps.
+    fn group_colour(&self, group: &Group) -> Colour {
+        if self.colours.is_empty() {
+            return Colour::Blue;
+        }
+        let badges = group.rows.iter().flat_map(|row| &row.badges);
+        let own = badges.map(|badge| self.badge_colour(badge)).find(|it| *it != Colour::Red);
+        group.owner.and(own).unwrap_or(Colour::Grey)
+    }
+
+    /// Returns whether executions of the story overlap in time, which a sequence diagram does not show.
+    pub(in crate::report) fn has_overlap(&self) -> bool {
+        let mut executions = Vec::new();
+        for group in &self.groups {
+            for row in group.rows.iter().filter(|row| row.kind == RowKind::Handler) {
+                executions.extend(row.marks.iter().map(|mark| (group.owner, row, mark)));
+            }
+        }
+        executions.order_by_key(|(_, _, mark)| mark.since);
+
+        // A handler also overlaps those that it calls, which is no race.
+        executions.iter().enumerate().any(|(index, (owner, row, mark))| {
+            let later = executions[index + 1..].iter();
+            later
+                .take_while(|(_, _, next)| Some(next.since) < mark.until)
+                .any(|(other, its_row, _)| other != owner || its_row.text == row.text)
+        })
     }
 
     /// Returns the numbers of the steps at these nodes, or `None` if no row is at one of them. Of a

@@ -204,7 +204,7 @@ fn every_chart_has_a_sample_size_a_csv_table_and_shaded_fault_periods() {
         for (name, chart) in &charts {
             assert_eq!(
                 chart.title.contains("(n = "),
-                *name != "violation",
+                !["sequence", "violation"].contains(name),
                 "{path}: {}",
                 chart.title
             );

@@ -4,16 +4,15 @@
 //!   scenario ──run──▶ violation.csv ──▶ lanes and curves = the trace, or the checker's own count
 //! ```
 
+use super::sequences::{record, text_of};
 use splitbrain::{
-    base::{ids::Seed, text::source::EditedText},
-    engine::observe::trace::{Recording, TraceKind},
+    engine::observe::trace::TraceKind,
     report::{
         charts,
         page::{PageOptions, page},
     },
-    scenario::{load::load, plan::Plan, registry::Registry, run::Run},
+    scenario::run::Run,
 };
-use std::path::Path;
 
 /// A bar, a marker or a point of a curve. Times are in nanoseconds.
 #[derive(Debug)]
@@ -30,17 +29,13 @@ struct RenderedChart {
     svg: String,
 }
 
-fn record_run(scenario: &str, seed: u64) -> (Run, Plan) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scenarios/{scenario}.ron"));
-    let text = std::fs::read_to_string(path).expect("the file is readable");
-    let plan =
-        load(&Registry::built_in(), "run", &EditedText::new(text)).expect("the scenario is valid");
-    (plan.runner().run(Seed(seed), Recording::Full), plan)
-}
-
 /// Runs one seed, and returns the chart that illustrates its violation, if it has one.
 fn chart_of(scenario: &str, seed: u64) -> Option<RenderedChart> {
-    let (run, plan) = record_run(scenario, seed);
+    chart_of_text(&text_of(scenario), seed)
+}
+
+fn chart_of_text(text: &str, seed: u64) -> Option<RenderedChart> {
+    let (run, plan) = record(text, seed);
     let (_, chart) = charts::all(&run, &plan).into_iter().find(|(name, _)| *name == "violation")?;
     let row = |line: &str| {
         let mut is_quoted = false;
@@ -251,7 +246,7 @@ fn chart_rows_and_stacked_labels_are_ordered_top_down_by_time() {
 #[test]
 fn the_chart_names_the_nodes_that_served_a_stale_read() {
     let quorum = render_chart("quorum/partial_quorums_are_stale");
-    quorum.find("client1", "read key 10: c2 returns 16 after r3 replies");
+    quorum.find("client1", "read key 10: c2 returns 16 (r3 had 16)");
     render_chart("services/a_lost_invalidation").find("client1", "read key 0: gateway returns 0");
     let view = render_chart("cqrs/a_view_is_behind_its_reader");
     let answer = view.find("cache", "answers as of event 1");
@@ -293,7 +288,7 @@ fn the_dirty_read_chart_shows_two_stock_decrements_and_one_increment() {
 #[test]
 fn a_deadlock_is_drawn_as_its_cycle_and_a_mere_wait_is_not() {
     let cycle = |scenario| {
-        let (run, plan) = record_run(scenario, 1);
+        let (run, plan) = record(&text_of(scenario), 1);
         let (_, chart) =
             charts::all(&run, &plan).into_iter().find(|(name, _)| *name == "deadlock")?;
         assert!(page(&run, &plan, &PageOptions::default()).contains("<title>Deadlock: "));
@@ -325,4 +320,48 @@ fn the_raft_chart_shows_the_conflicting_terms_and_the_commit_of_an_entry() {
     assert!(
         shown.find("n4", "elected in term 2").since <= shown.find("entry 2 at n4", "term 2").since
     );
+}
+
+#[test]
+fn a_read_is_labelled_with_each_replica_that_it_reached_and_its_value() {
+    let text = r#"Scenario(
+            title: "A read returns the new value, and a later read the old one",
+            protocol: Quorum(n: 3, r: Quorum, w: Quorum),
+            network: (latency: Uniform("1ms", "3ms"), labels: [(label: "Store", latency: Uniform("1ms", "60ms"))]),
+            workload: Registers(clients: 3, writers: 1, think: "1ms", keys: 1, until: "400ms"),
+            checks: [Linearizable],
+            run: (for: "1s"),
+        )"#;
+    let chart = chart_of_text(text, 1).expect("the reads are inverted");
+    let new = chart.find("client2", "read key 0: r3 returns 4 (r2 had 3, r3 had 4)");
+    let old = chart.find("client2", "read key 0: r1 returns 3 (r1 had 3, r2 had 3)");
+    assert!(new.until < Some(old.since));
+}
+
+#[test]
+fn the_chart_of_a_sloppy_quorum_names_the_fallback_replicas_and_omits_bystanders() {
+    let chart = render_chart("quorum/sloppy_quorum_is_stale");
+    chart.find("client1", "read key 0: c1 returns 0 (r4 had no value, r5 had no value)");
+    chart.find("client1", "write 44 to key 0: ok");
+    chart.find("key 0 at r1", "value 44");
+    let labels = chart.rows.iter().filter(|row| !row.value.is_empty()).count();
+    assert!(labels <= 24, "{:?}", chart.rows);
+}
+
+#[test]
+fn the_chart_of_a_lost_write_shows_how_far_the_log_was_synced() {
+    let text = r#"Scenario(
+            title: "Acknowledged before the sync",
+            protocol: Wal(acknowledge: Interval("50ms")),
+            workload: Registers(clients: 1, think: "10ms", keys: 2, reads: "0%", until: "200ms"),
+            faults: [(id: "power", when: At("140ms"), do: Crash(node: Any, down: "20ms", sectors: []))],
+            checks: [Recovery],
+            run: (for: "500ms"),
+        )"#;
+    let chart = chart_of_text(text, 1).expect("writes are lost");
+    let at_crash = |curve| {
+        let last = chart.lane(curve).into_iter().rfind(|row| row.since < 140 * MS);
+        last.map(|row| row.value.as_str())
+    };
+    assert_eq!([at_crash("p"), at_crash("synced at p")], [Some("10"), Some("8")]);
 }

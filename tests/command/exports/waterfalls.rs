@@ -1,4 +1,4 @@
-//! A report starts with the failure summary and a waterfall that shows each of its steps.
+//! The waterfall of a system shows each step of its story.
 //!
 //! ```text
 //!   scenario ──run──▶ report.html, waterfall.csv ──▶ numbers in the list = numbers in the picture
@@ -30,7 +30,7 @@ fn chart(scenario: &str, chart_name: &str) -> Chart {
 }
 
 /// Returns the texts between each `start` and the next `end`.
-fn between<'a>(text: &'a str, start: &str, end: &str) -> Vec<&'a str> {
+pub(super) fn between<'a>(text: &'a str, start: &str, end: &str) -> Vec<&'a str> {
     text.split(start)
         .skip(1)
         .map(|rest| rest.split(end).next().expect("a split yields at least one part"))
@@ -54,8 +54,11 @@ fn each_step_of_a_failure_summary_appears_once_in_the_waterfall() {
         let page = page(&run, &plan, &PageOptions::default());
         let steps = between(&page, "<ol class=\"steps\">", "</ol>")[0].matches("<li").count();
         assert!(2 < steps, "{name}");
-        for form in ["waterfall wide", "waterfall narrow"] {
-            let picture = between(&page, &format!("class=\"{form}\""), "</svg>")[0];
+        // The file repeats the steps in a list below its footnote.
+        let file = chart(&format!("system/{name}"), "waterfall").svg;
+        let mut pictures = between(&page, "<title>Waterfall</title>\n", "</svg>");
+        pictures.extend(file.split("Time is not to scale").next());
+        for picture in pictures {
             let badges = between(picture, "<text class=\"number\"", "</text>");
             let number = |text: &&str| text.rsplit('>').next()?.parse().ok();
             let mut numbers: Vec<usize> = badges.iter().filter_map(number).collect();

@@ -130,8 +130,11 @@ fn cards_at(server: &Server, text: &str, seed: &str, millisecond: u64) -> Value 
         now <= millisecond * MILLISECOND
     });
     let event = events["first"].as_u64().unwrap() + happened.count() as u64 - 1;
-    server.call(json!({ "type": "cards", "text": text, "seed": seed, "event": event }))["cards"]
-        .take()
+    let steps = run["failure"]["steps"].as_array().into_iter().flatten();
+    let told: Vec<u64> = steps.filter_map(|step| step["request"].as_u64()).collect();
+    let request =
+        json!({ "type": "cards", "text": text, "seed": seed, "event": event, "requests": told });
+    server.call(request)["cards"].take()
 }
 
 #[test]

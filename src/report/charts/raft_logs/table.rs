@@ -122,7 +122,8 @@ impl LogTable<'_> {
         let mut x = corner.x + text_width(&time, 1.15 * FONT_SIZE) + BADGE_RADIUS + 4.0;
         for badge in badges {
             if x + BADGE_RADIUS < corner.x + self.panel_width - 4.0 {
-                badge.draw(svg, point(x, corner.y + 16.0), Colour::Blue);
+                let colour = Colour::of_step(self.steps, &self.steps[badge.number - 1]);
+                badge.draw(svg, point(x, corner.y + 16.0), colour);
             }
             x += 2.0 * BADGE_RADIUS + 3.0;
         }

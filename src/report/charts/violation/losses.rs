@@ -5,13 +5,14 @@
 //!   lost             ● ● ●  3 acknowledged writes lost
 //!   n2                            ● recovers up to log position 586
 //!   log position   ▁▂▃▄▅▆▇───────┐___
+//!   synced         ▁▁▁▄▄▄▄▄▄▄▄▄▄▄▄▄▄▄
 //! ```
 //!
 //! Limits: shows only the recovery or restore that the witness cites.
 
 use super::{
     events::{Event, Evidence},
-    scene::{EVENT, Group, Item, Plot, Scene, Style},
+    scene::{EVENT, Group, Item, Plot, Scene, Series, Style},
 };
 use crate::report::{picture::Colour, prelude::*, text::plural};
 
@@ -37,8 +38,20 @@ pub(super) fn scene(evidence: &Evidence<'_>) -> Option<Scene> {
     };
     for plot in &mut scene.plots {
         plot.series.truncate(NODES_MAX);
+        plot.series.extend(synced_position(evidence));
     }
     Some(scene)
+}
+
+/// Returns how far the node that logged the cited write had synced its log.
+fn synced_position(evidence: &Evidence<'_>) -> Option<Series> {
+    evidence.declares("log.synced").then_some(())?;
+    let write = evidence.cited().find(|event| event.name == "log.appended")?;
+    let syncs = evidence.events.iter().filter(|event| {
+        event.node == write.node && matches!(event.name, "log.synced" | "log.recovered")
+    });
+    let points = syncs.filter_map(|event| Some((event.at, event.int("position")? as f64)));
+    Some(Series { name: format!("synced at {}", write.text("node")), points: points.collect() })
 }
 
 /// Adds a marker per write, given as its time and whether it is lost, and sets the window.

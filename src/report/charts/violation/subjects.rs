@@ -33,7 +33,10 @@ const SUCCEEDED: Style = ("successful request", Colour::Blue);
 const UNKNOWN: Style = ("request with unknown outcome", Colour::Orange);
 const OUTDATED: Style = ("missed change", Colour::Red);
 const OVERDRAWN: Style = ("overdrawn", Colour::Red);
+const FOLDED: Style = ("several values in turn", Colour::Grey);
 const SUBJECTS_MAX: usize = 3;
+/// With more requests, or more states in a lane, only those that explain the violation are shown.
+const UNCROWDED_MAX: usize = 8;
 /// How many of the subjects' events are shown before and after each cited event.
 const CONTEXT: (usize, usize) = (14, 10);
 /// Events of built-in protocols that repeat another event. They get no marker.
@@ -64,7 +67,7 @@ fn subject<'e>(event: &'e Event<'e>) -> Option<Subject<'e>> {
     known.or_else(|| first.map(|(name, value)| (vec![*name], value)))
 }
 
-pub(super) fn scene(evidence: &Evidence<'_>) -> Scene {
+pub(super) fn scene(evidence: &Evidence<'_>, steps: &[Step]) -> Scene {
     let mut scene = Scene::new("client operations and events at each node");
     let mut subjects: Vec<Subject<'_>> = Vec::new();
     for subject in evidence.cited().filter_map(subject) {
@@ -77,7 +80,8 @@ pub(super) fn scene(evidence: &Evidence<'_>) -> Scene {
     let is_about_subject = |event: &Event<'_>| {
         subjects.iter().any(|(names, value)| names.iter().any(|it| event.get(it) == Some(*value)))
     };
-    let shown = select(evidence, &is_about_subject, &mut scene);
+    let mut shown = select(evidence, &is_about_subject, &mut scene);
+    remove_bystanders(evidence, steps, &mut shown, &mut scene);
     if shown.is_empty() {
         scene.include(Time::ZERO);
         scene.include(evidence.run.end.quiet_at);
@@ -113,7 +117,8 @@ pub(super) fn scene(evidence: &Evidence<'_>) -> Scene {
     if evidence.is_about(&["copy.complete"]) {
         states.mark_stale_copies(evidence);
     }
-    states.add_to(&mut scene);
+    let cited_times: Vec<Time> = evidence.cited().map(|event| event.at).collect();
+    states.add_to(&mut scene, &cited_times);
     leases::add(&mut scene, evidence.run, &ops);
     scene
 }
@@ -156,6 +161,48 @@ fn select(
     shown
 }
 
+/// Reduces many requests to those of the witness and the story, and the last write before each read.
+fn remove_bystanders(
+    evidence: &Evidence<'_>,
+    steps: &[Step],
+    shown: &mut Set<usize>,
+    scene: &mut Scene,
+) {
+    let events = &evidence.events;
+    let ops: Set<i64> = shown.iter().filter_map(|index| events[*index].int("op")).collect();
+    if ops.len() <= UNCROWDED_MAX {
+        return;
+    }
+
+    let history = &evidence.run.history;
+    let mut kept: Set<i64> = evidence.cited().filter_map(|event| event.int("op")).collect();
+    let cited = history.iter().filter(|call| kept.contains(&call.op.0.into()));
+    let writes: Vec<_> = cited.filter_map(|call| last_write_before(history, call)).collect();
+    let told = steps.iter().filter_map(|step| step.operation);
+    kept.extend(told.chain(writes.iter().map(|write| write.op)).map(|op| i64::from(op.0)));
+    scene.leave_out(ops.iter().filter(|op| !kept.contains(op)).count(), "other request");
+
+    let last_cited = evidence.cited.iter().max().copied();
+    let is_shown = |index: &usize| match events[*index].int("op") {
+        Some(op) => kept.contains(&op) && (shown.contains(index) || events[*index].node.is_none()),
+        None => shown.contains(index) && Some(*index) <= last_cited,
+    };
+    *shown = (0..events.len()).filter(is_shown).collect();
+}
+
+/// Returns the write to a read's key that was acknowledged last before the read began.
+fn last_write_before<'h>(
+    history: &'h [HistoryEntry],
+    read: &HistoryEntry,
+) -> Option<&'h HistoryEntry> {
+    let Operation::Read { key } = read.operation else { return None };
+    let writes = history.iter().filter(|call| {
+        matches!(call.operation, Operation::Write { key: own, .. } if own == key)
+            && matches!(call.ending, Some((at, OpOutcome::Ok(_))) if at <= read.invoked_at)
+    });
+    writes.max_by_key(|write| write.ending.map(|(at, _)| at))
+}
+
 /// Adds a bar for each of these client operations, from its invocation to its outcome.
 fn add_operations(scene: &mut Scene, evidence: &Evidence<'_>, ops: &Set<i64>, states: &States) {
     let run = evidence.run;
@@ -165,14 +212,9 @@ fn add_operations(scene: &mut Scene, evidence: &Evidence<'_>, ops: &Set<i64>, st
             Some((_, OpOutcome::Ok(None))) => ("ok".to_owned(), SUCCEEDED),
             Some((_, OpOutcome::Ok(Some(value)))) => {
                 let is_charge = matches!(entry.operation, Operation::Charge { .. });
-                let mut text =
-                    format!("returns {}{value}", if is_charge { "receipt " } else { "" });
-                if let Some((node, source)) = causes::responder(run, entry) {
-                    let source = source.filter(|source| states.has_lane_at(source));
-                    let source = source.map_or(String::new(), |it| format!(" after {it} replies"));
-                    text = format!("{node} {text}{source}");
-                }
-                (text, SUCCEEDED)
+                let text = format!("returns {}{value}", if is_charge { "receipt " } else { "" });
+                let response = causes::response(run, entry, &text, &|it| states.has_lane_at(it));
+                (response.unwrap_or(text), SUCCEEDED)
             }
             Some((_, OpOutcome::NotDone)) => {
                 ("failed".to_owned(), ("failed request", Colour::Grey))
@@ -183,7 +225,7 @@ fn add_operations(scene: &mut Scene, evidence: &Evidence<'_>, ops: &Set<i64>, st
         let label = format!("{}: {outcome}", formatter.format_request(entry));
         let until = entry.ending.map_or(Time::MAX, |(at, _)| at);
         let mut bar = Item::bar(entry.invoked_at, until, label, style);
-        bar.call = Some((entry.op, entry.invoked));
+        bar.is_call = true;
         let is_own = |it: &&Event<'_>| it.node.is_none() && it.int("op") == Some(entry.op.0.into());
         bar.events.extend(evidence.cited().filter(is_own).map(|event| event.id));
         scene.add(Group::Clients, &entry.client.to_string(), bar);
@@ -326,9 +368,9 @@ impl States {
         format!("balance {:.2} (version {version})", *cents as f64 / 100.0)
     }
 
-    fn add_to(self, scene: &mut Scene) {
+    fn add_to(self, scene: &mut Scene, cited_times: &[Time]) {
         let mut styles = Table::new();
-        let start = scene.window().0;
+        let (start, end) = scene.window();
         for (StateLane { group, subject, node }, (_, mut bars)) in self.lanes {
             // Rewriting the same value does not change the state.
             bars.dedup_by(|next, bar| {
@@ -344,7 +386,11 @@ impl States {
                     bars[nth].style = ("deleted value returns", Colour::Red);
                 }
             }
-            for mut bar in bars.into_iter().filter(|bar| Some(start) <= bar.until) {
+            bars.retain(|bar| Some(start) <= bar.until);
+            if UNCROWDED_MAX < bars.iter().filter(|bar| bar.since <= end).count() {
+                fold_states(&mut bars, cited_times);
+            }
+            for mut bar in bars {
                 let next = STATES[styles.len() % STATES.len()];
                 bar.style = match bar.label.as_str() {
                     _ if bar.style != STATES[0] => bar.style,
@@ -358,6 +404,20 @@ impl States {
             }
         }
     }
+}
+
+/// Merges neighbouring states that begin and end between two of these times.
+fn fold_states(bars: &mut Vec<Item>, times: &[Time]) {
+    let is_needed = |bar: &Item| times.iter().any(|at| bar.since <= *at && Some(*at) <= bar.until);
+    bars.dedup_by(|next, bar| {
+        let can_fold = !is_needed(bar) && !is_needed(next) && bar.until == Some(next.since);
+        if can_fold {
+            bar.until = next.until;
+            bar.label.clear();
+            bar.style = FOLDED;
+        }
+        can_fold
+    });
 }
 
 /// Ends the current bar of a lane and starts the next.

@@ -1,14 +1,15 @@
 //! Draws a sequence diagram, one row below the other.
 //!
 //! ```text
-//!   headers ──▶ rows: badge · time · arrows or notes ──▶ lifelines behind them ──▶ the violation
+//!   headers ──▶ rows: badge · time · arrows or notes ──▶ lifelines and periods ──▶ the violation
 //! ```
 
 use super::{
     super::step::{ArrowStyle, Shape},
-    Row, Sequence,
+    Partition, Row, Sequence,
 };
 use crate::{
+    causality::faults::node_at,
     engine::network::Endpoint,
     report::{
         labels::{block_width, fit_lines, shorten, text_width},
@@ -19,15 +20,20 @@ use crate::{
 };
 
 /// The space inside a note, and that between rows.
-const PADDING: f64 = 4.0;
+const PADDING: f64 = 3.0;
 const GAP: f64 = 6.0;
 /// The distance between the arrows of one row.
 const ARROW_PITCH: f64 = 9.0;
 /// A label may be this wide, even if its arrow is shorter.
-const LABEL_WIDTH: f64 = 460.0;
+const LABEL_WIDTH: f64 = 560.0;
 const LABEL_LINES_MAX: usize = 12;
 /// Narrower notes are drawn below each other.
 const NOTE_WIDTH_MIN: f64 = 90.0;
+/// A note may be this wide, even if it is then off centre or covers other lanes.
+const NOTE_WIDTH: f64 = 270.0;
+/// How much wider bold text is.
+const BOLD: f64 = 1.12;
+const BAR_WIDTH: f64 = 6.0;
 
 /// The rows under construction.
 struct Canvas<'a> {
@@ -38,6 +44,8 @@ struct Canvas<'a> {
     right: f64,
     /// The bottom of what has been drawn.
     y: f64,
+    /// The position of the partition that divides the current row.
+    wall: Option<f64>,
 }
 
 impl Sequence<'_> {
@@ -48,41 +56,86 @@ impl Sequence<'_> {
             lanes: &self.lanes,
             left: MARGIN + 2.0 * BADGE_RADIUS + if has_times { 62.0 } else { GAP },
             right: picture.width - MARGIN,
-            y: picture.y + MARGIN,
+            y: picture.y,
+            wall: None,
         };
         let tops = canvas.headers(self.run);
 
         let mut bottoms = Vec::new();
-        for row in &self.rows {
-            canvas.row(row, has_times);
+        for (index, row) in self.rows.iter().enumerate() {
+            let mut partitions = self.partitions.iter().filter(|it| it.rows.contains(&index));
+            canvas.wall = partitions.find_map(|partition| canvas.wall_of(partition));
+            let is_early = self.rows.get(index + 1).is_some_and(|next| next.at() < row.at());
+            canvas.row(row, has_times && (row.badge.is_some() || !is_early));
             bottoms.push(canvas.y);
         }
-        let bottom = canvas.y + 2.0 * GAP;
+        canvas.y += 2.0 * GAP;
 
         for (lane, top) in self.lanes.iter().zip(tops) {
-            picture.svg.line("rule", point(canvas.x(*lane), top), point(canvas.x(*lane), bottom));
+            picture.svg.line("rule", point(canvas.x(*lane), top), point(canvas.x(*lane), canvas.y));
         }
-        for (index, row) in self.rows.iter().enumerate() {
-            let Shape::Outage(lane) = row.marks[0].shape else { continue };
-            let ending =
-                (index + 1..self.rows.len()).find(|it| std::ptr::eq(self.rows[*it].step, row.step));
-            let height = ending.map_or(bottom, |ending| bottoms[ending]) - bottoms[index];
-            let corner = point(canvas.x(lane) - 3.0, bottoms[index]);
-            picture.svg.rect("mark dashed red", corner, point(6.0, height), 0.0);
-        }
+        self.draw_bars(&mut picture.svg, &canvas, &bottoms);
+        self.draw_partitions(&mut picture.svg, &mut canvas, &bottoms);
+        self.draw_violation(&mut canvas);
 
-        canvas.y = bottom;
-        if !self.story.violation.is_empty() {
-            canvas
-                .band(&format!("✗ {}: {}", self.story.property, self.story.violation), "mark red");
-        }
         picture.svg.embed(&canvas.svg);
         picture.y = canvas.y;
+        picture.footnote(&self.legend());
+    }
 
-        let has_sync = self.rows.iter().any(|row| matches!(row.marks[0].shape, Shape::Sync(_)));
-        let sync = if has_sync { " ■ marks a change that was synced to disk." } else { "" };
-        picture
-            .footnote(&format!("Time runs down, not to scale. A red ring marks evidence.{sync}"));
+    /// Draws a bar on the lifeline of a node while it is down, and of a client while it waits.
+    fn draw_bars(&self, behind: &mut SvgWriter, canvas: &Canvas<'_>, bottoms: &[f64]) {
+        for (index, row) in self.rows.iter().enumerate().filter(|(_, row)| row.badge.is_some()) {
+            let ending =
+                (index + 1..self.rows.len()).find(|it| std::ptr::eq(self.rows[*it].step, row.step));
+            let is_call = |from| ending.is_some() && node_at(self.run, from).is_none();
+            let (lane, class) = match row.marks[0].shape {
+                Shape::Outage(lane) => (lane, "mark dashed"),
+                Shape::Arrow { from, .. } if is_call(from) => (from, "mark"),
+                _ => continue,
+            };
+            let corner = point(canvas.x(lane) - BAR_WIDTH / 2.0, bottoms[index] - ARROW_PITCH);
+            let height = ending.map_or(canvas.y, |ending| bottoms[ending]) - corner.y;
+            behind.rect(&row.colour.on(class), corner, point(BAR_WIDTH, height), 0.0);
+        }
+    }
+
+    /// The shade lies over the rows, because their labels hide what is behind them.
+    fn draw_partitions(&self, behind: &mut SvgWriter, canvas: &mut Canvas<'_>, bottoms: &[f64]) {
+        for partition in &self.partitions {
+            let top = bottoms[partition.rows.start];
+            let bottom = bottoms[partition.rows.end - 1] + GAP / 2.0;
+            let size = point(canvas.right - canvas.left, bottom - top);
+            canvas.svg.rect("veil", point(canvas.left, top), size, 0.0);
+            if let Some(x) = canvas.wall_of(partition) {
+                behind.line("wall", point(x, top), point(x, bottom));
+            }
+        }
+    }
+
+    fn draw_violation(&self, canvas: &mut Canvas<'_>) {
+        let text = match (self.story.property, self.story.violation.as_str()) {
+            ("", _) => return,
+            (property, "") => format!("✗ {property} violated"),
+            (property, sentence) => format!("✗ {property} violated: {sentence}"),
+        };
+        canvas.svg.group("result red", "");
+        canvas.band(&text, "mark");
+        canvas.svg.end_group();
+    }
+
+    fn legend(&self) -> String {
+        let mut text = "Time runs down, not to scale.".to_owned();
+        if self.rows.iter().any(|row| row.step.kind == StepKind::Evidence) {
+            text += " A red ring marks evidence.";
+        }
+        if self.rows.iter().any(|row| matches!(row.marks[0].shape, Shape::Sync(_))) {
+            text += " ■ marks a change that was synced to disk.";
+        }
+        if !self.partitions.is_empty() {
+            text += " A partition is shaded while it lasts.";
+        }
+        text
     }
 }
 
@@ -96,6 +149,10 @@ impl Canvas<'_> {
         self.left + self.pitch() * (index as f64 + 0.5)
     }
 
+    fn wall_of(&self, partition: &Partition) -> Option<f64> {
+        Some(self.left + self.pitch() * partition.wall(self.lanes)? as f64)
+    }
+
     /// Returns the left edge of a block around a centre, moved inside the picture.
     fn inside(&self, centre: f64, width: f64) -> f64 {
         (centre - width / 2.0).min(self.right - width).max(self.left)
@@ -106,9 +163,11 @@ impl Canvas<'_> {
         let height = LINE_HEIGHT + 2.0 * PADDING;
         let mut ends = Vec::<f64>::new();
         let mut tops = Vec::new();
+        self.y += MARGIN;
+        self.svg.group("lanes", "");
         for &lane in self.lanes {
             let name = shorten(&run.catalog.endpoint(lane), FONT_SIZE, 160.0);
-            let width = text_width(&name, FONT_SIZE) + 4.0 * PADDING;
+            let width = BOLD * text_width(&name, FONT_SIZE) + 3.0 * PADDING;
             let left = self.inside(self.x(lane), width);
             let line = ends.iter().position(|end| *end < left).unwrap_or(ends.len());
             ends.resize(ends.len().max(line + 1), 0.0);
@@ -120,6 +179,7 @@ impl Canvas<'_> {
             tops.push(top + height);
         }
         self.y += (height + 2.0) * ends.len() as f64;
+        self.svg.end_group();
         tops
     }
 
@@ -133,6 +193,9 @@ impl Canvas<'_> {
             Shape::Band => self.band(&first.label, "mark pale dashed"),
             Shape::Note(_) | Shape::Sync(_) | Shape::Outage(_) => self.notes(row),
         }
+
+        let size = point(self.right + MARGIN, self.y - top + GAP);
+        self.svg.rect("highlight", point(0.0, top - GAP / 2.0), size, 0.0);
 
         let middle = top.midpoint(self.y);
         if let Some(badge) = row.badge {
@@ -152,9 +215,16 @@ impl Canvas<'_> {
         let right = ends().fold(f64::MIN, f64::max);
         let lines = self.wrap(&row.marks[0].label, (right - left).max(LABEL_WIDTH));
         let width = block_width(&lines, FONT_SIZE);
-        let centre = self.inside(left.midpoint(right), width) + width / 2.0;
-        self.svg.lines("middle halo", point(centre, self.y + 11.5), LINE_HEIGHT, &lines);
-        self.y += LINE_HEIGHT * lines.len() as f64;
+        let height = LINE_HEIGHT * lines.len() as f64;
+
+        // A label that is longer than its arrow begins at the sender, so the sender's lane stays clear.
+        let sender = self.x(row.marks[0].shape.lanes()[0]);
+        let overhang = (width + 2.0 * GAP - (right - left)).max(0.0) / 2.0;
+        let centre = left.midpoint(right) + if sender <= left { overhang } else { -overhang };
+        let corner = point(self.inside(centre, width), self.y);
+        self.svg.rect("ground", corner, point(width, height), 0.0);
+        self.svg.lines("middle", point(corner.x + width / 2.0, self.y + 11.5), LINE_HEIGHT, &lines);
+        self.y += height;
 
         for mark in &row.marks {
             let Shape::Arrow { from, to, style } = mark.shape else { continue };
@@ -175,12 +245,18 @@ impl Canvas<'_> {
 
         let y = self.y + HEAD;
         let direction = if from < to { 1.0 } else { -1.0 };
-        let tip = if style == ArrowStyle::Lost { to - direction * self.pitch() / 5.0 } else { to };
+        let wall = self.wall.filter(|wall| (from < *wall) != (to < *wall));
+        let tip = match style {
+            ArrowStyle::Lost => wall.unwrap_or(to - direction * self.pitch() / 5.0),
+            ArrowStyle::Message | ArrowStyle::Response => to,
+        };
         points.push(point(tip, y));
         let class = if style == ArrowStyle::Response { "arrow dashed" } else { "arrow" };
         self.svg.path(class, &points, PathKind::Open);
+        self.svg.circle("solid", points[0], 2.0);
 
         if style == ArrowStyle::Lost {
+            self.svg.line("untravelled", point(tip, y), point(to, y));
             self.svg.line("curve", point(tip - HEAD, y - HEAD), point(tip + HEAD, y + HEAD));
             self.svg.line("curve", point(tip - HEAD, y + HEAD), point(tip + HEAD, y - HEAD));
         } else {
@@ -203,10 +279,10 @@ impl Canvas<'_> {
                 _ => "",
             };
             // A note that is centred on its lane cannot be taken for that of a neighbour.
-            let centred = 2.0 * (x - self.left).min(self.right - x);
+            let centred = 2.0 * (x - self.left).min(self.right - x).min(self.pitch() - GAP);
             let room = match is_side_by_side {
                 true => self.pitch() - GAP,
-                false => centred.clamp(2.0 * NOTE_WIDTH_MIN, LABEL_WIDTH),
+                false => centred.clamp(NOTE_WIDTH, LABEL_WIDTH),
             };
             let lines = self.wrap(&format!("{symbol}{}", mark.label), room);
             let width = block_width(&lines, FONT_SIZE) + 2.0 * PADDING;
@@ -218,7 +294,7 @@ impl Canvas<'_> {
             let anchor = point(x, self.y);
             let class = if is_missing { "outline thin dashed" } else { "mark pale" };
             self.text_box(self.inside(x, width), width, &lines, class);
-            self.svg.circle("solid", anchor, 3.0);
+            self.svg.circle("solid", anchor, 2.5);
             self.y = self.y.max(bottom);
         }
     }
@@ -227,13 +303,14 @@ impl Canvas<'_> {
         self.text_box(self.left, self.right - self.left, &self.wrap(text, f64::MAX), class);
     }
 
+    /// Breaks a text into the fewest lines, of about equal length.
     fn wrap(&self, text: &str, room: f64) -> Vec<String> {
-        fit_lines(
-            text,
-            FONT_SIZE,
-            room.min(self.right - self.left) - 2.0 * PADDING,
-            LABEL_LINES_MAX,
-        )
+        let room = room.min(self.right - self.left) - 2.0 * PADDING;
+        let lines = fit_lines(text, FONT_SIZE, room, LABEL_LINES_MAX);
+        let longest_word = text.split(' ').map(|it| text_width(it, FONT_SIZE)).fold(0.0, f64::max);
+        let even = text_width(text, FONT_SIZE) / lines.len() as f64 + longest_word;
+        let balanced = fit_lines(text, FONT_SIZE, even.min(room), LABEL_LINES_MAX);
+        if balanced.len() == lines.len() { balanced } else { lines }
     }
 
     fn text_box(&mut self, left: f64, width: f64, lines: &[String], class: &str) {

@@ -59,7 +59,7 @@ impl Waterfall {
             .paragraph(&format!("{} violated: {}", story.property, story.violation), Colour::Red);
         Layout::of(self, &picture).draw(&mut picture);
         for (number, step) in (1..).zip(&story.steps) {
-            let colour = self.colour_of(number).unwrap_or(Colour::Grey);
+            let colour = story.colour_of(step);
             picture.listed_step(Badge::of(number, step), colour, &step.text);
         }
         picture.document(title, &self.description(), "")
@@ -156,13 +156,13 @@ impl<'a> Layout<'a> {
         let ticks: Vec<_> = self.scale.instants().into_iter().map(|at| (self.x(at), at)).collect();
         picture.time_axis(&ticks, rows + GROUP_GAP * self.waterfall.groups.len() as f64);
         let Picture { svg, y, .. } = picture;
-        for (group, colour) in self.waterfall.coloured_groups() {
-            svg.group(&colour.on("group"), "");
+        for group in &self.waterfall.groups {
+            svg.group(&self.waterfall.group_colour(group).on("group"), "");
             svg.line("rule", point(0.0, *y), point(self.width, *y));
             let first = *y;
             *y += GROUP_GAP / 2.0;
             for row in &group.rows {
-                self.draw_row(svg, row, *y, colour);
+                self.draw_row(svg, row, *y);
                 *y += self.row_height(row);
             }
             *y += GROUP_GAP / 2.0;
@@ -178,7 +178,7 @@ impl<'a> Layout<'a> {
         picture.footnote(&format!("Time is not to scale.{note}"));
     }
 
-    fn draw_row(&self, svg: &mut SvgWriter, row: &Row, top: f64, colour: Colour) {
+    fn draw_row(&self, svg: &mut SvgWriter, row: &Row, top: f64) {
         let label = self.label(row);
         let height = self.row_height(row);
         let class = match row.kind {
@@ -224,7 +224,7 @@ impl<'a> Layout<'a> {
         let first = top + if self.form == Width::Wide { 15.5 } else { 13.0 };
         svg.lines(class, point(label.x, first), LINE_HEIGHT, &label.lines);
         for (x, badge) in self.badges(row) {
-            badge.draw(svg, point(x, middle), colour);
+            badge.draw(svg, point(x, middle), self.waterfall.badge_colour(badge));
         }
         svg.end_group();
     }
