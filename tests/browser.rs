@@ -616,7 +616,9 @@ fn keyboard_shortcuts_navigate_filter_zoom_and_search_the_report() {
     assert!(there > 2 && place(there) == place(2), "the next event is on the same node");
     assert_eq!(press("h"), 2);
     let evidence = press("v");
-    assert_eq!(place(evidence).0, 3, "the counterexample's event must be on node p3");
+    let node = shown.run.catalog.endpoint(place(evidence));
+    let violation = shown.text("p.violation");
+    assert!(violation.contains(&format!("{node} was in doubt")), "{node}: {violation}");
     assert!(press("v") > evidence);
     press("f");
     assert!(shown.hash().contains("cone=past"));
@@ -627,7 +629,7 @@ fn keyboard_shortcuts_navigate_filter_zoom_and_search_the_report() {
     press("s");
     assert!(shown.hash().contains("tab=state"));
     press("x");
-    assert!(shown.hash().contains("hide=p3"), "{}", shown.hash());
+    assert!(shown.hash().contains(&format!("hide={node}")), "{}", shown.hash());
     press("a");
     assert!(!shown.hash().contains("hide="));
     press("0");
