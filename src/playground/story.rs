@@ -56,7 +56,7 @@ fn subject_names(run: &Run, story: &Story) -> Vec<String> {
         match (*field, value) {
             ("op" | "txn" | "saga", EventValue::Int(it)) => names.extend(of_request(*it as u32)),
             ("key", EventValue::Int(key)) => {
-                names.extend([format!("key {key}"), format!("k{key}")])
+                names.extend([format!("key {key}"), format!("k{key}")]);
             }
             (_, EventValue::Int(number)) => names.push(format!("{field} {number}")),
             _ => {}

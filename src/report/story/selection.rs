@@ -61,7 +61,7 @@ impl Form {
     pub(super) fn sentence(&self, run: &Run, marks: &[Mark]) -> String {
         let names = |end: usize| {
             let lanes: Set<_> = marks.iter().map(|mark| mark.shape.lanes()[end]).collect();
-            and_list(&Vec::from_iter(lanes.iter().map(|lane| run.catalog.endpoint(*lane))))
+            and_list(&lanes.iter().map(|lane| run.catalog.endpoint(*lane)).collect::<Vec<_>>())
         };
         let [first, last] = [&marks[0], &marks[marks.len() - 1]];
         let label = &first.label;

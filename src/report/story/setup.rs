@@ -77,7 +77,7 @@ impl Circumstances {
 
         let executions: Set<usize> =
             slice.vertices.keys().filter_map(|it| it.execution()).collect();
-        for index in executions.iter() {
+        for index in &executions {
             found.add_execution(graph, *index);
         }
         // A queue's events precede its requeues, which correct them.

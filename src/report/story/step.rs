@@ -140,14 +140,6 @@ impl Step {
         self.marks.iter_mut().for_each(|mark| mark.label += suffix);
     }
 
-    /// Returns the text for the lane of its node.
-    pub(in crate::report) fn label(&self) -> &str {
-        match &self.marks[..] {
-            [Mark { shape: Shape::Note(_) | Shape::Sync(_), label, .. }] => label,
-            _ => &self.text,
-        }
-    }
-
     /// Returns whether it is a fault of a node or a link, and not of one message.
     pub(super) fn is_lasting_fault(&self) -> bool {
         self.kind == StepKind::Fault && !matches!(self.marks[0].shape, Shape::Arrow { .. })

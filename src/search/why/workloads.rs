@@ -122,7 +122,7 @@ impl<'a> WrittenWorkload<'a> {
                 Some("Calls") if entry.has("follows") => sets.push(entry.set("after", &gap)),
                 Some("Calls") => sets.extend(entry.space_out("think", gap)),
                 Some("Charges") if entry.has("again") => {
-                    sets.extend(entry.space_out("within", gap))
+                    sets.extend(entry.space_out("within", gap));
                 }
                 _ => {}
             }

@@ -4,6 +4,8 @@
 //!   scenario ──run──▶ report.html, sequence.svg, sequence.csv ──▶ the list's numbers and colours
 //! ```
 
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
+
 use super::waterfalls::between;
 use roxmltree::{Document, Node};
 use splitbrain::{
