@@ -69,7 +69,7 @@ pub fn audit(
         auditor.check_solution(&mut audit)?;
         audit.record(
             !part.wrong().is_empty(),
-            format!("{}: at least one wrong answer is listed", part.file()),
+            format!("{}: `wrong` must list at least one answer", part.file()),
         );
         for wrong in part.wrong() {
             auditor.check_wrong_answer(wrong, &mut audit)?;
@@ -168,7 +168,9 @@ impl Auditor<'_> {
             }
             _ => {
                 let reason = summarize(report);
-                audit.bad.push(format!("{label} must fail on {claim}; result: {reason}"));
+                audit.bad.push(format!(
+                    "{label} must fail on {claim} in the visible seeds; result: {reason}"
+                ));
             }
         }
     }

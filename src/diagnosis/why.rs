@@ -128,7 +128,7 @@ impl Report<'_> {
     fn no_cause(&self) -> String {
         match self.explanation.causes.is_empty() && self.explanation.untried > 0 {
             true => format!("\nFound no cause within {}.\n", self.limit()),
-            false => "\nFound no fault, loss or delay that this failure needs.\n".to_owned(),
+            false => "\nThis failure needs no particular fault, loss or delay.\n".to_owned(),
         }
     }
 

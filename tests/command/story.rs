@@ -255,7 +255,7 @@ fn the_failure_summary_names_the_settings_that_permit_the_violation() {
     for (scenario, text) in [
         ("cdc/polling_misses_late_commits", "skips transactions that commit late"),
         ("soft_delete/what_no_copy_had_is_lost", "Replication is asynchronous"),
-        ("raft/stale_vote_counted", "Safeguard disabled in this run: A candidate counts only"),
+        ("raft/stale_vote_counted", "omits the safeguard \"A candidate counts only"),
         ("raft/endless_elections", "Raft(pre_vote: false, check_quorum: false)"),
         ("presets/cassandra", "r: One, w: One"),
         ("quorum/partial_quorums_are_stale", "`r: One`"),

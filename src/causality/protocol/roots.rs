@@ -54,14 +54,17 @@ impl ProtocolGraph<'_> {
         })
     }
 
-    /// Returns the last record of each node that stored something about the subjects without
-    /// reporting a fact, such as a hint or a refusal.
+    /// Returns each node's last record about each subject, such as a hint or a refusal, unless the
+    /// node has reported a fact. Without any fact, these are all the progress that is known.
     fn records(&self) -> impl Iterator<Item = Edge> {
-        let mut nodes: Set<NodeId> = self.own_statements().map(|it| it.node).collect();
-        let records = self.own_entries().rev().filter(|entry| entry.kind == TraceKind::Force);
-        records
-            .filter(move |record| nodes.insert(NodeId(record.who.0)))
-            .map(|record| EdgeKind::SharedState.to(Vertex::Record(record.event)))
+        let reporters: Set<NodeId> = self.own_statements().map(|it| it.node).collect();
+        let kind =
+            if reporters.is_empty() { EdgeKind::ProgramOrder } else { EdgeKind::SharedState };
+        let mut known = Set::new();
+        (self.own_entries().rev())
+            .filter(move |it| it.kind == TraceKind::Force && !reporters.contains(&NodeId(it.who.0)))
+            .filter(move |it| known.insert((it.who, self.turns.subjects(it.event).first())))
+            .map(move |record| kind.to(Vertex::Record(record.event)))
     }
 
     /// Returns the last changes of leader.

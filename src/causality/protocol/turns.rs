@@ -52,7 +52,7 @@ pub(crate) struct Turns<'a> {
     subjects: Vec<Vec<Subject>>,
     /// In the order of their signals.
     pub(crate) statements: Vec<Statement<'a>>,
-    /// The facts, notes and omitted steps of each turn.
+    /// The facts, notes and records of each turn.
     steps: BTreeMap<EventId, Vec<Vertex>>,
     late_from: Duration,
 }
@@ -169,10 +169,12 @@ impl<'a> Turns<'a> {
         let facts = facts.filter_map(|it| Some((it.entry?.event, Vertex::Fact(it.signal))));
         let notes = self.run.counters.work.iter().enumerate();
         let notes = notes.map(|(index, note)| (note.event, Vertex::Note(index)));
-        let omitted = omitted(self.run).map(|it| (it.event, Vertex::Omitted(it.event)));
+
+        let forced = self.run.entries.iter().filter(|entry| entry.kind == TraceKind::Force);
+        let records = forced.map(|record| (record.event, Vertex::Record(record.event)));
 
         let mut steps = BTreeMap::<_, Vec<_>>::new();
-        for (event, vertex) in facts.chain(notes).chain(omitted) {
+        for (event, vertex) in facts.chain(notes).chain(records) {
             if let Some(input) = self.input(event) {
                 steps.entry(input.event).or_default().push(vertex);
             }
@@ -185,7 +187,7 @@ impl<'a> Turns<'a> {
         *self.inputs.get(self.index(event)?)?
     }
 
-    /// Returns the facts, notes and omitted steps in the turn of an event.
+    /// Returns the facts, notes and records in the turn of an event.
     pub(crate) fn steps(&self, event: EventId) -> &[Vertex] {
         let steps = self.input(event).and_then(|input| self.steps.get(&input.event));
         steps.map_or(&[], Vec::as_slice)

@@ -10,6 +10,7 @@
 use super::{SystemGraph, activity::Activity, executions::Execution, inputs::is_contended};
 use crate::{
     base::symbol::Symbol,
+    blueprint::events::EventKind,
     causality::prelude::*,
     engine::observe::work::{ActionEffect, HoldPoint, Work},
 };
@@ -111,6 +112,8 @@ fn key_accesses(
             keys.extend(conflict.into_iter().flatten());
         }
 
+        keys.extend(crossing_reads(activity, index, racers));
+
         let write = own().rfind(|it| changes(it) && uses(it, first));
         let mut reads = own().filter(|it| !changes(it) && uses(it, first));
         keys.extend(reads.rfind(|read| write.is_none_or(|write| *read < write)));
@@ -120,6 +123,11 @@ fn key_accesses(
         for place in own() {
             let performed = activity.action(place);
             keys.extend((performed.has_failed() || performed.blocked.is_some()).then_some(place));
+            if performed.has_failed() {
+                let stores = activity.stores_of(place);
+                let mut writes = others().filter(|it| changes(it) && uses(it, &stores));
+                keys.extend(writes.find(|it| activity.action(*it).start.at <= performed.end()));
+            }
             if let Some((wait, holder)) = performed.blocked {
                 let locked = activity.stores_of(place);
                 let is_earlier = |it: &Place| activity.action(*it).start.at <= wait.at;
@@ -133,6 +141,32 @@ fn key_accesses(
         }
     }
     keys
+}
+
+/// Returns the last read of an execution that missed a row which another racer inserted, and the first
+/// that saw one. The last read of a table often concerns other rows.
+fn crossing_reads(activity: &Activity<'_>, index: usize, racers: &[usize]) -> Vec<Place> {
+    let is_rivals = |version: &usize| {
+        activity.events[*version].kind == EventKind::Inserted
+            && activity
+                .writer(*version)
+                .is_some_and(|it| it.execution != index && racers.contains(&it.execution))
+    };
+    let mut first_seen = None;
+    let mut last_missed = None;
+    for place in activity.places(index) {
+        let read = activity.action(place);
+        for selection in read.reads().iter().filter(|_| read.action.kind == ActionEffect::Read) {
+            let [seen, missed] = activity.split_at_read(place, selection);
+            if read.rows() == Some(0) && missed.iter().any(is_rivals) {
+                last_missed = Some(place);
+            } else if read.rows() != Some(0) && seen.iter().any(is_rivals) {
+                first_seen.get_or_insert(place);
+            }
+        }
+    }
+    // A row that it only saw is no sign of a race.
+    last_missed.map(|missed| [missed].into_iter().chain(first_seen).collect()).unwrap_or_default()
 }
 
 /// Returns the indexes of the notes at which an execution was held.

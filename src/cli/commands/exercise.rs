@@ -23,6 +23,7 @@ use self::{
     workspace::{Progress, Workspace},
 };
 use crate::{
+    base::text::plural::plural,
     base::text::{diagnostic::suggest, wrap::paragraph},
     cli::{
         Format,
@@ -198,6 +199,24 @@ impl<'a> ExerciseContext<'a> {
         }
     }
 
+    /// Names the files that a teacher may not mean to hand out: extra ones, and outdated copies.
+    fn review_handed_files(&self, folder: &Path) {
+        for exercise in &self.course.exercises {
+            for (name, text) in &exercise.files {
+                let path = folder.join(exercise.path(name));
+                let shown = shell_path(&path);
+                if name != "task.md" && exercise.file.parts().all(|part| part.file() != name) {
+                    self.environment.eprint(&format!("note: students also get {shown}\n"));
+                }
+                if std::fs::read(&path).is_ok_and(|copy| copy != text.as_bytes()) {
+                    self.environment.eprint(&format!(
+                        "warning: {shown} differs from your course; delete it and run `init` again\n"
+                    ));
+                }
+            }
+        }
+    }
+
     fn init(&self, folder: &Path) -> Code {
         match self.source.write_handout(self.course, folder) {
             Ok(true) => self.environment.print(&format!(
@@ -208,6 +227,9 @@ impl<'a> ExerciseContext<'a> {
             Err(error) => return self.environment.usage_error(&error),
         }
 
+        if matches!(self.source, Source::Folder(_)) {
+            self.review_handed_files(folder);
+        }
         let definitions = self.course.exercises.iter().map(|one| one.path(DEFINITION_FILE));
         if let Some(path) = definitions.map(|name| folder.join(name)).find(|path| path.exists()) {
             self.environment.eprint(&format!(
@@ -222,10 +244,10 @@ impl<'a> ExerciseContext<'a> {
                 let path = shell_path(folder);
                 let first = self.course.exercises.first().map_or("", |one| one.folder.as_str());
                 self.environment.print(&format!(
-                    "wrote {written} files of {} exercises to {path}\n\
+                    "wrote {written} files of {} to {path}\n\
                      next  cd {path} && splitbrain exercise watch\n      \
                      then open {first}/task.md in your editor\n",
-                    self.course.exercises.len()
+                    plural(self.course.exercises.len(), "exercise")
                 ));
             }
             Err(error) => return self.environment.usage_error(&error),

@@ -84,8 +84,7 @@ impl<'a> ProtocolSlice<'a> {
             Vertex::Forgotten(signal) => told(self.forgotten_step(graph.statement(signal))?),
             Vertex::Unsynced(signal) => told(self.unsynced_step(graph.statement(signal))?),
             Vertex::Citation(index) => told(self.cited_step(&graph.witness.citations[index])),
-            Vertex::Record(event) => told(self.record_step(graph.entry(event)))
-                .implied_if(!self.outputs(event).is_empty()),
+            Vertex::Record(event) => told(self.record_step(graph.entry(event))).in_form(Form::Act),
             Vertex::Timer(event) => self.timer(path, graph.entry(event))?,
             Vertex::Omitted(event) => {
                 let request = match *graph.turns.subjects(event) {
@@ -235,7 +234,9 @@ impl<'a> ProtocolSlice<'a> {
         let is_deciding = told.clone().any(|step| matches!(step, Vertex::Note(_)));
         let is_answered = self.outputs(receipt.event).iter().any(|reply| reply.who == receipt.peer);
         let is_implied = !is_own
-            || !is_deciding && (is_answered || told.any(|step| matches!(step, Vertex::Fact(_))));
+            || !is_deciding
+                && (is_answered
+                    || told.any(|step| matches!(step, Vertex::Fact(_) | Vertex::Record(_))));
         // A node's message to itself matters only as its part of a quorum.
         if receipt.who == receipt.peer
             && (is_implied || !self.remote_types.contains(&receipt.label))

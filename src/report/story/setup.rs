@@ -65,7 +65,7 @@ pub(super) fn of(run: &Run, property: &str, slice: &Slice, system: &Circumstance
 pub(in crate::report) fn safeguard(step: &StepInfo) -> String {
     let doc = step.doc.split_whitespace().collect::<Vec<_>>().join(" ");
     let sentence = doc.split_inclusive(". ").next().unwrap_or(step.name);
-    format!("Safeguard disabled in this run: {}", sentence.trim_end())
+    format!("This run omits the safeguard \"{}\"", sentence.trim_end())
 }
 
 impl Circumstances {

@@ -172,3 +172,13 @@ fn a_stress_test_runs_few_seeds_fails_only_on_a_violation_and_is_named() {
     replace(&root.join(DEFINITION), "stress_seeds: 3", "stress_seeds: 0");
     expect(2, &root, &INIT, "exercise.ron:");
 }
+
+#[test]
+fn init_names_extra_files_and_outdated_copies() {
+    let root = hand_out("handout_reviewed");
+    write(&root.join("mine/01_stale_reads/notes.md"), "The answer is a quorum.");
+    expect(0, &root, &INIT, "students also get course/01_stale_reads/notes.md");
+
+    write(&root.join("mine/01_stale_reads/task.md"), "# Another task");
+    expect(0, &root, &INIT, "course/01_stale_reads/task.md differs from your course");
+}

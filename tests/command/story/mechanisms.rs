@@ -62,7 +62,7 @@ fn an_omitted_step_that_was_never_due_is_not_blamed() {
     assert_story(
         &run("unrelated_omission"),
         &["setup", "`acknowledge:"],
-        &["Safeguard", "skipped"],
+        &["safeguard", "skipped"],
     );
 }
 

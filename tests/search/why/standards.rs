@@ -131,7 +131,7 @@ fn jitter_that_only_moves_a_failure_to_other_seeds_is_no_cause() {
     let command = format!("splitbrain why {MODELS}/slow_job.ron@6");
     let jitter = &json(&command)["causes"][0];
     assert!(jitter["outcome"] == "holds" && jitter["rate"]["effect"] == "not_lower", "{jitter}");
-    assert!(stdout(&command).contains("Found no fault, loss or delay"));
+    assert!(stdout(&command).contains("needs no particular fault, loss or delay"));
 }
 
 #[test]

@@ -60,11 +60,11 @@ pub(super) struct GradeArguments {
     #[arg(long)]
     pub(super) each: bool,
 
-    /// Salt that selects the held-out seeds, which detect answers tuned to the seeds of `verify`.
+    /// Text that selects the salted seeds, which detect answers tuned to the seeds of `verify`.
     #[arg(long, default_value = "splitbrain")]
     salt: String,
 
-    /// Number of held-out seeds, by default 200; with `--lab`, of seeds per scenario, by default
+    /// Number of salted seeds, by default 200; with `--lab`, of seeds per scenario, by default
     /// those in its `grading.json`.
     #[arg(long, value_name = "N", value_parser = crate::cli::support::shell::count_within::<u64>(1..=u64::MAX))]
     pub(super) seeds: Option<u64>,
@@ -102,11 +102,11 @@ pub(super) struct AuditArguments {
     /// Exercises to audit; defaults to all.
     exercises: Vec<String>,
 
-    /// Number of held-out seeds that a solution must pass.
+    /// Number of salted seeds that a solution must pass.
     #[arg(long, value_name = "N", default_value = "1000", value_parser = crate::cli::support::shell::count_within::<u64>(1..=u64::MAX))]
     seeds: u64,
 
-    /// Salt that selects the held-out seeds.
+    /// Text that selects the salted seeds.
     #[arg(long, default_value = "audit")]
     salt: String,
 
