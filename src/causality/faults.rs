@@ -76,7 +76,7 @@ impl<'a> Faults<'a> {
     pub(crate) fn of(run: &'a Run) -> Self {
         let mut all = lasting_faults(run);
         let lasting_count = all.len();
-        all.extend(message_faults(run));
+        all.extend(message_faults(run, &all));
         Self { all, lasting_count }
     }
 
@@ -238,13 +238,21 @@ fn partition<'r>(run: &'r Run, index: usize, until: Time, spans: &RunSpans) -> F
     Fault { entry, kind: FaultKind::Partition(links), nodes, until }
 }
 
-fn message_faults(run: &Run) -> Vec<Fault<'_>> {
+fn message_faults<'r>(run: &'r Run, lasting: &[Fault<'_>]) -> Vec<Fault<'r>> {
+    let is_receiver_down = |lost: &TraceEntry| {
+        let mut crashes = lasting.iter().filter(|it| it.is_crash() && it.entry.who == lost.peer);
+        crashes.any(|crash| crash.entry.event < lost.event && lost.at < crash.until)
+    };
     let has_effect = |class| run.rules.iter().any(|it| it.class == class && 0 < it.counts.effects);
     let mut found = Vec::new();
 
     let mut arrived = BTreeSet::new();
     for entry in run.entries.iter().filter(|entry| entry.who != entry.peer) {
         match entry.kind {
+            // Without the partition, it would have been lost too.
+            TraceKind::Lose(LossReason::Cut) if is_receiver_down(entry) => {
+                found.push((entry, FaultKind::Loss(LossReason::Dead)));
+            }
             TraceKind::Lose(reason) => found.push((entry, FaultKind::Loss(reason))),
             // A client's own retry also has the cause of its first attempt.
             TraceKind::Deliver

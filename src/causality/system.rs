@@ -33,6 +33,7 @@ use crate::{
     base::{ids::OpId, symbol::Symbol},
     causality::prelude::*,
     checkers::{FindingKind, Witness, serial},
+    engine::events::operations::OpOutcome,
 };
 use activity::{Activity, Field};
 use citations::{Anchor, Cited};
@@ -124,7 +125,12 @@ impl<'a> SystemGraph<'a> {
             finding.kind != FindingKind::Unfinished && (1 < self.citations.len() || is_rule);
         let last = self.citations.last().filter(|_| is_complete);
         self.horizon = last.map_or(Time::MAX, |last| last.citation.at + RESPONSE_TIME);
-        self.is_waiting = !is_complete || finding.kind == FindingKind::Late;
+        let is_unanswered = |call: usize| {
+            matches!(self.activity.run.history[call].ending, None | Some((_, OpOutcome::Unknown)))
+        };
+        self.is_waiting = !is_complete
+            || last.and_then(|last| last.call).is_some_and(is_unanswered)
+            || finding.kind == FindingKind::Late;
     }
 
     pub(crate) fn anchors(&self) -> impl DoubleEndedIterator<Item = &Anchor> {

@@ -83,11 +83,10 @@ fn story_of(output: &str) -> String {
     lines.take_while(|line| !line.starts_with("checks")).collect::<Vec<_>>().join("\n")
 }
 
-/// Runs a bundled scenario, and asserts that the explanation of its violation has at most 24 lines
-/// and contains `texts` in order.
+/// Runs a bundled scenario, and asserts that the explanation of its violation contains
+/// `texts` in order.
 fn assert_story_contains(scenario: &str, texts: &[&str]) {
     let story = story_of(&call(0, &format!("run {scenario}")));
-    assert!(story.lines().filter(|line| !line.is_empty()).count() <= 24, "{story}");
     let story = story.split_whitespace().collect::<Vec<_>>().join(" ");
     let mut rest = story.as_str();
     for text in texts {

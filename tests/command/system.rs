@@ -129,7 +129,7 @@ fn output_uses_the_names_of_the_scenario() {
     assert!(!trace.contains("RowCommitted") && !trace.contains("Surviving"), "{trace}");
     let unanswered =
         call(&home, 1, "run failover.ron --set checks=[Answered] --set network.loss=50%");
-    assert_contains(&unanswered, &["(shop.buy)", "to shop.buy (order "]);
+    assert_contains(&unanswered, &["(shop.buy)", "to run shop.buy (order "]);
     let crash = r#"faults=[(id:"x",when:At("900ms"),do:Crash(node:Node("db1"),down:"10ms"))]"#;
     assert_contains(
         &call(&home, 0, &format!("run failover.ron --set {crash}")),
@@ -169,8 +169,8 @@ fn the_html_report_shows_the_violating_request_and_marks_the_faults() {
     let page = fs::read_to_string(home.join("page.html")).unwrap();
     let opening = page.split_once("<section id=\"opening\"").unwrap().1;
     let opening = opening.split_once("</section>").unwrap().0;
-    let call = format!("#{request} shop.buy");
-    assert_contains(opening, &["✗ end_to_end.writes_kept", &call, "handler shop.buy → succeeded"]);
+    let call = format!("buy #{request}: ran [once per order, insert orders]");
+    assert_contains(opening, &["✗ end_to_end.writes_kept", &call, "the steps in sequence"]);
     assert_contains(opening, &["note &lt;b&gt;{x}&lt;/b&gt;"]);
     assert!(!opening.contains("<b>"), "{opening}");
 }

@@ -20,7 +20,7 @@ use splitbrain::{
     engine::{
         events::signal::SignalKind,
         network::LossReason,
-        observe::trace::{TraceEntry, TraceKind},
+        observe::trace::{Recording, TraceEntry, TraceKind},
     },
     report::failure_summary::failure_summary,
     scenario::{
@@ -220,4 +220,15 @@ fn the_stories_of_generated_failures_are_true_and_complete() {
         }
     }
     assert_stories(&plans, amount(4, 200));
+}
+
+#[test]
+fn a_dropped_step_and_a_step_of_another_time_or_transaction_are_noticed() {
+    let text = crate::repository::read_file("scenarios/two_phase_commit/first_failure.ron");
+    let run = plan("first", &text, &[]).runner().run(Seed(1), Recording::Full);
+    assert_eq!(untold(&run, &[]).len(), 2, "the run has one request and one crash");
+
+    let vote = |at, txn| Line { at, text: format!("p1 voted yes on {txn}") };
+    assert!(is_in_trace(&run, &vote(13, "t1")));
+    assert!(!is_in_trace(&run, &vote(30, "t1")) && !is_in_trace(&run, &vote(13, "t2")));
 }

@@ -8,6 +8,7 @@
 use super::{
     SystemGraph,
     activity::{Event, kind_of, role_of, value_of},
+    executions::Performed,
     inputs::{Target, inputs},
 };
 use crate::{
@@ -48,7 +49,7 @@ impl SystemGraph<'_> {
         let event = &self.activity.events[version];
         // An effect outside the database is usually recorded there afterwards.
         let end = self.activity.end_of(&self.activity.executions[place.execution]);
-        let until = if event.kind.is_row_change() { event.at } else { end };
+        let until = if event.kind.is_row_change() { event.at } else { end.max(event.at) };
         Some(kind.to(Vertex::Action(place)).until(until))
     }
 
@@ -72,7 +73,13 @@ impl SystemGraph<'_> {
         edges.extend(activity.sender(index).map(|it| EdgeKind::Message.to(Vertex::Action(it))));
         edges.extend(activity.delivery_edges(index));
 
-        if let Some(previous) = activity.previous_delivery(index) {
+        // An attempt that was turned away at once has no part in a race.
+        let matters = |previous: &usize| {
+            let is_refused = |it: &Performed<'_>| it.has_failed() && it.end() < it.start.at + LONG;
+            self.cause.race.is_none()
+                || !matches!(&activity.executions[*previous].actions[..], [only] if is_refused(only))
+        };
+        if let Some(previous) = activity.previous_delivery(index).filter(matters) {
             edges.push(EdgeKind::Message.to(Vertex::Start(previous)));
             let end = Some(Vertex::End(previous)).filter(|end| self.has_gone_wrong(*end));
             edges.extend(end.map(|end| EdgeKind::InterruptedBy.to(end)));

@@ -13,6 +13,7 @@ use super::{
     activity::{Event, kind_of, role_of},
 };
 use crate::{
+    base::ids::OpId,
     blueprint::{
         architecture::{ComponentKind, LinkKind, Occasion},
         events::EventKind,
@@ -50,6 +51,13 @@ impl SystemGraph<'_> {
                 }
                 _ => self.loss_of(index),
             },
+            Vertex::Call(index) => {
+                let call = &activity.run.history[index];
+                self.client_faults(call.op, call.invoked_at..=self.horizon)
+            }
+            Vertex::Fault(index) if self.faults.all[index].is_consequence() => {
+                self.faults.edges(&self.faults.all[index])
+            }
             Vertex::Busy(node, at) => {
                 let open = activity.open_actions(node, at).take(OCCUPANTS_MAX);
                 open.map(|place| EdgeKind::WaitsFor.to(Vertex::Action(place))).collect()
@@ -153,12 +161,9 @@ impl SystemGraph<'_> {
         };
 
         if !has_path {
-            let own = self.faults.of_messages(previous.start.at..=start).filter(|(_, fault)| {
-                run.operation(fault.entry).is_some_and(|op| Some(op) == execution.request())
-            });
-            return own.map(|(vertex, _)| EdgeKind::InterruptedBy.to(vertex)).collect();
+            let faults = |request| self.client_faults(request, previous.start.at..=start);
+            return execution.request().map(faults).unwrap_or_default();
         }
-
         if activity.crash_of(previous).is_some() {
             return Vec::new();
         }
@@ -228,6 +233,13 @@ impl SystemGraph<'_> {
             true => self.outages(role_of(self.activity.run, event.node), event.at..=Time::MAX),
             false => Vec::new(),
         }
+    }
+
+    /// Returns the faults of the messages between a client and the system.
+    fn client_faults(&self, request: OpId, period: Period) -> Vec<Edge> {
+        let faults = self.faults.of_messages(period);
+        let own = faults.filter(|(_, it)| self.activity.run.operation(it.entry) == Some(request));
+        own.map(|(vertex, _)| EdgeKind::InterruptedBy.to(vertex)).collect()
     }
 
     fn message_faults(&self, caller: NodeId, callee: &str, period: Period) -> Vec<Edge> {

@@ -141,6 +141,11 @@ pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
         };
 
         let Some(first) = first else {
+            if step.kind == StepKind::Fault {
+                open.retain(|_, index| {
+                    folded.get(*index).is_none_or(|it| it.step.kind == StepKind::Fault)
+                });
+            }
             folded.push(candidate);
             continue;
         };

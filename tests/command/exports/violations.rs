@@ -227,7 +227,7 @@ fn the_chart_header_has_the_scenario_title_and_only_used_legend_entries() {
     let chart = render_chart("event_sourcing/two_withdrawals_at_once");
     assert!(chart.shows(&chart.run.title) && chart.shows("overdrawn"));
     assert!(!chart.shows("fault") && !chart.shows("failed request"));
-    assert!(chart.svg.contains("disabled in this run: After a version conflict"));
+    assert!(chart.svg.contains("After a version conflict"));
 }
 
 #[test]

@@ -100,6 +100,7 @@ fn a_race_is_found_behind_the_correct_executions_that_passed_its_value_on() {
             "app1 (use #1) ran UPDATE t SET n = 0 + 1 WHERE id = 1",
             "app1 (use #2) ran UPDATE t SET n = 0 + 1 WHERE id = 1",
             "app1 (use #5) ran SELECT n FROM t WHERE id = 1 → n 3",
+            "app1 (use #5) ran INSERT INTO uses VALUES (5)",
             "db1 committed an insert into uses (id 5, request 5)",
             "app1 (use #6) ran SELECT n FROM t WHERE id = 1 → n 4",
             "app1 (use #6) ran INSERT INTO uses VALUES (6)",
