@@ -11,6 +11,7 @@
 use crate::{
     base::{
         ids::{EventId, NodeId},
+        quantity::PartsPerMillion,
         symbol::Symbol,
         time::Time,
     },
@@ -35,6 +36,8 @@ pub(crate) struct Place {
 pub(crate) enum Vertex {
     /// An index into the run's `Faults`.
     Fault(usize),
+    /// A node's clock, which runs too fast or too slowly throughout.
+    Drift(NodeId, PartsPerMillion),
     /// A client's request with its response, as an index into the history.
     Call(usize),
     /// The receipt of a message, with its send.

@@ -83,13 +83,18 @@ impl<'a> ProtocolGraph<'a> {
         }
     }
 
-    /// Adds what is unusual further back: a late or repeated message, or a timeout.
-    fn cited_turn_edges(&self, event: EventId) -> Vec<Edge> {
+    /// Returns the messages and the timer on the witness's subjects that led to an event, the last first.
+    fn inputs_behind(&self, event: EventId) -> impl Iterator<Item = &'a TraceEntry> {
         let inputs = std::iter::successors(self.turns.input(event), |input| {
             self.turns.input(input.cause).filter(|_| input.kind == TraceKind::Deliver)
         });
+        inputs.take(TURNS_MAX).filter(|input| self.is_on_subject(input.event))
+    }
+
+    /// Adds what is unusual further back: a late or repeated message, or a timeout.
+    fn cited_turn_edges(&self, event: EventId) -> Vec<Edge> {
         let mut edges = self.turn_edges(event);
-        for input in inputs.take(TURNS_MAX).filter(|input| self.is_on_subject(input.event)) {
+        for input in self.inputs_behind(event) {
             if input.kind == TraceKind::Timer {
                 edges.push(EdgeKind::ProgramOrder.to(Vertex::Timer(input.event)));
             } else if self.turns.is_late(input) || self.is_repeated(input) {
@@ -149,6 +154,7 @@ impl<'a> ProtocolGraph<'a> {
                 edges.extend(source.map(|write| EdgeKind::ReadFrom.to(Vertex::Call(write))));
                 if self.cited[0] == Vertex::Call(index) {
                     edges.extend(reply.into_iter().flat_map(|it| self.missed_by(it, seen)));
+                    edges.extend(reply.into_iter().flat_map(|it| self.earlier_rounds(it)));
                 }
             }
             _ if self.cited.len() == 1 => {
@@ -157,6 +163,12 @@ impl<'a> ProtocolGraph<'a> {
             _ => {}
         }
         edges
+    }
+
+    /// Returns the answers of all rounds of a read. With a write-back, the last has no values.
+    fn earlier_rounds(&self, reply: &TraceEntry) -> Vec<Edge> {
+        let own = self.inputs_behind(reply.event).filter(|input| input.who == reply.who);
+        own.flat_map(|input| self.turn_edges(input.event)).collect()
     }
 
     /// Returns the writes that reached the sources of a read only after these had answered.

@@ -22,7 +22,7 @@ use crate::{
     checkers::Verdict,
     engine::{
         events::facts::Fact,
-        faults::{CrashMode, FaultAction},
+        faults::{CrashMode, FaultAction, script::RandomDecision},
     },
 };
 
@@ -30,6 +30,8 @@ use crate::{
 const SHARED_FAULTS_MAX: usize = 4;
 /// The number of facts that are checked for a loss in a crash.
 const FACTS_MAX: usize = 100;
+/// The margins of timeouts and leases usually cover a smaller drift, in parts per million.
+const DRIFT_MIN: i32 = 50_000;
 
 /// The times at which each node worked on the witness's subjects, in order.
 type Involvement = Table<NodeId, Vec<Time>>;
@@ -61,6 +63,7 @@ impl<'a> ProtocolGraph<'a> {
                 _ => {}
             }
         }
+        edges.extend(self.drifting_clocks(&involvement));
         let is_unexplained = edges.iter().all(|edge| !matches!(edge.to, Vertex::Fault(_)));
         edges.extend(self.shared_faults(&involvement, is_unexplained));
         edges
@@ -115,6 +118,15 @@ impl<'a> ProtocolGraph<'a> {
             edges.extend(kind.map(|kind| kind.to(vertex)));
         }
         edges
+    }
+
+    fn drifting_clocks(&self, involvement: &Involvement) -> Vec<Edge> {
+        let drifting = self.run.decisions.iter().filter_map(|decision| {
+            let RandomDecision::Clock(endpoint, _, drift) = *decision else { return None };
+            let node = node_at(self.run, endpoint).filter(|node| involvement.contains_key(node))?;
+            (DRIFT_MIN <= drift.as_parts().abs()).then_some(Vertex::Drift(node, drift))
+        });
+        drifting.map(|clock| EdgeKind::SharedState.to(clock)).collect()
     }
 
     fn may_lose_synced_data(&self, crash: &Fault<'_>) -> bool {

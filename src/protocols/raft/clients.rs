@@ -10,7 +10,7 @@
 //! its read index.
 
 use super::{Ctx, Raft, Role, Step, Timer, log::Command, replication::Round, settings::Reads};
-use crate::protocols::prelude::*;
+use crate::{engine::observe::work::Work, protocols::prelude::*};
 use serde::Serialize;
 
 /// The requests that a node has not answered yet.
@@ -118,6 +118,14 @@ impl Raft {
         let confirmed = leader.confirmed_round(self.log.voters());
         let has_lease = (self.requests.leases.first())
             .is_some_and(|&(round, end)| round <= confirmed && ctx.now() < end);
+        if has_lease {
+            ctx.note(|| {
+                Work::remark_on(
+                    key,
+                    "read locally, under a lease that was valid by its own clock".to_owned(),
+                )
+            });
+        }
         // Only replies to a round that starts after the request prove that no newer leader exists.
         if !has_lease && ctx.step(Step::ConfirmLeadership) {
             self.requests.reads.push(PendingRead { op, key, round: leader.round + 1 });

@@ -18,7 +18,7 @@ use super::{
     send_response,
     settings::{FailoverMode, PRIMARY, Standby, StandbyReads},
 };
-use crate::{base::ids::Lsn, protocols::prelude::*};
+use crate::{base::ids::Lsn, engine::observe::work::Work, protocols::prelude::*};
 
 /// Log shipping from the primary to the standby.
 impl Wal {
@@ -92,6 +92,11 @@ impl Wal {
             self.lease_expiry = self.lease_expiry.max(sent_at + lease);
             // A delayed acknowledgement may carry an expired lease.
             if self.role == Role::AwaitingLease && ctx.now() < self.lease_expiry {
+                ctx.note(|| {
+                    Work::remark(
+                        "became the primary, under a lease that was valid by its own clock",
+                    )
+                });
                 self.role = Role::Primary;
                 self.emit_recovered(ctx);
             }
@@ -144,6 +149,7 @@ impl Wal {
         if self.role != Role::Standby {
             return;
         }
+        ctx.note(|| Work::remark("took over, because the primary had been silent for too long"));
         self.role = Role::Promoted;
         let last_lsn = self.journal.last();
         ctx.sync_file(Step::ForceBeforeAcknowledge, self.journal.file());

@@ -47,7 +47,7 @@ impl<'a> Wording<'a> {
     }
 
     /// Names a request as the other steps do.
-    fn request_name(&self, request: OpId) -> String {
+    pub(super) fn request_name(&self, request: OpId) -> String {
         if self.run.catalog.is_system() {
             return format!("#{}", request.0);
         }

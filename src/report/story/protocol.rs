@@ -78,6 +78,13 @@ impl<'a> ProtocolSlice<'a> {
                 }
                 return Some(candidate);
             }
+            Vertex::Drift(node, drift) => {
+                let pace = if drift.as_parts() < 0 { "slow" } else { "fast" };
+                let percent = drift.as_parts().abs() / 10_000;
+                let predicate = format!("had a clock that ran {percent} % {pace}");
+                told(Step::of_node(run, node, Time::ZERO, &predicate).of_kind(StepKind::Fault))
+                    .in_form(Form::Act)
+            }
             Vertex::Call(index) => told(self.wording.call_step(&run.history[index])),
             Vertex::Message(event) => self.message(path, graph.entry(event))?,
             Vertex::Fact(signal) => self.fact(path, graph.statement(signal)),
@@ -189,11 +196,21 @@ impl<'a> ProtocolSlice<'a> {
         equal.filter(is_remote).map(|receipt| self.message_mark(receipt)).collect()
     }
 
+    /// Describes a message. A client's request gets its name, since it may arrive among later ones.
+    fn content(&self, receipt: &TraceEntry) -> String {
+        let run = self.graph.run;
+        let text = payload_text(run, receipt);
+        match run.operation(receipt).filter(|_| node_at(run, receipt.peer).is_none()) {
+            Some(request) => format!("{text} ({})", self.wording.request_name(request)),
+            None => text,
+        }
+    }
+
     /// A message is drawn at its send, unless it was late or its receiver was down then.
     fn message_mark(&self, receipt: &TraceEntry) -> Mark {
         let turns = &self.graph.turns;
         let shape = ArrowStyle::Message.between(receipt.peer, receipt.who);
-        let content = payload_text(self.graph.run, receipt);
+        let content = self.content(receipt);
         let sent_at = turns.send(receipt).unwrap_or(receipt).at;
         if self.graph.is_repeated(receipt) {
             shape.mark(receipt.at, &format!("{content} again"))
@@ -214,7 +231,7 @@ impl<'a> ProtocolSlice<'a> {
         let is_own = graph.is_on_subject(receipt.event);
 
         let [receiver, sender] = [receipt.who, receipt.peer].map(|it| run.catalog.endpoint(it));
-        let arrival = format!("{receiver} received {}", payload_text(run, receipt));
+        let arrival = format!("{receiver} received {}", self.content(receipt));
         let sent_at = send.at.as_seconds_text(3);
         let unusual = if graph.is_repeated(receipt) {
             Some(format!("{arrival} from {sender} again"))

@@ -114,6 +114,12 @@ fn a_check_of_the_final_state_has_the_crash_after_its_cited_writes() {
 }
 
 #[test]
+fn a_stale_read_under_a_lease_has_the_lease_and_the_drift() {
+    let output = call(0, "run raft/lease_read_with_clock_drift");
+    assert_story(&output, &["n0 had a clock that ran 20 % slow", "n0 read locally"], &[]);
+}
+
+#[test]
 fn a_lost_update_omits_the_jump_of_a_clock_that_no_handler_reads() {
     let jump = r#"[(id:"jump",when:At("1ms"),do:JumpClock(node:Node("bank1"),by:"+1s"))]"#;
     let output = call(0, &format!("run system/lost_deposit --set faults={jump}"));

@@ -262,7 +262,7 @@ fn a_fixed_protocol_shows_the_poll_timeout_or_election_that_decided() {
     assert_story_contains("idempotency_key/late_packet", &["which front1 had sent at 0.012s"]);
     assert_story_contains(
         "wal/a_write_that_comes_again",
-        &["p received the request from client1 again"],
+        &["p received the request (o1) from client1 again"],
     );
     assert_story_contains(
         "retry_storm/retries_in_three_layers",

@@ -77,6 +77,17 @@ def test_an_unhandled_constraint(race, client):
     race(lambda: client.post("/tag/"))
 
 
+def test_the_story_of_a_constraint_has_the_rival_insert(race, card):
+    """Violation | #1) ran INSERT INTO | #2) ran INSERT INTO | duplicate key"""
+
+    def first_award():
+        if sum(Card.objects.get().points for _ in range(5)) == 0:
+            Tag.objects.create(name="first")
+            Card.objects.update(points=1)
+
+    race(first_award, crashes="off")
+
+
 def test_a_lock_of_one_process(race, card):
     """Violation | points is 1 instead of 2"""
     lock = threading.Lock()
