@@ -325,7 +325,8 @@ fn the_overview_shows_each_blocked_node_with_its_transaction_and_interval() {
             let x = number(one, instant) / end * wide;
             assert!((number(one, edge) - x).abs() < 12.0, "{edge}: expected {x} in {one}");
         }
-        let inside = (number(one, "x0") + 4.0, number(one, "x1") - 4.0);
+        // The frame of the visible period can cover the last pixels of a bar.
+        let inside = (number(one, "x0") + 4.0, number(one, "x1") - 12.0);
         let script = "const [x, y] = arguments; return [...document.getElementById('minimap').getContext('2d').getImageData(x, y, 1, 1).data].slice(0, 3).join()";
         let pixel = |x: f64| {
             shown.browser.script_with(script, &json!([x.round(), number(one, "y").round() - 4.0]))

@@ -305,7 +305,7 @@ fn the_summary_omits_unrelated_faults_unless_verbose() {
 fn the_summary_collapses_repeated_refusals_into_one_step_with_a_count() {
     let story = story_of(&run_scenario_text(1, "saga", STUCK_SAGA));
     let refusals: Vec<&str> = story.lines().filter(|line| line.contains("→ refused")).collect();
-    assert!(matches!(refusals[..], [line] if line.contains(" times, to ")), "{story}");
+    assert!(matches!(refusals[..], [line] if line.contains(" times, until ")), "{story}");
 }
 
 #[test]

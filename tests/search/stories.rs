@@ -50,7 +50,8 @@ impl Line {
 
     /// Returns whether it is at this time, or stands for repetitions that include this time.
     fn covers(&self, at: Time) -> bool {
-        let rest = [" times, to ", ", the last at "].iter().find_map(|it| self.text.split_once(it));
+        let rest =
+            [" times, until ", ", the last at "].iter().find_map(|it| self.text.split_once(it));
         let until = rest.and_then(|(_, rest)| parse_time(rest.trim_end_matches(')')));
         (self.at..=until.unwrap_or(self.at)).contains(&millis(at))
     }
@@ -101,7 +102,7 @@ fn is_in_trace(run: &Run, line: &Line) -> bool {
 
     // A restart and a call have no text that names a transaction.
     let names_subject =
-        [" sent ", " voted ", " decided ", " presumed "].iter().any(|it| line.text.contains(it));
+        [" sent ", " voted ", " decided ", " no decision "].iter().any(|it| line.text.contains(it));
     let is_id =
         |word: &&str| word.strip_prefix(['t', 'o']).is_some_and(|it| it.parse::<u32>().is_ok());
     match line.words().find(is_id).filter(|_| names_subject && !line.text.contains("restarted")) {

@@ -238,8 +238,8 @@ fn format_result(
     lines += match arguments.guard {
         true => "guard     the file fails until the bug is fixed, and again if the bug returns\n",
         false => {
-            "guard     no: the file expects this violation; --guard writes a test that fails until \
-             it is fixed\n"
+            "guard     none: this file passes while the bug exists; --guard writes one that fails \
+             until it is fixed\n"
         }
     };
     lines + &format!("next      splitbrain why {}@1{}\n", shell_path(path), program_flags())

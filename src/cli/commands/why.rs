@@ -37,7 +37,7 @@ const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 /// Arguments of `why`.
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("budget", |budget| budget.help(
-    "Maximum number of runs to spend; a long run counts once per 2000 events, or 400 of a System"
+    "Maximum number of runs to start; a long run counts once per 2000 events, or 400 of a System"
 )))]
 pub(crate) struct Arguments {
     #[command(flatten)]

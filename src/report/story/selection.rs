@@ -249,7 +249,8 @@ pub(super) fn merge(run: &Run, candidates: &[Candidate]) -> Vec<Step> {
         }
         if let count @ 2.. = line[0].count {
             let until = step.until.filter(|until| step.at + Duration::from_millis(1) <= *until);
-            let end = until.map(|it| format!(", to {}", it.as_seconds_text(3))).unwrap_or_default();
+            let end =
+                until.map(|it| format!(", until {}", it.as_seconds_text(3))).unwrap_or_default();
             step.append(&format!(" ({count} times{end})"));
         }
         step

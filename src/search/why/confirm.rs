@@ -269,6 +269,9 @@ impl Confirmer {
                 self.try_stalls(experimenter, changed, fix);
             }
             if fix.status == FixStatus::Fixes {
+                self.try_longer_run(experimenter, changed, fix);
+            }
+            if fix.status == FixStatus::Fixes {
                 self.try_harder_workloads(experimenter, changed, fix);
             }
         }

@@ -105,6 +105,18 @@ impl<'a> WrittenWorkload<'a> {
         sets
     }
 
+    /// Returns the overrides that add idle time to the end of the run, or none if it has that much.
+    pub(super) fn with_idle_time(&self, time: Duration) -> Vec<Override> {
+        let run = Scenario::parse(&self.plan.text).expect("a plan's text is a scenario").run;
+        let tail = run.quiet_tail.unwrap_or(Duration::ZERO);
+        let lengthen = |(path, length): (&str, Duration)| {
+            let nanos = length.as_nanos().saturating_add(time.as_nanos());
+            (path.to_owned(), Duration::from_nanos(nanos).to_string())
+        };
+        let lengths = [("run.for", run.r#for), ("run.quiet_tail", tail)];
+        lengths.into_iter().filter(|_| tail < time).map(lengthen).collect()
+    }
+
     /// Returns the overrides that put `gap` between a request and its repeat, or none if no request
     /// can repeat. Without `repeats`, any two calls may have the same key.
     pub(super) fn with_gap(&self, gap: Duration) -> Vec<Override> {

@@ -176,3 +176,10 @@ fn a_duplicate_insert_that_race_saves_gets_a_unique_index_and_handles_the_confli
         assert!(recommended_repair(&result).contains(expected), "{result}");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_timeout_that_outlasts_the_run_does_not_fix_a_deadlock() {
+    let result = why(&model("nested_call"));
+    assert_verdict(&result, "timeout = 20s", "rejected", "postpones the failure");
+}

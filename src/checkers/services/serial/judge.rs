@@ -346,7 +346,7 @@ impl<'a> Judge<'a, '_> {
             [_] if all.len() == 1 => "an undisturbed run".to_owned(),
             [only] => format!("{only} alone"),
             [first, second] if first == second => "one after the other".to_owned(),
-            _ => ordered.join(", then "),
+            _ => ordered.join(" before "),
         };
         let clauses = answers
             .iter()
@@ -355,7 +355,10 @@ impl<'a> Judge<'a, '_> {
         let mut shown: Vec<String> = clauses.clone().take(DIFFERENCES_MAX).cloned().collect();
         let more = clauses.count() - shown.len();
         shown.extend((0 < more).then(|| format!("and {more} more")));
-        let sentence = format!("{claim}. Compared with {reference}: {}", shown.join("; "));
+        let sentence = format!(
+            "{claim}. The closest result is that of {reference}. Here, {}",
+            shown.join("; ")
+        );
 
         let names: BTreeSet<String> = differences.iter().flat_map(Difference::names).collect();
         let acceptance = Some(match self.combination().filter(|_| !answers.is_empty()) {

@@ -73,6 +73,34 @@ struct StressTest<'a> {
 }
 
 impl Confirmer {
+    /// Rejects a duration, such as a timeout, that passes only because the run ends before it does.
+    pub(super) fn try_longer_run(
+        &self,
+        experimenter: &mut Experimenter<'_>,
+        (change, plan): (&Change, &Plan),
+        fix: &mut FixValidation,
+    ) {
+        let Some(duration) = change.duration else { return };
+        let idle_time = Duration::from_nanos(duration.as_nanos().saturating_mul(FACTOR));
+        let sets = WrittenWorkload::of(plan).with_idle_time(idle_time);
+        if sets.is_empty() {
+            return;
+        }
+
+        let failing = experimenter.failing;
+        let runs = [Variation::new(failing.captured.run.seed, &sets)];
+        let events_max = event_limit(self.unchanged.events_max * FACTOR)
+            .min(experimenter.remaining_events() / 4);
+        experimenter.vary(&change.sets, &runs, events_max, &mut |run, seen| {
+            if !seen.is_cut_off && seen.violates(&failing.target.property) {
+                let reason = "it only postpones the failure beyond the end of the run";
+                *fix =
+                    FixValidation::new(FixStatus::Rejected, reason, seen.evidence(run.seed, &sets));
+            }
+            ControlFlow::Continue(())
+        });
+    }
+
     /// Turns a fix into a limit if it fails with later repeats or under more load.
     pub(super) fn try_harder_workloads(
         &self,
