@@ -307,11 +307,12 @@ fn rewording_trace_and_witness_text_does_not_change_the_violation_chart() {
     ] {
         let path = format!("{}/scenarios/{name}.ron", env!("CARGO_MANIFEST_DIR"));
         let (plan, mut run) = run(&std::fs::read_to_string(path).expect("the file is readable"), 1);
-        // A cited item may quote its citation, so only the others are compared.
+        // A cited item may quote its citation, and a lost message its text. The rest is compared.
         let chart = |run: &Run| -> String {
             let chart = charts::all(run, &plan).into_iter().find(|(name, _)| *name == "violation");
             let csv = chart.expect("the run has a violation chart").1.csv;
-            csv.split_inclusive('\n').filter(|row| row.trim_end().ends_with(',')).collect()
+            let uncited = csv.split_inclusive('\n').filter(|row| row.trim_end().ends_with(','));
+            uncited.filter(|row| !row.contains(" was lost")).collect()
         };
         let before = chart(&run);
         assert!(before.contains(expected), "{name}: {before}");
