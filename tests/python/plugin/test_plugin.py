@@ -118,7 +118,7 @@ def test_a_failure_has_its_story_its_seed_and_commands_that_repeat_it(project: P
     message = project.fails()
     assert re.match(r"a die.ron: rules.never_bad is violated in \d+ of 20 seeds", message)
     seed = find(r"^seed (\d+) violates rules.never_bad: ", message)
-    event = find(r"^  0\.\d{3}s +(n1 rolled .*)", message)
+    event = find(r"^  0\.\d{3}s +(n1 emitted rolled .*)", message)
     assert not list(project.pytester.path.rglob("failed.json"))
 
     repeated = shell(find(r"^repeat +(.*)", message))
