@@ -4,7 +4,7 @@
 //!   lost message ──▶ the partition, or the crash of its receiver ──▶ the faults of that node's disk
 //! ```
 //!
-//! A fault joins a slice only through an edge from a step that it hit.
+//! A fault joins a slice through an edge from a step that it hit or, in a protocol, may have affected.
 
 use super::spans::{Downtime, RunSpans};
 use crate::{

@@ -83,7 +83,7 @@ pub(crate) struct Story {
 /// Which faults a story tells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Faults<'a> {
-    /// Those that hit its steps, or all those of a scripted run.
+    /// Those that may have affected its steps, or all those of a scripted run.
     Nearby,
     /// All but those of the rules with these indexes, which the failure is known not to need.
     Except(&'a [usize]),

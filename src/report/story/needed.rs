@@ -1,4 +1,4 @@
-//! Completes a story with the faults and requests that reruns have shown the failure to need.
+//! Completes a story with the faults and requests of its script, or those that `why` kept.
 //!
 //! ```text
 //!   shrink, why ──▶ what the failure needs ──minus the selected steps──▶ further steps

@@ -123,7 +123,7 @@ pub(super) fn in_order(candidates: Vec<Candidate>) -> Vec<Candidate> {
 }
 
 /// Orders steps by time, and counts the repetitions of each in its first one. No repetition moves
-/// across a fault, and no fault across another step.
+/// across a lasting fault, and no such fault across another step.
 pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
     let mut folded = Vec::<Candidate>::new();
     let mut open = BTreeMap::new();
