@@ -86,6 +86,12 @@ pub(crate) fn page(registry: &Registry, topic: &str) -> Option<String> {
     }
 }
 
+/// Returns whether a topic names a product that has presets, as `redis` has `redis_aof`.
+pub(crate) fn is_product(topic: &str) -> bool {
+    let mut names = presets::all().filter_map(|preset| preset.name.split_once('_'));
+    names.any(|(product, _)| names_match(product, topic))
+}
+
 /// Returns a "see also" line for the settings that share the topic's name, if any.
 fn see_also(registry: &Registry, topic: &str) -> String {
     match setting_index::paths(registry, topic).as_slice() {

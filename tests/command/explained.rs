@@ -273,6 +273,7 @@ fn explain_falls_back_to_search_and_suggests_only_valid_commands() {
     assert_eq!(succeeds(&["explain", "split", "brain"]), succeeds(&["explain", "split brain"]));
     for (term, command) in [
         ("redis", "explain redis_aof"),
+        ("kafka", "explain kafka_3"),
         ("fencing", "explain CheckToken"),
         ("CRDT", "explain MultiMaster"),
         ("split brain", "explain OnePrimary"),

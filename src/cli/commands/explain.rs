@@ -52,11 +52,13 @@ pub(crate) fn explain(environment: &Environment<'_>, arguments: &Arguments) -> e
     }
     let help = || help_texts(&crate::cli::Arguments::command(), "");
     let find = |listing| search(registry, &help(), topic, listing, &is_available);
-    let text = match arguments.search {
-        true => find(Listing::All),
-        false => exit_code_page(topic)
-            .or_else(|| manual::page(registry, topic))
-            .or_else(|| find(Listing::Best)),
+    let text = match exit_code_page(topic).or_else(|| manual::page(registry, topic)) {
+        _ if arguments.search => find(Listing::All),
+        // A setting with a product's name is only a small part of what the manual says about it.
+        Some(page) if manual::is_product(topic) => {
+            Some(format!("{page}\n{}", find(Listing::Best).unwrap_or_default()))
+        }
+        page => page.or_else(|| find(Listing::Best)),
     };
     let text = text.unwrap_or_default() + &next_steps(topic, &is_available);
     if text.is_empty() {
