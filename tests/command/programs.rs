@@ -267,7 +267,10 @@ fn a_short_sweep_uses_all_threads_and_its_output_is_independent_of_their_count()
     }
     let whole = sweep(&["-n", "515", "-j", "3"]);
     assert_contains(&whole, &["exercised in 515 seeds"]);
-    assert_eq!(folder.expect(0, &["merge", "1", "2"]), whole);
+    assert_eq!(folder.expect_with_script(0, &["merge", "1", "2"]), whole);
+    // Only the suggested command, at the end, needs the program.
+    let without_program = folder.expect(0, &["merge", "1", "2"]);
+    assert_eq!(without_program.trim_end(), whole.split_once(" --program").unwrap().0);
 }
 
 /// Runs `sweep` with a node program that ignores signals and spawns a child. Asserts that no
