@@ -251,7 +251,11 @@ fn a_run_is_inconclusive_if_only_late_requests_of_idle_clients_cause_a_violation
         run: (for: "1h"),
     )"#;
     let late = Scenario::new("silent_until_late", text);
-    late.assert_reports(3, "run s.ron", &["it is violated if the clients that sent nothing"]);
+    late.assert_reports(
+        3,
+        "run s.ron",
+        &["the clients that sent nothing do send, after their `until`"],
+    );
     let harmless = late.with("lost = true", "lost = false");
     harmless.assert_reports(0, "run s.ron", &["happen to send no request"]);
 }

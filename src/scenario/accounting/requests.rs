@@ -253,6 +253,7 @@ fn doubt_silence(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
     if !run.plan.expect.violations().is_empty() {
         return;
     }
+    let passes_until = silent.clone().any(|stream| has_early_until(run.plan, stream));
     let clients = silent.flat_map(|stream| stream.clients.clone().map(ClientId)).collect();
     let length = run.setup.end.saturating_since(Time::ZERO) * EXTENSION_MAX;
     let mut setup = with_clients(run, Time::MAX, Time::ZERO + length, clients);
@@ -261,7 +262,14 @@ fn doubt_silence(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
     setup.script.throttle =
         Some(Throttle { burst, interval: Duration::from_nanos(length.as_nanos() / burst) });
     let events_max = run.events * EVENTS_GROWTH_MAX + EVENTS_ALLOWANCE;
-    let reason = format!("it is violated if the clients that sent nothing do send: {RAISE_RATE}");
+    let reason = match passes_until {
+        true => {
+            "it is violated if the clients that sent nothing do send, after their `until`: raise \
+                 their rate, so that they send before it"
+                .to_owned()
+        }
+        false => format!("it is violated if the clients that sent nothing do send: {RAISE_RATE}"),
+    };
     doubt_passes_in(run, setup, events_max, &reason, results);
 }
 
