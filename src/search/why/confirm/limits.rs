@@ -91,14 +91,19 @@ impl Confirmer {
         let runs = [Variation::new(failing.captured.run.seed, &sets)];
         let events_max = event_limit(self.unchanged.events_max * FACTOR)
             .min(experimenter.remaining_events() / 4);
+        let mut is_finished = false;
         experimenter.vary(&change.sets, &runs, events_max, &mut |run, seen| {
-            if !seen.is_cut_off && seen.violates(&failing.target.property) {
+            is_finished = !seen.is_cut_off;
+            if is_finished && seen.violates(&failing.target.property) {
                 let reason = "it only postpones the failure beyond the end of the run";
                 *fix =
                     FixValidation::new(FixStatus::Rejected, reason, seen.evidence(run.seed, &sets));
             }
             ControlFlow::Continue(())
         });
+        if !is_finished {
+            fix.add_remark("no verdict in a longer run, so it may only postpone the failure");
+        }
     }
 
     /// Turns a fix into a limit if it fails with later repeats or under more load.
