@@ -98,7 +98,11 @@ fn an_overdraft_is_found_without_a_rule_and_a_lock_repairs_it() {
     let found = output(&format!("splitbrain race {}", BANK.save("overdraft")), 1);
     assert_says(
         &found,
-        &["no order of act #1 and act #2", "balance is -20 instead of 40", "(act #1) is held"],
+        &[
+            "no serial order of act #1 and act #2",
+            "balance is -20 instead of 40",
+            "(act #1) is held",
+        ],
     );
     assert_eq!(found.matches("VIOLATED").count(), 1, "{found}");
 

@@ -238,8 +238,7 @@ fn format_result(
     lines += match arguments.guard {
         true => "guard     the file fails until the bug is fixed, and again if the bug returns\n",
         false => {
-            "guard     none: this file passes while the bug exists; --guard writes one that fails \
-             until it is fixed\n"
+            "guard     none: the file expects the violation; add --guard to write a regression test\n"
         }
     };
     lines + &format!("next      splitbrain why {}@1{}\n", shell_path(path), program_flags())

@@ -110,8 +110,8 @@ impl SummaryWriter {
         };
         match count(Verdict::Holds) {
             0 => {}
-            1 => parts.push("1 holds".to_owned()),
-            holding => parts.push(format!("{holding} hold")),
+            1 => parts.push("1 property holds".to_owned()),
+            holding => parts.push(format!("{holding} properties hold")),
         }
         if let unexercised @ 1.. = count(Verdict::NotExercised) {
             parts.push(format!("{unexercised} not exercised"));

@@ -264,7 +264,7 @@ impl<'a> Judge<'a, '_> {
                 && !end.answer.is_error()
             {
                 let clause =
-                    format!("{} {}, but in that order it {expected}", execution.name(), end.answer);
+                    format!("{} {}, whereas serially it {expected}", execution.name(), end.answer);
                 answers.push((execution.handler, clause, end.signal));
             }
         }
@@ -338,15 +338,17 @@ impl<'a> Judge<'a, '_> {
             ([only], None) => {
                 (SERIAL, format!("the result of {only} depends on the timing of its own work"))
             }
-            (_, None) => (SERIAL, format!("no order of {} gives this result", all.join(" and "))),
+            (_, None) => {
+                (SERIAL, format!("this run matches no serial order of {}", all.join(" and ")))
+            }
         };
         let ordered: Vec<&str> = order.iter().map(|actor| all[*actor].as_str()).collect();
         let reference = match ordered[..] {
             [] => "no request at all".to_owned(),
             [_] if all.len() == 1 => "an undisturbed run".to_owned(),
             [only] => format!("{only} alone"),
-            [first, second] if first == second => "one after the other".to_owned(),
-            _ => ordered.join(" before "),
+            [first, second] if first == second => "running one after the other".to_owned(),
+            _ => format!("running {}", ordered.join(" before ")),
         };
         let clauses = answers
             .iter()
@@ -355,10 +357,7 @@ impl<'a> Judge<'a, '_> {
         let mut shown: Vec<String> = clauses.clone().take(DIFFERENCES_MAX).cloned().collect();
         let more = clauses.count() - shown.len();
         shown.extend((0 < more).then(|| format!("and {more} more")));
-        let sentence = format!(
-            "{claim}. The closest result is that of {reference}. Here, {}",
-            shown.join("; ")
-        );
+        let sentence = format!("{claim}. Compared with {reference}: {}", shown.join("; "));
 
         let names: BTreeSet<String> = differences.iter().flat_map(Difference::names).collect();
         let acceptance = Some(match self.combination().filter(|_| !answers.is_empty()) {
