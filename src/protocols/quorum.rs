@@ -605,7 +605,7 @@ impl Quorum {
         }
         if self.data.get(&key) != Some(&merged) {
             self.apply(ctx.force(Step::ForceReplica, Record::Kept(key, merged)));
-        } else if merged != *versions {
+        } else if ctx.is_noting() && merged != *versions {
             ctx.note(|| {
                 Work::remark_on(key, format!("kept the newer {merged:?}, and ignored {versions:?}"))
             });

@@ -680,7 +680,7 @@ impl TwoPhaseCommit {
             (None, Presume::Commit) => Decision::Commit,
             (None, Presume::Nothing | Presume::Abort) => Decision::Abort,
         };
-        if !self.decided.contains_key(&txn) {
+        if ctx.is_noting() && !self.decided.contains_key(&txn) {
             ctx.note(|| {
                 Work::remark_on(
                     txn.0,

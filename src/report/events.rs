@@ -10,7 +10,7 @@
 
 use crate::{
     checkers::{
-        rules::{EventTypes, Events as _, Recorder, Value, faults_end},
+        rules::{Events as _, Recorder, Value, faults_end},
         support::verdicts::FaultStatus,
     },
     engine::sim::runner::StopReason,
@@ -21,12 +21,6 @@ use crate::{
     scenario::run::Run,
 };
 use serde_json::Value as Json;
-use std::sync::Arc;
-
-/// Decodes all events of a run whose signals were recorded.
-pub(crate) fn events_of(run: &Run) -> Recorder {
-    Recorder::of(Arc::new(EventTypes::of(&run.catalog)), &run.signals)
-}
 
 /// Formats an event as a JSON object, with its time and name first.
 pub(crate) fn event_line(events: &Recorder, event: u32) -> String {
@@ -48,7 +42,7 @@ fn line(nanos: u64, name: &str, fields: Vec<(&str, Json)>) -> String {
 
 /// Exports the events of a recorded run.
 pub(crate) fn export(run: &Run) -> String {
-    let events = events_of(run);
+    let events = run.named_events();
     let mut faults = FaultStatus::default();
     run.signals.iter().for_each(|signal| faults.on_signal(signal));
     let (end, ending) = match run.end.outcome {

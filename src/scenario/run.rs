@@ -9,7 +9,10 @@
 
 use crate::{
     base::ids::{EventId, OpId},
-    checkers::{Citation, CitedEvent},
+    checkers::{
+        Citation, CitedEvent,
+        rules::{EventTypes, Recorder},
+    },
     engine::{
         events::signal::Signal,
         faults::{
@@ -114,7 +117,7 @@ impl Run {
         self.rules.get(usize::from(self.details().fault_rule(entry.event)?))
     }
 
-    /// Returns the fault behind an entry, with its nodes and duration. An outline has none.
+    /// Returns the fault behind an entry, with its nodes and duration.
     pub(crate) fn injection(&self, entry: &TraceEntry) -> Option<&Injection> {
         let rule = self.details().fault_rule(entry.event)?;
         self.decisions.iter().rev().find_map(|decision| match decision {
@@ -123,6 +126,11 @@ impl Run {
             }
             _ => None,
         })
+    }
+
+    /// Returns the named events, as rules see them.
+    pub(crate) fn named_events(&self) -> Recorder {
+        Recorder::of(Arc::new(EventTypes::of(&self.catalog)), &self.signals)
     }
 
     /// Returns whether the results say that a panic ended the run.

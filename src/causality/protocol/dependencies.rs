@@ -226,6 +226,8 @@ impl<'a> ProtocolGraph<'a> {
     /// If the node of a logged write crashed, returns the sync that covered the write or never came.
     fn sync_of(&self, write: &Statement<'_>) -> Option<Edge> {
         let Fact::Logged { lsn, .. } = write.fact else { return None };
+        // An outline may lack the entry, which tells whether the engine's log holds the write.
+        self.run.entry(self.run.signals[write.signal].event)?;
         let (_, crash) = self.crash_after(write).filter(|_| !write.is_in_record())?;
         let later = self.turns.statements.iter().filter(|it| write.signal < it.signal);
         let mut own = later

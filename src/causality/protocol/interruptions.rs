@@ -129,11 +129,13 @@ impl<'a> ProtocolGraph<'a> {
         drifting.map(|clock| EdgeKind::SharedState.to(clock)).collect()
     }
 
-    fn may_lose_synced_data(&self, crash: &Fault<'_>) -> bool {
+    fn wipes_disk(&self, crash: &Fault<'_>) -> bool {
         let action = self.run.injection(crash.entry).map(|injection| &injection.what);
         matches!(action, Some(FaultAction::Crash { disk: CrashMode::Wipe, .. }))
-            || crash.until == Time::MAX
-            || !self.faults.edges(crash).is_empty()
+    }
+
+    fn may_lose_synced_data(&self, crash: &Fault<'_>) -> bool {
+        self.wipes_disk(crash) || crash.until == Time::MAX || !self.faults.edges(crash).is_empty()
     }
 
     /// Returns the faults that are nearest to the work, among those that can affect any subject.
@@ -214,16 +216,35 @@ impl<'a> ProtocolGraph<'a> {
         let (vertex, crash) = (self.crash_after(statement))
             .filter(|(_, crash)| crash.until <= self.horizon.min(self.run.end.end))?;
 
-        // A checkpoint also drops records, but only together with a sync.
-        let is_synced = self.turns.between(record.at, crash.entry.at).iter().any(|it| {
-            (it.kind, it.who) == (TraceKind::Durable, record.who) && record.event < it.event
-        });
+        // A checkpoint has the effect of the earlier records, but need not repeat their facts.
+        let is_checkpointed =
+            self.entries_until(record, crash).any(|it| self.run.details().is_checkpoint(it.event));
+        let is_at_risk = match is_checkpointed {
+            true => self.wipes_disk(crash),
+            false => !self.is_synced_before(record, crash) || self.may_lose_synced_data(crash),
+        };
+
         let later = self.run.signals[statement.signal..].iter();
         let is_replayed = later
             .take_while(|signal| signal.at <= crash.until)
             .any(|signal| signal.what == SignalKind::Replayed(node, statement.fact));
-        (!is_replayed && (!is_synced || self.may_lose_synced_data(crash)))
-            .then_some((vertex, crash))
+        (is_at_risk && !is_replayed).then_some((vertex, crash))
+    }
+
+    pub(crate) fn is_synced_before(&self, record: &TraceEntry, crash: &Fault<'_>) -> bool {
+        self.entries_until(record, crash)
+            .any(|it| it.kind == TraceKind::Durable || self.run.details().is_checkpoint(it.event))
+    }
+
+    /// Returns the entries of a node from one of its records to its crash.
+    fn entries_until(
+        &self,
+        record: &TraceEntry,
+        crash: &Fault<'_>,
+    ) -> impl Iterator<Item = &TraceEntry> {
+        let events = record.event..crash.entry.event;
+        let entries = self.turns.between(record.at, crash.entry.at).iter();
+        entries.filter(move |it| it.who == record.who && events.contains(&it.event))
     }
 
     /// Returns one skip of each omitted step: for the subjects if possible, and then the one that a

@@ -12,10 +12,10 @@ use super::{
 use crate::{
     base::fields::Scalar,
     causality::{faults::node_at, prelude::*},
-    checkers::rules::{EventTypes, Events as _, Recorder},
+    checkers::rules::Events as _,
     engine::observe::work::Work,
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 /// In a run with no more calls than these, each probably matters.
 pub(super) const CALLS_MAX: usize = 6;
@@ -73,7 +73,7 @@ impl ProtocolGraph<'_> {
         if !self.run.catalog.derived.iter().any(|event| is_election(event.name)) {
             return Vec::new();
         }
-        let events = Recorder::of(Arc::new(EventTypes::of(&self.run.catalog)), &self.run.signals);
+        let events = self.run.named_events();
         let elections = events.indices().filter(|it| is_election(events.name(*it)));
         let changes: Vec<u32> =
             elections.skip(1).filter(|it| events.time(*it) <= self.horizon).collect();

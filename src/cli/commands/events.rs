@@ -18,10 +18,7 @@ use crate::{
         prelude::*,
         support::{panics::catch_panic, threads::is_interrupted},
     },
-    report::{
-        events::{event_line, events_of},
-        json::SCHEMA,
-    },
+    report::{events::event_line, json::SCHEMA},
 };
 use serde_json::{Map, Value as Json, json};
 use std::{collections::BTreeMap, path::PathBuf};
@@ -75,7 +72,7 @@ pub(crate) fn events(environment: &Environment<'_>, arguments: &Arguments) -> Co
             runner.so_far(seed)
         }
     };
-    let events = events_of(&run);
+    let events = run.named_events();
     let rows = rows(&events);
     let objects = rows.iter().map(|row| row.to_json(&events));
     environment.print(&match environment.format {

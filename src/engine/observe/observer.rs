@@ -11,6 +11,7 @@
 
 use super::{
     counters::Counters,
+    outline,
     trace::{Recording, Trace},
 };
 use crate::{
@@ -108,7 +109,7 @@ impl Observer {
 
     pub(crate) fn log_decision(&mut self, decision: RandomDecision) {
         debug_assert!(self.is_recording(), "only a recorded run logs decisions");
-        if self.trace.is_recording_all() {
+        if self.trace.is_recording_all() || outline::keeps_decision(&decision) {
             self.decisions.push(decision);
         }
     }

@@ -10,7 +10,10 @@
 //! a rerun. Pruning starts whenever the entries have doubled, which costs constant time per entry.
 
 use super::trace::TraceEntry;
-use crate::engine::prelude::*;
+use crate::engine::{
+    faults::script::{InjectionPoint, RandomDecision},
+    prelude::*,
+};
 
 /// The number of latest entries that are always kept.
 pub(crate) const TAIL_ENTRIES: usize = 10_000;
@@ -45,6 +48,11 @@ fn relevance(kind: TraceKind) -> Option<Relevance> {
         Deliver | Timer => Some(Relevance::Handler),
         _ => None,
     }
+}
+
+/// Returns whether an outline needs a decision, to say what one of its faults did.
+pub(super) fn keeps_decision(decision: &RandomDecision) -> bool {
+    matches!(decision, RandomDecision::Strike(fault) if !matches!(fault.place, InjectionPoint::Message))
 }
 
 impl Outline {

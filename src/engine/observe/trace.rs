@@ -264,6 +264,13 @@ impl Trace {
         self.details.push(self.latest(), details);
     }
 
+    /// Marks the latest entry as a checkpoint.
+    pub(crate) fn mark_checkpoint(&mut self) {
+        if self.is_recording() {
+            self.details.checkpoints.push(self.latest());
+        }
+    }
+
     /// Returns the details of the send that caused the latest entry, if both show one message.
     pub(crate) fn details_of_send(&self) -> Option<EntryDetails> {
         let latest = self.entries.last()?;

@@ -130,6 +130,7 @@ impl Core {
         if keeps_text {
             self.record_fields(Payload::Record(record));
         }
+        self.observer.trace_mut().mark_checkpoint();
         self.storage(node).log_mut().checkpoint(record, event);
         self.discard_records(node);
     }

@@ -11,7 +11,6 @@
 //! ends and its time, so it may belong to a concurrent call.
 
 use super::{
-    super::events::events_of,
     Key,
     events::Wording,
     selection::{Candidate, fold, merge},
@@ -61,7 +60,7 @@ fn message_faults(
 
 fn of_events(wording: &Wording<'_>, key: &Key) -> Vec<Candidate> {
     let run = wording.run;
-    let events = events_of(run);
+    let events = run.named_events();
     let has_key = |event: &u32| {
         events
             .fields(*event)

@@ -4,7 +4,6 @@
 //!   "order=8" ──▶ Key { order, 8 } ──absent from the run──▶ the nearest fields or values
 //! ```
 
-use super::super::events::events_of;
 use crate::scenario::run::Run;
 use std::{fmt, str::FromStr};
 
@@ -23,7 +22,7 @@ impl Key {
     /// Explains why nothing in the run has this key, with the nearest alternatives.
     pub(crate) fn explain_absence(&self, run: &Run) -> String {
         const LISTED_MAX: usize = 8;
-        let events = events_of(run);
+        let events = run.named_events();
         let mut names = Vec::new();
         let mut values = Vec::new();
         for (name, value) in events.indices().flat_map(|event| events.fields(event)) {

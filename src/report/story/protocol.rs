@@ -308,7 +308,10 @@ impl<'a> ProtocolSlice<'a> {
         let boot = self.graph.turns.between(crash.until, crash.until).iter().find(|it| {
             (it.kind, it.who) == (TraceKind::Boot, crash.entry.who) && crash.entry.event < it.event
         })?;
-        let state = if statement.entry?.kind == TraceKind::Write { "unsynced " } else { "" };
+        let record = statement.entry?;
+        let is_unsynced =
+            record.kind == TraceKind::Write && !self.graph.is_synced_before(record, crash);
+        let state = if is_unsynced { "unsynced " } else { "" };
         let fact = describe(&run.catalog, &run.signals, statement.signal);
         let predicate = format!("restarted without its {state}record \"{fact}\"");
         Some(Step::of_node(run, statement.node, boot.at, &predicate).in_event(boot.event))

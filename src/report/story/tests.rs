@@ -2,10 +2,12 @@
 //!
 //! The stories of other runs are tested through the command, in `tests/command/story`.
 
+mod storage;
+
 use super::{Story, lines::clip_middle};
 use crate::{
     base::{fields::Fields, ids::Seed, text::source::EditedText},
-    engine::observe::{trace::Recording, work::Work},
+    engine::observe::{outline::NO_TEXT, trace::Recording, work::Work},
     scenario::{load::load, registry::Registry, run::Run},
 };
 
@@ -31,6 +33,18 @@ fn make_opaque(run: &mut Run) {
             _ => {}
         }
     }
+}
+
+#[test]
+fn the_outline_of_a_run_tells_a_clock_jump_as_its_full_recording_does() {
+    let name = "scenarios/quorum/skewed_clocks_lose_the_later_write.ron";
+    let text = std::fs::read_to_string(format!("{}/{name}", env!("CARGO_MANIFEST_DIR")));
+    let text = EditedText::new(text.expect("the scenario exists"));
+    let plan = load(&Registry::built_in(), "skewed", &text).expect("the scenario loads");
+    let run = plan.runner().run_outlined(Seed(1), NO_TEXT);
+    let story = Story::about(&run, &run.judgements[0], super::Faults::Except(&[]));
+    let story = story.expect("a write is lost").lines().join("\n");
+    assert!(story.contains("c1's clock jumped by -700ms"), "{story}");
 }
 
 #[test]

@@ -30,6 +30,8 @@ pub(crate) enum EntryDetails {
 pub(crate) struct RunDetails {
     /// Sorted by event. Each event has a trace entry.
     entries: Vec<(EventId, EntryDetails)>,
+    /// The entries that replace a node's log by one durable record, in order.
+    pub(super) checkpoints: Vec<EventId>,
     /// The finding of each violated property. It needs only the signals of the run, not its trace.
     pub(crate) findings: Vec<(&'static str, Finding)>,
     /// The violated property that every report of the run leads with.
@@ -69,6 +71,10 @@ impl RunDetails {
         }
     }
 
+    pub(crate) fn is_checkpoint(&self, event: EventId) -> bool {
+        self.checkpoints.binary_search(&event).is_ok()
+    }
+
     pub(super) fn push(&mut self, event: EventId, details: EntryDetails) {
         let is_latest = self.entries.last().is_none_or(|(last, _)| *last < event);
         assert!(is_latest, "an event gets its details once, before the next event");
@@ -77,6 +83,7 @@ impl RunDetails {
 
     /// Drops the details of the events that have no entry among `kept`.
     pub(super) fn retain(&mut self, kept: &[TraceEntry]) {
+        self.checkpoints.retain(|event| kept.binary_search_by_key(event, |it| it.event).is_ok());
         let mut kept = kept.iter().map(|entry| entry.event).peekable();
         self.entries.retain(|(event, _)| {
             while kept.next_if(|earlier| earlier < event).is_some() {}
@@ -86,5 +93,6 @@ impl RunDetails {
 
     pub(super) fn clear(&mut self) {
         self.entries.clear();
+        self.checkpoints.clear();
     }
 }

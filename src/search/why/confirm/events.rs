@@ -8,11 +8,10 @@ use crate::{
     blueprint::events::EventKind,
     checkers::{
         FindingKind,
-        rules::{EventTypes, Events as _, Recorder},
+        rules::{Events as _, Recorder},
     },
     search::prelude::*,
 };
-use std::sync::Arc;
 
 impl Confirmer {
     pub(super) fn is_symptom(&self, failing: &FailingRun<'_>, event: &str) -> bool {
@@ -28,7 +27,7 @@ impl Confirmer {
         if failing.captured.run.finding(&failing.target.property).kind != FindingKind::Unfinished {
             return None;
         }
-        let after = events_of(changed);
+        let after = changed.named_events();
         cited_names(failing).find(|name| !occurs(&after, name) && !self.is_symptom(failing, name))
     }
 }
@@ -36,7 +35,7 @@ impl Confirmer {
 /// Returns the names of the events that the violation cites, without its other citations.
 pub(super) fn cited_names<'a>(failing: &FailingRun<'a>) -> impl Iterator<Item = &'a str> + use<'a> {
     let run = &failing.captured.run;
-    let events = events_of(run);
+    let events = run.named_events();
     let cited = run.finding(&failing.target.property).cited.iter();
     cited.map(|event| event.name.as_str()).filter(move |name| occurs(&events, name))
 }
@@ -44,10 +43,6 @@ pub(super) fn cited_names<'a>(failing: &FailingRun<'a>) -> impl Iterator<Item = 
 pub(super) fn is_failure(failing: &FailingRun<'_>, event: &str) -> bool {
     let (_, kind) = failing.plan.catalog.event_kind(event.into());
     matches!(kind, EventKind::Failed | EventKind::Refused | EventKind::Rejected)
-}
-
-pub(super) fn events_of(run: &Run) -> Recorder {
-    Recorder::of(Arc::new(EventTypes::of(&run.catalog)), &run.signals)
 }
 
 pub(super) fn occurs(events: &Recorder, name: &str) -> bool {

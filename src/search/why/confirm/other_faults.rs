@@ -19,7 +19,7 @@ use super::{
         variations::{Variation, variations},
     },
     Confirmer, FixStatus, FixValidation,
-    events::{events_of, occurs},
+    events::occurs,
 };
 use crate::{
     engine::faults::script::ScriptFallback,
@@ -186,7 +186,7 @@ impl Confirmer {
 /// That happens only while the write overlaps its rival, and not if the rival commits just before.
 fn aborts_by_chance(failing: &FailingRun<'_>, change: &Change, changed: &Run) -> Option<String> {
     change.sets.iter().find(|(path, _)| path.ends_with(".isolation"))?;
-    let events = events_of(changed);
+    let events = changed.named_events();
     let mut accesses = split_accesses(failing).into_iter();
     let access =
         accesses.find(|it| it.is_in_try || occurs(&events, &format!("{}.failed", it.handler)))?;

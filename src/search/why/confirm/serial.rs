@@ -12,7 +12,7 @@
 
 use super::{
     super::{Experimenter, Override},
-    events::{cited_names, events_of, occurs},
+    events::{cited_names, occurs},
 };
 use crate::{
     base::symbol::Symbol,
@@ -201,7 +201,7 @@ fn original(experimenter: &mut Experimenter<'_>, mut variant: Variant) -> Option
         let result =
             run.judgements.iter().find(|result| result.property == failing.target.property);
         let Some(Verdict::Violated(witness)) = result.map(|result| &result.verdict) else {
-            let events = events_of(&run);
+            let events = run.named_events();
             let absent =
                 cited_names(&failing).filter(|name| dropped == 0 && !occurs(&events, name));
             return Some(SerialRun {
