@@ -119,13 +119,7 @@ impl Run {
 
     /// Returns the fault behind an entry, with its nodes and duration.
     pub(crate) fn injection(&self, entry: &TraceEntry) -> Option<&Injection> {
-        let rule = self.details().fault_rule(entry.event)?;
-        self.decisions.iter().rev().find_map(|decision| match decision {
-            RandomDecision::Strike(fault) if fault.rule == rule && fault.at <= entry.at => {
-                Some(fault)
-            }
-            _ => None,
-        })
+        self.details().injection(entry)
     }
 
     /// Returns the named events, as rules see them.

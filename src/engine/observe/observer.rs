@@ -11,7 +11,6 @@
 
 use super::{
     counters::Counters,
-    outline,
     trace::{Recording, Trace},
 };
 use crate::{
@@ -109,7 +108,12 @@ impl Observer {
 
     pub(crate) fn log_decision(&mut self, decision: RandomDecision) {
         debug_assert!(self.is_recording(), "only a recorded run logs decisions");
-        if self.trace.is_recording_all() || outline::keeps_decision(&decision) {
+        if let RandomDecision::Strike(injection) = &decision
+            && !injection.what.is_about_a_message()
+        {
+            self.trace.add_injection(injection);
+        }
+        if self.trace.is_recording_all() {
             self.decisions.push(decision);
         }
     }

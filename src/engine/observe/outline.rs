@@ -10,10 +10,7 @@
 //! a rerun. Pruning starts whenever the entries have doubled, which costs constant time per entry.
 
 use super::trace::TraceEntry;
-use crate::engine::{
-    faults::script::{InjectionPoint, RandomDecision},
-    prelude::*,
-};
+use crate::engine::prelude::*;
 
 /// The number of latest entries that are always kept.
 pub(crate) const TAIL_ENTRIES: usize = 10_000;
@@ -48,11 +45,6 @@ fn relevance(kind: TraceKind) -> Option<Relevance> {
         Deliver | Timer => Some(Relevance::Handler),
         _ => None,
     }
-}
-
-/// Returns whether an outline needs a decision, to say what one of its faults did.
-pub(super) fn keeps_decision(decision: &RandomDecision) -> bool {
-    matches!(decision, RandomDecision::Strike(fault) if !matches!(fault.place, InjectionPoint::Message))
 }
 
 impl Outline {

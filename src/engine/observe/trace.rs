@@ -23,6 +23,7 @@ use super::outline::Outline;
 use crate::{
     base::digest::StableHasher,
     engine::{
+        faults::script::Injection,
         prelude::*,
         sim::limits::{MemoryLimit, RecordingLimit},
     },
@@ -262,6 +263,10 @@ impl Trace {
     #[cold]
     pub(crate) fn add_details(&mut self, details: EntryDetails) {
         self.details.push(self.latest(), details);
+    }
+
+    pub(super) fn add_injection(&mut self, injection: &Injection) {
+        self.details.injections.push(injection.clone());
     }
 
     /// Marks the latest entry as a checkpoint.

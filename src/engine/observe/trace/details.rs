@@ -10,7 +10,10 @@
 //! are added, and an unrecorded run has none.
 
 use super::{TraceEntry, finding::Finding};
-use crate::{base::payload_fields::PayloadFields, engine::prelude::*};
+use crate::{
+    base::payload_fields::PayloadFields,
+    engine::{faults::script::Injection, prelude::*},
+};
 
 /// The typed content of a trace entry.
 #[derive(Clone, Debug)]
@@ -30,6 +33,8 @@ pub(crate) enum EntryDetails {
 pub(crate) struct RunDetails {
     /// Sorted by event. Each event has a trace entry.
     entries: Vec<(EventId, EntryDetails)>,
+    /// The faults other than those of single messages, in the order of time. An outline has them too.
+    pub(super) injections: Vec<Injection>,
     /// The entries that replace a node's log by one durable record, in order.
     pub(super) checkpoints: Vec<EventId>,
     /// The finding of each violated property. It needs only the signals of the run, not its trace.
@@ -71,6 +76,13 @@ impl RunDetails {
         }
     }
 
+    /// Returns the latest injection by the fault rule of an entry.
+    pub(crate) fn injection(&self, entry: &TraceEntry) -> Option<&Injection> {
+        let rule = self.fault_rule(entry.event)?;
+        let earlier = self.injections.partition_point(|injection| injection.at <= entry.at);
+        self.injections[..earlier].iter().rfind(|injection| injection.rule == rule)
+    }
+
     pub(crate) fn is_checkpoint(&self, event: EventId) -> bool {
         self.checkpoints.binary_search(&event).is_ok()
     }
@@ -93,6 +105,7 @@ impl RunDetails {
 
     pub(super) fn clear(&mut self) {
         self.entries.clear();
+        self.injections.clear();
         self.checkpoints.clear();
     }
 }
