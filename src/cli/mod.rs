@@ -318,7 +318,7 @@ fn execute(
     }
 }
 
-/// Returns whether a command accepts `--program`. `merge` only repeats it in suggested commands.
+/// Returns whether a command accepts `--program`.
 fn takes_program(command: &Command) -> bool {
     use Command::{Completions, Exercise, Explain, Judge, List, Lsp, New};
     if let Exercise(arguments) = command {

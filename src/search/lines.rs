@@ -8,7 +8,7 @@
 //! ```
 //!
 //! The first header of several sweeps names the others in `followed_by`, so that `merge` can report
-//! those that never started.
+//! those that never started. A header has `postgres` if the sweep had that flag.
 //!
 //! `merge` needs only these files. A file without an `end` line is truncated. Seeds and hashes are
 //! strings, since JavaScript loses precision beyond 2^53. There is no line per seed: a million
@@ -73,14 +73,24 @@ struct LineWithSchema<'a> {
     line: &'a SweepLine,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     followed_by: &'a [String],
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    postgres: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     model: Option<&'a ModelCoverage>,
+}
+
+impl LineWithSchema<'_> {
+    fn write(&self) -> String {
+        serde_json::to_string(self).expect("serialization cannot fail") + "\n"
+    }
 }
 
 /// The fields that a line has beyond those of the released [`SweepLine`].
 pub(super) struct Extras {
     /// In a header, the names of the sweeps that follow it.
     pub(super) followed_by: Vec<String>,
+    /// In a header, whether the sweep had `--postgres`.
+    pub(super) postgres: bool,
     /// In an end line, the coverage of a system's model.
     pub(super) model: Option<ModelCoverage>,
 }
@@ -88,24 +98,27 @@ pub(super) struct Extras {
 impl SweepLine {
     /// Serializes the line, with a trailing newline.
     pub fn write(&self) -> String {
-        self.write_followed_by(&[])
+        self.with_schema().write()
     }
 
-    /// Serializes a header together with the names of the sweeps that follow it.
-    pub(crate) fn write_followed_by(&self, followed_by: &[String]) -> String {
-        self.write_with(followed_by, None)
+    /// Serializes a header together with its [`Extras`].
+    pub(crate) fn write_header(&self, followed_by: &[String], postgres: bool) -> String {
+        LineWithSchema { followed_by, postgres, ..self.with_schema() }.write()
     }
 
     /// Serializes an end line together with the coverage of the model.
     pub(crate) fn write_with_model(&self, model: Option<&ModelCoverage>) -> String {
-        self.write_with(&[], model)
+        LineWithSchema { model, ..self.with_schema() }.write()
     }
 
-    fn write_with(&self, followed_by: &[String], model: Option<&ModelCoverage>) -> String {
-        let tagged = LineWithSchema { schema: SCHEMA, line: self, followed_by, model };
-        let mut text = serde_json::to_string(&tagged).expect("serialization cannot fail");
-        text.push('\n');
-        text
+    fn with_schema(&self) -> LineWithSchema<'_> {
+        LineWithSchema {
+            schema: SCHEMA,
+            line: self,
+            followed_by: &[],
+            postgres: false,
+            model: None,
+        }
     }
 
     /// Parses a line.
@@ -131,9 +144,13 @@ impl SweepLine {
         let invalid = |error| format!("not sweep output: {error}");
         let followed_by =
             object.remove("followed_by").map_or(Ok(Vec::new()), serde_json::from_value);
+        let postgres = object.remove("postgres").map_or(Ok(false), serde_json::from_value);
         let model = object.remove("model").map_or(Ok(None), serde_json::from_value);
-        let extras =
-            Extras { followed_by: followed_by.map_err(invalid)?, model: model.map_err(invalid)? };
+        let extras = Extras {
+            followed_by: followed_by.map_err(invalid)?,
+            postgres: postgres.map_err(invalid)?,
+            model: model.map_err(invalid)?,
+        };
         Ok((serde_json::from_value(value).map_err(invalid)?, extras))
     }
 }

@@ -49,6 +49,8 @@ pub(crate) struct MergedFiles {
     pub(crate) sweeps: Vec<(MergedSweep, Option<ModelCoverage>)>,
     /// The names of the planned sweeps that no shard started.
     pub(crate) unreached: Vec<String>,
+    /// Whether a shard ran with `--postgres`.
+    pub(crate) uses_server: bool,
 }
 
 /// The contents of one file.
@@ -57,6 +59,7 @@ struct SliceFile {
     parts: Vec<ShardResults>,
     /// The names of the sweeps that the file announces but does not contain.
     unreached: VecDeque<String>,
+    uses_server: bool,
 }
 
 impl SliceFile {
@@ -136,6 +139,7 @@ pub(crate) fn merge_files(files: &[(String, String)]) -> Result<MergedFiles, Str
             ));
         }
     }
+    let uses_server = parsed.iter().any(|(_, file)| file.uses_server);
     let mut columns: Vec<Vec<(&str, Option<ShardResults>)>> =
         (0..sweeps).map(|_| Vec::new()).collect();
     for (name, file) in parsed {
@@ -143,34 +147,36 @@ pub(crate) fn merge_files(files: &[(String, String)]) -> Result<MergedFiles, Str
         columns.iter_mut().zip(parts).for_each(|(column, part)| column.push((name, part)));
     }
     let sweeps = columns.into_iter().map(merge_slices).collect::<Result<_, _>>()?;
-    Ok(MergedFiles { sweeps, unreached })
+    Ok(MergedFiles { sweeps, unreached, uses_server })
 }
 
 /// Parses and validates the sweep shards in one file.
 fn parse_slices(text: &str) -> Result<SliceFile, String> {
-    let SliceFile { mut parts, mut unreached } = SliceFile::default();
+    let SliceFile { mut parts, mut unreached, mut uses_server } = SliceFile::default();
     let last = text.lines().count();
     for (number, line) in text.lines().enumerate() {
         let at_line = |error: String| format!("{}: {error}", number + 1);
         let is_torn = number + 1 == last && !text.ends_with('\n') && line.starts_with('{');
-        let (line, Extras { followed_by, model }) = match SweepLine::read_with_extras(line) {
-            Ok(read) => read,
-            Err(_) if is_torn => {
-                // The last line is torn, so the preceding block may lack a failure line.
-                parts
-                    .last_mut()
-                    .filter(|part| part.stop_reason.is_none())
-                    .map(|part| part.blocks.pop());
-                break;
-            }
-            Err(error) => return Err(at_line(error)),
-        };
+        let (line, Extras { followed_by, postgres, model }) =
+            match SweepLine::read_with_extras(line) {
+                Ok(read) => read,
+                Err(_) if is_torn => {
+                    // The last line is torn, so the preceding block may lack a failure line.
+                    parts
+                        .last_mut()
+                        .filter(|part| part.stop_reason.is_none())
+                        .map(|part| part.blocks.pop());
+                    break;
+                }
+                Err(error) => return Err(at_line(error)),
+            };
         let open = parts.last_mut().filter(|part| part.stop_reason.is_none());
         match (line, open) {
             (SweepLine::Header(header), None) => {
                 validate_header(&header).map_err(at_line)?;
                 unreached.pop_front();
                 unreached.extend(followed_by);
+                uses_server |= postgres;
                 parts.push(ShardResults::new(*header));
             }
             (SweepLine::Block { block, counts }, Some(part)) => {
@@ -205,7 +211,7 @@ fn parse_slices(text: &str) -> Result<SliceFile, String> {
     if let Some(part) = parts.last().filter(|part| part.stop_reason.is_none()) {
         validate_failures(part).map_err(|error| format!("{last}: {error}"))?;
     }
-    Ok(SliceFile { parts, unreached })
+    Ok(SliceFile { parts, unreached, uses_server })
 }
 
 /// Validates the seeds and the shard number in a sweep's header.

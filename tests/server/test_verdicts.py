@@ -54,6 +54,18 @@ def test_saved_files_work_without_the_schema_files(splitbrain):
     assert "add --postgres" in splitbrain("replay", "run.json", server=False, code=2)
 
 
+def test_merge_does_not_repeat_a_seed_of_the_server_on_the_built_in_database(splitbrain):
+    sweep = ("sweep", ROOT / "tests/server/bank.ron", "-n", 5)
+    splitbrain.write("shard.jsonl", splitbrain.execute(*sweep, "--format", "jsonl").stdout)
+    merged = splitbrain.execute("merge", "shard.jsonl").stdout
+    assert "ran SELECT" in merged
+    assert merged == splitbrain.execute(*sweep).stdout
+
+    output = splitbrain("merge", "shard.jsonl", server=False, code=1)
+    assert "the shards ran with --postgres" in output
+    assert "ran SELECT" not in output
+
+
 def test_why_finds_the_lock(splitbrain):
     actions = """Transaction([Sql("SELECT n FROM t WHERE id = 1"),
         Sql("UPDATE t SET n = $n + 1 WHERE id = 1"), Sql("UPDATE t SET n = n + 1 WHERE id = 2")])"""

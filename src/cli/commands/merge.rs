@@ -5,8 +5,9 @@
 //! ```
 //!
 //! Shards with different scenario texts, versions or seeds, or with duplicate blocks, are rejected.
-//! The output is byte-identical to that of a single sweep, in every format. Missing or stopped
-//! shards are reported: a failure still counts, but without one the result is inconclusive.
+//! With the sweep's `--program` and `--postgres`, the output is byte-identical to that of a single
+//! sweep, in every format. Missing or stopped shards are reported: a failure still counts, but
+//! without one the result is inconclusive.
 
 use super::sweep::{end_line, screen::Screen, verdict_code};
 use crate::{
@@ -62,10 +63,16 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
             Err(error) => return environment.usage_error(&error),
         }
     }
-    let MergedFiles { sweeps: merged, unreached } = match merge_files(&files) {
+    let MergedFiles { sweeps: merged, unreached, uses_server } = match merge_files(&files) {
         Ok(merged) => merged,
         Err(error) => return environment.usage_error(&error),
     };
+    // On the built-in database, a seed of such a sweep could give another run.
+    let lacks_server = uses_server && environment.registry.server().is_none();
+    if lacks_server {
+        environment.eprint("note: the shards ran with --postgres; add it here to get stories and complete commands\n");
+    }
+
     let mut code = Code::AsExpected;
     let mut objects = Vec::new();
     let mut suites = Vec::new();
@@ -77,12 +84,15 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
             environment.print("\n");
         }
         if environment.format == Format::Jsonl {
-            print_lines(environment, sweep, model.as_ref(), if index == 0 { &later } else { &[] });
+            let followed_by = if index == 0 { &later[..] } else { &[] };
+            let header = SweepLine::Header(Box::new(sweep.head.clone()));
+            environment.print(&header.write_header(followed_by, uses_server));
+            print_results(environment, sweep, model.as_ref());
         }
         for missing in &sweep.missing {
             environment.eprint(&format!("note: {}: {missing}\n", sweep.head.scenario));
         }
-        let plan = reload_plan(environment, &sweep.head);
+        let plan = if lacks_server { None } else { reload_plan(environment, &sweep.head) };
         let mut account = account(plan.as_ref(), sweep);
         add_to_account(
             &mut account,
@@ -139,13 +149,11 @@ fn unreached_suite(name: &str) -> CiSuite {
     CiSuite::without_seeds(name, vec![CiCase { name: "expectation".to_owned(), line: 1, outcome }])
 }
 
-fn print_lines(
+fn print_results(
     environment: &Environment<'_>,
-    MergedSweep { head, blocks, swept, .. }: &MergedSweep,
+    MergedSweep { blocks, swept, .. }: &MergedSweep,
     model: Option<&ModelCoverage>,
-    followed_by: &[String],
 ) {
-    environment.print(&SweepLine::Header(Box::new(head.clone())).write_followed_by(followed_by));
     let mut sum = SweepStats::default();
     for (block, tally) in blocks {
         environment.print(&block_lines(*block, tally));

@@ -384,7 +384,8 @@ impl SweepSession<'_> {
         let is_jsonl = self.environment.format == Format::Jsonl;
         if is_jsonl {
             let header = SweepLine::Header(Box::new(head.clone()));
-            self.environment.print(&header.write_followed_by(followed_by));
+            let uses_server = self.environment.registry.server().is_some();
+            self.environment.print(&header.write_header(followed_by, uses_server));
         }
         let mut progress = Progress::new(self.environment, head);
         let mut blocks = 0;
