@@ -120,6 +120,9 @@ fn claim_holds(Line { claim, command, .. }: &Line, property: &str) -> bool {
         "rejected" => match reason.split_once("violates ") {
             Some((_, other)) => violated.contains(&other) && !violated.contains(&property),
             None if reason == "it only postpones the work" => !violated.contains(&property),
+            None if reason.starts_with("it only postpones the failure") => {
+                violated.contains(&property)
+            }
             None => result["counters"]["operations"]["ok"] == 0,
         },
         _ => verdict == format!("removes this violation, but violates {}", violated.join(", ")),
