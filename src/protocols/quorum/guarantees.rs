@@ -46,7 +46,8 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             |config| !config.is_linearizable(),
             Exception {
                 breaks: &["linearizable"],
-                settings: "mode: Dynamo, unless r + w > n, order: Query, read_repair: On, quorum: Strict",
+                settings: "mode: Dynamo, unless r + w > n, w > n / 2, order: Query, \
+                           read_repair: On, quorum: Strict",
                 faults: &[],
                 why: "A read can miss the last write, or return an older value than an earlier \
                       read did.",

@@ -253,7 +253,7 @@ fn doubt_silence(run: &FinishedRun<'_>, results: &mut [CheckResult]) {
     if !run.plan.expect.violations().is_empty() {
         return;
     }
-    let passes_until = silent.clone().any(|stream| has_early_until(run.plan, stream));
+    let passes_until = silent.clone().all(|stream| has_early_until(run.plan, stream));
     let clients = silent.flat_map(|stream| stream.clients.clone().map(ClientId)).collect();
     let length = run.setup.end.saturating_since(Time::ZERO) * EXTENSION_MAX;
     let mut setup = with_clients(run, Time::MAX, Time::ZERO + length, clients);
