@@ -11,6 +11,7 @@ import shlex
 import socket
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -159,7 +160,7 @@ def test_a_project_on_sqlite_is_refused(run, shop):
         ("in_stock", "1,3@actor.checkout:1:51", "fails (TransactionManagementError, 23505)"),
     ],
 )
-def test_a_race_of_oscar_ends_at_serializable(run, stock, schedule, difference):
+def test_a_race_of_oscar_ends_at_serializable(run, environment, stock, schedule, difference):
     """The whole search takes minutes, so these are the schedules that it reports."""
     options = (
         RACING / "oscar_shop",
@@ -167,7 +168,12 @@ def test_a_race_of_oscar_ends_at_serializable(run, stock, schedule, difference):
         "pytest_splitbrain",
         f"--splitbrain-schedule={schedule}",
     )
-    assert difference in run(*options, f"cases.py::test_read_committed[{stock}]")
+    # Pytest deletes the folders of earlier sessions, which must not make the cache stale.
+    with tempfile.TemporaryDirectory() as folder:
+        environment["PYTEST_DEBUG_TEMPROOT"] = folder
+        assert difference in run(*options, f"cases.py::test_read_committed[{stock}]")
+    del environment["PYTEST_DEBUG_TEMPROOT"]
+
     output = run(*options, f"cases.py::test_serializable[{stock}]")
     assert "1 schedule in" in output
     assert "VIOLATED serial" not in output

@@ -36,7 +36,8 @@ def test_the_job_fails_on_a_race_and_passes_on_its_repair(
     def run_job() -> tuple[int, bool]:
         command = ["bash", "-ec", INSTALLERS + script]
         code = subprocess.run(command, cwd=shop, env=variables, timeout=1800).returncode
-        return code, "stock is 1 instead of 0" in (shop / "reports/pytest.xml").read_text()
+        report = " ".join((shop / "reports/pytest.xml").read_text().split())
+        return code, "stock is 1 instead of 0" in report
 
     assert run_job() == (1, True)
     edit(shop / "shop/views.py", *REPAIRS)

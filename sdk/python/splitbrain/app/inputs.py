@@ -63,7 +63,9 @@ class Recorder:
 
     def skip(self, folder: str) -> None:
         """Leaves out the reads in one of the command's own folders."""
-        self._skipped += (f"{folder}/", f"{os.path.realpath(folder)}/")
+        # Resolving the path would record its parents, which a later command may not have.
+        with self._paused():
+            self._skipped += (f"{folder}/", f"{os.path.realpath(folder)}/")
 
     def start(self) -> None:
         self.written.clear()
