@@ -136,7 +136,7 @@ pub(super) struct Txn {
     statement: u32,
     /// Set while a statement has waited: the length of `changes` at its start.
     pub(super) suspended: Option<usize>,
-    /// The row whose lock an upsert waits for.
+    /// The last row whose lock the current upsert has waited for.
     pub(super) awaited: Option<Target>,
     /// While it waits for a unique key: the new row, and the first unique index that lacks it.
     pub(super) unindexed: Option<(u64, usize)>,
@@ -202,6 +202,14 @@ impl Store {
         Self { tables: tables.into(), sequences: vec![0; sequence_count].into(), ..Self::default() }
     }
 
+    /// Before version 4, an upsert forgot its row if a second writer made it wait again.
+    pub(super) fn awaited_row(&mut self, id: TxnId) -> Option<Target> {
+        match self.version >= ModelVersion::V4 {
+            true => self.txn(id).awaited,
+            false => self.txn_mut(id).awaited.take(),
+        }
+    }
+
     /// Whether it has the corrections of version 3, which change runs.
     pub(super) fn is_corrected(&self) -> bool {
         self.version >= ModelVersion::V3
@@ -232,6 +240,7 @@ impl Store {
         let txn = self.txn_mut(id);
         txn.statement += 1;
         txn.replay = Replay::default();
+        txn.awaited = None;
         if txn.snapshot.is_none() || txn.isolation == Isolation::ReadCommitted {
             if let Some(old) = txn.snapshot.replace(clock) {
                 self.snapshots.remove(&(old, id));

@@ -15,7 +15,7 @@ pub(super) const TABLES: [&str; 2] = [
 ];
 
 #[rustfmt::skip]
-const CASES: [(&str, Isolation, &str); 33] = [
+const CASES: [(&str, Isolation, &str); 35] = [
     ("children share their parent with an update, but not with FOR UPDATE", ReadCommitted, "
         0 INSERT INTO b VALUES (2, 2)
         1 INSERT INTO b VALUES (3, 2)
@@ -230,6 +230,18 @@ const CASES: [(&str, Isolation, &str); 33] = [
         0 UPDATE b SET k = 2 WHERE id = 1
         1 SELECT id FROM b WHERE k IN (SELECT id FROM a) FOR UPDATE => 1: waits
         0 COMMIT => 0: 0; 1: 0"),
+    ("an upsert fails if an earlier waiter changes the key of its row", RepeatableRead, "
+        0 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: 1 n (20)
+        1 UPDATE a SET id = 5 WHERE id = 2 => 1: waits
+        2 INSERT INTO a VALUES (2, 0) ON CONFLICT (id) DO UPDATE SET n = 0 => 2: waits
+        0 COMMIT => 0: 0; 1: 1
+        1 COMMIT => 1: 0; 2: !40001"),
+    ("a batch fails if an earlier waiter deletes its second row", RepeatableRead, "
+        0 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: 1 n (20)
+        1 DELETE FROM a WHERE id = 2 => 1: waits
+        2 INSERT INTO a VALUES (1, 0), (2, 0) ON CONFLICT (id) DO UPDATE SET n = 0 => 2: waits
+        0 COMMIT => 0: 0; 1: 1
+        1 COMMIT => 1: 0; 2: !40001"),
     ("a batch does not return to a row that it has ignored", ReadCommitted, "
         0 INSERT INTO a VALUES (3, 30)
         1 INSERT INTO a VALUES (2, 0), (3, 0) ON CONFLICT DO NOTHING => 1: waits

@@ -184,7 +184,7 @@ impl<'a> Run<'a> {
         let txn = self.context.txn;
         let table = write.table;
         // A change of the awaited row is a conflict, even if the row no longer has the key.
-        if let Some(target) = self.store.txn_mut(txn).awaited.take()
+        if let Some(target) = self.store.awaited_row(txn)
             && self.store.txn(txn).isolation != Isolation::ReadCommitted
             && self.store.newer_version(txn, target).is_some()
         {
@@ -210,9 +210,10 @@ impl<'a> Run<'a> {
                 let target = Target::Row(table, id);
                 let is_assigned = |column| assignments.iter().any(|(own, _)| *own == column);
                 let how = Locking::waiting(update_lock(&self.context.tables[table], is_assigned));
-                let locked = self.store.lock(txn, target, how);
-                self.store.txn_mut(txn).awaited = locked.is_err().then_some(target);
-                locked?;
+                if let Err(interrupt) = self.store.lock(txn, target, how) {
+                    self.store.txn_mut(txn).awaited = Some(target);
+                    return Err(interrupt);
+                }
             } else if self.store.is_corrected() {
                 self.store.txn_mut(txn).replay.ignored.insert(self.insert_count, version.number);
             }
