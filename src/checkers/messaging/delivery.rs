@@ -65,7 +65,7 @@ pub(crate) const ENTRY: CheckEntry = CheckEntry {
                 catalog: Arc::clone(catalog),
                 faults: FaultStatus::default(),
                 nodes: ByNode::default(),
-                last_invoked: 0,
+                pending: Table::new(),
                 requests: Table::new(),
                 effects: Table::new(),
                 first_duplicate: None,
@@ -89,9 +89,9 @@ struct Delivery {
     catalog: Arc<Catalog>,
     faults: FaultStatus,
     nodes: ByNode<NodeDeliveryState>,
-    /// The highest number of an invoked operation.
-    last_invoked: u64,
-    /// The first acceptance of each item that has an invoked operation's number, and the
+    /// The numbers of the operations that have not ended.
+    pending: Table<u64, ()>,
+    /// The first acceptance of each item that has a pending operation's number, and the
     /// operation's success if it came later.
     requests: Table<u64, (Signal, Option<Signal>)>,
     /// The checker event at which each message was first processed by its receiver.
@@ -112,7 +112,7 @@ impl Checker for Delivery {
     fn reset(&mut self) {
         self.faults = FaultStatus::default();
         self.nodes.iter_mut().for_each(NodeDeliveryState::reset);
-        self.last_invoked = 0;
+        self.pending.clear();
         self.requests.clear();
         self.effects.clear();
         self.first_duplicate = None;
@@ -125,7 +125,7 @@ impl Checker for Delivery {
                 self.nodes.of(node).apply_fact(fact, signal);
                 match fact {
                     Fact::TookEffect(item) => self.on_effect(item, signal),
-                    Fact::Accepted(item) if item <= self.last_invoked => {
+                    Fact::Accepted(item) if self.pending.contains_key(&item) => {
                         self.requests.or_insert_with(item, || (*signal, None));
                     }
                     _ => {}
@@ -134,13 +134,16 @@ impl Checker for Delivery {
             SignalKind::Replayed(node, fact) => self.nodes.of(node).apply_fact(fact, signal),
             SignalKind::Crashed(node) => self.nodes.of(node).down = true,
             SignalKind::Booted(node) => self.nodes.of(node).reset(),
-            SignalKind::Invoked(op, ..) => self.last_invoked = self.last_invoked.max(op.0.into()),
-            SignalKind::Ended(op, OpOutcome::Ok(_)) => {
-                if let Some((_, ack)) = self.requests.get_mut(&op.0.into()) {
+            SignalKind::Invoked(op, ..) => _ = self.pending.insert(op.0.into(), ()),
+            SignalKind::Ended(op, outcome) => {
+                let item = u64::from(op.0);
+                self.pending.remove(&item);
+                if let (OpOutcome::Ok(_), Some((_, ack))) = (outcome, self.requests.get_mut(&item))
+                {
                     *ack = Some(*signal);
                 }
             }
-            SignalKind::Ended(..) | SignalKind::Disturbed | SignalKind::Healed => {}
+            SignalKind::Disturbed | SignalKind::Healed => {}
         }
     }
 
@@ -302,7 +305,8 @@ fn verify_no_effect(cited: &[IndexedSignal], signals: &[Signal]) -> Result<(), S
         }
         [(_, Signal { what: SignalKind::Ended(op, OpOutcome::Ok(_)), .. })] => {
             ensure(u64::from(op.0) == item, "another item was acknowledged")?;
-            let invokes = |signal: &Signal| matches!(signal.what, SignalKind::Invoked(last, ..) if last >= *op);
+            let invokes =
+                |signal: &Signal| matches!(signal.what, SignalKind::Invoked(own, ..) if own == *op);
             ensure(signals[..*position].iter().any(invokes), "the item precedes the request")?;
             ensure(!survives(Fact::Accepted(item)), "the acceptance survived")?;
         }
@@ -383,6 +387,7 @@ mod tests {
         untested(AT_LEAST_ONCE, &lost(&[invoke(7), accepted(P1, 7)]));
         untested(AT_LEAST_ONCE, &lost(&[invoke(7), invoke(8), accepted(P1, 7), ack(8)]));
         untested(AT_LEAST_ONCE, &lost(&[accepted(P1, 7), invoke(7), ack(7)]));
+        untested(AT_LEAST_ONCE, &lost(&[accepted(P1, 0), invoke(0), ack(0)]));
     }
 
     #[test]

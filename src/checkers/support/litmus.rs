@@ -474,7 +474,8 @@ fn any_history(length: std::ops::Range<usize>) -> impl Strategy<Value = Vec<Sign
     })
 }
 
-/// Permutes the ids of all nodes and transactions.
+/// Permutes the ids of all nodes, transactions, operations and items. The last three can refer to
+/// each other by their numbers, so they get the same permutation.
 fn renamed(signals: &[Signal]) -> Vec<Signal> {
     let node = |node: NodeId| NodeId((node.0 + 2) % 3);
     let txn = |txn: TxnId| TxnId(17 - txn.0);
@@ -489,7 +490,11 @@ fn renamed(signals: &[Signal]) -> Vec<Signal> {
         Fact::Stages { txn: of, key, before, after } => {
             Fact::Stages { txn: txn(of), key, before, after }
         }
-        // No other fact names a transaction or a node.
+        Fact::Accepted(item) => Fact::Accepted(17 - item),
+        Fact::TookEffect(item) => Fact::TookEffect(17 - item),
+        Fact::Commits { number, key, event } => Fact::Commits { number, key, event: 17 - event },
+        Fact::Publishes { key, event } => Fact::Publishes { key, event: 17 - event },
+        // No other generated fact has such an id.
         other => other,
     };
     let what = |what| match what {
