@@ -14,12 +14,15 @@
 //! The check follows deletions by replicas rather than by clients, because a client's delete may
 //! legitimately miss a write that its replica had not yet received.
 //!
-//! Limits: values should be unique, since a value that is written again counts as new. A replica
-//! that is down at the end, or that the quiet tail did not repair, may retain deleted values.
+//! Limits: values should be unique. One that is written again after its deletion counts as new. If
+//! it was written more often than a replica deleted it, that replica may have missed the write that
+//! survives, and the verdict is unknown. A replica that is down at the end, or that the quiet tail
+//! did not repair, may retain deleted values.
 
 use crate::{
     base::{ids::EventId, table::PagedMap},
     checkers::{
+        Verdict,
         prelude::*,
         support::{
             deadline::{Deadline, node_fact, with_deadlines},
@@ -70,13 +73,15 @@ const DEADLINES: &[Deadline] = &[Deadline::after(STAYS_DELETED, |signal| {
     Some((node, key.into()))
 })];
 
+/// A key, a value, and the checker event in which a replica deleted that value.
+type Deletion = (u32, i64, Signal);
+
 struct NoResurrection {
     grace: GracePeriod,
     catalog: Arc<Catalog>,
     faults: FaultStatus,
     registers: RegisterTracker,
-    /// Each deleted value, as (key, value, checker event of the deletion).
-    deleted: Vec<(u32, i64, Signal)>,
+    deleted: Vec<Deletion>,
     /// Each write's key, value and completion. The completion is `None` while it may still take
     /// effect.
     writes: Table<OpId, (u32, i64, Option<Signal>)>,
@@ -127,15 +132,29 @@ impl Checker for NoResurrection {
             || self.deleted.iter().filter(|(.., deletion)| self.grace.is_due(deletion.at));
         let exercised = due_deletions().count() as u64;
         let last_writes = self.last_writes();
-        let is_final = |(key, value, deletion): &&(u32, i64, Signal)| {
+        let is_final = |(key, value, deletion): &&Deletion| {
             last_writes
                 .get(&(*key, *value))
                 .is_none_or(|last| *last < (deletion.at, deletion.event))
         };
-        let violation =
-            due_deletions().filter(is_final).find_map(|deleted| self.resurrection_witness(deleted));
+        let survivors: Vec<_> = due_deletions()
+            .filter(is_final)
+            .filter(|(key, value, _)| self.holder(*key, *value).is_some())
+            .collect();
+        let violation = self
+            .first_unambiguous(&survivors)
+            .and_then(|deleted| self.resurrection_witness(deleted));
+
         let note = pluralize(exercised, "value", "values") + " that had to stay deleted";
-        vec![liveness_result(STAYS_DELETED, (&self.faults, finish), violation, (exercised, note))]
+        let mut result =
+            liveness_result(STAYS_DELETED, (&self.faults, finish), violation, (exercised, note));
+        if let (Verdict::Holds, Some((key, value, _))) = (&result.verdict, survivors.first()) {
+            result.verdict = Verdict::Unknown(format!(
+                "{value} is stored in key {key} after its deletion, but it was written more than \
+                 once, so the deletion may have missed a write: write unique values"
+            ));
+        }
+        vec![result]
     }
 
     fn eventual(&self) -> &'static [&'static str] {
@@ -194,19 +213,46 @@ impl NoResurrection {
         last_writes
     }
 
-    /// Returns a witness if a live replica stores the deleted value at the end.
-    fn resurrection_witness(
-        &self,
-        &(key, value, deletion): &(u32, i64, Signal),
-    ) -> Option<Witness> {
+    /// Returns the first deletion whose replica has deleted the value once for each of its writes.
+    fn first_unambiguous<'a>(&self, deletions: &[&'a Deletion]) -> Option<&'a Deletion> {
+        if deletions.is_empty() {
+            return None;
+        }
+
+        let is_refusal = |end: Signal| matches!(end.what, SignalKind::Ended(_, OpOutcome::NotDone));
+        let mut write_counts = PagedMap::new();
+        for (key, value, completion) in self.writes.values() {
+            let count = write_counts.or_insert_with((*key, *value), || 0_u64);
+            *count += u64::from(!completion.is_some_and(is_refusal));
+        }
+
+        let copy_of =
+            |(key, value, signal): &Deletion| (evidence::node_of(&signal.what), *key, *value);
+        let mut deletion_counts = PagedMap::new();
+        for deletion in &self.deleted {
+            *deletion_counts.or_insert_with(copy_of(deletion), || 0_u64) += 1;
+        }
+
+        deletions.iter().copied().find(|deletion| {
+            let (key, value, _) = **deletion;
+            write_counts.get(&(key, value)) <= deletion_counts.get(&copy_of(deletion))
+        })
+    }
+
+    /// Returns a live replica that stores a value at the end, and the event in which it did so.
+    fn holder(&self, key: u32, value: i64) -> Option<(NodeId, Signal)> {
         let mut stored = self
             .registers
             .live_registers()
             .filter(|(node, of, _)| *of == key && !self.faults.is_left_faulty(*node));
-        let (holder, stored) = stored.find_map(|(node, _, stored)| {
+        stored.find_map(|(node, _, stored)| {
             let (_, signal) = stored.iter().find(|(other_value, _)| *other_value == value)?;
             Some((node, *signal))
-        })?;
+        })
+    }
+
+    fn resurrection_witness(&self, &(key, value, deletion): &Deletion) -> Option<Witness> {
+        let (holder, stored) = self.holder(key, value)?;
         let deleter = self.catalog.node(evidence::node_of(&deletion.what)?);
         let message = format!(
             "{deleter} deleted {value} from key {key} at {} and no client wrote it again, but \
@@ -279,6 +325,19 @@ mod tests {
         let late =
             [write(1, 7), stores_value(P1, 7), deletes_value(P1), ack(1), stores_value(P1, 7)];
         legal(STAYS_DELETED, &late);
+    }
+
+    #[test]
+    fn a_lagging_replica_may_delete_an_earlier_write_of_the_same_value() {
+        let writes = [write(1, 7), ack(1), write(2, 7), ack(2)];
+        let deletion = [stores_value(P1, 7), deletes_value(P1)];
+        let trace = |count| [&writes[..], &deletion.repeat(count), &[stores_value(P1, 7)]].concat();
+        CheckCase::of("StaysDeleted").expect_verdict(
+            STAYS_DELETED,
+            &to_signals(&trace(1)),
+            "unknown",
+        );
+        illegal(STAYS_DELETED, &trace(2));
     }
 
     #[test]
