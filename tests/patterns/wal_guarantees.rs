@@ -91,14 +91,19 @@ fn count_outcomes(plan: &Plan, fault: &str) -> SeedCounts {
     let mut counts = SeedCounts::default();
     for seed in seed_range(seed_count()) {
         let run = runner.run(Seed(seed), Recording::Full);
-        let expectation = plan.expectation(&run.judgements);
-        assert_eq!(
-            expectation,
-            ExpectationResult::Yes,
-            "{}@{seed}: {:?}",
-            plan.name,
-            run.judgements
-        );
+        let context = format!("{}@{seed}: {:?}", plan.name, run.judgements);
+        let is_met = plan.expectation(&run.judgements) == ExpectationResult::Yes;
+        let expected = plan.expect.violations();
+        let is_allowed = |result: &CheckResult| match result.verdict {
+            Verdict::Holds | Verdict::NotExercised => true,
+            Verdict::Violated(_) => expected.contains(&result.property),
+            Verdict::Unknown(_) => false,
+        };
+        // A rare seed misses an expected violation, as when no client has read the lost write.
+        let only_misses = !expected.is_empty() && run.judgements.iter().all(is_allowed);
+        assert!(is_met || only_misses, "{context}");
+        assert_reach(is_met, format_args!("{context}"));
+
         if rules.iter().all(|&rule| run.rules[rule].counts.effects == 0) {
             continue;
         }

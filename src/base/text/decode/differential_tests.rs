@@ -121,7 +121,9 @@ proptest! {
     ) {
         let text = mutate(EVERYTHING, from, length, &inserted);
         prop_assume!(!text.contains("( )")); // We read `( )` as unit, but `ron` rejects it.
-        let [ours, theirs] = decode_with_both::<Everything>(&text);
+        let [ours, _] = decode_with_both::<Everything>(&text);
+        // Scenarios may write `Name()` for a struct without fields, which `ron` reads only as `Name`.
+        let [_, theirs] = decode_with_both::<Everything>(&text.replace("Empty()", "Empty"));
         prop_assert_eq!(ours, theirs, "{}", text);
     }
 
