@@ -49,7 +49,7 @@ pub(crate) struct MergedFiles {
     pub(crate) sweeps: Vec<(MergedSweep, Option<ModelCoverage>)>,
     /// The names of the planned sweeps that no shard started.
     pub(crate) unreached: Vec<String>,
-    /// Whether a shard ran with `--postgres`.
+    /// Whether the shards ran with `--postgres`.
     pub(crate) uses_server: bool,
 }
 
@@ -130,7 +130,16 @@ pub(crate) fn merge_files(files: &[(String, String)]) -> Result<MergedFiles, Str
     let sweeps = longest.parts.len();
     let unreached = Vec::from(longest.unreached.clone());
     let planned = sweeps + unreached.len();
+    let uses_server = longest.uses_server;
     for (name, file) in &parsed {
+        if !file.parts.is_empty() && file.uses_server != uses_server {
+            let (with, without) =
+                if uses_server { (longest_name, name) } else { (name, longest_name) };
+            return Err(format!(
+                "{with} ran with --postgres but {without} did not: they are not shards of one \
+                 sweep; run every shard with the same flags"
+            ));
+        }
         if let Some(count) = file.planned_sweeps().filter(|count| *count != planned) {
             return Err(format!(
                 "{name} has {count} but {longest_name} has {planned}: they are not shards of one \
@@ -139,7 +148,6 @@ pub(crate) fn merge_files(files: &[(String, String)]) -> Result<MergedFiles, Str
             ));
         }
     }
-    let uses_server = parsed.iter().any(|(_, file)| file.uses_server);
     let mut columns: Vec<Vec<(&str, Option<ShardResults>)>> =
         (0..sweeps).map(|_| Vec::new()).collect();
     for (name, file) in parsed {

@@ -66,6 +66,19 @@ def test_merge_does_not_repeat_a_seed_of_the_server_on_the_built_in_database(spl
     assert "ran SELECT" not in output
 
 
+def test_merge_rejects_shards_from_different_databases(splitbrain):
+    sweep = ("sweep", ROOT / "tests/server/bank.ron", "-n", 5, "--format", "jsonl", "--partition")
+    splitbrain.write("real.jsonl", splitbrain.execute(*sweep, "slice:1/2").stdout)
+    splitbrain.write("model.jsonl", splitbrain.execute(*sweep, "slice:2/2", server=False).stdout)
+    for files in [("real.jsonl", "model.jsonl"), ("model.jsonl", "real.jsonl")]:
+        output = splitbrain("merge", *files, code=2)
+        assert "real.jsonl ran with --postgres but model.jsonl did not" in output
+
+    # A shard that was stopped before its header names no database.
+    splitbrain.write("empty.jsonl", "")
+    assert "VIOLATED" in splitbrain("merge", "real.jsonl", "empty.jsonl", code=1)
+
+
 def test_why_finds_the_lock(splitbrain):
     actions = """Transaction([Sql("SELECT n FROM t WHERE id = 1"),
         Sql("UPDATE t SET n = $n + 1 WHERE id = 1"), Sql("UPDATE t SET n = n + 1 WHERE id = 2")])"""
