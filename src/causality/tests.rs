@@ -50,7 +50,7 @@ fn the_witness_cites_its_events() {
 fn a_version_is_the_effect_of_its_write() {
     assert_edge(
         "system/write_skew",
-        "db1 committed an update of rota (shift 1, doctor alice, on_call false (was true), request 1)",
+        "db1 committed an update of rota (shift 1, doctor alice, on_call false (was true)) for request #1",
         EdgeKind::Effect,
         "clinic1 (leave #1) ran UPDATE rota SET on_call = false WHERE shift = 1 AND doctor = 'alice'",
     );
@@ -94,7 +94,7 @@ fn a_read_leads_to_the_write_that_it_saw() {
         "system/lost_deposit",
         "bank1 (deposit #10) ran SELECT balance FROM accounts WHERE id = 1 → balance 302",
         EdgeKind::ReadFrom,
-        "db1 committed an update of accounts (id 1, balance 302 (was 248), request 11)",
+        "db1 committed an update of accounts (id 1, balance 302 (was 248)) for request #11",
     );
 }
 
@@ -110,7 +110,7 @@ fn a_read_leads_to_the_write_that_it_missed() {
         "system/write_skew",
         "clinic2 (leave #2) ran SELECT count(*) AS doctors FROM rota WHERE shift = 1 AND on_call → doctors 2",
         EdgeKind::MissedWrite,
-        "db1 committed an update of rota (shift 1, doctor alice, on_call false (was true), request 1)",
+        "db1 committed an update of rota (shift 1, doctor alice, on_call false (was true)) for request #1",
     );
 }
 

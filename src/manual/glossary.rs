@@ -167,7 +167,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
         &["expected", "met", "not met", "as expected"],
         "The scenario's `expect` setting, and whether the run met it. A run also fails if an \
          expected violation does not occur.",
-        "expected  met: a violation of no_blocking, as the scenario specifies",
+        "expected  yes: a violation of no_blocking, as the scenario specifies",
     ),
     term(
         &["in doubt", "doubt", "doubts"],

@@ -684,7 +684,7 @@ impl TwoPhaseCommit {
             ctx.note(|| {
                 Work::remark_on(
                     txn.0,
-                    format!("found no decision on {txn}, which counts as {decision:?}"),
+                    format!("found no decision on {txn} and assumed {decision:?}"),
                 )
             });
         }

@@ -226,7 +226,7 @@ impl SummaryWriter {
     }
 
     fn expected(&mut self, expected: &ExpectationSummary) {
-        let (met, style) = if expected.met { ("met: ", GOOD) } else { ("NOT MET: ", BAD) };
+        let (met, style) = if expected.met { ("yes: ", GOOD) } else { ("NOT MET: ", BAD) };
         let prefix = self.paint(style, met);
         let margin = self.paint(FAINT, &pad("expected", MARGIN));
         let indent = MARGIN + display_width(met);

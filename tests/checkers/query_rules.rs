@@ -214,7 +214,11 @@ fn query_rules_see_initial_rows_and_committed_changes_of_sql_tables() {
     let total = "SELECT sum(free * price) AS total FROM stock HAVING sum(free * price) <>";
     assert_eq!(run(SCHEMA, &finally_rule(&format!("{total} -16"))).verdict, Verdict::Holds);
     let wrong = witness(run(SCHEMA, &finally_rule(&format!("{total} 0"))));
-    assert!(wrong.sentence.starts_with("at the end, the query returned the row (total -16.00); "));
+    assert!(
+        wrong
+            .sentence
+            .starts_with("at the end, the rule's query returned the row (total -16.00); ")
+    );
 }
 
 #[test]
@@ -280,7 +284,8 @@ fn a_finally_witness_cites_the_log_lines_that_produce_the_row() {
     let legal = [("shipped", one), ("cancelled", one), ("cancelled", two)];
     assert_eq!(judge(&rule, &legal).verdict, Verdict::Holds);
     let witness = witness(judge(&rule, &[&legal[..], &[("shipped", two)]].concat()));
-    let start = "at the end, the query returned the row (id 2); it must return none: SELECT ";
+    let start =
+        "at the end, the rule's query returned the row (id 2); it must return none: SELECT ";
     assert!(witness.sentence.starts_with(start), "{witness:?}");
     assert_eq!(citations(&witness), ["cancelled (id 2) at log:3", "shipped (id 2) at log:4"]);
 }

@@ -344,7 +344,7 @@ fn follow_shows_lost_messages_the_verdict_and_the_model_limits() {
     let lossy = "run system/tutorial_1 --set version=2 --set faults.0.do=Lose --verbose --follow";
     let order = call(0, &format!("{lossy} order=2"));
     for text in
-        ["from psp1 to shop1 was lost", "charged_once VIOLATED", "expected  met", "left out"]
+        ["from psp1 to shop1 was lost", "charged_once VIOLATED", "expected  yes", "left out"]
     {
         assert!(order.contains(text), "{order}");
     }

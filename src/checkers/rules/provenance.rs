@@ -56,7 +56,7 @@ impl QueryRun<'_> {
         }
         let database = commit.database;
         let at = self.format_time(signal.at);
-        let sentence = format!("after the commit of {database} at {at}, {}", self.describe(rows));
+        let sentence = format!("after a commit in {database} at {at}, {}", self.describe(rows));
         self.witness(sentence, origins)
     }
 
@@ -120,8 +120,8 @@ impl QueryRun<'_> {
         });
         let row = values.collect::<Vec<_>>().join(", ");
         match rows.len() - 1 {
-            0 => format!("the query returned the row ({row})"),
-            more => format!("the query returned the row ({row}) and {more} more"),
+            0 => format!("the rule's query returned the row ({row})"),
+            more => format!("the rule's query returned the row ({row}) and {more} more"),
         }
     }
 

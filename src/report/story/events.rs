@@ -109,7 +109,7 @@ impl<'a> Wording<'a> {
         let name = self.run.catalog.step(skip.label);
         let request =
             request.map(|it| format!(" for {}", self.request_name(it))).unwrap_or_default();
-        let predicate = format!("skipped the step {name}{request}, which the scenario omits");
+        let predicate = format!("skipped the step {name}{request}, as the scenario specifies");
         let step = Step::of_node(self.run, NodeId(skip.who.0), skip.at, &predicate);
         step.in_event(skip.event).of_kind(StepKind::Missing)
     }

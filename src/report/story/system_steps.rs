@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Execution ──▶ bank1 (deposit #11) ran SELECT balance FROM accounts WHERE id = 1 → balance 285
-//!   Event ──────▶ db1 committed an update of accounts (id 1, balance 302 (was 285), request 11)
+//!   Event ──────▶ db1 committed an update of accounts (id 1, balance 302 (was 285)) for request #11
 //! ```
 
 use super::step::{ActionPart, ArrowStyle, Shape};
@@ -82,6 +82,11 @@ impl Event {
                 name,
                 if VALUE_CHARS_MAX < old.len() { new } else { format!("{new} (was {old})") },
             ));
+        }
+        // Among a row's values, the request would look like a column.
+        if let Some(request) = self.request().filter(|_| self.kind.is_row_change()) {
+            let change = describe_event(text, values.into_iter());
+            return format!("{change} for request #{}", request.0);
         }
         values
             .extend(self.get(REQUEST.into()).map(|request| (REQUEST.into(), request.to_string())));

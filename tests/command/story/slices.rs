@@ -77,7 +77,7 @@ fn a_write_brings_the_read_that_guards_it_and_the_write_that_this_read_missed() 
             "app1 (take #2) ran SELECT n FROM t WHERE id = 1 → n 0",
             "app1 (take #1) ran UPDATE t SET n = n + 1 WHERE id = 1",
             "app1 (take #2) ran UPDATE t SET n = n + 1 WHERE id = 1",
-            "db1 committed an update of t (id 1, n 2 (was 1), request 2)",
+            "db1 committed an update of t (id 1, n 2 (was 1)) for request #2",
         ],
     );
 }
@@ -101,10 +101,10 @@ fn a_race_is_found_behind_the_correct_executions_that_passed_its_value_on() {
             "app1 (use #2) ran UPDATE t SET n = 0 + 1 WHERE id = 1",
             "app1 (use #5) ran SELECT n FROM t WHERE id = 1 → n 3",
             "app1 (use #5) ran INSERT INTO uses VALUES (5)",
-            "db1 committed an insert into uses (id 5, request 5)",
+            "db1 committed an insert into uses (id 5) for request #5",
             "app1 (use #6) ran SELECT n FROM t WHERE id = 1 → n 4",
             "app1 (use #6) ran INSERT INTO uses VALUES (6)",
-            "db1 committed an insert into uses (id 6, request 6), leaving 6 written rows",
+            "db1 committed an insert into uses (id 6) for request #6, leaving 6 written rows",
         ],
     );
 }
@@ -118,9 +118,9 @@ fn the_last_row_of_an_aggregate_tells_the_size_and_the_values_of_its_group() {
     let names = ["book", "cancel", "other", "book", "book", "book"];
     let calls: Vec<(u32, &str)> = (100..).step_by(100).zip(names).collect();
     for (condition, end) in [
-        ("count(*) > 1", "request 5)"),
-        ("count(*) > 2", "request 6), leaving 3 written rows with room 7"),
-        ("sum(n) > 14", "request 6), leaving 3 written rows with room 7 (n 4, 5, 6)"),
+        ("count(*) > 1", "request #5"),
+        ("count(*) > 2", "request #6, leaving 3 written rows with room 7"),
+        ("sum(n) > 14", "request #6, leaving 3 written rows with room 7 (n 4, 5, 6)"),
     ] {
         let rule = format!("SELECT room FROM b GROUP BY room HAVING {condition}");
         let rest = format!(
@@ -148,7 +148,7 @@ fn a_cited_row_brings_the_write_of_the_column_that_the_rule_reads_and_the_crash_
             "app1 (hit #1) ran INSERT INTO t VALUES (2, 1, NULL) ON CONFLICT (id) DO UPDATE SET n = t.n + 1 RETURNING n → n 1",
             "✖ app1 crashed and was down for 100ms",
             "∅ app1 (hit #1) never finished",
-            "db1 committed an update of t (id 2, n 3 (was 2), request 3)",
+            "db1 committed an update of t (id 2, n 3 (was 2)) for request #3",
         ],
     );
 }
@@ -169,7 +169,7 @@ fn a_cache_hit_brings_the_fill_and_the_read_behind_it() {
             "app1 (get #2) read redis → miss",
             "app1 (get #2) ran SELECT n FROM t WHERE id = 1 → n 0",
             "app1 (get #2) sent its result to redis",
-            "db1 committed an update of t (id 1, n 1 (was 0), request 1)",
+            "db1 committed an update of t (id 1, n 1 (was 0)) for request #1",
             "app1 (get #3) read redis → n 0",
             "redis1 recorded redis.hit (id 1, n 0, request 3)",
         ],
@@ -190,7 +190,7 @@ fn a_write_that_replaces_the_value_of_a_later_request_brings_that_write() {
         &[
             "app1 (fast #2) ran UPDATE t SET n = 2 WHERE id = 1",
             "app1 (slow #1) ran UPDATE t SET n = 1 WHERE id = 1",
-            "db1 committed an update of t (id 1, n 1 (was 2), request 1)",
+            "db1 committed an update of t (id 1, n 1 (was 2)) for request #1",
         ],
     );
 }
@@ -232,7 +232,7 @@ fn follow_shows_each_update_with_the_column_that_it_changed() {
     )
     .unwrap();
     let update =
-        |change| format!("db1 committed an update of jobs (id 7, status {change}, request 1)");
+        |change| format!("db1 committed an update of jobs (id 7, status {change}) for request #1");
     let expected = ["doing (was todo)", "todo (was doing)", "failed (was todo)"].map(update);
     assert_eq!(steps_of(&call(0, "run ../story_columns.ron --follow id=7")), expected);
 }

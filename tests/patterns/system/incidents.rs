@@ -246,7 +246,7 @@ const INCIDENTS: [Incident; 37] = [
     Incident {
         name: "webhook_order",
         property: "rules.plan_is_current",
-        witness: "the query returned the row",
+        witness: "the rule's query returned the row",
         cause: r#"Increasing(event: "shop.subscribed.started", field: "plan", per: "customer")"#,
         prevented_by: &[(
             "protocol.externals.psp.operations.subscribe.webhook",
@@ -256,7 +256,7 @@ const INCIDENTS: [Incident; 37] = [
     Incident {
         name: "early_webhook",
         property: "rules.orders_are_paid",
-        witness: "the query returned the row",
+        witness: "the rule's query returned the row",
         cause: r#"Never(event: (name: "shop.paid.succeeded", where: {"rows": Is(0)}))"#,
         prevented_by: &[(
             "protocol.externals.psp.operations.charge.webhook.delay",

@@ -205,7 +205,7 @@ fn prevents_work(
     let is_number = experimenter.failing.is_system() && change.series.is_some();
     let percent = fix.completed_percent;
     (is_number && percent < COMPLETED_PERCENT_MIN).then(|| {
-        format!("only {percent} % as many operations succeed, so it may just prevent the work")
+        format!("{} % fewer operations succeed, so it may just prevent the work", 100 - percent)
     })
 }
 

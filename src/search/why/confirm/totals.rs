@@ -120,7 +120,7 @@ pub(super) fn compare(
     let is_checked_per_run = changed.occasions == seeds;
     let Exemptions { is_about_symptoms, is_compared_per_handler } = exemptions;
     let may_check_less = is_checked_per_run || is_about_symptoms || is_compared_per_handler;
-    let less_work = format!("only {completed} % as many operations succeed");
+    let less_work = format!("{} % fewer operations succeed", 100_u64.saturating_sub(completed));
     let mut violations = changed.violations.iter();
     let worse = violations.find(|(other, count)| **count > 2 * baseline.violating(other) + 2);
     let mut needs_budget = false;
@@ -140,8 +140,8 @@ pub(super) fn compare(
     } else {
         let others: Vec<&str> = changed.violations.keys().map(String::as_str).collect();
         let others = (!others.is_empty()).then(|| format!("still violates {}", others.join(", ")));
-        let costs: Vec<String> =
-            (completed < 90).then_some(less_work).into_iter().chain(others).collect();
+        let side_effect = (completed < 90).then(|| format!("as a side effect, {less_work}"));
+        let costs: Vec<String> = side_effect.into_iter().chain(others).collect();
         (FixStatus::Fixes, costs.join("; "))
     };
     let result = changed.result(required);
