@@ -48,7 +48,7 @@ use crate::base::{
 };
 use model::Model;
 use schedule::{LEVELS, Schedule, Step, Transcript};
-use server::Server;
+use server::{INDEX_SCANS, NESTED_LOOPS, Server};
 use std::collections::BTreeMap;
 use transactions::draw_schedule;
 
@@ -88,6 +88,25 @@ fn check(schedule: &Schedule, theirs: &[String], tally: &mut Tally) -> Result<()
     *tally.entry("two resume".into()).or_default() += model.decisions.races;
     *tally.entry("reused key".into()).or_default() += usize::from(model.has_reused_key);
     compare(schedule, &ours, theirs, tally)
+}
+
+/// Like `check`, with the answers of a live server.
+///
+/// A transaction that reuses a freed unique key sees two rows with that key. The server's joins
+/// stop at the first, which depends on the plan, so the engine may also agree with nested loops.
+fn check_live(server: &mut Server, schedule: &Schedule, tally: &mut Tally) -> Result<(), String> {
+    check(schedule, &server.run(schedule), tally).or_else(|difference| {
+        let sees_key_twice = std::panic::catch_unwind(|| {
+            let mut model = Model::new(schedule, 0);
+            schedule.run(&mut model);
+            model.has_written_freed_key
+        });
+        if schedule.level == Isolation::ReadCommitted || !sees_key_twice.unwrap_or(false) {
+            return Err(difference);
+        }
+        *tally.entry("nested loops".into()).or_default() += 1;
+        check(schedule, &server.run_with(NESTED_LOOPS, schedule), tally).map_err(|_| difference)
+    })
 }
 
 /// Compares the engine's results with PostgreSQL's step by step, and counts steps, waits and errors
@@ -294,7 +313,7 @@ fn a_live_server_gives_the_same_answers() {
         let mut tally = Tally::new();
         for seed in first..first + count {
             let schedule = draw_schedule(level, seed);
-            if let Err(difference) = check(&schedule, &server.run(&schedule), &mut tally) {
+            if let Err(difference) = check_live(&mut server, &schedule, &mut tally) {
                 failures.push((level, seed));
                 if failures.len() <= SHOWN_MAX {
                     println!("{}\n{difference}", heading(&schedule, seed));
@@ -312,7 +331,7 @@ fn assert_scripted_cases(server: &mut Server) {
         assert_eq!(server.run(&schedule), expected, "{name}");
     }
     let (schedule, expected) = locking::reused_key();
-    assert_eq!(server.run_with_indexes(&schedule), expected, "a reused key");
+    assert_eq!(server.run_with(INDEX_SCANS, &schedule), expected, "a reused key");
 }
 
 /// Runs the generated schedules on PostgreSQL, and saves the results for the offline tests.

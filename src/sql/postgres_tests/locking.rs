@@ -15,7 +15,7 @@ pub(super) const TABLES: [&str; 2] = [
 ];
 
 #[rustfmt::skip]
-const CASES: [(&str, Isolation, &str); 35] = [
+const CASES: [(&str, Isolation, &str); 36] = [
     ("children share their parent with an update, but not with FOR UPDATE", ReadCommitted, "
         0 INSERT INTO b VALUES (2, 2)
         1 INSERT INTO b VALUES (3, 2)
@@ -23,6 +23,17 @@ const CASES: [(&str, Isolation, &str); 35] = [
         2 COMMIT
         0 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: waits
         1 SELECT n FROM a WHERE id = 2 FOR UPDATE => 0: 1 n (0); 1: !40P01"),
+    ("a waiter for a replaced version is not in the queue of the new one", ReadCommitted, "
+        0 UPDATE a SET n = 21 WHERE id = 2
+        1 INSERT INTO b VALUES (2, 2)
+        2 DELETE FROM a WHERE id = 2 => 2: waits
+        0 COMMIT
+        1 SAVEPOINT one
+        1 UPDATE a SET n = 22 WHERE id = 2
+        0 UPDATE a SET n = 23 WHERE id = 2 => 0: waits
+        1 ROLLBACK TO SAVEPOINT one => 0: 1; 1: 0
+        1 ROLLBACK
+        0 COMMIT => 0: 0; 2: 1"),
     ("a new child fails once its parent's deletion commits", ReadCommitted, "
         0 DELETE FROM a WHERE id = 2
         1 INSERT INTO b VALUES (2, 2) => 1: waits

@@ -67,6 +67,8 @@ pub(super) struct Model {
     pub(super) decisions: Decisions,
     /// A committed row has a unique key that a concurrent transaction freed.
     pub(super) has_reused_key: bool,
+    /// A statement has written such a row, whether or not it committed.
+    pub(super) has_written_freed_key: bool,
 }
 
 /// One bit for each decision that the server is free to make, such as which of two waiters goes first.
@@ -113,6 +115,7 @@ impl Model {
             now: 0,
             decisions: Decisions { bits, used: 0, races: 0 },
             has_reused_key: false,
+            has_written_freed_key: false,
         }
     }
 
@@ -207,7 +210,7 @@ impl Model {
     /// Runs a statement and returns its formatted result. A statement that already ran and then
     /// blocked in its commit is not run again.
     fn run_statement(&mut self, call: &Rc<Call>, txn: TxnId) -> Result<String, Interrupt> {
-        let session = &mut self.sessions[call.step.session];
+        let session = &self.sessions[call.step.session];
         let Some(statement) = &call.statement else { return Ok("0".into()) };
         if let Some((_, answer)) = session.history.last().filter(|(own, _)| Rc::ptr_eq(own, call)) {
             return Ok(answer.clone());
@@ -216,8 +219,10 @@ impl Model {
         let chooser = call.step.visits_children.then_some(choose as _);
         let outcome = self.engine.execute(txn, statement, &call.environment, chooser)?;
         let answer = call.answer(&outcome);
+        self.has_written_freed_key |= self.reuses_any_key(session, &outcome.changes);
         let updates = outcome.changes.into_iter().filter(|change| change.before.is_some());
         self.moved.extend(updates.filter_map(|change| change.after));
+        let session = &mut self.sessions[call.step.session];
         session.savepoints.resize(self.engine.savepoint_count(txn), session.history.len());
         match statement.savepoint_verb() {
             None => session.history.push((Rc::clone(call), answer.clone())),
@@ -235,8 +240,7 @@ impl Model {
         let txn = session.txn.unwrap();
         if commits {
             let changes = self.engine.prepare(txn)?.rows;
-            let reuses = |own| session.concurrent.iter().any(|old| self.reuses_key(own, old));
-            self.has_reused_key |= changes.iter().any(reuses);
+            self.has_reused_key |= self.reuses_any_key(&session, &changes);
             for other in self.sessions.iter_mut().filter(|other| other.txn.is_some()) {
                 other.concurrent.extend_from_slice(&changes);
             }
@@ -246,6 +250,10 @@ impl Model {
             self.engine.rollback(txn);
         }
         Ok(())
+    }
+
+    fn reuses_any_key(&self, session: &Session, changes: &[RowChange]) -> bool {
+        changes.iter().any(|own| session.concurrent.iter().any(|old| self.reuses_key(own, old)))
     }
 
     /// Whether `new` gives a row a unique key that another row had before `old`.

@@ -15,8 +15,10 @@ use crate::sql::Isolation;
 /// join runs a locking subquery once, while a nested loop may run it again for each row.
 const SETTINGS: &str = "SET TimeZone = 'UTC'; SET deadlock_timeout = '1ms'; SET jit = off;
     SET log_lock_waits = on; SET client_min_messages = log; SET log_min_messages = fatal;
-    SET enable_indexscan = off; SET enable_bitmapscan = off;
+    SET enable_indexscan = off; SET enable_bitmapscan = off; SET enable_hashjoin = on;
     SET enable_nestloop = off; SET enable_mergejoin = off; SET synchronous_commit = off";
+pub(super) const INDEX_SCANS: &str = "SET enable_indexscan = on";
+pub(super) const NESTED_LOOPS: &str = "SET enable_nestloop = on; SET enable_hashjoin = off";
 
 /// `TRUNCATE` is slow, but it must come before a page is full and its free slots are reused.
 const REUSES_PER_TRUNCATE: usize = 5;
@@ -82,9 +84,9 @@ impl Server {
         lines
     }
 
-    /// Like `run`, but lets the planner use index scans.
-    pub(super) fn run_with_indexes(&mut self, schedule: &Schedule) -> Vec<String> {
-        self.configure("SET enable_indexscan = on");
+    /// Like `run`, with other settings of the planner.
+    pub(super) fn run_with(&mut self, settings: &str, schedule: &Schedule) -> Vec<String> {
+        self.configure(settings);
         let lines = self.run(schedule);
         self.configure(SETTINGS);
         lines

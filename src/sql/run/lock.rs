@@ -41,9 +41,13 @@ impl Run<'_> {
                 self.store.xid(txn);
             }
             let (newer, how) = self.conflicting_version(table, target, how);
-            if newer.is_some() && self.store.txn(txn).isolation != Isolation::ReadCommitted {
-                let is_reached = self.store.await_replaced(txn, target, how)?;
-                return if is_reached { Err(concurrent_update().into()) } else { Ok(false) };
+            if newer.is_some() {
+                if !self.store.await_replaced(txn, target, how)? {
+                    return Ok(false);
+                }
+                if self.store.txn(txn).isolation != Isolation::ReadCommitted {
+                    return Err(concurrent_update().into());
+                }
             }
             let is_deleted = newer.as_ref().is_some_and(|version| version.row.is_none());
             if is_deleted || !self.claim(target, how)? {

@@ -12,11 +12,12 @@
 //! later holder is therefore found only after the earlier ones have ended, as in PostgreSQL.
 
 use super::{
+    ModelVersion,
     savepoints::Xid,
     waits::{Blocker, Wanted},
 };
 use crate::sql::{
-    Error, Interrupt, Row, TxnId,
+    Error, Interrupt, Isolation, Row, TxnId,
     plan::{LockMode, WhenLocked},
     prelude::*,
 };
@@ -70,15 +71,19 @@ impl Store {
         if self.is_corrected() { rivals.min_by_key(|rival| rival.xid) } else { rivals.next() }
     }
 
-    /// Precedes the 40001 for a replaced version, which keeps the `KeyShare` locks of those that saw
-    /// it. Returns `false` if it has one and is to be skipped.
+    /// Waits for the `KeyShare` locks that a replaced version keeps from those that saw it. This
+    /// precedes the 40001, or the lock on the new version. Returns `false` if the row is to be skipped.
     pub(in crate::sql) fn await_replaced(
         &mut self,
         id: TxnId,
         target: Target,
         Locking { mode, when_locked, .. }: Locking,
     ) -> Result<bool, Interrupt> {
-        if !self.is_corrected() || mode != LockMode::Update {
+        let since = match self.txn(id).isolation {
+            Isolation::ReadCommitted => ModelVersion::V4,
+            _ => ModelVersion::V3,
+        };
+        if self.version < since || mode != LockMode::Update {
             return Ok(true);
         }
         if self.has_skipped(id, target, when_locked) {
