@@ -77,6 +77,16 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
         (
             |_| true,
             Exception::with(
+                &["Wipe", "Lies", FAILED_SYNC_READ_AS_NEW],
+                &["read_models.lag"],
+                "A store that has lost its range of probe ids reuses them, and can accept a \
+                 delayed response to an earlier probe.",
+                &["cqrs/a_monitor_reuses_a_probe_id@1"],
+            ),
+        ),
+        (
+            |_| true,
+            Exception::with(
                 &[DOWN_FOREVER],
                 &["read_models.complete", "progress"],
                 "Views receive events only from the store, which is not replicated.",
