@@ -18,8 +18,8 @@ if [ "${1:-}" = --brief ]; then
 fi
 
 counted() { # COMMAND...: prints the number of instructions that it executes
-    valgrind --tool=callgrind --callgrind-out-file=/dev/null "$@" 2>&1 >/dev/null |
-        sed -n 's/.*Collected : \([0-9]*\).*/\1/p'
+    valgrind --tool=cachegrind --cache-sim=no --cachegrind-out-file=/dev/null "$@" 2>&1 >/dev/null |
+        sed -n 's/.* I *refs: *//p' | tr -d ,
 }
 
 cargo build --release --locked
