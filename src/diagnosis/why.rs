@@ -1,7 +1,7 @@
 //! Formats the result of `why`: the story of the failure, its causes, and the best fix as a diff.
 //!
 //! ```text
-//!   Fix (at present, 100 of 100 seeds fail):
+//!   Fix (the current design fails in 100 of 100 seeds):
 //!     with the step CheckToken: fixed in all 100 seeds, and in 250 runs with varied faults
 //!       splitbrain sweep late -n 100 --set 'ablate=[]'
 //! ```
@@ -335,7 +335,11 @@ impl Report<'_> {
 
     fn baseline(&self) -> String {
         let text = |Baseline { seeds, failing, .. }: &Baseline| {
-            format!(" (at present, {} of {} fail)", failing.len(), plural(*seeds, "seed"))
+            format!(
+                " (the current design fails in {} of {})",
+                failing.len(),
+                plural(*seeds, "seed")
+            )
         };
         self.explanation.baseline.as_ref().map(text).unwrap_or_default()
     }

@@ -137,7 +137,7 @@ pub(crate) fn merge_files(files: &[(String, String)]) -> Result<MergedFiles, Str
                 if uses_server { (longest_name, name) } else { (name, longest_name) };
             return Err(format!(
                 "{with} ran with --postgres but {without} did not: they are not shards of one \
-                 sweep; run every shard with the same flags"
+                 sweep; run every shard with the same version and flags"
             ));
         }
         if let Some(count) = file.planned_sweeps().filter(|count| *count != planned) {

@@ -117,10 +117,14 @@ fn untold(run: &Run, story: &[Line]) -> Vec<String> {
     let calls = run.history.iter().filter(|call| {
         let number = call.op.0;
         let names = [format!("#{number})"), format!("request {number})")];
+        let starts_with_number =
+            |text: &str| text.split([' ', ',']).next() == Some(&number.to_string());
         !story.iter().any(|line| {
             let is_call = line.text.starts_with(&format!("{} asked", call.client))
                 || line.text.contains("other requests");
-            is_call && line.covers(call.invoked_at) || names.iter().any(|it| line.text.contains(it))
+            let is_named = names.iter().any(|it| line.text.contains(it))
+                || line.text.split("for request #").skip(1).any(starts_with_number);
+            is_call && line.covers(call.invoked_at) || is_named
         })
     });
     let faults = run.entries.iter().filter(|entry| {

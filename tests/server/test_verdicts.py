@@ -214,7 +214,7 @@ NEGATIVE = "SELECT id FROM t WHERE n < 0"
 def test_a_rule_sees_every_row(splitbrain, schema, sql):
     actions = f'Transaction([Sql("{sql}"), Sql("UPDATE t SET n = -1 - n")])'
     scenario = system(TABLE + schema, actions, rule=NEGATIVE).replace("Finally", "Always")
-    assert "VIOLATED rules.rule: after the commit" in splitbrain(
+    assert "VIOLATED rules.rule: after a commit in" in splitbrain(
         "run", splitbrain.write("s.ron", scenario), code=1
     )
 

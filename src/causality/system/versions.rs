@@ -11,7 +11,7 @@
 
 use super::{
     activity::{Activity, Event, Field, kind_of, value_of},
-    executions::Performed,
+    executions::{Performed, REQUEST},
 };
 use crate::{
     base::{fields::Fields, symbol::Symbol},
@@ -42,6 +42,8 @@ pub(crate) struct Version {
     /// Only rows have these.
     pub(crate) key: Vec<Symbol>,
     pub(crate) commit: Option<CommitId>,
+    /// Whether it is a row, and its field `request` is not a column that a schema declares.
+    pub(crate) names_request: bool,
     /// The hidden id of a SQL row, or the item's key. A provider's effects have none.
     item: Option<EventValue>,
     writer: OnceCell<Option<Place>>,
@@ -72,6 +74,7 @@ impl Version {
             after,
             key: Vec::new(),
             commit: None,
+            names_request: false,
             item,
             writer: OnceCell::new(),
         }
@@ -117,6 +120,7 @@ impl Version {
     /// Completes a row's version. The first update of a row follows its seed.
     fn place_in(&mut self, shape: &TableShape, kind: EventKind) {
         self.key.clone_from(&shape.key);
+        self.names_request = shape.is_keyed || !shape.columns.contains(&REQUEST.into());
         if self.previous.is_some() || kind == EventKind::Inserted {
             return;
         }

@@ -84,7 +84,9 @@ impl Event {
             ));
         }
         // Among a row's values, the request would look like a column.
-        if let Some(request) = self.request().filter(|_| self.kind.is_row_change()) {
+        if let Some(request) = self.request()
+            && self.version.as_ref().is_some_and(|row| row.names_request)
+        {
             let change = describe_event(text, values.into_iter());
             return format!("{change} for request #{}", request.0);
         }

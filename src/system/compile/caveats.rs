@@ -84,7 +84,7 @@ impl Caveats {
             let settings = &database.settings;
             match settings.isolation {
                 Some(Isolation::ReadCommitted) => {
-                    let text = "`isolation: ReadCommitted`: a plain read takes no lock, and sees only commits";
+                    let text = "`isolation: ReadCommitted`: an ordinary read sees committed data and locks no row";
                     self.add(name, Race, None, text);
                 }
                 Some(Isolation::RepeatableRead) => {

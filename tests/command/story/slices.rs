@@ -110,6 +110,16 @@ fn a_race_is_found_behind_the_correct_executions_that_passed_its_value_on() {
 }
 
 #[test]
+fn a_column_named_request_stays_among_the_values_of_its_row() {
+    let schema = "CREATE TABLE t (id int PRIMARY KEY, request int)";
+    let handler = r#"(on: Request("add"), do: [Sql("INSERT INTO t VALUES (1, 7)")])"#;
+    let rest = requests(&[(10, "add")])
+        + r#", checks: [Rules({"empty": Always(no_rows: "SELECT id FROM t")})]"#;
+    let story = story_of(&run_scenario_text(1, "column", &system(schema, "", handler, &rest)));
+    assert!(story.contains("db1 committed an insert into t (id 1, request 7)"), "{story}");
+}
+
+#[test]
 fn the_last_row_of_an_aggregate_tells_the_size_and_the_values_of_its_group() {
     let schema = "CREATE TABLE b (id serial PRIMARY KEY, room int, n int);";
     let handlers = r#"(on: Request("book"), do: [Sql("INSERT INTO b (room, n) VALUES (7, $request)")]),

@@ -357,7 +357,7 @@ impl<'a> Judge<'a, '_> {
         let mut shown: Vec<String> = clauses.clone().take(DIFFERENCES_MAX).cloned().collect();
         let more = clauses.count() - shown.len();
         shown.extend((0 < more).then(|| format!("and {more} more")));
-        let sentence = format!("{claim}. Differences from {reference}: {}", shown.join("; "));
+        let sentence = format!("{claim}. Compared with {reference}: {}", shown.join("; "));
 
         let names: BTreeSet<String> = differences.iter().flat_map(Difference::names).collect();
         let acceptance = Some(match self.combination().filter(|_| !answers.is_empty()) {
