@@ -10,7 +10,8 @@
 //!
 //! Where two waiting sessions resume together, either may go first, and likewise where two begin to
 //! wait together. A foreign key may meet referencing rows in any order. The engine's other
-//! choices are off.
+//! choices are off. Where a transaction sees one unique key twice, the live test accepts the answers
+//! of either of two plans (see `check_live`).
 //!
 //! A comparison ends early where the server's answer depends on its timing or its plan:
 //! - Two statements resume together, one of them takes several locks, and neither order fits.

@@ -4,7 +4,9 @@
 //!   part1.jsonl part2.jsonl part3.jsonl ──▶ the output of the complete sweep
 //! ```
 //!
-//! Shards with different scenario texts, versions or seeds, or with duplicate blocks, are rejected.
+//! Shards with different scenario texts, versions, seeds or databases are rejected, and so are
+//! duplicate blocks.
+//!
 //! With the sweep's `--program` and `--postgres`, the output is byte-identical to that of a single
 //! sweep, in every format. Missing or stopped shards are reported: a failure still counts, but
 //! without one the result is inconclusive.
