@@ -8,6 +8,7 @@
 
 use super::settings::{ChargeLocation, Config, KeyStorage, ProviderKeys};
 use crate::{
+    base::quantity::Probability,
     blocks::dedup_cache::DedupWindow,
     engine::api::guarantees::{
         CLIENT_LOSS, DOWN_FOREVER, FAILED_SYNC_READ_AS_NEW, ViolationEvidence,
@@ -69,16 +70,25 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             },
         ),
         (
-            |config| {
-                config.charge == ChargeLocation::External
-                    && config.provider_keys != ProviderKeys::Honoured(DedupWindow::Forever)
-            },
+            provider_forgets_keys,
             Exception {
                 breaks: &["idempotency.one_charge"],
                 settings: "charge: External, provider_keys: any but Honoured(Forever)",
                 faults: &[],
                 why: "A provider that ignores or has expired the key charges a retried call again.",
                 shown: ViolationEvidence::By(&["idempotency_key/provider_ignores_keys@1"]),
+            },
+        ),
+        (
+            |config| provider_forgets_keys(config) && config.decline != Probability::NEVER,
+            Exception {
+                breaks: &["idempotency.refused_uncharged"],
+                settings: "charge: External, provider_keys: any but Honoured(Forever), \
+                           decline: above 0%",
+                faults: &[],
+                why: "A provider that ignores or has expired the key can decline the retry of a \
+                      call that it has charged.",
+                shown: ViolationEvidence::By(&["idempotency_key/provider_declines_the_retry@1"]),
             },
         ),
         (
@@ -119,3 +129,8 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
         ),
     ],
 };
+
+fn provider_forgets_keys(config: &Config) -> bool {
+    config.charge == ChargeLocation::External
+        && config.provider_keys != ProviderKeys::Honoured(DedupWindow::Forever)
+}
