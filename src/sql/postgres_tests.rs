@@ -10,8 +10,8 @@
 //!
 //! Where two waiting sessions resume together, either may go first, and likewise where two begin to
 //! wait together. A foreign key may meet referencing rows in any order. The engine's other
-//! choices are off. Where a transaction sees one unique key twice, the live test accepts the answers
-//! of either of two plans (see `check_live`).
+//! choices are off. Where a transaction reuses a freed unique key, the live test accepts the
+//! answers of either of two plans (see `check_live`).
 //!
 //! A comparison ends early where the server's answer depends on its timing or its plan:
 //! - Two statements resume together, one of them takes several locks, and neither order fits.
@@ -97,12 +97,12 @@ fn check(schedule: &Schedule, theirs: &[String], tally: &mut Tally) -> Result<()
 /// stop at the first, which depends on the plan, so the engine may also agree with nested loops.
 fn check_live(server: &mut Server, schedule: &Schedule, tally: &mut Tally) -> Result<(), String> {
     check(schedule, &server.run(schedule), tally).or_else(|difference| {
-        let sees_key_twice = std::panic::catch_unwind(|| {
+        let reuses_key = std::panic::catch_unwind(|| {
             let mut model = Model::new(schedule, 0);
             schedule.run(&mut model);
             model.has_written_freed_key
         });
-        if schedule.level == Isolation::ReadCommitted || !sees_key_twice.unwrap_or(false) {
+        if schedule.level == Isolation::ReadCommitted || !reuses_key.unwrap_or(false) {
             return Err(difference);
         }
         *tally.entry("nested loops".into()).or_default() += 1;

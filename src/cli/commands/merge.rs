@@ -4,8 +4,8 @@
 //!   part1.jsonl part2.jsonl part3.jsonl ──▶ the output of the complete sweep
 //! ```
 //!
-//! Shards with different scenario texts, versions, seeds or databases are rejected, and so are
-//! duplicate blocks.
+//! Shards with different scenario texts, versions or seeds are rejected. So are duplicate blocks,
+//! and a mix of shards with and without `--postgres`.
 //!
 //! With the sweep's `--program` and `--postgres`, the output is byte-identical to that of a single
 //! sweep, in every format. Missing or stopped shards are reported: a failure still counts, but
