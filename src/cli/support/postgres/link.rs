@@ -19,6 +19,8 @@ use std::{
 
 /// The SQLSTATEs of a full disk, a lack of memory, too large a temporary file and an I/O error.
 const MACHINE_ERRORS: [&str; 5] = ["53000", "53100", "53200", "53400", "58030"];
+/// The SQLSTATEs with which a backend ends after a signal, or after the death of another process.
+const SHUTDOWNS: [&str; 2] = ["57P01", "57P02"];
 const PROTOCOL_VIOLATION: &str = "08P01";
 
 const ANSWER_BYTES_MAX: usize = 64 << 20;
@@ -91,7 +93,12 @@ pub(super) fn check_error(message: Message) -> Result<Received, Failure> {
     if MACHINE_ERRORS.contains(&code.as_str()) && !is_raised_by_routine {
         return Err(failure(format!("PostgreSQL lacks resources: {} ({code})", field(b'M'))));
     }
-    if code == PROTOCOL_VIOLATION && field(b'V') == "FATAL" {
+    let is_fatal = field(b'V') == "FATAL";
+    if SHUTDOWNS.contains(&code.as_str()) && is_fatal {
+        let reason = field(b'M');
+        return Err(failure(format!("the PostgreSQL server has ended unexpectedly: {reason}")));
+    }
+    if code == PROTOCOL_VIOLATION && is_fatal {
         let message = format!("a client broke PostgreSQL's protocol: {}", field(b'M'));
         return Err(Failure::new(
             FailureKind::Unsupported,
@@ -119,4 +126,29 @@ pub(super) fn check_limits(
         return Ok(());
     };
     Err(Failure::new(FailureKind::Server, message, help))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn error(severity: &str, sqlstate: &str) -> Message {
+        let body = format!("V{severity}\0C{sqlstate}\0Mthe reason\0\0").into_bytes();
+        Message { kind: response::ERROR, body }
+    }
+
+    #[test]
+    fn a_shutdown_is_a_failure_of_the_server() {
+        for sqlstate in ["57P01", "57P02"] {
+            let failure = check_error(error("FATAL", sqlstate)).err().expect(sqlstate);
+            assert_eq!(failure.kind, FailureKind::Server);
+            assert_eq!(failure.message, "the PostgreSQL server has ended unexpectedly: the reason");
+        }
+    }
+
+    #[test]
+    fn a_raised_shutdown_code_and_a_server_that_is_starting_are_answers() {
+        assert!(check_error(error("ERROR", "57P01")).is_ok());
+        assert!(check_error(error("FATAL", "57P03")).is_ok());
+    }
 }
