@@ -18,7 +18,7 @@ from typing import Any
 
 from .. import guards, isolation
 from . import files
-from .models import Models
+from .models import Correction, Models
 from .redis import links
 
 _REVOKED_FILE = "revoked-tasks"
@@ -113,7 +113,7 @@ def _refuse_results(*_arguments: Any, **_options: Any) -> None:
 
 def _replace_control(module: ModuleType) -> None:
     def broadcast(_control: Any, command: str, arguments: Any = None, **_options: Any) -> None:
-        if not Models.since_4:
+        if not Models.has(Correction.CELERY_CONTROL):
             return
         if command != "revoke" or arguments["terminate"]:
             name = "terminate" if command == "revoke" else command

@@ -23,7 +23,7 @@ from ..service import Conflict, OutcomeUnknown, Refused
 from . import celery_messages, files, values
 from .celery_messages import Message
 from .handlers import REGISTRY, Context, context
-from .models import Models
+from .models import Correction, Models
 from .scheduler import SCHEDULER, deadline_after, has_passed
 
 #: The fields of a job that the simulator or this module sets.
@@ -115,7 +115,7 @@ def _send(celery: Any, message: Message, countdown: float | None = None) -> None
         "task_id": uuid.UUID(task_id) if _is_uuid(task_id) else task_id,
         "retries": message.request["retries"],
     }
-    if Models.since_4:
+    if Models.has(Correction.CELERY_MESSAGES):
         files.write_shared(_file_name(task, fields), pickle.dumps(message))
 
     is_default = message.queue == celery.conf.task_default_queue
@@ -129,7 +129,7 @@ def _send(celery: Any, message: Message, countdown: float | None = None) -> None
 
 def _send_task(celery: Any, name: str, args: Any = None, kwargs: Any = None, **options: Any) -> Any:
     """Up to version 3 of the models, a message has no headers and causes no signals."""
-    if Models.since_4:
+    if Models.has(Correction.CELERY_MESSAGES):
         return type(celery).send_task(celery, name, args, kwargs, **options)
 
     limits = {one: celery.conf[one] for one in ("task_time_limit", "task_soft_time_limit")}

@@ -16,7 +16,7 @@ from typing import Any
 
 from .. import guards, isolation, patching
 from ..wire import Effects
-from .models import Models
+from .models import Correction, Models
 
 #: A descriptor that each instance points at a folder of its own. So the settings, which are read
 #: before the fork, lead to the instance's socket.
@@ -146,7 +146,7 @@ def _refuse_blocking(kind: type, name: str, feature: str) -> None:
     method = getattr(kind, name)
 
     def call(*arguments: Any, **options: Any) -> Any:
-        if Models.since_4:
+        if Models.has(Correction.PSYCOPG2_REFUSALS):
             guards.refuse(
                 f"psycopg2 cannot use {feature} in a simulation: use psycopg 3 or asyncpg"
             )

@@ -13,7 +13,7 @@ from typing import Any
 from .. import isolation, sources, wire
 from . import database, files, warm_up
 from .handlers import REGISTRY, Context
-from .models import Models
+from .models import Correction, Models
 
 _ENGINE = "django.db.backends.postgresql"
 #: The options that say where the server is, or how to log in.
@@ -93,7 +93,7 @@ def _take_connections(context: Context) -> None:
 
 def _return_connections(context: Context) -> None:
     connections = import_module("django.db").connections
-    if not (Models.since_4 and context._is_served):
+    if not (Models.has(Correction.PERSISTENT_CONNECTIONS) and context._is_served):
         connections.close_all()
         return
 

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from .. import sources
 from ..service import Conflict, OutcomeUnknown, Refused
 from .database import Listener
-from .models import Models
+from .models import Correction, Models
 
 _CONFLICT_STATES = ("40001", "40P01")
 #: Lost and refused connections, and the server's timeouts.
@@ -52,7 +52,7 @@ _RELAYS = {
 def reason_of(error: BaseException, losses_before: int = 0) -> str | None:
     """Returns the reason with which a handler fails, or None if the exception is a bug.
     `losses_before` is the value of `Listener.losses` when the failed work began."""
-    if not Models.since_4:
+    if not Models.has(Correction.EXPLAINED_OUTAGES):
         return _reason_by_name(error)
 
     reason, is_deliberate, is_overruled = None, False, False

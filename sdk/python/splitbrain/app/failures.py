@@ -8,7 +8,7 @@ from typing import Any
 from .. import runtime, sources
 from . import errors, places
 from .handlers import Context
-from .models import Models
+from .models import Correction, Models
 
 _UNEXPLAINED = "No fault or timeout explains this error, so it counts as a bug."
 
@@ -16,7 +16,7 @@ _UNEXPLAINED = "No fault or timeout explains this error, so it counts as a bug."
 def describe(error: BaseException, origin: Context | None) -> dict[str, Any]:
     failure = runtime._failure(error)
     # The message identifies a failure, so earlier versions keep theirs.
-    if not Models.since_4:
+    if not Models.has(Correction.DETAILED_FAILURES):
         return failure
 
     frames = runtime._users_frames(traceback.extract_tb(error.__traceback__))

@@ -20,7 +20,7 @@ from typing import Any
 
 from .. import wire
 from . import database, overlays
-from .models import Models
+from .models import Correction, Models
 
 #: A descriptor that each process points at the files of its run. So their paths, which an
 #: application may store in the database, are the same in every run.
@@ -115,7 +115,7 @@ class Run:
         """Makes a new fork use these files."""
         _point_at(self._files)
         _Names.rng = random.Random(f"files {seed}")
-        if not Models.since_4 and Original.media is not None:
+        if not Models.has(Correction.EMPTY_MEDIA_ROOT) and Original.media is not None:
             with contextlib.suppress(OSError):
                 os.rmdir(MEDIA)
                 os.makedirs(Original.media, exist_ok=True)

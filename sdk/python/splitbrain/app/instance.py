@@ -32,7 +32,7 @@ from . import (
 from .errors import reason_of
 from .handlers import REGISTRY, Context
 from .inputs import RECORDER
-from .models import Models
+from .models import Correction, Models
 from .redis import links
 from .scheduler import ORIGIN, SCHEDULER, Blocked, Worker, deadline_after, has_passed, nanoseconds
 
@@ -71,7 +71,7 @@ class Instance:
         self._after_setup = after_setup
         self.watcher = background.Watcher()
         self.boot(boot, folder)
-        if Models.since_4:
+        if Models.has(Correction.BACKGROUND_ERRORS):
             self.watcher.install()
         self._follow_callbacks()
 
@@ -202,7 +202,7 @@ class Instance:
             task, context = getattr(handle._callback, "__self__", None), handle._context
             run(handle)
             is_task = isinstance(task, asyncio.Task)
-            if Models.since_4:
+            if Models.has(Correction.BACKGROUND_ERRORS):
                 self.watcher.after_callback(handle, context.get(ORIGIN))
             self._transfer(context.get(ORIGIN), lambda: places.awaiters(task) if is_task else ())
 

@@ -1,15 +1,50 @@
-"""The version of the models. Saved runs of earlier versions keep the behaviour that they had."""
+"""The corrections of the SDK's models, by name.
+
+A saved run keeps the behaviour that it had, so a correction applies only from a version of the
+models on. `boot` states the run's version. The simulator's own corrections are listed in
+`src/base/model_version.rs`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from enum import Enum, unique
 from typing import Any
+
+#: The version of a `boot` that states none, and of the import, which serves runs of all versions.
+_UNSTATED_VERSION = 3
+
+
+@unique
+class Correction(Enum):
+    """Each row has the first version with the correction, and the corrected behaviour."""
+
+    BACKGROUND_ERRORS = 4, "A bug in a task or a future fails the seed."
+    CELERY_CONTROL = 4, "`revoke` takes effect, and other control commands are refused."
+    CELERY_MESSAGES = 4, "Celery sends its own messages, with their headers and signals."
+    DETAILED_FAILURES = 4, "A failure names its task, and its place in the project."
+    EMPTY_MEDIA_ROOT = 4, "Django's `MEDIA_ROOT` starts empty."
+    EXPLAINED_OUTAGES = 4, "An error is an outage only if its cause explains it, not by its name."
+    PERSISTENT_CONNECTIONS = 4, "Django's connections follow `CONN_MAX_AGE`."
+    PROCESS_ID_PER_INSTANCE = 4, "Each instance has its own process id."
+    PSYCOPG2_REFUSALS = 4, "`COPY` and large objects are refused, as psycopg2 would block."
+    THREAD_CONTEXT = 4, "A thread runs in the `contextvars` context that Python gives it."
+    THREAD_EXCEPTHOOK = 4, "`threading.excepthook` is called."
+
+    def __init__(self, first_version: int, behaviour: str) -> None:
+        self.first_version = first_version
+        self.behaviour = behaviour
 
 
 class Models:
-    #: Whether the run has version 4 or later. It is false during the import, which serves all.
-    since_4 = False
+    """The models of this process's run."""
+
+    _version = _UNSTATED_VERSION
+
+    @classmethod
+    def has(cls, correction: Correction) -> bool:
+        return correction.first_version <= cls._version
 
 
 def select(boot: Mapping[str, Any]) -> None:
-    Models.since_4 = boot.get("models", 3) >= 4
+    Models._version = boot.get("models", _UNSTATED_VERSION)

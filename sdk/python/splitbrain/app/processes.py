@@ -21,7 +21,7 @@ from typing import Any
 
 from .. import guards, patching
 from . import seccomp
-from .models import Models
+from .models import Correction, Models
 
 INIT_PID, IMPORT_PID, FIRST_BOOT_PID = 1, 99, 100
 _IGNORED_BY_DEFAULT = (signal.SIGCHLD, signal.SIGCONT, signal.SIGURG, signal.SIGWINCH)
@@ -53,7 +53,7 @@ class _Signals:
 def boot(event: Mapping[str, Any]) -> None:
     """Gives a new fork its identity."""
     seccomp.deny_signals(Real.getpid())
-    offset = _first_offset(event["name"]) if Models.since_4 else 0
+    offset = _first_offset(event["name"]) if Models.has(Correction.PROCESS_ID_PER_INSTANCE) else 0
     Identity.host, Identity.parent = event["name"], IMPORT_PID
     Identity.is_in_run = event["role"] != "setup"
     Identity.pid = FIRST_BOOT_PID + offset + event["incarnation"]

@@ -23,7 +23,7 @@ from .. import clocks, patching
 from . import polling
 from .database import Listener
 from .errors import reason_of
-from .models import Models
+from .models import Correction, Models
 from .processes import Identity
 from .scheduler import ORIGIN, SCHEDULER, Real, Worker, deadline_after, has_passed
 
@@ -88,7 +88,7 @@ def _in_own_context(thread: Any) -> patching.Function:
         thread.run()
 
     def run() -> None:
-        if Models.since_4 and context is not None:
+        if Models.has(Correction.THREAD_CONTEXT) and context is not None:
             context.run(run_for, ORIGIN.get())
         else:
             thread.run()
@@ -97,7 +97,8 @@ def _in_own_context(thread: Any) -> patching.Function:
 
 
 def _call_excepthook(thread: threading.Thread, error: Exception) -> None:
-    if Models.since_4 and threading.excepthook is not threading.__excepthook__:
+    is_replaced = threading.excepthook is not threading.__excepthook__
+    if is_replaced and Models.has(Correction.THREAD_EXCEPTHOOK):
         arguments = (type(error), error, error.__traceback__, thread)
         threading.excepthook(threading.ExceptHookArgs(arguments))
 
