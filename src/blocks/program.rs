@@ -23,7 +23,7 @@ pub(crate) use setup::Setup;
 
 use crate::{
     base::{
-        model_version::ModelVersion,
+        model_version::{Correction, ModelVersion},
         text::{
             diagnostic::{Code, Diagnostic},
             sanitize::sanitize_lines,
@@ -48,7 +48,8 @@ pub(crate) fn fail_seed(text: &str) -> ! {
 
 /// Returns the members that only an application's `boot` has, each preceded by a comma.
 pub(crate) fn application_boot(version: ModelVersion, run: u64) -> String {
-    let models = (ModelVersion::V4 <= version).then(|| format!(r#","models":{version}"#));
+    let models =
+        (version.has(Correction::VersionInBoot)).then(|| format!(r#","models":{version}"#));
     format!(r#","run":{run}{}"#, models.unwrap_or_default())
 }
 

@@ -10,8 +10,8 @@
 //! The version is part of the text, so that everything derived from a saved run keeps it.
 //!
 //! The runs of a version that a release has written never change. So the first correction of a run after
-//! a release adds a version to `ModelVersion`, makes it the current one, and applies only from that
-//! version on. Further corrections join it until the next release.
+//! a release adds a version to the table in `base::model_version`, and makes it the current one.
+//! Further corrections join it until the next release.
 //! `tests/released` holds files of the released versions, which must keep their hashes and verdicts.
 
 use super::plan::Plan;

@@ -5,7 +5,7 @@
 //!   n + $1 with '0.6' ──▶ a step of the binding ──▶ 22P02
 //! ```
 //!
-//! Such SQL must still load. The errors and the binding apply from version 3 of the models.
+//! Such SQL must still load. The errors and the binding need `Correction::ParametersCheckedAtBind`.
 
 use super::{
     Error, ParameterUse, Problem, Schema, Statement, Value,
@@ -15,7 +15,7 @@ use super::{
     tokens::range_of,
     types::with_offset_colon,
 };
-use crate::base::{model_version::ModelVersion, order::Order as _};
+use crate::base::order::Order as _;
 use sqlparser::ast::Ident;
 use std::ops::Range;
 
@@ -75,7 +75,7 @@ impl Resolver<'_, '_> {
     }
 
     pub(super) fn add_bind_step(&self, step: BindStep) {
-        if self.version >= ModelVersion::V3 {
+        if self.version.has(Correction::ParametersCheckedAtBind) {
             self.deviations.borrow_mut().steps.push(step);
         }
     }

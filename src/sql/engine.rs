@@ -442,7 +442,8 @@ impl Engine {
         let all = &self.store.sequences;
         assert!(state.deferred.is_empty(), "`check_commit` has run the deferred checks");
         assert!(state.suspended.is_none(), "the last statement has finished");
-        let (sequences, advanced) = if all.len() > LOGGED_SEQUENCES_MAX && self.store.is_corrected()
+        let (sequences, advanced) = if all.len() > LOGGED_SEQUENCES_MAX
+            && self.store.version.has(Correction::AdvancedSequencesLogged)
         {
             (Vec::new(), all.changed().map(|(index, last)| (index, *last)).collect())
         } else {

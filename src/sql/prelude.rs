@@ -5,7 +5,7 @@
 //! ```
 
 pub(super) use crate::{
-    base::symbol::Symbol,
+    base::{model_version::Correction, symbol::Symbol},
     sql::{
         plan::{Command, Expr, Function, Locking, Origin, Select},
         resolve::{Catalog, Resolved, Resolver},

@@ -103,7 +103,7 @@ impl Statement {
                 Ok(Self { takes_locks, ..Self::new(command, tokens.pieces(text)) })
             }
             None => {
-                if schema.version >= ModelVersion::V3 {
+                if schema.version.has(Correction::NullTestOperators) {
                     tokens.expand_null_tests();
                 }
                 Self::resolve_tree(text, &tokens, schema, is_positional)
@@ -137,7 +137,7 @@ impl Statement {
         statement.deviations = resolver.take_deviations();
         let Self { plan, command, deviations, .. } = &mut statement;
         deviations.warnings.extend(hazards::warnings(plan, command, schema.tables(), tokens));
-        if schema.version >= ModelVersion::V3 {
+        if schema.version.has(Correction::LocksInIndexOrder) {
             hazards::lock_in_index_order(plan, schema.tables());
         }
         Ok(statement)
@@ -348,7 +348,7 @@ impl Query {
         find: &mut FindRelation<'_>,
     ) -> Result<Self, Problem> {
         Tokens::read(text, |mut tokens| {
-            if version >= ModelVersion::V3 {
+            if version.has(Correction::NullTestOperators) {
                 tokens.expand_null_tests();
             }
             let (tree, start) = tokens.statement()?;

@@ -34,7 +34,10 @@ use super::{
     plan::LockMode,
     references::{Checks, Deferred},
 };
-use crate::base::{model_version::ModelVersion, symbol::Symbol};
+use crate::base::{
+    model_version::{Correction, ModelVersion},
+    symbol::Symbol,
+};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
@@ -202,17 +205,12 @@ impl Store {
         Self { tables: tables.into(), sequences: vec![0; sequence_count].into(), ..Self::default() }
     }
 
-    /// Before version 4, an upsert forgot its row if a second writer made it wait again.
+    /// Without the correction, an upsert forgets its row if a second writer makes it wait again.
     pub(super) fn awaited_row(&mut self, id: TxnId) -> Option<Target> {
-        match self.version >= ModelVersion::V4 {
+        match self.version.has(Correction::UpsertKeepsAwaitedRow) {
             true => self.txn(id).awaited,
             false => self.txn_mut(id).awaited.take(),
         }
-    }
-
-    /// Whether it has the corrections of version 3, which change runs.
-    pub(super) fn is_corrected(&self) -> bool {
-        self.version >= ModelVersion::V3
     }
 
     pub(super) fn txn_count(&self) -> usize {

@@ -129,7 +129,7 @@ pub(super) fn compile(settings: &mut Settings, context: &mut LoadContext<'_>) ->
     if errors.is_empty() {
         let analysis = flow::analyze(&model, context.calls, root);
         model.declarations.events = analysis.events;
-        model.declarations.uses_tcp = model.version >= ModelVersion::V3;
+        model.declarations.uses_tcp = model.version.has(Correction::CallsOverTcp);
         model.reads_reason = analysis.reads_reason || !model.programs.is_empty();
         model.declarations.unused_types = unused_facts(&model);
         errors = analysis.errors;

@@ -379,7 +379,7 @@ impl System {
     /// Returns whether the attempt of a response has timed out. The gateway passes a response on to a
     /// client that has given up, which ignores it.
     fn is_late(&self, attempt: Attempt, ctx: &mut Ctx<'_>) -> bool {
-        model(ctx).version >= ModelVersion::V3
+        model(ctx).version.has(Correction::LateResponseIgnored)
             && !self.is_connected(attempt.into(), ctx)
             && !(matches!(self, Self::Gateway) && gateway::has_ended(attempt.call, ctx))
     }

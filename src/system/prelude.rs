@@ -9,7 +9,7 @@ pub(super) use crate::{
         fields::{Fields, Scalar},
         ids::{NodeId, NodeSet, OpId, Topic},
         list::List,
-        model_version::ModelVersion,
+        model_version::{Correction, ModelVersion},
         settings::{Bounds, SettingsSchema},
         symbol::Symbol,
         table::Table,

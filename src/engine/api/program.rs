@@ -10,7 +10,7 @@
 
 use super::context::Ctx;
 use crate::{
-    base::model_version::ModelVersion,
+    base::model_version::Correction,
     engine::{events::named::PRINT_EVENT, prelude::*, sim::node::PAUSED},
 };
 use std::{
@@ -155,10 +155,11 @@ impl<P: Protocol> Ctx<'_, P> {
     }
 
     /// Identifies the connection to a node, which ends with its process. Returns `None` if the node is
-    /// unreachable, in the model checker, and before version 4 of the models.
+    /// unreachable, in the model checker, and without `Correction::DelayedJoinIgnored`.
     pub(crate) fn connection_to(&mut self, node: NodeId) -> Option<u16> {
         let core = self.core();
-        let is_known = core.capture.is_none() && ModelVersion::V4 <= core.setup.script.version;
+        let is_known =
+            core.capture.is_none() && core.setup.script.version.has(Correction::DelayedJoinIgnored);
         self.probe(node).filter(|_| is_known)
     }
 

@@ -8,12 +8,12 @@
 //! The node counts as faulty until this handler ends. Otherwise liveness checks would take its
 //! silence for a failure of the protocol.
 
-use crate::{base::model_version::ModelVersion, engine::prelude::*};
+use crate::{base::model_version::Correction, engine::prelude::*};
 
 impl Core {
     /// Notes that a slowdown prolongs a service time that starts now and would be `configured`.
     pub(crate) fn mark_handler_slowed(&mut self, node: NodeId, configured: Duration) {
-        if self.setup.script.version >= ModelVersion::V3 {
+        if self.setup.script.version.has(Correction::QuietTailEndsSlowHandler) {
             let end = self.now() + configured;
             self.runtime(node).unslowed_end = Some(end);
         }

@@ -17,7 +17,7 @@
 //! as a machine that has lost its power does.
 
 use crate::{
-    base::{digest::digest, model_version::ModelVersion},
+    base::{digest::digest, model_version::Correction},
     engine::{
         api::context::Ctx,
         faults::injection::{FaultTriggerPoint, MessageFaults, TriggerPhase},
@@ -89,7 +89,7 @@ impl Core {
         faults.is_segment
             && matches!(action, FaultAction::Lose | FaultAction::Duplicate(_))
             && !self.faults.is_chaos(rule)
-            && ModelVersion::V4 <= self.setup.script.version
+            && self.setup.script.version.has(Correction::FaultRulesAboveTcp)
     }
 
     /// Returns `None` for a message that does not travel over TCP.

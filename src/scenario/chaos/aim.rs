@@ -11,7 +11,7 @@
 
 use super::{ChaosSettings, profile::Measurement};
 use crate::{
-    base::{draws::Draws, ids::NodeSet, model_version::ModelVersion, order::Order as _},
+    base::{draws::Draws, ids::NodeSet, model_version::Correction, order::Order as _},
     engine::{
         api::fault_hints::{AutomaticFailover, FaultHints, Timeout},
         clients::{NextTiming, OperationRng},
@@ -65,7 +65,9 @@ pub(super) fn prepare(
     Aim {
         claims: claims(&sites, &measured.counters, catalog, &hints),
         sites,
-        failover: failover.filter(|_| ModelVersion::V4 <= setup.script.version).map(|it| it.0),
+        failover: failover
+            .filter(|_| setup.script.version.has(Correction::FailoverFocus))
+            .map(|it| it.0),
         roles: if targets.is_empty() { roles } else { targets },
         outage_max: outage_max.max(profile.outages.1),
         selects_latencies: root.field(&plan.text, "weather").is_none(),

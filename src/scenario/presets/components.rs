@@ -13,7 +13,7 @@ mod storage;
 
 use crate::{
     base::{
-        model_version::ModelVersion,
+        model_version::Correction,
         order::Order as _,
         text::{diagnostic::position, source::SyntaxKind},
     },
@@ -115,12 +115,8 @@ impl Component<'_> {
         })
     }
 
-    fn is_before_v3(self) -> bool {
-        self.plan.version() < ModelVersion::V3
-    }
-
-    fn is_before_v4(self) -> bool {
-        self.plan.version() < ModelVersion::V4
+    fn has_correction(self, correction: Correction) -> bool {
+        self.plan.version().has(correction)
     }
 
     /// Returns the database that it reads, if it is a connector.

@@ -5,7 +5,6 @@
 //! ```
 
 use super::{Typed, expression::unify_results, folded, written_type};
-use crate::base::model_version::ModelVersion;
 use crate::sql::{
     Problem, Value,
     deviations::BindStep,
@@ -275,7 +274,10 @@ impl Resolver<'_, '_> {
         if kind == Type::Timestamp {
             self.read_compact_offset(&mut operand);
         }
-        if kind == Type::Text && operand.kind.is_number() && self.version >= ModelVersion::V3 {
+        if kind == Type::Text
+            && operand.kind.is_number()
+            && self.version.has(Correction::NumbersInTextStayText)
+        {
             // The result of a concatenation stays a text when it becomes a field.
             let empty =
                 Typed { value: Expr::Constant(Value::interned("")), kind, ..operand.clone() };
@@ -293,7 +295,7 @@ impl Resolver<'_, '_> {
     fn read_compact_offset(&self, operand: &mut Typed) {
         match &operand.value {
             Expr::Parameter(index) => self.add_bind_step(BindStep::Timestamp(*index)),
-            Expr::Constant(Value::Text(text)) if self.version >= ModelVersion::V3 => {
+            Expr::Constant(Value::Text(text)) if self.version.has(Correction::CompactOffsets) => {
                 let Some(text) = with_offset_colon(text) else { return };
                 operand.value = Expr::Constant(Value::text(&text));
                 self.deviations.borrow_mut().warnings.retain(|own| own.range != operand.range);

@@ -5,7 +5,6 @@
 //! ```
 
 use super::Typed;
-use crate::base::model_version::ModelVersion;
 use crate::sql::{
     Value,
     arithmetic::Operator,
@@ -50,7 +49,7 @@ impl Resolver<'_, '_> {
                 }
                 (&Expr::Parameter(index), Expr::Constant(Value::Text(text)))
                     if is_ordered
-                        && self.version < ModelVersion::V3
+                        && !self.version.has(Correction::NumbersInTextStayText)
                         && (own.kind, other.kind) == (Type::Dynamic, Type::Unknown)
                         && Value::numeric(text).is_some() =>
                 {

@@ -5,7 +5,6 @@
 //! ```
 
 use super::{folded, implication::implies};
-use crate::base::model_version::ModelVersion;
 use crate::sql::{
     Problem, Table,
     deviations::Rejected,
@@ -232,7 +231,8 @@ impl<'a> Resolver<'a, '_> {
                 let selects = |own: &Expr| {
                     predicate.as_ref().is_some_and(|given| {
                         given == own
-                            || self.version >= ModelVersion::V3 && implies(given, own, table)
+                            || self.version.has(Correction::ImpliedIndexPredicate)
+                                && implies(given, own, table)
                     })
                 };
                 arbiters.retain(|index| {

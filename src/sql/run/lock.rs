@@ -133,7 +133,7 @@ impl Run<'_> {
         let selects = &self.plan.selects;
         let Expr::Call(function, operands) = condition else { return Ok(None) };
         Ok(match (*function, &operands[..]) {
-            _ if !self.store.is_corrected() => None,
+            _ if !self.store.version.has(Correction::JoinRecheck) => None,
             (Function::Not, [Expr::Call(Function::Exists(index), _)]) => {
                 is_joined(&selects[*index], selects).then_some(true)
             }

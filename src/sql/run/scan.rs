@@ -101,7 +101,7 @@ impl<'a> Run<'a> {
 
     /// A serializable read of a large table depends only on the range of an index that it needs.
     fn read_table(&mut self, table: usize, source: &Source) -> Step<Vec<Bound>> {
-        let is_narrowed = self.store.is_corrected()
+        let is_narrowed = self.store.version.has(Correction::SerializableRanges)
             && self.store.is_large(table)
             && self.store.is_serializable(self.context.txn);
         let range = if is_narrowed { self.index_range(table, source)? } else { None };

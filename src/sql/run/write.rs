@@ -124,7 +124,9 @@ impl<'a> Run<'a> {
         Ok(match self.converted(value, |value| declared.assign(value))? {
             Value::Text(Text::Generated(text)) => {
                 self.store.work += text.len() as u64 / TEXT_BYTES_PER_STEP;
-                if self.store.is_corrected() && declared.base() == Type::Text {
+                if self.store.version.has(Correction::NumbersInTextStayText)
+                    && declared.base() == Type::Text
+                {
                     Value::computed(text)
                 } else {
                     Value::Text(Text::Generated(text))
@@ -214,7 +216,7 @@ impl<'a> Run<'a> {
                     self.store.txn_mut(txn).awaited = Some(target);
                     return Err(interrupt);
                 }
-            } else if self.store.is_corrected() {
+            } else if self.store.version.has(Correction::SkippedRowsStaySkipped) {
                 self.store.txn_mut(txn).replay.ignored.insert(self.insert_count, version.number);
             }
             let is_seen = version.writer == txn || self.store.view(txn).sees(&version);

@@ -4,14 +4,11 @@
 //!   REFERENCES ──▶ a Reference ──all tables are known──▶ a ForeignKey, an obstacle or a warning
 //! ```
 //!
-//! Before version 3 of the models, a foreign key has only a warning.
+//! Without `Correction::ForeignKeys`, a foreign key has only a warning.
 
 use super::{Schema, Table, cursor::Cursor, editor::Editor, objects::Use, reader::Reader};
-use crate::{
-    base::model_version::ModelVersion,
-    sql::{
-        Problem, Value, prelude::*, references::ReferencePlans, tokens::range_of, value::hash_key,
-    },
+use crate::sql::{
+    Problem, Value, prelude::*, references::ReferencePlans, tokens::range_of, value::hash_key,
 };
 use sqlparser::ast::Ident;
 use std::{cmp::Ordering, ops::Range};
@@ -289,7 +286,7 @@ impl Schema {
             let range = range_of(parent_name.span);
             let unenforced =
                 format!("the foreign key to `{parent_name}` is not enforced and takes no locks");
-            if self.version < ModelVersion::V3 {
+            if !self.version.has(Correction::ForeignKeys) {
                 let help = "`version: 3` enforces it; or check the reference with a rule";
                 warnings.push(Problem::new(range, unenforced, help));
                 continue;

@@ -16,7 +16,6 @@ use super::{
     objects::{Kind, Use},
     reader::Reader,
 };
-use crate::base::model_version::ModelVersion;
 use crate::sql::{
     Problem,
     deviations::reserved_name,
@@ -283,7 +282,7 @@ impl Reader {
             let message = format!("the name `{name}` is taken, so PostgreSQL {verb} this index");
             let warning = Problem::new(range_of(name.span), message, "rename it");
             self.warnings.extend(is_unique.then_some(warning));
-            if may_exist && ModelVersion::V4 <= self.version {
+            if may_exist && self.version.has(Correction::IndexNameTaken) {
                 return self.skip(cursor);
             }
         }

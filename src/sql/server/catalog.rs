@@ -224,14 +224,15 @@ impl TemplateBuilder {
         );
         let has_routines = !proxy.own_query(&sql)?.is_empty();
         let version = proxy.version;
-        let keeps_backends = ModelVersion::V4 <= version && !leaves_state_in_backends(&mut proxy)?;
+        let keeps_backends =
+            version.has(Correction::SharedBackends) && !leaves_state_in_backends(&mut proxy)?;
         let remote = ServerSchema {
             server,
             template: proxy.database.seal()?,
             version,
-            may_listen_in_routines: ModelVersion::V4 <= version
+            may_listen_in_routines: version.has(Correction::ListenInRoutines)
                 && names.definitions.values().any(|source| mentions_listen(source)),
-            reuses_backends: version < ModelVersion::V4
+            reuses_backends: !version.has(Correction::FreshCustomSettings)
                 || !names.definitions.values().any(|source| has_lasting_setting(source)),
             may_procedures_commit: names
                 .definitions

@@ -18,7 +18,10 @@ use super::{
     wire::{Message, request, response},
 };
 use crate::{
-    base::{digest::digest, model_version::ModelVersion},
+    base::{
+        digest::digest,
+        model_version::{Correction, ModelVersion},
+    },
     sql::DEADLOCK,
 };
 use std::collections::VecDeque;
@@ -161,7 +164,9 @@ impl Connection {
             response::NOTICE if self.take_own_notice(&message) => return false,
             response::NOTICE => message = self.scrub_temporary_schema(message),
             response::COMPLETE => self.on_complete(&message.reader().text()),
-            response::ROW_DESCRIPTION if ModelVersion::V4 <= self.version => {
+            response::ROW_DESCRIPTION
+                if self.version.has(Correction::TimeoutSettingsAsOnServer) =>
+            {
                 restore_setting_name(&mut message);
             }
             response::COPY_IN => {
@@ -182,7 +187,8 @@ impl Connection {
         let is_own = pending == request::FLUSH && kind == response::READY;
         if !self.follow_wrapper(kind) && !is_own {
             // The id of a table that the run creates depends on the runs before it.
-            match kind == response::ROW_DESCRIPTION && ModelVersion::V4 <= self.version {
+            match kind == response::ROW_DESCRIPTION && self.version.has(Correction::SharedBackends)
+            {
                 true => self.record(&message.columns()),
                 false => self.record(&message),
             }
@@ -226,11 +232,13 @@ impl Connection {
             "COMMIT" | "ROLLBACK" => self.is_in_block = false,
             _ => {}
         }
-        if ModelVersion::V4 <= self.version {
+        if self.version.has(Correction::TimeoutsSetWhileRunning) {
             self.statement_began_at = self.resumed_at;
             if self.wrapper != Wrapper::Opening {
                 self.timeouts.on_complete();
             }
+        }
+        if self.version.has(Correction::WritesToNewTables) {
             // A table that the run has created has no trigger to report this.
             let is_write =
                 ["INSERT", "UPDATE", "DELETE", "MERGE"].iter().any(|it| tag.starts_with(it));
@@ -308,7 +316,7 @@ impl Connection {
         const NAME: &[u8] = b"pg_temp_";
         let body = &mut message.body;
         let mut end = body.len();
-        while ModelVersion::V4 <= self.version
+        while self.version.has(Correction::SharedBackends)
             && let Some(start) = body[..end].windows(NAME.len()).rposition(|part| part == NAME)
         {
             let slot = start + NAME.len();

@@ -27,7 +27,7 @@ use super::{
     wire::{self, Message, request, response},
 };
 use crate::{
-    base::model_version::ModelVersion,
+    base::model_version::{Correction, ModelVersion},
     sql::{Error, Outcome},
 };
 use horizon::Horizon;
@@ -221,7 +221,8 @@ impl Proxy {
         assert!(!self.is_waiting(id), "a waiting connection sends nothing");
         let statements: Vec<String> = messages.iter().filter_map(Message::sql).collect();
         self.move_horizon(&statements)?;
-        if ModelVersion::V4 <= self.version && statements.iter().any(|sql| has_lasting_setting(sql))
+        if self.version.has(Correction::FreshCustomSettings)
+            && statements.iter().any(|sql| has_lasting_setting(sql))
         {
             self.reuses_backends = false;
             self.close_spare()?;
@@ -245,7 +246,7 @@ impl Proxy {
         self.schema_change = self.schema_change.max(schema_change);
         self.may_have_changes |=
             has_ended_writes || self.schema_change != SchemaChange::None && !is_in_transaction;
-        if has_committed && ModelVersion::V4 <= self.version {
+        if has_committed && self.version.has(Correction::NotificationsAtCommit) {
             self.read_notifications(Some(id))?;
         }
         if progress == Progress::Waiting || opponent.is_some() {
@@ -329,7 +330,7 @@ impl Proxy {
         }
 
         // This follows every statement, and a query without `FROM` is the cheapest to plan.
-        let prefix = if ModelVersion::V4 <= self.version { "real_" } else { "" };
+        let prefix = if self.version.has(Correction::VirtualProcessIds) { "real_" } else { "" };
         let call = |id: &ConnectionId| {
             let backend = self.connections[id].backend;
             let function = match self.database.wait_of(backend) {

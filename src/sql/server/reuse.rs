@@ -5,7 +5,7 @@
 //! time on, the server may choose another plan, which returns rows in another order.
 
 use super::{Failure, Proxy, catalog::OWN_SCHEMAS, rewrite::PREFIX};
-use crate::base::model_version::ModelVersion;
+use crate::base::model_version::{Correction, ModelVersion};
 use std::{
     cell::Cell,
     sync::{
@@ -37,7 +37,8 @@ pub(super) struct ReusePolicy {
 impl ReusePolicy {
     /// Only from version 4 on does the proxy notice the settings that outlast `DISCARD ALL`.
     pub(super) fn reset(&self, version: ModelVersion) -> Reset {
-        let is_allowed = ModelVersion::V4 <= version && !self.is_revoked.load(Ordering::Relaxed);
+        let is_allowed =
+            version.has(Correction::SharedBackends) && !self.is_revoked.load(Ordering::Relaxed);
         if is_allowed { RESET.get() } else { Reset::Fresh }
     }
 

@@ -9,7 +9,7 @@
 
 use super::timeouts::shown_duration;
 use crate::{
-    base::model_version::ModelVersion,
+    base::model_version::{Correction, ModelVersion},
     sql::lexer::{Kind, Lexeme, Lexer},
 };
 use std::ops::Range;
@@ -86,13 +86,14 @@ impl Rewritten {
             } else if lexeme.is_any(&TIMEOUTS)
                 || lexeme.kind == Kind::QuotedName
                     && is_timeout(lexeme.inside().1)
-                    && ModelVersion::V4 <= self.version
+                    && self.version.has(Correction::TimeoutSettingsAsOnServer)
             {
                 let is_set =
                     follows(&["LOCAL", "SESSION", "RESET"]) || follows(&["SET"]) && !is_update;
                 // Under its own name, an invalid value gets the server's error.
-                let is_invalid =
-                    depth == 0 && ModelVersion::V4 <= self.version && assigns_no_duration(after);
+                let is_invalid = depth == 0
+                    && self.version.has(Correction::TimeoutSettingsAsOnServer)
+                    && assigns_no_duration(after);
                 if is_set && !is_invalid || follows(&["SHOW"]) {
                     self.edits.push((start..start, PREFIX.to_owned()));
                 }
@@ -109,7 +110,7 @@ impl Rewritten {
             } else if lexeme.is(";") {
                 if std::mem::take(&mut sets_timeout)
                     && 0 < depth
-                    && ModelVersion::V4 <= self.version
+                    && self.version.has(Correction::TimeoutsSetWhileRunning)
                 {
                     self.edits.push((start..end, format!(";{REPORT_TIMEOUT}")));
                 }
@@ -132,10 +133,9 @@ impl Rewritten {
             }
         }
         // The last statement of a body in SQL needs no semicolon.
-        if let Some(last) = lexemes
-            .last()
-            .filter(|_| sets_timeout && depth == 1 && ModelVersion::V4 <= self.version)
-        {
+        if let Some(last) = lexemes.last().filter(|_| {
+            sets_timeout && depth == 1 && self.version.has(Correction::TimeoutsSetWhileRunning)
+        }) {
             let end = base + last.range().end;
             self.edits.push((end..end, format!(";{REPORT_TIMEOUT}")));
             return false;

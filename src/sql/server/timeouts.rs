@@ -9,7 +9,10 @@ use super::{
     wire::Message,
 };
 use crate::{
-    base::{model_version::ModelVersion, time::Duration},
+    base::{
+        model_version::{Correction, ModelVersion},
+        time::Duration,
+    },
     sql::{
         lexer::{Kind, Lexeme},
         script::statements,
@@ -251,7 +254,8 @@ impl TimeoutTracker {
 /// Returns a valid duration as the server shows it, in the largest unit that keeps it whole.
 pub(super) fn shown_duration(text: &str, version: ModelVersion) -> Option<String> {
     let length = parse_duration(text).filter(|_| {
-        ModelVersion::V4 <= version && text.starts_with(|it: char| it.is_ascii_digit())
+        version.has(Correction::TimeoutSettingsAsOnServer)
+            && text.starts_with(|it: char| it.is_ascii_digit())
     })?;
     let nanos = (length.as_nanos() + 500_000) / 1_000_000 * 1_000_000;
     let (name, unit) = UNITS[2..].iter().rfind(|(_, unit)| nanos.is_multiple_of(*unit))?;

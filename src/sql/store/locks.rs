@@ -12,7 +12,6 @@
 //! later holder is therefore found only after the earlier ones have ended, as in PostgreSQL.
 
 use super::{
-    ModelVersion,
     savepoints::Xid,
     waits::{Blocker, Wanted},
 };
@@ -68,7 +67,11 @@ impl Store {
         let grants = self.locks.get(&target)?.iter();
         let conflicts = grants.filter(|own| own.holder.txn != id && own.mode.conflicts_with(mode));
         let mut rivals = conflicts.map(|grant| grant.holder);
-        if self.is_corrected() { rivals.min_by_key(|rival| rival.xid) } else { rivals.next() }
+        if self.version.has(Correction::WaiterOrder) {
+            rivals.min_by_key(|rival| rival.xid)
+        } else {
+            rivals.next()
+        }
     }
 
     /// Waits for the `KeyShare` locks that a replaced version keeps from those that saw it. This
@@ -79,11 +82,11 @@ impl Store {
         target: Target,
         Locking { mode, when_locked, .. }: Locking,
     ) -> Result<bool, Interrupt> {
-        let since = match self.txn(id).isolation {
-            Isolation::ReadCommitted => ModelVersion::V4,
-            _ => ModelVersion::V3,
+        let correction = match self.txn(id).isolation {
+            Isolation::ReadCommitted => Correction::KeyShareWaitAtReadCommitted,
+            _ => Correction::KeyShareWaitAboveReadCommitted,
         };
-        if self.version < since || mode != LockMode::Update {
+        if !self.version.has(correction) || mode != LockMode::Update {
             return Ok(true);
         }
         if self.has_skipped(id, target, when_locked) {
@@ -120,7 +123,7 @@ impl Store {
         if how == WhenLocked::Fail {
             return Err(Error::new("55P03", "could not obtain lock on row").into());
         }
-        if self.is_corrected() {
+        if self.version.has(Correction::SkippedRowsStaySkipped) {
             self.txn_mut(id).replay.skipped.insert(target);
         }
         Ok(false)
@@ -188,7 +191,8 @@ impl Store {
         blocker: Blocker,
         wanted: Wanted,
     ) -> Interrupt {
-        let queues = self.is_corrected() && self.held(id, wanted.target).is_none();
+        let queues =
+            self.version.has(Correction::WaiterOrder) && self.held(id, wanted.target).is_none();
         let place = queues.then(|| (wanted, self.last_commit(wanted.target)));
         Interrupt::Waiting(self.waits.wait(id, blocker, place))
     }

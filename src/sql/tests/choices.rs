@@ -127,7 +127,7 @@ fn a_hash_index_narrows_a_serializable_read() {
 fn an_index_orders_the_rows_before_their_advisory_locks() {
     let claim =
         "SELECT item FROM stock WHERE pg_try_advisory_xact_lock(item) ORDER BY item LIMIT 1";
-    for (version, expected) in [(ModelVersion::V3, "2"), (ModelVersion::UNSTATED, "")] {
+    for (version, expected) in [(ModelVersion::CURRENT, "2"), (ModelVersion::UNSTATED, "")] {
         let mut server = Server::of_version(SCHEMA, version);
         let [a, b] = [ReadCommitted; 2].map(|level| server.engine.begin(level));
         assert_eq!([server.run(a, claim), server.run(b, claim)], ["1", expected]);

@@ -1,7 +1,7 @@
 //! Tests that SQL on which PostgreSQL disagrees gets its result, or a warning.
 //!
 //! ```text
-//!   a statement and its parameters ──▶ the result at version 3, and the released one
+//!   a statement and its parameters ──▶ the current result, and the released one
 //! ```
 
 use super::{refusals::check_refusals, *};
@@ -57,7 +57,7 @@ fn programs_get_the_result_of_postgresql_from_version_3() {
             panic!("{case}")
         };
         let results =
-            [ModelVersion::V3, ModelVersion::UNSTATED].map(|own| result(own, sql, values));
+            [ModelVersion::CURRENT, ModelVersion::UNSTATED].map(|own| result(own, sql, values));
         assert_eq!(results, [current, released], "{sql}");
     }
 }
@@ -97,11 +97,11 @@ fn a_number_in_a_text_column_stays_a_text_as_a_field() {
             "CREATE TABLE t (code text); INSERT INTO t SELECT {value} FROM generate_series(10, 10) g"
         );
         let field = |version| Schema::read(&text, version).0.seed_rows(0)[0].1[0].to_scalar();
-        assert_eq!(field(ModelVersion::V3), Some(Scalar::Text("10".into())), "{value}");
+        assert_eq!(field(ModelVersion::CURRENT), Some(Scalar::Text("10".into())), "{value}");
         assert_eq!(field(ModelVersion::UNSTATED), Some(Scalar::Int(10)), "{value}");
     }
     let warning_count = |version| Expression::parse("$code < '9'", version).unwrap().warnings.len();
-    assert_eq!([ModelVersion::V3, ModelVersion::UNSTATED].map(warning_count), [0, 1]);
+    assert_eq!([ModelVersion::CURRENT, ModelVersion::UNSTATED].map(warning_count), [0, 1]);
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn a_rule_reads_isnull_as_a_test_from_version_3() {
         let rows = [Row::from([Value::Int(5)])];
         (show(&query.run(&[&rows], &Value::Null).unwrap()), query.warnings.len())
     };
-    assert_eq!(outcome(ModelVersion::V3), ("f".to_owned(), 0));
+    assert_eq!(outcome(ModelVersion::CURRENT), ("f".to_owned(), 0));
     assert_eq!(outcome(ModelVersion::UNSTATED), ("5".to_owned(), 1));
 }
 

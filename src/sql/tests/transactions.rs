@@ -209,7 +209,7 @@ fn a_long_queue_keeps_its_order_and_takes_linear_work() {
         "INSERT INTO stock VALUES (1, 0) ON CONFLICT (item) DO UPDATE SET free = stock.free + 1",
     ] {
         let released = ModelVersion::UNSTATED;
-        let corrected = ModelVersion::V3;
+        let corrected = ModelVersion::CURRENT;
         assert_eq!(drain_queue(corrected, 17, sql), drain_queue(released, 17, sql));
         let (order, runs) = drain_queue(corrected, 150, sql);
         assert!(order.is_sorted() && runs < 150 * 18, "{sql}: {runs}");

@@ -12,7 +12,6 @@ use super::{Compiler, versions::are_versions};
 use crate::{
     base::{
         fields::NameMap,
-        model_version::ModelVersion,
         text::{
             diagnostic::{Code, Diagnostic},
             source::Span,
@@ -212,8 +211,9 @@ impl Compiler<'_> {
             _ => None,
         };
         let id = self.model.monitored.len() as u16;
-        let distrusts_losses =
-            defers_syncs && failover.is_some() && self.model.version >= ModelVersion::V3;
+        let distrusts_losses = defers_syncs
+            && failover.is_some()
+            && self.model.version.has(Correction::LossyReplicaLeavesSyncSet);
         let group = Group {
             id,
             members,

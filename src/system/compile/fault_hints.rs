@@ -25,8 +25,12 @@ use crate::{
 };
 
 /// The last variants of `Message` and `Record` in each release that added some.
-const TYPE_GROUPS: &[[&str; 2]] =
-    &[["Monitor", "Cleared"], ["Settle", "WebhookEnded"], ["Notified", "Scheduled"]];
+const TYPE_GROUPS: &[[&str; 2]] = &[
+    ["Monitor", "Cleared"],
+    ["Settle", "WebhookEnded"],
+    ["Notified", "Scheduled"],
+    ["RedisReply", "Scheduled"],
+];
 
 /// `durations` are those that the handlers mention.
 pub(super) fn derive(
@@ -45,7 +49,7 @@ pub(super) fn derive(
     }
     builder.add_sagas();
     builder.add_webhooks();
-    if model.version >= ModelVersion::V3 {
+    if model.version.has(Correction::ChaosOutlastsIntervals) {
         for database in &model.databases {
             let span = root.field("databases").key(database.name);
             let lengths = database.settings.schema.iter().flat_map(|schema| intervals(schema));
@@ -198,7 +202,7 @@ impl Builder<'_> {
             }
         }
         self.add_window(handler.end_step, nodes, &held);
-        if self.model.has_application && ModelVersion::V4 <= self.model.version {
+        if self.model.has_application && self.model.version.has(Correction::ClaimsFocus) {
             self.add_claims(handler);
         }
     }

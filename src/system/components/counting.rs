@@ -120,7 +120,7 @@ pub(super) fn row_of(op: &Op) -> Option<usize> {
 
 /// Counts a statement that has returned or written this number of rows, or has failed.
 pub(super) fn count_statement(row: usize, result: Result<u64, &sql::Error>, ctx: &mut Ctx<'_>) {
-    if model(ctx).version < ModelVersion::V3 && matches!(result, Ok(1..)) {
+    if !model(ctx).version.has(Correction::ForeignKeys) && matches!(result, Ok(1..)) {
         reach_at(ctx.me(), Situation::Matched, ctx);
     }
     match result {

@@ -208,7 +208,8 @@ impl Database {
     fn replayed(&self, ctx: &Ctx<'_>) -> Option<u32> {
         let settings = &self.model(ctx).settings;
         let replica = &self.data.replica;
-        let shows_all = settings.is_postgresql() && ModelVersion::V3 <= model(ctx).version;
+        let shows_all = settings.is_postgresql()
+            && model(ctx).version.has(Correction::StandbyShowsWaitingCommits);
         match replica.following() {
             Some(_) if !shows_all => Some(replica.commit()),
             None if replica.is_leader() || settings.standby_waits => None,

@@ -358,7 +358,8 @@ impl Queue {
     fn accepts(&self, receipt: Receipt, progress: Progress, ctx: &Ctx<'_>) -> bool {
         let Some(job) = self.jobs.get(receipt.job) else { return false };
         let settings = &self.model(ctx).settings;
-        let is_done = matches!(progress, Progress::Done) && model(ctx).version >= ModelVersion::V3;
+        let is_done =
+            matches!(progress, Progress::Done) && model(ctx).version.has(Correction::QueueProducts);
         let is_redis = settings.restore_every.is_some();
         match job.state {
             // Kombu's tag survives a restore, so any delivery acknowledges the current one.

@@ -149,6 +149,6 @@ crate::settings! {
 impl ExternalSettings {
     /// Returns whether the API has the behaviour of Stripe and its clients that no setting describes.
     pub(crate) fn is_stripe(&self, version: ModelVersion) -> bool {
-        self.preset == Some(ExternalPreset::Stripe) && version >= ModelVersion::V3
+        self.preset == Some(ExternalPreset::Stripe) && version.has(Correction::StripeBehaviour)
     }
 }

@@ -15,7 +15,11 @@ use super::{
     QueuePreset, QueueSettings, Replication, Scheduler, Settings, Slots, place::Place,
 };
 use crate::{
-    base::{model_version::ModelVersion, quantity::Probability, time::Duration},
+    base::{
+        model_version::{Correction, ModelVersion},
+        quantity::Probability,
+        time::Duration,
+    },
     blocks::rpc::{Jitter, Retry},
 };
 
@@ -107,7 +111,7 @@ fn database(database: &mut super::DatabaseSettings, place: Place<'_>, version: M
             standby_waits = false,  // hot_standby = on
         );
     }
-    if database.is_postgresql() && ModelVersion::V3 <= version {
+    if database.is_postgresql() && version.has(Correction::ConnectionLimit) {
         unless_written!(database, place, max_connections = Some(100));
     }
 }
@@ -124,7 +128,7 @@ fn consumer(consumer: &mut ConsumerSettings, place: Place<'_>, version: ModelVer
     );
     // A client gives up partitions inside `poll`, after the handler, and commits first: see
     // `ConsumerCoordinator.onJoinPrepare`. That is our default, which earlier versions replaced.
-    if version >= ModelVersion::V3 {
+    if version.has(Correction::KafkaConsumerDefaults) {
         unless_written!(consumer, place, static_membership = false); // No group.instance.id.
     } else {
         unless_written!(consumer, place, on_revocation = OnRevocation::Abandon);
@@ -196,7 +200,7 @@ fn queue(queue: &mut QueueSettings, place: Place<'_>) {
     }
 }
 
-/// Applies the values of version 3. `tests/conformance` compares them with the products.
+/// Applies `Correction::QueueProducts`. `tests/conformance` compares its values with the products.
 fn correct_queue(queue: &mut QueueSettings, place: Place<'_>, version: ModelVersion) {
     let seconds = Duration::from_secs;
     match queue.product(version) {

@@ -135,7 +135,7 @@ crate::settings! {
 impl QueueSettings {
     /// Returns the product whose behaviour the queue has beyond its settings.
     pub(crate) fn product(&self, version: ModelVersion) -> Option<QueuePreset> {
-        self.preset.filter(|_| version >= ModelVersion::V3)
+        self.preset.filter(|_| version.has(Correction::QueueProducts))
     }
 
     /// Returns whether the product would reject a job that has this delay of its own.

@@ -11,7 +11,7 @@
 
 use crate::base::order::Order as _;
 use crate::{
-    base::model_version::ModelVersion,
+    base::model_version::Correction,
     blocks::broker::EXPIRED_SUSPECTS,
     cli::support::{address::ResolvedRun, embedded},
     engine::observe::trace::ENGINE_EPOCH,
@@ -236,7 +236,7 @@ fn likely_causes(recorded: &RecordedRun, run: &Run, has_diverged: bool) -> Vec<S
         reasons.push("the scenario in the recording was edited after it was recorded".to_owned());
     }
     if recorded.address().1 != run.hash
-        && recorded.model_version() < ModelVersion::V3
+        && !recorded.model_version().has(Correction::ConsumerResumesAfterExpiry)
         && run.counters.tally.reached().contains(&EXPIRED_SUSPECTS)
     {
         reasons.push(

@@ -14,7 +14,7 @@ use super::{
     site::Site,
 };
 use crate::{
-    base::model_version::ModelVersion,
+    base::model_version::{Correction, ModelVersion},
     cli::support::temporary_folder::Subfolder,
     sql::server::{self, Failure},
 };
@@ -56,7 +56,7 @@ struct Recipe {
 }
 
 const BOOTSTRAP: &str = include_str!("bootstrap.sql");
-/// Before and from version 4, whose locales know the cases of all letters.
+/// Without and with `Correction::ClusterAdditions`.
 const RECIPES: [Recipe; 2] = [
     Recipe { character_types: &["C"], scripts: &[BOOTSTRAP] },
     Recipe {
@@ -104,7 +104,7 @@ impl Origins {
         &self,
         version: ModelVersion,
     ) -> Result<Box<dyn server::Database>, Failure> {
-        let index = usize::from(ModelVersion::V4 <= version);
+        let index = usize::from(version.has(Correction::ClusterAdditions));
         let recipe = &RECIPES[index];
         let identity = self.site.installation.identity();
         let key = Key::of(&(identity, INITDB_ARGUMENTS, SETTINGS, PREPARATION, recipe));

@@ -3,7 +3,7 @@
 //! A row applies to the components with a preset, or with a default that is kinder than the product.
 //! A difference that a later version of the models has removed stays listed for the earlier versions.
 
-use super::{Component, Difference, Situation, entries};
+use super::{Component, Correction, Difference, Situation, entries};
 
 pub(super) const DIFFERENCES: &[Difference] = &[
     Difference {
@@ -94,7 +94,9 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "queues",
-        applies: |queue| queue.has_preset("RabbitMq") && queue.is_before_v3(),
+        applies: |queue| {
+            queue.has_preset("RabbitMq") && !queue.has_correction(Correction::QueueProducts)
+        },
         near: &[],
         product: "RabbitMQ",
         text: "RabbitMQ closes a paused worker's connection; here it stays open.",
@@ -115,7 +117,9 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "queues",
-        applies: |queue| queue.has_preset("Celery") && queue.is_before_v3(),
+        applies: |queue| {
+            queue.has_preset("Celery") && !queue.has_correction(Correction::QueueProducts)
+        },
         near: &[Situation::Delayed],
         product: "Jobs in Redis",
         text: "Celery keeps a delayed task in a worker, so it can run twice.",
@@ -157,7 +161,9 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "queues",
-        applies: |queue| loses_killed_task(queue) && !queue.is_before_v3(),
+        applies: |queue| {
+            loses_killed_task(queue) && queue.has_correction(Correction::QueueProducts)
+        },
         near: &[Situation::WorkerCrashed, Situation::Expired],
         product: "Celery",
         text: "Celery loses a task if only its process is killed (`disk: KeepCache`).",
@@ -171,49 +177,63 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "queues",
-        applies: |queue| queue.has_preset("Sidekiq") && !queue.is_before_v3(),
+        applies: |queue| {
+            queue.has_preset("Sidekiq") && queue.has_correction(Correction::QueueProducts)
+        },
         near: &[Situation::Delayed, Situation::BackedOff],
         product: "Sidekiq",
         text: "Sidekiq first polls for due jobs 10 to 15 s after a worker starts.",
     },
     Difference {
         section: "queues",
-        applies: |queue| loses_killed_task(queue) && queue.is_before_v3(),
+        applies: |queue| {
+            loses_killed_task(queue) && !queue.has_correction(Correction::QueueProducts)
+        },
         near: &[Situation::WorkerCrashed, Situation::Expired],
         product: "Celery",
         text: "Celery acknowledges, and so loses, a task whose process is killed.",
     },
     Difference {
         section: "queues",
-        applies: |queue| queue.has_preset("Celery") && queue.is_before_v3(),
+        applies: |queue| {
+            queue.has_preset("Celery") && !queue.has_correction(Correction::QueueProducts)
+        },
         near: &[Situation::Expired],
         product: "Celery",
         text: "Celery looks for overdue tasks only every 100 s.",
     },
     Difference {
         section: "queues",
-        applies: |queue| queue.has_preset("Celery") && queue.is_before_v3(),
+        applies: |queue| {
+            queue.has_preset("Celery") && !queue.has_correction(Correction::QueueProducts)
+        },
         near: &[Situation::WorkerStopped],
         product: "Celery",
         text: "Celery returns reserved tasks only after the running ones have ended.",
     },
     Difference {
         section: "queues",
-        applies: |queue| queue.has_preset("Sidekiq") && queue.is_before_v3(),
+        applies: |queue| {
+            queue.has_preset("Sidekiq") && !queue.has_correction(Correction::QueueProducts)
+        },
         near: &[Situation::WorkerStopped],
         product: "Sidekiq",
         text: "Sidekiq interrupts and requeues a job 25 s after it is told to stop.",
     },
     Difference {
         section: "queues",
-        applies: |queue| queue.has_preset("Sidekiq") && queue.is_before_v3(),
+        applies: |queue| {
+            queue.has_preset("Sidekiq") && !queue.has_correction(Correction::QueueProducts)
+        },
         near: &[Situation::Delayed],
         product: "Sidekiq",
         text: "Sidekiq polls for due jobs, so they start some seconds late.",
     },
     Difference {
         section: "queues",
-        applies: |queue| queue.has_preset("RabbitMq") && queue.is_before_v3(),
+        applies: |queue| {
+            queue.has_preset("RabbitMq") && !queue.has_correction(Correction::QueueProducts)
+        },
         near: &[Situation::WorkerStopped],
         product: "RabbitMQ",
         text: "RabbitMQ counts the jobs that a stopping worker returns as delivered.",
@@ -221,7 +241,8 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     Difference {
         section: "services",
         applies: |service| {
-            service.field("consumer").is_some_and(Component::any_preset) && service.is_before_v3()
+            service.field("consumer").is_some_and(Component::any_preset)
+                && !service.has_correction(Correction::KafkaConsumerDefaults)
         },
         near: &[Situation::Restarted],
         product: "Kafka consumer",
@@ -230,7 +251,8 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     Difference {
         section: "services",
         applies: |service| {
-            service.field("consumer").is_some_and(Component::any_preset) && service.is_before_v3()
+            service.field("consumer").is_some_and(Component::any_preset)
+                && !service.has_correction(Correction::KafkaConsumerDefaults)
         },
         near: &[Situation::Rebalanced],
         product: "Kafka consumer",
@@ -238,35 +260,45 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "externals",
-        applies: |external| external.any_preset() && external.is_before_v3(),
+        applies: |external| {
+            external.any_preset() && !external.has_correction(Correction::StripeBehaviour)
+        },
         near: &[Situation::KeyReused],
         product: "Stripe",
         text: "Stripe answers 409 while a call with the same key is running.",
     },
     Difference {
         section: "externals",
-        applies: |external| external.any_preset() && external.is_before_v3(),
+        applies: |external| {
+            external.any_preset() && !external.has_correction(Correction::StripeBehaviour)
+        },
         near: &[Situation::Undone],
         product: "Stripe",
         text: "Stripe refuses a second refund, and one without a charge.",
     },
     Difference {
         section: "externals",
-        applies: |external| external.any_preset() && external.is_before_v3(),
+        applies: |external| {
+            external.any_preset() && !external.has_correction(Correction::StripeBehaviour)
+        },
         near: &[Situation::TimedOut],
         product: "Stripe",
         text: "Stripe's clients give each call a key, and repeat it in retries.",
     },
     Difference {
         section: "externals",
-        applies: |external| external.any_preset() && external.is_before_v3(),
+        applies: |external| {
+            external.any_preset() && !external.has_correction(Correction::StripeBehaviour)
+        },
         near: &[],
         product: "Stripe",
         text: "Stripe can send two events with different ids for one change.",
     },
     Difference {
         section: "externals",
-        applies: |external| external.any_preset() && !external.is_before_v3(),
+        applies: |external| {
+            external.any_preset() && external.has_correction(Correction::StripeBehaviour)
+        },
         near: &[Situation::GeneratedKeyReused],
         product: "Stripe",
         text: "Stripe's SDK made a retry safe; your own retry could charge twice.",
@@ -282,7 +314,9 @@ const fn retransmission(section: &'static str) -> Difference {
     Difference {
         section,
         applies: |component| {
-            !component.is_before_v3() && component.is_before_v4() && component.has_lose_fault()
+            component.has_correction(Correction::CallsOverTcp)
+                && !component.has_correction(Correction::FaultRulesAboveTcp)
+                && component.has_lose_fault()
         },
         near: &[Situation::Stalled],
         product: "TCP",

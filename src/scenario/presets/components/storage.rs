@@ -3,7 +3,7 @@
 //! A database is serial, has sessions in the built-in model, or is on a real server. A difference
 //! that a later version of the models has removed stays listed for the earlier versions.
 
-use super::{Component, Difference, Situation};
+use super::{Component, Correction, Difference, Situation};
 
 pub(super) const DIFFERENCES: &[Difference] = &[
     Difference {
@@ -59,14 +59,20 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "databases",
-        applies: |database| has_standbys(database) && database.is_before_v3(),
+        applies: |database| {
+            has_standbys(database)
+                && !database.has_correction(Correction::StandbyShowsWaitingCommits)
+        },
         near: &[],
         product: "PostgreSQL",
         text: "A PostgreSQL standby can show a commit before its primary does.",
     },
     Difference {
         section: "databases",
-        applies: |database| has_standbys(database) && !database.is_before_v3(),
+        applies: |database| {
+            has_standbys(database)
+                && database.has_correction(Correction::StandbyShowsWaitingCommits)
+        },
         near: &[],
         product: "PostgreSQL",
         text: "A PostgreSQL standby can cancel a query that conflicts with replay.",
@@ -111,7 +117,9 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     Difference {
         section: "databases",
         applies: |database| {
-            is_on_server(database) && !database.is_before_v4() && has_routines(database)
+            is_on_server(database)
+                && database.has_correction(Correction::SeveralRowsNoted)
+                && has_routines(database)
         },
         near: &[Situation::Overlapped],
         product: "PostgreSQL server",
@@ -119,14 +127,18 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "databases",
-        applies: |database| is_on_server(database) && database.is_before_v4(),
+        applies: |database| {
+            is_on_server(database) && !database.has_correction(Correction::SeveralRowsNoted)
+        },
         near: &[Situation::Overlapped],
         product: "PostgreSQL server",
         text: "One statement runs at a time, so races inside one are missed.",
     },
     Difference {
         section: "databases",
-        applies: |database| is_on_server(database) && !database.is_before_v4(),
+        applies: |database| {
+            is_on_server(database) && database.has_correction(Correction::SeveralRowsNoted)
+        },
         near: &[Situation::WroteSeveralRows],
         product: "PostgreSQL server",
         text: "A statement locks its rows at once; in PostgreSQL, two can interleave.",
@@ -140,7 +152,9 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         section: "databases",
-        applies: |database| is_on_server(database) && database.is_before_v4(),
+        applies: |database| {
+            is_on_server(database) && !database.has_correction(Correction::TimeoutsSetWhileRunning)
+        },
         near: &[],
         product: "PostgreSQL server",
         text: "A timeout that a routine sets for itself never fires.",
@@ -228,7 +242,8 @@ fn has_standbys(database: Component<'_>) -> bool {
 /// Returns whether the model always takes one alternative where PostgreSQL is free to choose.
 fn makes_kind_choices(database: Component<'_>) -> bool {
     is_modelled_postgresql(database)
-        && (database.is_before_v3() || database.has_variant("random_choices", "false"))
+        && (!database.has_correction(Correction::RandomChoices)
+            || database.has_variant("random_choices", "false"))
 }
 
 /// The schema of an earlier version keeps no foreign keys, so one in a file cannot be ruled out.
@@ -238,7 +253,7 @@ fn ignores_foreign_keys(database: Component<'_>) -> bool {
     };
     let may_have_keys =
         database.is_set("schema_files") || database.field("schema").is_some_and(has_key);
-    may_have_keys && database.is_before_v3() && !is_on_server(database)
+    may_have_keys && !database.has_correction(Correction::ForeignKeys) && !is_on_server(database)
 }
 
 fn lacks_pools(database: Component<'_>) -> bool {

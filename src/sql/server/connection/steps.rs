@@ -5,7 +5,7 @@
 
 use super::{CANCELLED, Connection, Mode};
 use crate::{
-    base::model_version::ModelVersion,
+    base::model_version::Correction,
     sql::server::{
         autocommit::{Wrapper, needs_wrapper},
         rewrite::PREFIX,
@@ -170,7 +170,7 @@ impl Connection {
         let text = reader.text();
         self.may_have_timeouts |=
             text.contains(PREFIX) || text.to_ascii_lowercase().contains("set_config");
-        if self.may_have_timeouts && ModelVersion::V4 <= self.version {
+        if self.may_have_timeouts && self.version.has(Correction::TimeoutsSetWhileRunning) {
             match name {
                 Some(name) => self.timeouts.on_parse(name, &text),
                 None => self.timeouts.on_query(&text),

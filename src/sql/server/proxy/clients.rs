@@ -9,7 +9,7 @@
 
 use super::{ConnectionId, Proxy, notifications::has_inner_listen};
 use crate::{
-    base::model_version::ModelVersion,
+    base::model_version::{Correction, ModelVersion},
     sql::server::{
         Answer, Failure, Parameters,
         connection::Pace,
@@ -92,7 +92,7 @@ impl Client {
             }
         };
         Ok(answer.map(|mut answer| {
-            if ModelVersion::V4 <= proxy.version {
+            if proxy.version.has(Correction::ErrorPositions) {
                 self.restore_position(&mut answer);
             }
             (answer.bytes(), answer)
@@ -139,20 +139,23 @@ impl Client {
                 return Err(Failure::unsupported(&what, DRIVERS));
             }
             Some(Startup::Cancel { process, key }) => {
-                if ModelVersion::V4 <= proxy.version && key == 0 {
+                if proxy.version.has(Correction::CancelEndsWait) && key == 0 {
                     proxy.cancel(ConnectionId(process.cast_unsigned()));
                 }
                 self.is_closed = true;
             }
             Some(Startup::Connect(asked)) => {
-                if ModelVersion::V4 <= proxy.version && asks_for_replication(&asked) {
+                if proxy.version.has(Correction::ReplicationRefused) && asks_for_replication(&asked)
+                {
                     let help = "poll a table, or use LISTEN";
                     return Err(Failure::unsupported("a replication connection", help));
                 }
                 (self.connection, answer.messages) =
                     proxy.open_with(self.parameters(asked, proxy.version), entropy)?;
                 self.is_closed = self.connection.is_none();
-                if let Some(id) = self.connection.filter(|_| ModelVersion::V4 <= proxy.version) {
+                if let Some(id) =
+                    self.connection.filter(|_| proxy.version.has(Correction::RequestsInSteps))
+                {
                     let pace =
                         if proxy.holds_commits { Pace::HoldingCommits } else { Pace::InSteps };
                     proxy.connection(id).pace = pace;
@@ -226,7 +229,8 @@ fn rewrite(
     if let Some(literal) = rewritten.clock_literal.clone() {
         return Err(Failure::real_clock(&text[literal]).during(&text));
     }
-    proxy.may_listen_in_routines |= ModelVersion::V4 <= proxy.version && has_inner_listen(&text);
+    proxy.may_listen_in_routines |=
+        proxy.version.has(Correction::ListenInRoutines) && has_inner_listen(&text);
 
     let bytes = match utf8 {
         Some(_) => rewritten.text.as_bytes().to_vec(),

@@ -4,7 +4,7 @@
 
 use super::{ConnectionId, Proxy};
 use crate::{
-    base::model_version::ModelVersion,
+    base::model_version::Correction,
     sql::{
         lexer::{Kind, Lexer},
         server::{
@@ -54,7 +54,8 @@ impl Proxy {
     /// Replaces the process id of a notification's sender.
     pub(super) fn name_sender(&self, notification: &mut Message) {
         let sender = self.latest_users.get(&Backend(notification.reader().int()));
-        let id = sender.filter(|_| ModelVersion::V4 <= self.version).map_or(0, |id| id.0);
+        let id =
+            sender.filter(|_| self.version.has(Correction::VirtualProcessIds)).map_or(0, |id| id.0);
         for (byte, new) in notification.body.iter_mut().zip(id.to_be_bytes()) {
             *byte = new;
         }

@@ -5,7 +5,7 @@
 
 use super::{ConnectionId, Proxy};
 use crate::{
-    base::{model_version::ModelVersion, time::Duration},
+    base::{model_version::Correction, time::Duration},
     sql::server::{
         Failure, FailureKind, Wait,
         rewrite::{PREFIX, TIMEOUTS},
@@ -107,7 +107,9 @@ impl Proxy {
         else {
             return Ok(None);
         };
-        if self.version < ModelVersion::V4 || !has_notice && !context.contains("function ") {
+        if !self.version.has(Correction::TimeoutsSetWhileRunning)
+            || !has_notice && !context.contains("function ")
+        {
             return Ok(own);
         }
 
@@ -179,7 +181,8 @@ impl Proxy {
         let connection = &self.connections[&id];
         let context = match self.database.wait_of(connection.backend) {
             Some(Wait::Lock { context })
-                if ModelVersion::V4 <= self.version && context.contains("PL/pgSQL") =>
+                if self.version.has(Correction::CaughtTimeoutRefused)
+                    && context.contains("PL/pgSQL") =>
             {
                 context.clone()
             }

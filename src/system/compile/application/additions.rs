@@ -19,7 +19,10 @@ pub(super) fn apply(
     settings: &mut Settings,
     version: ModelVersion,
 ) {
-    if declared.redis && ModelVersion::V4 <= version && !has_component(settings, REDIS.into()) {
+    if declared.redis
+        && version.has(Correction::RedisNode)
+        && !has_component(settings, REDIS.into())
+    {
         settings.redis.get_or_insert_with(RedisSettings::default);
     }
 

@@ -7,7 +7,11 @@
 //! Its requests are answered at once.
 
 use crate::{
-    base::{model_version::ModelVersion, symbol::Symbol, text::sanitize::sanitize},
+    base::{
+        model_version::{Correction, ModelVersion},
+        symbol::Symbol,
+        text::sanitize::sanitize,
+    },
     blocks::program::{
         Setup, application_boot,
         json::{Object, from_hex, to_hex},
@@ -165,7 +169,7 @@ impl Driver<'_> {
         let client = self.clients.entry(number).or_default();
         let now = START + (self.now / 1_000) as i64;
         // The entropy becomes the digits of a fraction, in which 1 and 10 would be equal.
-        let entropy = match ModelVersion::V4 <= self.version {
+        let entropy = match self.version.has(Correction::SetupEntropy) {
             true => id_of(&(self.seed, number)),
             false => self.seed.wrapping_add(number),
         };

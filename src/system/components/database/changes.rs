@@ -11,7 +11,7 @@
 
 use super::Database;
 use crate::{
-    base::{model_version::ModelVersion, order::Order as _},
+    base::order::Order as _,
     system::{
         components::{Ctx, model},
         mechanisms::replicated_log::Position,
@@ -103,7 +103,7 @@ impl Database {
         let first_slot = database.group.members.iter().next().map(|first| (first, 0));
         let slot = self.data.state(ctx).feeds.get(&feed).and_then(|feed| feed.slot).or(first_slot);
         // A backup has no local slots.
-        let kept_from = match model(ctx).version >= ModelVersion::V3 {
+        let kept_from = match model(ctx).version.has(Correction::RestoreLosesSlots) {
             true => self.data.state(ctx).restored_index,
             false => 0,
         };

@@ -400,7 +400,7 @@ impl Database {
             sessions.by_txn.insert(txn, id);
             // A first statement of SQL fixes `now()` itself.
             if !matches!(request.ops.first(), Some(Op::Sql(_) | Op::Query(_)))
-                && ModelVersion::V3 <= model(ctx).version
+                && model(ctx).version.has(Correction::NowIsTransactionStart)
             {
                 sessions.engine.set_start(txn, Moment::now(ctx));
             }

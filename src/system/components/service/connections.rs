@@ -448,7 +448,7 @@ impl Service {
             return self.time_out_in_pool(id, ctx);
         }
         let is_crowded = MANY_SESSIONS < self.connections.sessions.len()
-            && ModelVersion::V3 <= model(ctx).version;
+            && model(ctx).version.has(Correction::CrowdedSessionsBackOff);
         let Some(session) = self.connections.sessions.get_mut(&id) else { return };
         let can_switch = session.can_switch_standby();
         let Some(in_flight) = &mut session.in_flight else { return };

@@ -159,7 +159,7 @@ impl Service {
             }
             Response::Refused(Reason::Refusal(text))
                 if call.is_undo
-                    && model(ctx).version >= ModelVersion::V3
+                    && model(ctx).version.has(Correction::NothingToUndoIsDone)
                     && NOTHING_TO_UNDO.contains(&text.as_str()) =>
             {
                 CallStatus::Done

@@ -36,7 +36,7 @@ pub(super) struct Choices {
 impl Choices {
     pub(super) fn new(database: usize, ctx: &Ctx<'_>) -> Self {
         let model = model(ctx);
-        let is_on = ModelVersion::V3 <= model.version
+        let is_on = model.version.has(Correction::RandomChoices)
             && !ctx.is_scheduled()
             && model.databases[database].settings.random_choices
             && model.server(database).is_none();

@@ -15,7 +15,7 @@ impl Session {
     pub(super) fn outlives_client(&self, ctx: &Ctx<'_>) -> bool {
         matches!(self.request.ops[..], [Op::Wire(_)])
             && !matches!(self.state, State::Idle(_))
-            && ModelVersion::V4 <= model(ctx).version
+            && model(ctx).version.has(Correction::RequestOutlivesClient)
     }
 }
 

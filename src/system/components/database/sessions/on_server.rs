@@ -39,7 +39,7 @@ use crate::{
             op::WireRequest,
             values::id_of,
         },
-        prelude::{Duration, Facts, Fields, ModelVersion, Situation, Time},
+        prelude::{Correction, Duration, Facts, Fields, Situation, Time},
     },
 };
 
@@ -158,7 +158,7 @@ impl Database {
     fn note_extent(&mut self, answer: &Answer, ctx: &mut Ctx<'_>) {
         if answer.changes_several_rows()
             && !self.sessions().open.is_empty()
-            && ModelVersion::V4 <= model(ctx).version
+            && model(ctx).version.has(Correction::SeveralRowsNoted)
         {
             reach_at(ctx.me(), Situation::WroteSeveralRows, ctx);
         }
@@ -263,7 +263,7 @@ impl Database {
         self.note_extent(&answer, ctx);
         let reply = session.progress.server.get_or_insert_default();
         (reply.bytes, reply.is_closed) = (bytes, is_closed);
-        let outcome = match ModelVersion::V4 <= model(ctx).version {
+        let outcome = match model(ctx).version.has(Correction::BinaryResults) {
             true => answer.first_row(&request.content),
             false => answer.outcome(1),
         };

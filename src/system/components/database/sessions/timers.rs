@@ -4,7 +4,7 @@
 
 use super::{DEADLOCK_TIMEOUT, PROBE_INTERVAL, SessionId, Sessions, State};
 use crate::{
-    base::model_version::ModelVersion,
+    base::model_version::Correction,
     sql::TxnId,
     system::{
         components::{Ctx, database::Database, model},
@@ -70,7 +70,10 @@ impl Database {
     fn end_idle_transaction(&mut self, id: SessionId, ctx: &mut Ctx<'_>) {
         let sessions = self.sessions();
         let txn = sessions.open[&id].txn;
-        let server = sessions.server.as_mut().filter(|_| ModelVersion::V4 <= model(ctx).version);
+        let server = sessions
+            .server
+            .as_mut()
+            .filter(|_| model(ctx).version.has(Correction::IdleTimeoutError));
         if server.is_some_and(|server| server.time_out_driver(txn)) {
             sessions.announce_notifications(ctx);
         } else {

@@ -30,7 +30,7 @@ impl Task {
         index: usize,
         model: &Model,
     ) -> Option<u64> {
-        if model.version < ModelVersion::V4 {
+        if !model.version.has(Correction::IdempotentWrites) {
             return None;
         }
         let ops = list[committing_action(list, index)].kind.committed_ops();

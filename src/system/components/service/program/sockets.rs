@@ -9,7 +9,7 @@
 
 use super::Input;
 use crate::{
-    base::{model_version::ModelVersion, text::sanitize::sanitize},
+    base::{model_version::Correction, text::sanitize::sanitize},
     blocks::program::{
         fail_seed,
         json::{Object, from_hex, to_hex},
@@ -81,7 +81,8 @@ impl Service {
     fn close_socket(&mut self, number: u64, ctx: &mut Ctx<'_>) {
         let Some(socket) = self.host().sockets.get_mut(&number) else { return };
         socket.is_closing = true;
-        if socket.awaited_by.is_none() || model(ctx).version < ModelVersion::V4 {
+        if socket.awaited_by.is_none() || !model(ctx).version.has(Correction::RequestOutlivesClient)
+        {
             let session = socket.session;
             self.host().sockets.remove(&number);
             session.into_iter().for_each(|session| self.close_session(session, ctx));
@@ -109,7 +110,7 @@ impl Service {
         let Some(Unsent { mut bytes, task, place }) = socket.unsent.take_if(|_| is_free) else {
             return;
         };
-        if ModelVersion::V4 <= model(ctx).version {
+        if model(ctx).version.has(Correction::RequestsInSteps) {
             let rest = bytes.split_off(socket.reader.request_length(&bytes));
             socket.unsent =
                 (!rest.is_empty()).then(|| Unsent { bytes: rest, task, place: place.clone() });
