@@ -6,9 +6,11 @@
 //!   slice 2: header block 1 block 3 end ─┘        └ blocks missing: listed, and `Interrupted`
 //! ```
 //!
-//! Headers must be equal except for the slice: file, text, epoch, version and seeds. A stopped or
-//! truncated slice contributes its finished blocks, since they may contain failures. The sweep then
-//! counts as interrupted and cannot pass. Sweeps that no slice started are listed by name.
+//! Headers must be equal except for the slice: file, text, epoch and seeds. The versions of splitbrain
+//! may differ only in their patch number, which each release raises.
+//!
+//! A stopped or truncated slice contributes its finished blocks, since they may contain failures. The
+//! sweep then counts as interrupted and cannot pass. Sweeps that no slice started are listed by name.
 //!
 //! Files may be corrupt or edited, so they are validated: a
 //! block's counts must fit the seeds that the header assigns to it, and the totals must equal the
@@ -51,6 +53,8 @@ pub(crate) struct MergedFiles {
     pub(crate) unreached: Vec<String>,
     /// Whether the shards ran with `--postgres`.
     pub(crate) uses_server: bool,
+    /// The versions of splitbrain that wrote the shards.
+    pub(crate) versions: Set<String>,
 }
 
 /// The contents of one file.
@@ -148,6 +152,8 @@ pub(crate) fn merge_files(files: &[(String, String)]) -> Result<MergedFiles, Str
             ));
         }
     }
+    let shards = parsed.iter().flat_map(|(_, file)| &file.parts);
+    let versions = shards.map(|shard| shard.header.version.clone()).collect();
     let mut columns: Vec<Vec<(&str, Option<ShardResults>)>> =
         (0..sweeps).map(|_| Vec::new()).collect();
     for (name, file) in parsed {
@@ -155,7 +161,7 @@ pub(crate) fn merge_files(files: &[(String, String)]) -> Result<MergedFiles, Str
         columns.iter_mut().zip(parts).for_each(|(column, part)| column.push((name, part)));
     }
     let sweeps = columns.into_iter().map(merge_slices).collect::<Result<_, _>>()?;
-    Ok(MergedFiles { sweeps, unreached, uses_server })
+    Ok(MergedFiles { sweeps, unreached, uses_server, versions })
 }
 
 /// Parses and validates the sweep shards in one file.
@@ -362,7 +368,10 @@ fn merge_slices(
     let (first, part) = present().next().expect("the longest file has every sweep");
     let header = SweepHeader { slice: Slice::WHOLE, ..part.header.clone() };
     for (name, part) in present() {
-        let own = SweepHeader { slice: Slice::WHOLE, ..part.header.clone() };
+        let mut own = SweepHeader { slice: Slice::WHOLE, ..part.header.clone() };
+        if without_patch(&own.version) == without_patch(&header.version) {
+            own.version.clone_from(&header.version);
+        }
         if own != header {
             let mismatch = describe_difference(&header, &own);
             return Err(format!("{first} and {name} are not shards of one sweep: {mismatch}"));
@@ -443,6 +452,11 @@ fn describe_missing_slices(slices: &[Slice], blocks: u64) -> Option<String> {
         0 => format!("slice:{first}/{of} is in no file"),
         more => format!("slice:{first}/{of} and {more} more are in no file"),
     })
+}
+
+/// Returns `0.1` for the version `0.1.2`.
+fn without_patch(version: &str) -> &str {
+    version.rsplit_once('.').map_or(version, |(series, _)| series)
 }
 
 /// Describes the first difference between two headers.

@@ -225,7 +225,16 @@ fn merge_rejects_shards_of_different_sweeps() {
     let old = altered("version", &version, "\"version\":\"0.0.0\"");
     assert!(
         usage_error(&["merge", &old, &whole]).contains("versions"),
-        "a different version is rejected"
+        "a different minor version is rejected"
+    );
+    let patched = concat!(env!("CARGO_PKG_VERSION"), "99");
+    let other = altered("patch", &version, &format!("\"version\":\"{patched}\""));
+    let mixed = call("strangers", &["merge", &other, &whole]);
+    assert_eq!(mixed.code, Some(3), "another patch version merges: {}", mixed.stderr);
+    assert!(
+        mixed.stderr.contains(&format!("{patched}, whose models may differ")),
+        "{}",
+        mixed.stderr
     );
     fs::write(folder("strangers").join("empty"), "").unwrap();
     let empty = folder("strangers").join("empty");

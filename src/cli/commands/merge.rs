@@ -4,8 +4,8 @@
 //!   part1.jsonl part2.jsonl part3.jsonl ──▶ the output of the complete sweep
 //! ```
 //!
-//! Shards with different scenario texts, versions or seeds are rejected. So are duplicate blocks,
-//! and a mix of shards with and without `--postgres`.
+//! Shards with different scenario texts, seeds or minor versions are rejected. So are duplicate
+//! blocks, and a mix of shards with and without `--postgres`.
 //!
 //! With the sweep's `--program` and `--postgres`, the output is byte-identical to that of a single
 //! sweep, in every format. Missing or stopped shards are reported: a failure still counts, but
@@ -65,10 +65,19 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
             Err(error) => return environment.usage_error(&error),
         }
     }
-    let MergedFiles { sweeps: merged, unreached, uses_server } = match merge_files(&files) {
+    let MergedFiles { sweeps: merged, unreached, uses_server, versions } = match merge_files(&files)
+    {
         Ok(merged) => merged,
         Err(error) => return environment.usage_error(&error),
     };
+    if versions.len() > 1 {
+        let versions: Vec<&str> = versions.iter().map(String::as_str).collect();
+        environment.eprint(&format!(
+            "note: the shards come from splitbrain {}, whose models may differ; run every shard with \
+             the same version\n",
+            versions.join(" and ")
+        ));
+    }
     // On the built-in database, a seed of such a sweep could give another run.
     let lacks_server = uses_server && environment.registry.server().is_none();
     if lacks_server {
