@@ -366,11 +366,11 @@ fn explain_searches_the_book_and_prints_its_sections() {
     );
 }
 
-/// The pages of release 3c5fa986, from `git ls-tree`. The summary and the generated pages (the
-/// reference and the exercises) are omitted, because `explain` does not print them.
+/// The pages of the releases up to d3be1a48, from `git ls-tree`. The summary and the generated pages
+/// (the reference and the exercises) are omitted, because `explain` does not print them.
 const RELEASED_PAGES: &str = "
-    applications beside_others chaos checkers compatibility course/how_to_work course/teachers
-    defaults editors extending five_minutes gaps hacking hunting introduction
+    application_stack applications beside_others chaos checkers compatibility course/how_to_work
+    course/teachers defaults editors extending five_minutes gaps hacking hunting introduction
     labs/idempotent_consumer labs/index labs/quorum_register labs/two_phase_commit models my_log
     my_nodes performance pipelines playground postgresql program_interface
     protocols/backup_restore protocols/cdc protocols/cqrs protocols/data_sync
@@ -378,12 +378,13 @@ const RELEASED_PAGES: &str = "
     protocols/multi_master protocols/outbox protocols/primary_replica protocols/quorum
     protocols/raft protocols/retry_storm protocols/saga_choreography protocols/saga_orchestration
     protocols/services protocols/soft_delete protocols/system protocols/two_phase_commit
-    protocols/wal pytest python_nodes python_services reading_a_timeline reference/keyed_tables
-    reports rules rust_libraries scenarios stories studies system/cheat_sheet system/components
-    system/queues system/server system/sql system/tutorial system/views textbook";
+    protocols/wal pytest python_nodes python_services race_fixture reading_a_timeline
+    reference/keyed_tables reports rules rust_libraries scenarios stories studies
+    system/cheat_sheet system/components system/queues system/races system/server system/sql
+    system/tutorial system/views textbook";
 
 #[test]
-fn explain_finds_every_page_of_the_last_release() {
+fn explain_finds_every_released_page() {
     for name in RELEASED_PAGES.split_whitespace() {
         let page = succeeds(&["explain", &format!("{name}.md")]);
         assert!(page.starts_with('#'), "{name}: {page}");

@@ -1,8 +1,9 @@
-//! Shards, quarantines, exports and checkpoints of release 3c5fa986 are read with the same results.
+//! Released shards, quarantines, exports, checkpoints and findings are read with the same results.
 //!
-//! The files are in `tests/released/3c5fa986`, and are never regenerated. `released_runs.rs` tests
-//! that release's recordings and shrunk scenarios, and `tests/server/test_released.py` the files that
-//! need Python or PostgreSQL.
+//! The files are in `tests/released/COMMIT`, and are never regenerated. The quarantine and the
+//! checkpoint of 3c5fa986 also stand for d3be1a48, which has the same fingerprints and writes the same
+//! checkpoint. `released_runs.rs` tests recordings and shrunk scenarios, and
+//! `tests/server/test_released.py` the files that need Python or PostgreSQL.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
@@ -21,11 +22,17 @@ fn pairs(objects: &[Value], first: &str, second: &str) -> Value {
     objects.iter().map(|object| json!([object[first], object[second]])).collect()
 }
 
-/// The scenario states `version: 3`, so this also pins the faults that aimed chaos draws for the
-/// shard's 64 seeds.
 #[test]
+#[ignore = "slow"]
 fn a_released_shard_merges_with_a_new_one_into_the_result_of_the_whole_sweep() {
-    let folder = Folder::new("shard").with_released("3c5fa986/sweep");
+    assert_shard_merges("3c5fa986");
+    assert_shard_merges("d3be1a48");
+}
+
+/// The scenario states the release's `version`, so this also pins the faults that aimed chaos draws
+/// for the shard's 64 seeds.
+fn assert_shard_merges(release: &str) {
+    let folder = Folder::new("shard").with_released(&format!("{release}/sweep"));
     let sweep = "sweep orders.ron -n 65 --chaos=aimed";
     let second_half = format!("{sweep} --partition slice:2/2 -f jsonl");
     let (shard, _) = folder.call(0, &second_half.split(' ').collect::<Vec<_>>());
@@ -63,7 +70,13 @@ fn a_quarantine_of_released_fingerprints_still_matches_their_failures() {
 
 #[test]
 fn released_exports_keep_their_verdicts() {
-    let folder = Folder::new("exports").with_released("3c5fa986/exports");
+    assert_exports_keep_verdicts("3c5fa986", "not_exercised");
+    assert_exports_keep_verdicts("d3be1a48", "holds");
+}
+
+/// The releases exported the facts of different scenarios, which differ in one verdict.
+fn assert_exports_keep_verdicts(release: &str, no_orphans: &str) {
+    let folder = Folder::new("exports").with_released(&format!("{release}/exports"));
     let verdicts = |command| pairs(&results(&folder, 1, command), "property", "verdict");
 
     assert_eq!(verdicts("judge history.jsonl"), json!([["linearizable", "violated"]]));
@@ -76,7 +89,7 @@ fn released_exports_keep_their_verdicts() {
         json!([
             ["end_to_end.writes_kept", "holds"],
             ["end_to_end.events_delivered", "violated"],
-            ["end_to_end.no_orphans", "not_exercised"],
+            ["end_to_end.no_orphans", no_orphans],
         ])
     );
 }
@@ -93,4 +106,32 @@ fn a_released_checkpoint_resumes_and_reaches_every_state() {
     assert_eq!(report["end"], "exhausted");
     assert_eq!(report["distinct"], 3227);
     assert_eq!(report["generated"], 26507);
+}
+
+/// `race --output` wrote `finding.ron`, and `finding.run` is the release's recording of it.
+#[test]
+fn a_released_finding_of_race_keeps_its_violation_and_its_recording() {
+    let folder = Folder::new("finding").with_released("d3be1a48/race");
+
+    // The file expects the violation. It states no version, so it follows the current models.
+    let (stdout, _) = folder.call(0, &["run", "finding.ron"]);
+    assert!(stdout.contains("VIOLATED  serial"), "{stdout}");
+
+    let (stdout, _) = folder.call(0, &["replay", "finding.run", "-f", "jsonl"]);
+    assert_eq!(serde_json::from_str::<Value>(&stdout).unwrap()["same"], true, "{stdout}");
+}
+
+#[test]
+fn a_released_schedule_of_race_still_names_its_finding() {
+    let folder = Folder::new("schedule").with_released("d3be1a48/race");
+    let race = ["race", "points.ron", "--schedule", "1,1@shop.award:1:1", "-f", "json"];
+
+    let (stdout, _) = folder.call(1, &race);
+
+    let report: Value = serde_json::from_str(&stdout).unwrap();
+    assert_eq!(report["schema"], "splitbrain.race/1");
+    assert_eq!(
+        pairs(report["findings"].as_array().unwrap(), "property", "accepted_by"),
+        json!([["serial", { "ignore": ["members.points"] }]])
+    );
 }

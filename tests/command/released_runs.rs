@@ -1,7 +1,7 @@
 //! Recordings and shrunk scenarios keep reproducing what they saved, and state a version.
 //!
-//! Release 3e164f3c wrote the files in `tests/released/runs`, and 3c5fa986 those in
-//! `tests/released/3c5fa986/runs`, so none of them is ever regenerated. Each `shrunk.json` holds the
+//! Release 3e164f3c wrote the files in `tests/released/runs`, and each later one those in
+//! `tests/released/COMMIT/runs`, so none of them is ever regenerated. Each `shrunk.json` holds the
 //! hash and the verdicts that the release gave each shrunk scenario.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
@@ -26,7 +26,7 @@ struct Release {
     failure: &'static str,
 }
 
-const RELEASES: [Release; 2] = [
+const RELEASES: [Release; 3] = [
     Release {
         folder: "runs",
         schema: "splitbrain.run/1",
@@ -42,6 +42,14 @@ const RELEASES: [Release; 2] = [
         recordings: 6,
         shrunk_scenarios: 4,
         failure: "lost_response",
+    },
+    Release {
+        folder: "d3be1a48/runs",
+        schema: "splitbrain.run/2",
+        version: 4,
+        recordings: 4,
+        shrunk_scenarios: 3,
+        failure: "lost_call",
     },
 ];
 

@@ -1,6 +1,6 @@
-"""The recordings of release 3c5fa986 reproduce, and its starter works with its own copy of the SDK.
+"""The recordings of each release reproduce, and its starter works with its own copy of the SDK.
 
-`tests/released/3c5fa986` has the starter as `new app` wrote it in `shop`, and the recordings with
+`tests/released/COMMIT` has the starter as `new app` wrote it in `shop`, and the recordings with
 their programs in `server`. They are never regenerated or formatted.
 
 An application's trace hash covers the bytes that its driver sends and receives. So the tests use the
@@ -12,19 +12,26 @@ import shutil
 import subprocess
 import sys
 from importlib.metadata import version
+from pathlib import Path
 
 import pytest
-from conftest import ROOT, violated
+from conftest import ROOT, SPLITBRAIN, violated
 
-RELEASED = ROOT / "tests/released/3c5fa986"
+RELEASED = ROOT / "tests/released"
 OTHER_SDK = "imported an SDK other than the released copy"
 
 
+@pytest.fixture(scope="module", params=["3c5fa986", "d3be1a48"])
+def release(request):
+    """Returns the folder of a release. A test that only some releases have names them."""
+    return RELEASED / request.param
+
+
 @pytest.fixture(scope="module")
-def packages(tmp_path_factory):
+def packages(release, tmp_path_factory):
     """Returns a folder that overrides the installed packages if they are not the recorded ones."""
     folder = tmp_path_factory.mktemp("packages")
-    requirements = RELEASED / "server/requirements.txt"
+    requirements = release / "server/requirements.txt"
     pins = [line.split("==") for line in requirements.read_text().split()]
     if any(version(name) != pinned for name, pinned in pins):
         install = [sys.executable, "-m", "pip", "install", "--quiet"]
@@ -33,7 +40,7 @@ def packages(tmp_path_factory):
 
 
 @pytest.fixture
-def released(splitbrain, packages, tmp_path):
+def released(splitbrain, release, packages, tmp_path):
     """Runs splitbrain in a copy of the starter, to which the recordings and programs are added.
 
     Python looks for the SDK beside the program, and then in PYTHONPATH. That holds a package whose
@@ -43,8 +50,8 @@ def released(splitbrain, packages, tmp_path):
     splitbrain.environment["PYTHONPATH"] = f"{tmp_path / 'other'}:{packages}"
 
     splitbrain.folder /= "shop"
-    shutil.copytree(RELEASED / "server", splitbrain.folder)
-    shutil.copytree(RELEASED / "shop", splitbrain.folder, dirs_exist_ok=True)
+    shutil.copytree(release / "server", splitbrain.folder)
+    shutil.copytree(release / "shop", splitbrain.folder, dirs_exist_ok=True)
     return splitbrain
 
 
@@ -82,14 +89,29 @@ def test_a_recording_of_a_python_service_replays(released):
     assert_identical_replay(released, "bank.run", program="bank.py", server=False)
 
 
+def use_sdk(released, packages, sdk):
+    """Replaces the starter's copies of the SDK and the plugin, unless `sdk` is "released"."""
+    if sdk == "repository":
+        shutil.rmtree(released.folder / "splitbrain")
+        if (plugin := released.folder / "pytest_splitbrain").exists():
+            shutil.rmtree(plugin)
+        released.environment["PYTHONPATH"] = f"{ROOT / 'sdk/python'}:{packages}"
+
+
 @pytest.mark.parametrize(
-    ("recording", "program"), [("shop.run", "sim.py"), ("tasks.run", "tasks.py")]
+    ("release", "recording", "program"),
+    [
+        ("3c5fa986", "shop.run", "sim.py"),
+        ("3c5fa986", "tasks.run", "tasks.py"),
+        ("d3be1a48", "shop.run", "sim.py"),
+        ("d3be1a48", "tasks.run", "tasks.py"),
+        ("d3be1a48", "locks.run", "locks.py"),
+    ],
+    indirect=["release"],
 )
 @pytest.mark.parametrize("sdk", ["released", "repository"])
 def test_a_recording_of_an_application_reproduces(released, packages, recording, program, sdk):
-    if sdk == "repository":
-        shutil.rmtree(released.folder / "splitbrain")
-        released.environment["PYTHONPATH"] = f"{ROOT / 'sdk/python'}:{packages}"
+    use_sdk(released, packages, sdk)
 
     saved = read_json(released.folder / recording)
     now = record_again(released, saved, program)
@@ -115,3 +137,34 @@ def test_the_starter_finds_its_bugs_with_its_own_sdk(released):
 def test_the_starter_finds_no_sdk_without_its_own(released):
     shutil.rmtree(released.folder / "splitbrain")
     assert OTHER_SDK in released("run", "shop.ron", program="sim.py", code=None)
+
+
+@pytest.mark.parametrize("release", ["d3be1a48"], indirect=True)
+@pytest.mark.parametrize("sdk", ["released", "repository"])
+@pytest.mark.parametrize(
+    ("option", "phrases"),
+    [
+        ("--splitbrain-budget=50", ["stock is 1 instead of 0", "VIOLATED all_or_nothing"]),
+        # The release printed these schedules for its two findings.
+        ("--splitbrain-schedule=1,1@actor.buy:1:1", ["stock is 1 instead of 0"]),
+        ("--splitbrain-schedule=1@crash:actor.buy:1:4", ["VIOLATED all_or_nothing"]),
+    ],
+)
+def test_the_starters_race_test_still_fails(released, packages, sdk, option, phrases):
+    use_sdk(released, packages, sdk)
+    inherited = released.environment.items()
+    environment = {name: value for name, value in inherited if not name.startswith("PYTEST_")}
+    environment["PATH"] = f"{Path(SPLITBRAIN).parent}:{environment['PATH']}"
+
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", option],
+        cwd=released.folder,
+        env=environment,
+        capture_output=True,
+        text=True,
+        timeout=900,
+    )
+
+    output = " ".join(done.stdout.split())
+    assert done.returncode == pytest.ExitCode.TESTS_FAILED, done.stdout + done.stderr
+    assert [phrase for phrase in phrases if phrase not in output] == [], done.stdout

@@ -1,0 +1,160 @@
+"""Keeps the application from reaching anything outside the simulation, from before its import.
+
+The kernel denies every socket but Unix ones, which also holds for C libraries. The paths of Unix
+sockets are checked in Python's sockets, and in the `connect` functions of the drivers.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+import sys
+from collections.abc import Mapping
+from types import ModuleType
+from typing import Any
+
+from .. import guards, isolation, patching, sources
+from ..isolation import Sandbox
+from . import commands, database, places, seccomp
+from .processes import Identity
+
+_PROCESS_EVENTS = {"os.exec", "os.fork", "os.forkpty", "os.posix_spawn", "os.system"}
+_LOOKUP_EVENTS = {f"socket.get{name}" for name in ("addrinfo", "hostbyaddr", "hostbyname")}
+_ADDRESS_EVENTS = {f"socket.{name}" for name in ("bind", "connect", "sendmsg", "sendto")}
+_EVENTS = {
+    "socket.__new__",
+    "subprocess.Popen",
+    *_PROCESS_EVENTS,
+    *_LOOKUP_EVENTS,
+    *_ADDRESS_EVENTS,
+}
+
+
+class Policy:
+    #: How to keep a client inside the simulation.
+    advice = "replace that client in the settings, or route it through `app.context().call`"
+    own_sockets = {database.SOCKET}
+
+
+def _refuse_address(address: object) -> None:
+    library = _calling_library()
+    through = f" through {library}" if library else ""
+    guards.refuse(
+        f"the application tries to reach {address}{through}, which is outside the simulation: "
+        + Policy.advice
+    )
+
+
+def _calling_library() -> str | None:
+    """Returns the package that the project's own code has called."""
+    library = None
+    for frame in places.callers(sys._getframe()):
+        if sources.is_project(frame.f_code.co_filename):
+            break
+        package = frame.f_globals.get("__name__", "").partition(".")[0]
+        if package not in ("asyncio", "concurrent", "socket", "splitbrain", "threading"):
+            library = package
+    return library
+
+
+def _intended_address() -> str:
+    """A socket is refused before it has an address, so only its callers' variables tell."""
+    for frame in places.callers(sys._getframe()):
+        variables = frame.f_locals
+        pair = variables.get("host"), variables.get("port")
+        for one in (pair, variables.get("address"), variables.get("addr")):
+            if type(one) is tuple and [type(part) for part in one[:2]] == [str, int]:
+                return f"{one[0]}:{one[1]}"
+    return "the network"
+
+
+def _is_called_by(*modules: str) -> bool:
+    return any(one.f_globals.get("__name__") in modules for one in places.callers(sys._getframe(1)))
+
+
+def _is_declared() -> bool:
+    code = commands.start_declared.__code__
+    return any(frame.f_code is code for frame in places.callers(sys._getframe()))
+
+
+def _is_own_process() -> bool:
+    """Returns whether the SDK starts the process. These frames are in no thread of a handler."""
+    forking = (f"{__package__}.server", "splitbrain.race.freezing")
+    return Sandbox.current is Sandbox.outside and _is_called_by(*forking)
+
+
+def _audit(event: str, arguments: tuple[Any, ...]) -> None:
+    if event not in _EVENTS:
+        return
+    if event == "socket.__new__":
+        # Libraries test for IPv6 while they are imported. The kernel denies that socket.
+        if arguments[1] not in (-1, socket.AF_UNIX) and not _is_called_by("importlib._bootstrap"):
+            _refuse_address(_intended_address())
+    elif event in _LOOKUP_EVENTS:
+        _refuse_address(":".join(str(part) for part in arguments[:2]))
+    elif event in _ADDRESS_EVENTS:
+        if arguments[1] is not None and str(arguments[1]) not in Policy.own_sockets:
+            _refuse_address(arguments[1])
+    elif not (_is_called_by("ctypes.util", "platform") or _is_own_process() or _is_declared()):
+        if event == "subprocess.Popen":
+            guards.refuse(commands.advice(arguments[1]))
+        guards.refuse("subprocesses are not available in a simulation: replace the command")
+
+
+def _check_target(options: Mapping[str, Any]) -> None:
+    """Checks where libpq would connect to."""
+    host = options.get("hostaddr") or options.get("host") or options.get("service")
+    host = host or os.environ.get("PGSERVICE") or os.environ.get("PGHOST") or "its default socket"
+    if host != database.HOST:
+        guards.refuse(
+            f"the application tries to reach a database at {host}, which is outside the "
+            "simulation: give it `app.database_url()`"
+        )
+
+
+def _guard_psycopg(module: ModuleType) -> None:
+    def guarded(connect: patching.Function) -> Any:
+        def call(cls: type, /, conninfo: str = "", **options: Any) -> Any:
+            given = {name: value for name, value in options.items() if value is not None}
+            _check_target({**module.conninfo.conninfo_to_dict(conninfo), **given})
+            return connect(cls, conninfo, **options)
+
+        return classmethod(call)
+
+    for kind in (module.Connection, module.AsyncConnection):
+        kind.connect = guarded(kind.connect.__func__)
+    vars(module)["connect"] = module.Connection.connect
+
+
+def _guard_psycopg2(module: ModuleType) -> None:
+    def call(dsn: str | None = None, *arguments: Any, **options: Any) -> Any:
+        given = {name: value for name, value in options.items() if value is not None}
+        _check_target({**module.extensions.parse_dsn(dsn or ""), **given})
+        return connect(dsn, *arguments, **options)
+
+    connect = patching.redirect(module.connect, call)
+
+
+def _look_up(name: str) -> str:
+    if name not in (Identity.host, "localhost"):
+        _refuse_address(name)
+    return "127.0.0.1"
+
+
+def _refuse_alarm(*arguments: Any) -> Any:
+    if arguments[-1 if len(arguments) == 1 else 1]:
+        guards.refuse("a signal timer does not use virtual time: use a timeout of the client")
+    return 0 if len(arguments) == 1 else (0.0, 0.0)
+
+
+def install() -> None:
+    seccomp.deny_network()
+    sys.addaudithook(_audit)
+    isolation.on_import("psycopg", _guard_psycopg)
+    isolation.on_import("psycopg2", _guard_psycopg2)
+    patching.redirect(socket.gethostname, lambda: Identity.host)
+    patching.redirect(socket.getfqdn, lambda name="": name or Identity.host)
+    patching.redirect(socket.gethostbyname, _look_up)
+    patching.redirect(signal.alarm, _refuse_alarm)
+    patching.redirect(signal.setitimer, _refuse_alarm)

@@ -1,0 +1,71 @@
+"""Finds the line of the application that has sent a statement."""
+
+from __future__ import annotations
+
+import functools
+import os
+import sys
+from collections.abc import Iterable, Iterator
+from types import FrameType
+from typing import Any
+
+from .. import sources
+
+#: The packages that only carry statements.
+_CARRIERS = {
+    *sys.stdlib_module_names,
+    *("splitbrain", "asgiref", "asyncpg", "django", "greenlet", "peewee", "sqlalchemy", "sqlmodel"),
+    *("psycopg", "psycopg2", "psycopg_binary", "psycopg_c", "psycopg_pool"),
+    *("django_redis", "fakeredis", "redis"),
+    *("_pytest", "httpx", "httpx2", "requests"),
+}
+
+
+#: The files that only start the application, such as a test. A library's place omits them.
+ENTRY_POINTS: set[str] = set()
+
+
+def callers(frame: FrameType | None) -> Iterator[FrameType]:
+    """Yields a thread's frames, innermost first."""
+    while frame is not None:
+        yield frame
+        frame = frame.f_back
+
+
+def awaiters(task: Any) -> Iterable[FrameType]:
+    """Returns the frames of a suspended task of asyncio, innermost first."""
+    frames: list[FrameType] = []
+    awaited = task.get_coro()
+    while (frame := getattr(awaited, "cr_frame", None)) is not None:
+        frames.append(frame)
+        awaited = awaited.cr_await
+    return reversed(frames)
+
+
+def innermost(frames: Iterable[FrameType]) -> str | None:
+    """Returns a place such as `shop/views.py:12`. That of an installed package also names the
+    project's innermost line: `oscar/apps/basket/models.py:12 from shop/views.py:9`."""
+    return innermost_line((frame, frame.f_lineno) for frame in frames)
+
+
+def innermost_line(lines: Iterable[tuple[FrameType, int]]) -> str | None:
+    library = None
+    for frame, line in lines:
+        if frame.f_globals.get("__name__", "").partition(".")[0] in _CARRIERS:
+            continue
+        place = f"{short_path(frame.f_code.co_filename)}:{line}"
+        if library and frame.f_code.co_filename in ENTRY_POINTS:
+            break
+        if sources.is_project(frame.f_code.co_filename):
+            return f"{library} from {place}" if library else place
+        library = library or place
+    return library
+
+
+@functools.cache
+def short_path(path: str) -> str:
+    """Returns a path from the current folder, or for an installed package from its own."""
+    for marker in ("site-packages", "dist-packages"):
+        if f"/{marker}/" in path:
+            return path.rpartition(f"/{marker}/")[2]
+    return os.path.relpath(path) if os.path.isabs(path) else path

@@ -1,0 +1,187 @@
+"""Makes process ids and signals virtual.
+
+Each instance is a host of its own, with three processes: init, the process of the import, and its
+fork for this boot. So the id of another instance, or of an earlier boot, names no process.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import operator
+import os
+import resource
+import signal
+import string
+import sys
+import threading
+import zlib
+from collections.abc import Mapping
+from typing import Any
+
+from .. import guards, patching
+from . import seccomp
+from .models import Models
+
+INIT_PID, IMPORT_PID, FIRST_BOOT_PID = 1, 99, 100
+_IGNORED_BY_DEFAULT = (signal.SIGCHLD, signal.SIGCONT, signal.SIGURG, signal.SIGWINCH)
+
+
+class Identity:
+    """What the process believes itself to be."""
+
+    host, pid, parent = "splitbrain", IMPORT_PID, INIT_PID
+    #: False during the import and the set-up.
+    is_in_run = False
+
+
+class Real:
+    """The functions that `install` replaces."""
+
+    getpid: patching.Function = os.getpid
+    kill: patching.Function = os.kill
+
+
+class _Signals:
+    handlers: dict[int, Any] = {}
+    #: The descriptor through which an event loop learns of a signal.
+    wakeup = -1
+    #: The process of each descriptor from `pidfd_open`.
+    descriptors: dict[int, int] = {}
+
+
+def boot(event: Mapping[str, Any]) -> None:
+    """Gives a new fork its identity."""
+    seccomp.deny_signals(Real.getpid())
+    offset = _first_offset(event["name"]) if Models.since_4 else 0
+    Identity.host, Identity.parent = event["name"], IMPORT_PID
+    Identity.is_in_run = event["role"] != "setup"
+    Identity.pid = FIRST_BOOT_PID + offset + event["incarnation"]
+
+
+def _first_offset(instance: str) -> int:
+    """Spreads the services over Linux's range of ids, with 1,000 ids for each instance's boots."""
+    service = instance.rstrip(string.digits)
+    number = int(instance.removeprefix(service) or 0)
+    return (zlib.crc32(service.encode()) + 1000 * number) % 4_000_000
+
+
+def _error(number: int) -> OSError:
+    return OSError(number, os.strerror(number))
+
+
+def _find(pid: int) -> int:
+    """Returns the id of an existing process. Zero stands for the caller."""
+    if operator.index(pid) not in (0, Identity.pid, IMPORT_PID, INIT_PID):
+        raise _error(errno.ESRCH)
+    return pid or Identity.pid
+
+
+def _kill(pid: int, number: int, /) -> None:
+    if number != 0 and operator.index(number) not in signal.valid_signals():
+        raise _error(errno.EINVAL)
+    # Each process leads its own group, which a negative id names.
+    target = _find(abs(pid))
+    if number == 0:
+        return
+    if target != Identity.pid:
+        guards.refuse(
+            f"the application sends {_name(number)} to the process that started it, "
+            "which is not simulated: use a `Crash` fault"
+        )
+    _deliver(number)
+
+
+def _name(number: int) -> str:
+    return next((one.name for one in signal.Signals if one == number), f"the signal {number}")
+
+
+def _deliver(number: int) -> None:
+    """Calls the handler in the sending thread, because the application has no main thread."""
+    handler = _Signals.handlers.get(number, signal.SIG_DFL)
+    if callable(handler) and number not in (signal.SIGKILL, signal.SIGSTOP):
+        with contextlib.suppress(OSError):
+            os.write(_Signals.wakeup, bytes([number]))
+        handler(int(number), sys._getframe(1))
+    elif handler != signal.SIG_IGN and number not in _IGNORED_BY_DEFAULT:
+        guards.refuse(
+            f"the application sends itself {_name(number)}, which would stop its process: "
+            "handle the signal, or use a `Crash` fault"
+        )
+
+
+def _kill_thread(ident: int, number: int, /) -> None:
+    if ident not in (threading.get_ident(), *(one.ident for one in threading.enumerate())):
+        raise _error(errno.ESRCH)
+    _kill(0, number)
+
+
+def _open_descriptor(pid: int, flags: int = 0) -> int:
+    target = _find(pid)
+    descriptor = os.eventfd(0)  # It is never readable, like that of a process that runs.
+    _Signals.descriptors[descriptor] = target
+    return descriptor
+
+
+def _kill_descriptor(descriptor: int, number: int, _info: None = None, _flags: int = 0, /) -> None:
+    if descriptor not in _Signals.descriptors:
+        raise _error(errno.EBADF)
+    _kill(_Signals.descriptors[descriptor], number)
+
+
+def _set_handler(number: int, handler: Any) -> Any:
+    previous = _Signals.handlers.get(number, signal.SIG_DFL)
+    _Signals.handlers[number] = handler
+    return previous
+
+
+def _set_wakeup(descriptor: int, /, **_options: bool) -> int:
+    previous, _Signals.wakeup = _Signals.wakeup, descriptor
+    return previous
+
+
+def _apply_to_caller(function: patching.Function, position: int) -> None:
+    """Keeps a function that takes a process id, such as `setpriority`, from other processes."""
+
+    def call(*arguments: Any) -> Any:
+        _find(arguments[position])
+        return original(*arguments[:position], 0, *arguments[position + 1 :])
+
+    original = patching.redirect(function, call)
+
+
+def install() -> None:
+    Real.getpid = patching.redirect(os.getpid, lambda: Identity.pid)
+    Real.kill = patching.redirect(os.kill, _kill)
+    replacements: dict[tuple[object, str], patching.Function] = {
+        (os, "getppid"): lambda: Identity.parent,
+        (os, "getpgrp"): lambda: Identity.pid,
+        (os, "getpgid"): _find,
+        (os, "getsid"): _find,
+        # Splitbrain ends the program through its real process group.
+        (os, "setsid"): lambda: None,
+        (os, "setpgrp"): lambda: None,
+        (os, "setpgid"): lambda _pid, _group: None,
+        (os, "killpg"): _kill,
+        (os, "pidfd_open"): _open_descriptor,
+        (signal, "pidfd_send_signal"): _kill_descriptor,
+        (signal, "pthread_kill"): _kill_thread,
+        (signal, "raise_signal"): lambda number: _kill(0, number),
+    }
+    for (module, name), replacement in replacements.items():
+        if hasattr(module, name):
+            patching.redirect(getattr(module, name), replacement)
+
+    for name in ("affinity", "param", "scheduler"):
+        _apply_to_caller(getattr(os, f"sched_get{name}"), 0)
+        _apply_to_caller(getattr(os, f"sched_set{name}"), 0)
+    _apply_to_caller(resource.prlimit, 0)
+    _apply_to_caller(os.getpriority, 1)
+    _apply_to_caller(os.setpriority, 1)
+
+    vars(signal).update(
+        signal=_set_handler,
+        getsignal=lambda number: _Signals.handlers.get(number, signal.SIG_DFL),
+        set_wakeup_fd=_set_wakeup,
+        siginterrupt=lambda _number, _flag: None,
+    )

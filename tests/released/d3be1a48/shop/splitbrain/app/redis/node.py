@@ -1,0 +1,197 @@
+"""The instance that is the Redis server: its connections, its events and its append-only file."""
+
+from __future__ import annotations
+
+import functools
+import io
+import math
+import pickle
+import time
+from collections.abc import Callable
+from typing import Any
+
+from ...isolation import Sandbox
+from .. import files, values
+from ..scheduler import nanoseconds
+from . import links, protocol
+from .store import STORE, Change, Key, Session, contents
+
+#: The commands with which a cache stores a copy of other data. A hash is one only if it expires.
+_FILLS = {"mset", "msetex", "psetex", "set", "set nx", "setex", "setnx"}
+_HASH_FILLS = {"hmset", "hset"}
+_EXPIRES = {"expire", "expireat", "getex", "persist", "pexpire", "pexpireat"}
+#: A timer fires this many seconds late, since a key outlives its last instant.
+_TIMER_MARGIN = 0.00001
+_SERVER_BYTES_MAX = 24
+
+
+class _Log:
+    """The writes that survive a crash."""
+
+    def __init__(self, persistence: str, disk: int) -> None:
+        self._persistence = persistence
+        self._file = f"redis-log-{disk}"
+        self._unsynced = b""
+        self.sync_at = math.inf
+
+    def replay(self, keys: dict[Key, bytes]) -> dict[Key, bytes]:
+        latest: dict[Key, bytes | None] = dict(keys)
+        data = files.read_shared(self._file)
+        records = io.BytesIO(data)
+        while records.tell() < len(data):
+            latest.update(pickle.load(records))
+        return {key: item for key, item in latest.items() if item is not None}
+
+    def append(self, keys: list[Key]) -> None:
+        now = time.time()
+        if keys and self._persistence != "Off":
+            self._unsynced += pickle.dumps({key: STORE.saved.get(key) for key in keys})
+            self.sync_at = min(self.sync_at, now if self._persistence == "Always" else int(now) + 1)
+        if self.sync_at <= now:
+            files.write_shared(self._file, self._unsynced, mode="ab")
+            self._unsynced, self.sync_at = b"", math.inf
+
+
+class Node:
+    def __init__(self, boot: dict[str, Any], add_effect: Callable[[dict[str, Any]], None]) -> None:
+        self._add = add_effect
+        self._sessions: dict[int, Session] = {}
+        #: The number of outputs that each connection has had.
+        self._counts: dict[int, int] = {}
+        self._timer = math.inf
+        self._is_compared = "schedule" in boot
+        #: The command that has last changed the value of each key.
+        self._writers: dict[Key, str] = {}
+        self._leases: set[int] = set()
+
+        links.load_setup()
+        self._first = dict(STORE.saved)
+        persistence, disk = boot["redis"]["persistence"], boot["redis"]["disk"]
+        self._log = _Log(persistence, disk)
+        if boot["incarnation"] == 0:
+            STORE.restart(self._first, STORE.scripts())
+        else:
+            is_lost = persistence == "Off" or disk > 0
+            STORE.restart(self._log.replay({} if is_lost else self._first), {})
+
+    def handle(self, event: dict[str, Any]) -> None:
+        STORE.expire()
+        if event["on"] == "timer":
+            self._timer = math.inf
+        elif event["on"] == "redis_commands":
+            self._execute(event)
+        elif event["on"] == "redis_closed" and event["connection"] in self._sessions:
+            self._sessions.pop(event["connection"]).disconnect()
+
+        # A pipeline is one step, so only the last of its writes of a key is reported.
+        for change in STORE.changes:
+            self._note_writer(change)
+        latest = {(one.key, one.verb == "expired", one.request): one for one in STORE.changes}
+        STORE.changes.clear()
+        self._log.append([change.key for change in latest.values()])
+        for change in latest.values():
+            self._report(change)
+        self._send_outputs()
+        self._set_timer()
+
+    def _execute(self, event: dict[str, Any]) -> None:
+        number = event["connection"]
+        address, prelude, commands = protocol.unpack(event["data"])
+        if number not in self._sessions:
+            self._sessions[number], self._counts[number] = Session(address), 0
+            self._sessions[number].submit(prelude)
+            self._sessions[number].take_outputs()
+        self._sessions[number].submit(commands, event.get("request"))
+
+    def _send_outputs(self) -> None:
+        for number, session in self._sessions.items():
+            for output in session.take_outputs():
+                self._add(
+                    {
+                        "do": "redis_output",
+                        "connection": number,
+                        "data": protocol.pack([self._counts[number], output.data]),
+                        "answer": output.answer,
+                        "written": output.has_written,
+                        "subscribed": session.is_subscribed(),
+                    }
+                )
+                self._counts[number] += 1
+
+    def _set_timer(self) -> None:
+        deadline = min(STORE.next_deadline(), self._log.sync_at)
+        if deadline < self._timer:
+            self._timer = deadline
+            delay = nanoseconds(deadline - time.time() + _TIMER_MARGIN)
+            self._add({"do": "set_timer", "id": 1, "after": delay})
+
+    def _note_writer(self, change: Change) -> None:
+        for command in change.commands:
+            if command not in _EXPIRES and change.verb == "written":
+                self._writers[change.key] = command
+
+    def _report(self, change: Change) -> None:
+        item = STORE.item(change.key)
+        fields: dict[str, Any] = {"key": protocol.key_text(change.key.name)}
+        if change.verb == "written" and item is not None:
+            data = contents(item.value, protocol.decode)
+            is_scalar = isinstance(data, int | str)
+            fields.update(values.leaves({"value": data if is_scalar else values.brief(data)}))
+            self._report_lease(change, item)
+        if change.request is not None:
+            fields["request"] = change.request
+        self._add({"do": "redis_event", "name": f"redis.{change.verb}", "fields": fields})
+
+        # The time of an expiry differs between schedules, so it is no part of their outcomes.
+        if self._is_compared and change.verb != "expired":
+            self._add({"do": "redis_event", "name": "redis", "fields": self._outcome(change.key)})
+
+    def _report_lease(self, change: Change, item: Any) -> None:
+        """A key that was claimed, or whose lifetime is set by itself, may be a lock."""
+        if item.expireat is not None and {"set nx", *_EXPIRES}.intersection(change.commands):
+            lifetime = nanoseconds(float(f"{item.expireat - time.time():.2g}"))
+            if lifetime > 0 and lifetime not in self._leases:
+                self._leases.add(lifetime)
+                self._add({"do": "redis_lease", "for": lifetime})
+
+    def _outcome(self, key: Key) -> dict[str, Any]:
+        """Returns how a key differs from its state at the start, for the comparison of `race`."""
+        first = pickle.loads(self._first[key]) if key in self._first else None
+        item = STORE.item(key)
+        is_original = not self._is_copy(key, item or first)
+        data = _comparable(item)
+        fields = {
+            **values.leaves({"value": "removed" if item is None else data}),
+            "race.item": _item_name(key),
+            "race.stored": data != _comparable(first) and (item is not None or is_original),
+        }
+        # A copy that has its first value again may be stale, or may have lost an update.
+        if first is not None and item is not None and not is_original:
+            fields["race.stored"] = True
+        return {**fields, "race.original": True} if is_original else fields
+
+    def _is_copy(self, key: Key, item: Any) -> bool:
+        writer = self._writers.get(key)
+        if item is None:
+            return True
+        if writer is None:
+            return isinstance(item.value, bytes) or item.expireat is not None
+        return writer in _FILLS or (writer in _HASH_FILLS and item.expireat is not None)
+
+
+def _item_name(key: Key) -> str:
+    """The key comes first, so that `ignore` needs neither its database nor its server."""
+    parts = [values.key_name(protocol.key_text(key.name))]
+    if key.database != 0:
+        parts.append(f"db{key.database}")
+    if (server := key.address.decode().removesuffix(":6379")) != "localhost":
+        parts.append(values.item_name(values.shortened(server, _SERVER_BYTES_MAX)))
+    return ".".join(parts)
+
+
+def _comparable(item: Any) -> Any:
+    # An object that cannot be loaded here is compared by its bytes, and is no failure.
+    refusal = Sandbox.current.refusal
+    data = item and contents(item.value, functools.partial(protocol.decode, has_objects=True))
+    Sandbox.current.refusal = refusal
+    return data

@@ -1,0 +1,282 @@
+"""Runs the threads of one instance one at a time, in a repeatable order.
+
+Each `Worker` is a real thread. It runs until it parks, and then hands control back to the main
+thread. Nothing preempts it, so only waits are points at which another thread can run.
+"""
+
+from __future__ import annotations
+
+import _thread
+import contextvars
+import itertools
+import math
+import os
+import sys
+from collections import deque
+from collections.abc import Callable
+from types import FrameType
+from typing import Any
+
+from .. import debugger, guards, patching
+from ..isolation import Sandbox
+
+#: A thread that sleeps in the kernel for this many checks is blocked outside the simulation.
+BLOCKED_CHECKS, CHECK_SECONDS = 10, 0.1
+#: The longest delay in seconds, about 100 years.
+DELAY_MAX = 3e9
+#: The virtual time for which an import may wait in all, in nanoseconds.
+IMPORT_WAIT_MAX = 120 * 10**9
+
+#: The execution of a handler that the running code works for.
+ORIGIN: contextvars.ContextVar[Any] = contextvars.ContextVar("origin", default=None)
+
+
+class Real:
+    """The functions that `install` replaces."""
+
+    allocate_lock: patching.Function = _thread.allocate_lock
+    get_ident: patching.Function = _thread.get_ident
+    get_native_id: patching.Function = _thread.get_native_id
+    start_thread: patching.Function = _thread.start_new_thread
+
+
+class Blocked(Exception):
+    """The running thread waits for something that is not simulated."""
+
+    def __init__(self, frame: FrameType | None) -> None:
+        self.frame = frame
+
+
+class Worker:
+    """A thread of the application."""
+
+    def __init__(self, body: Callable[[], object], ident: int) -> None:
+        self.body, self.ident = body, ident
+        self.origin = ORIGIN.get()
+        #: Its real identifiers, once it has started.
+        self.real_ident = self.native_id = 0
+        self.gate = Real.allocate_lock()
+        self.gate.acquire()
+        #: The place at which it is parked.
+        self.frame: FrameType | None = None
+        self.has_returned = False
+        #: What `polling` has seen since the thread last parked.
+        self.streak: Any = None
+        #: An uptime at which its wait ends with this exception, as after a signal.
+        self.alarm: tuple[int, Exception] | None = None
+
+
+class Scheduler:
+    def __init__(self) -> None:
+        self.current: Worker | None = None
+        #: The first exception that a thread has not caught.
+        self.error: BaseException | None = None
+        #: The execution that this thread worked for.
+        self.error_origin: Any = None
+        self._ready: deque[Worker] = deque()
+        #: The uptime at which each parked thread wakes, and the tests that wake it sooner.
+        self._deadlines: dict[Worker, int] = {}
+        self._tests: dict[Worker, Callable[[], bool]] = {}
+        self._idents = itertools.count(1)
+        #: Stands for the main thread while that imports the application.
+        self.importer: Worker | None = None
+        self._baton = Real.allocate_lock()
+        self._baton.acquire()
+
+    def ident(self) -> int:
+        """Returns the calling thread's identifier, which is the same in every run."""
+        real: int = Real.get_ident()
+        return self.current.ident if self.current and self.current.real_ident == real else real
+
+    def spawn(self, body: Callable[[], object], ident: int | None = None) -> Worker:
+        """Adds a thread. One that is added during the import starts at each boot."""
+        worker = Worker(body, ident or next(self._idents))
+        self._ready.append(worker)
+        return worker
+
+    def caller(self) -> Worker:
+        """Returns the calling thread, which is about to wait."""
+        worker = self.current or self.importer
+        if worker is None or worker.real_ident != Real.get_ident():
+            guards.refuse("the application waits in a thread that the simulation has not started")
+        return worker
+
+    def begin_import(self) -> None:
+        self.importer = Worker(lambda: None, 0)
+        self.importer.real_ident = Real.get_ident()
+
+    def _run_for_import(self, importer: Worker) -> None:
+        """Runs threads until the import can go on. The newest run first, so that most of those that
+        never end can still start at each boot."""
+        sandbox = Sandbox.current
+        while importer not in self._ready:
+            self._wake_due()
+            self._wake_tested()
+            if importer in self._ready:
+                break
+            if self._ready:
+                self.current = worker = self._ready.pop()
+                self._resume(worker)
+                self.current = None
+            elif (deadline := self.next_deadline()) is not None and deadline < IMPORT_WAIT_MAX:
+                sandbox.now += deadline - sandbox.uptime
+                sandbox.uptime = deadline
+            else:
+                self.forget(importer)
+                guards.refuse(
+                    "the application waits while it is imported, and none of its threads ends "
+                    "that wait: move the code into an `@app.startup`"
+                )
+        self._ready.remove(importer)
+
+    def park(self, deadline: int | None, test: Callable[[], bool] | None = None) -> None:
+        """Suspends the calling thread until `wake`, the deadline, or a successful test."""
+        worker = self.caller()
+        worker.streak = None
+        if worker.alarm is not None and (deadline is None or worker.alarm[0] < deadline):
+            deadline = worker.alarm[0]
+        if deadline is not None:
+            self._deadlines[worker] = deadline
+        if test is not None:
+            self._tests[worker] = test
+        worker.frame, worker.origin = sys._getframe(1), ORIGIN.get()
+        if worker is self.importer:
+            self._run_for_import(worker)
+            return
+        self._baton.release()
+        worker.gate.acquire()
+        if (alarm := worker.alarm) is not None and has_passed(alarm[0]):
+            worker.alarm = None
+            raise alarm[1]
+
+    def wake(self, worker: Worker) -> None:
+        if worker.frame is not None:
+            worker.frame = None
+            self._deadlines.pop(worker, None)
+            self._tests.pop(worker, None)
+            self._ready.append(worker)
+
+    def yield_to_ready(self) -> None:
+        """Lets all other threads run until they wait. No time passes."""
+        self.park(None, lambda: True)
+
+    def forget(self, worker: Worker) -> None:
+        self.wake(worker)
+        if worker in self._ready:
+            self._ready.remove(worker)
+
+    def forget_others(self) -> None:
+        """Makes the calling thread the only one, as it is after a fork."""
+        self._ready.clear()
+        self._deadlines.clear()
+        self._tests.clear()
+
+    def hand_over(self, start_main_thread: Callable[[], object]) -> None:
+        """Suspends the only thread of a fork, until a new main thread calls `run`."""
+        worker = self.caller()
+        worker.native_id = Real.get_native_id()
+        self.current = None
+        self._ready.append(worker)
+        self._baton = Real.allocate_lock()
+        self._baton.acquire()
+        start_main_thread()
+        worker.gate.acquire()
+
+    def fail(self, error: BaseException, origin: Any) -> None:
+        if self.error is None:
+            self.error, self.error_origin = error, origin
+
+    def next_deadline(self) -> int | None:
+        return min(self._deadlines.values(), default=None)
+
+    def run(self, after_each: Callable[[Worker | None], None]) -> None:
+        """Runs threads until all are parked, or one has failed."""
+        self._wake_due()
+        after_each(None)
+        while self.error is None:
+            if not self._ready:
+                self._wake_tested()
+            if not self._ready:
+                return
+            self.current = worker = self._ready.popleft()
+            self._resume(worker)
+            self.current = None
+            after_each(worker)
+
+    def _wake_due(self) -> None:
+        due = [one for one, deadline in self._deadlines.items() if has_passed(deadline)]
+        for worker in sorted(due, key=self._deadlines.__getitem__):
+            self.wake(worker)
+
+    def _wake_tested(self) -> None:
+        for worker in [one for one, test in self._tests.items() if test()]:
+            self.wake(worker)
+
+    def _resume(self, worker: Worker) -> None:
+        # The worker's state is read only while it waits at its gate.
+        if not worker.has_returned:
+            if worker.real_ident:
+                worker.gate.release()
+            else:
+                Real.start_thread(self._run_thread, (worker,))
+            self._await_baton(worker)
+        if worker.has_returned:
+            self._await_exit(worker)
+
+    def _await_exit(self, worker: Worker) -> None:
+        """Lets a thread free its local variables, which may close connections or park it again."""
+        worker.gate.release()
+        while os.path.exists(f"/proc/self/task/{worker.native_id}"):
+            if self._baton.acquire(timeout=0.00005):
+                return
+
+    def _await_baton(self, worker: Worker) -> None:
+        idle_checks, activity = 0, ""
+        while not self._baton.acquire(timeout=CHECK_SECONDS):
+            before, activity = activity, _activity(worker)
+            idle_checks = idle_checks + 1 if activity and activity == before else 0
+            if idle_checks == BLOCKED_CHECKS and not debugger.IS_ENABLED:
+                raise Blocked(self.running_frame())
+
+    def running_frame(self) -> FrameType | None:
+        return sys._current_frames().get(self.current.real_ident if self.current else 0)
+
+    def _run_thread(self, worker: Worker) -> None:
+        worker.real_ident, worker.native_id = Real.get_ident(), Real.get_native_id()
+        ORIGIN.set(worker.origin)
+        try:
+            worker.body()
+        except BaseException as error:
+            self.fail(error, ORIGIN.get())
+        worker.streak = None
+        del worker.body
+        worker.has_returned = True
+        self._baton.release()
+        worker.gate.acquire()
+
+
+def _activity(worker: Worker) -> str:
+    """Returns the processor time of a thread that sleeps in the kernel, and otherwise nothing."""
+    try:
+        with open(f"/proc/self/task/{worker.native_id}/stat") as file:
+            fields = file.read().rpartition(") ")[2].split()
+    except OSError:
+        return ""
+    return " ".join(fields[11:13]) if fields[0] == "S" else ""
+
+
+def nanoseconds(seconds: float) -> int:
+    return round(min(max(seconds, 0), DELAY_MAX) * 1e9)
+
+
+def deadline_after(seconds: float | None) -> int | None:
+    if seconds is None:
+        return None
+    return Sandbox.current.uptime + math.ceil(min(max(seconds, 0), DELAY_MAX) * 1e9)
+
+
+def has_passed(deadline: int | None) -> bool:
+    return deadline is not None and deadline <= Sandbox.current.uptime
+
+
+SCHEDULER = Scheduler()

@@ -1,0 +1,163 @@
+"""The call of `race` in a test: its arguments, its position, and the state that it starts from."""
+
+from __future__ import annotations
+
+import ast
+import contextlib
+import functools
+import gc
+import inspect
+import json
+import linecache
+import re
+import sys
+from collections.abc import Callable, Iterable
+from types import FrameType
+from typing import Any, NoReturn
+
+from ..app import django_project, places
+from ..app.redis import clients as redis_clients
+from ..app.scheduler import SCHEDULER, deadline_after
+from . import drivers, executions, freezing, objects, plugin, resources, scenario, tasks
+from .checking import Check
+from .host import Host, reject
+
+ACTORS_MAX = 12
+
+
+class Race:
+    def __init__(self, test: Callable[..., Any]) -> None:
+        self._test = inspect.unwrap(test).__code__
+
+    def __call__(
+        self,
+        *actors: Callable[[], Any],
+        ignore: Iterable[str] = (),
+        allow: Iterable[str] = (),
+        check: Callable[..., Any] | None = None,
+        crashes: str = "warn",
+    ) -> NoReturn:
+        self._check_position(sys._getframe(1))
+        named = _name(actors)
+        if crashes not in ("warn", "fail", "off"):
+            reject(f'`crashes` is {crashes!r}, and must be "warn", "fail" or "off"')
+        jobs = tasks.name_jobs()
+        settings = scenario.Settings(
+            _texts("ignore", ignore),
+            _texts("allow", allow),
+            crashes,
+            check is not None,
+            redis_clients.prepare(),
+        )
+        final_check = None if check is None else Check(check)
+
+        # The other threads run until they wait, and closed connections are noticed.
+        SCHEDULER.park(deadline_after(0.001))
+        _check_database(settings.has_redis)
+        if plugin.TEST["has_django"]:
+            # A test that needs a broken URL or middleware meets the error itself.
+            with contextlib.suppress(Exception):
+                django_project._warm_up()
+        loaded = objects.Loaded(named, check)
+        drivers.Databases.is_final = True
+        snapshot = resources.Snapshot(gc.get_objects())
+
+        plugin.write("race.ron", scenario.write(plugin.TEST["names"][-1], named, jobs, settings))
+        plugin.write("call.json", json.dumps({"lost_threads": snapshot.lost}))
+        freezing.freeze(snapshot)
+        executions.Executor(named, final_check, loaded, snapshot).serve()
+
+    def _check_position(self, caller: FrameType) -> None:
+        frames = list(places.callers(caller))
+        codes = [frame.f_code for frame in frames]
+        if self._test not in codes:
+            reject("a fixture, a thread or a task calls `race`: call it in the test itself")
+        for frame in frames[: codes.index(self._test) + 1]:
+            if (line := _skipped_line(frame)) is not None:
+                reject(
+                    f"`race` does not return, so {places.short_path(frame.f_code.co_filename)}:"
+                    f"{line} would be skipped: make the call the last statement. Put assertions "
+                    "into `check=`, and mark a known bug with `xfail(raises=Violation)`"
+                )
+
+
+def _skipped_line(frame: FrameType) -> int | None:
+    """Returns the line of some code that would run if the frame's current call returned."""
+    line = frame.f_lineno
+
+    def encloses(node: Any) -> bool:
+        return bool(node.lineno <= line <= node.end_lineno)
+
+    tree = ast.parse("".join(linecache.getlines(frame.f_code.co_filename)))
+    functions = [
+        node
+        for node in ast.walk(tree)
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+        and node.name == frame.f_code.co_name
+        and encloses(node)
+    ]
+    block = functions[-1].body if functions else []
+    while (statement := next(filter(encloses, block), None)) is not None:
+        if statement is not block[-1]:
+            return block[block.index(statement) + 1].lineno
+        if isinstance(statement, ast.If):
+            block = statement.body if any(map(encloses, statement.body)) else statement.orelse
+        elif isinstance(statement, ast.With | ast.AsyncWith) and not _asserts(statement.items):
+            block = statement.body
+        else:
+            is_plain = isinstance(statement, ast.Expr | ast.Return) and isinstance(
+                statement.value, ast.Call | ast.Await
+            )
+            return None if is_plain else statement.lineno
+    return line
+
+
+def _asserts(items: list[ast.withitem]) -> bool:
+    """Returns whether a context manager, such as `pytest.raises`, checks something at its end."""
+    names = (ast.unparse(item.context_expr).partition("(")[0] for item in items)
+    return any(re.search("raises|warns|assert", name) for name in names)
+
+
+def _name(actors: tuple[Callable[[], Any], ...]) -> dict[str, Callable[[], Any]]:
+    if not 1 <= len(actors) <= ACTORS_MAX:
+        reject(f"`race` has {len(actors)} actors, and takes 1 to {ACTORS_MAX}")
+
+    named: dict[str, Callable[[], Any]] = {}
+    for number, actor in enumerate(actors, 1):
+        try:
+            inspect.signature(actor, follow_wrapped=False).bind()
+        except TypeError:
+            reject(
+                f"actor {number} is no function without parameters: write `race(buy)` or "
+                "`race(lambda: buy(item))`"
+            )
+        # Each actor also races with a copy of itself.
+        if actor not in named.values():
+            function = actor.func if isinstance(actor, functools.partial) else actor
+            name = getattr(function, "__name__", "")
+            name = name if name.isidentifier() else f"lambda{number}"
+            named[scenario.unique_name(name, named)] = actor
+    return named
+
+
+def _texts(parameter: str, given: Any) -> list[str]:
+    is_one = isinstance(given, str) or not isinstance(given, Iterable)
+    texts = [given] if is_one else list(given)
+    for one in texts:
+        if not isinstance(one, str):
+            reject(f"`{parameter}` has {one!r}, and takes only strings, as a finding prints them")
+    return texts
+
+
+def _check_database(has_redis: bool) -> None:
+    if not drivers.Databases.has_connected and not has_redis:
+        reject(
+            "no fixture has connected to PostgreSQL, and the database of `race` starts empty: "
+            f"create the tables in a fixture or with pytest-django, and {drivers.POSTGRESQL_ADVICE}"
+        )
+    write = Host.own.listener.uncommitted_write() or objects.pending_write()
+    if write is not None:
+        reject(
+            f"a fixture's {write} is not committed, so no actor would see it: commit it before "
+            f"`race`. {executions.ROLLBACK_ADVICE}"
+        )

@@ -1,0 +1,149 @@
+"""The test's `check`, and the record of a run that it receives.
+
+The check runs in a fork of its own, where no actor has touched a mock, an outbox or a variable. An
+assertion about those would pass on an empty record, so reading them is an error.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import dataclasses
+import inspect
+import json
+import os
+import sys
+from collections.abc import Callable
+from typing import Any, NoReturn
+
+from ..app import files
+from .host import reject
+
+_RECORD = files.shared("record")
+_CONTAINERS = (list, dict, set, collections.deque)
+#: The attributes in which mocking libraries record calls, by their module and class.
+_RECORDS_OF_MOCKS = {
+    ("unittest.mock", "NonCallableMock"): "called call_count call_args call_args_list mock_calls",
+    ("unittest.mock", "AsyncMockMixin"): "await_count await_args await_args_list",
+    ("responses", "RequestsMock"): "calls",
+    ("responses", "BaseResponse"): "calls call_count",
+    ("requests_mock.adapter", "_RequestHistoryTracker"): "called call_count last_request",
+    ("respx.models", "Route"): "called call_count",
+}
+#: The functions in which a mock records a call of the check itself.
+_RECORDERS = ("_increment_mock_call", "_execute_mock_call", "_on_request")
+
+
+@dataclasses.dataclass(frozen=True)
+class Answer:
+    actor: str
+    status: int | None = None
+    value: Any = None
+    error: str | None = None
+
+
+@dataclasses.dataclass(frozen=True)
+class Effect:
+    name: str
+    fields: dict[str, Any]
+
+
+def record(key: object, entry: Answer | Effect) -> None:
+    """Adds an entry to the record of the run. It replaces an earlier one with the same key."""
+    descriptor = os.open(_RECORD, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
+    with os.fdopen(descriptor, "w") as file:
+        file.write(json.dumps([key, vars(entry)]) + "\n")
+
+
+def recorded() -> dict[object, Answer | Effect]:
+    with os.fdopen(os.open(_RECORD, os.O_RDONLY | os.O_CREAT, 0o600)) as file:
+        entries = map(json.loads, file)
+        return {key: (Answer if "actor" in one else Effect)(**one) for key, one in entries}
+
+
+def _refuse(what: str) -> NoReturn:
+    reject(
+        f"`check` reads {what}, but each actor changes only its own process's copy: use the "
+        "database, or the arguments of `check(answers, effects)`"
+    )
+
+
+class _Outbox:
+    def _read(self, *_arguments: object) -> NoReturn:
+        _refuse("`mail.outbox`")
+
+    __len__ = __iter__ = __getitem__ = __eq__ = __getattr__ = _read
+
+
+def _hide(kind: type, name: str) -> None:
+    original = vars(kind).get(name)
+    if not isinstance(original, property):
+        return
+
+    def read(mock: object) -> Any:
+        if sys._getframe(1).f_code.co_name not in _RECORDERS:
+            _refuse(f"a mock's `{name}`")
+        return original.__get__(mock)
+
+    setattr(kind, name, property(read, original.fset))
+
+
+def _state(value: Any, depth: int = 0) -> Any:
+    """Summarizes a variable, so that an appended item or an incremented counter shows."""
+    if type(value) in (bool, int, float, str):
+        return value
+    if issubclass(type(value), _CONTAINERS):
+        items = value.values() if isinstance(value, dict) else value
+        return [_state(one, depth + 1) for one in items] if depth < 2 else len(value)
+    # The check loads the objects of mappers again.
+    attributes = {} if depth or inspect.ismodule(value) else getattr(value, "__dict__", {})
+    if attributes.keys() & {"_state", "_sa_instance_state", "_mock_name"}:
+        return None
+    public = {name: _state(one, 2) for name, one in attributes.items() if not name.startswith("_")}
+    return {name: state for name, state in public.items() if isinstance(state, int)}
+
+
+class Check:
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self._function = function
+        counts = [count for count in (0, 2) if self._accepts(count)]
+        if not counts:
+            reject("`check` must be a function of `(answers, effects)`, or one without parameters")
+        self._takes_record = counts == [2]
+        self._variables = self._read_variables()
+
+    def _accepts(self, count: int) -> bool:
+        with contextlib.suppress(TypeError):
+            inspect.signature(self._function).bind(*range(count))
+            return True
+        return False
+
+    def _read_variables(self) -> dict[str, Any]:
+        if not inspect.isfunction(self._function):
+            return {}
+        found = inspect.getclosurevars(self._function)
+        return {name: _state(one) for name, one in {**found.globals, **found.nonlocals}.items()}
+
+    def verify_variables(self) -> None:
+        """Call it after an actor or a task, in its fork."""
+        for name, state in self._read_variables().items():
+            if state != self._variables.get(name):
+                _refuse(f"the variable `{name}`")
+
+    def run(self) -> Any:
+        if (mail := sys.modules.get("django.core.mail")) is not None:
+            vars(mail)["outbox"] = _Outbox()
+        for (module, kind), names in _RECORDS_OF_MOCKS.items():
+            for name in names.split():
+                _hide(getattr(sys.modules.get(module), kind, object), name)
+
+        if not self._takes_record:
+            return self._function()
+        entries = recorded().values()
+        answers = [one for one in entries if isinstance(one, Answer)]
+        return self._function(answers, [one for one in entries if isinstance(one, Effect)])
+
+    def verify_result(self, result: object) -> None:
+        """A lambda cannot assert, so it returns its condition."""
+        if result is not None and not result:
+            raise AssertionError(f"the check returns {result!r}")

@@ -1,0 +1,226 @@
+"""Lets the connections that the fixtures have opened work in each fork.
+
+    the driver's first bytes ──▶ wait ──▶ startup · settings · BEGIN · its statement ──▶ those bytes
+
+A run has a new database, so each session is opened again when the driver first uses it. Temporary
+tables, cursors and advisory locks are not restored.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import os
+import re
+import select
+import socket
+import struct
+from collections.abc import Iterator
+from typing import Any
+
+from ..app import database, forks
+from ..wire import Effects
+from . import drivers, resources
+
+_SETTING = re.compile(
+    rb"\s*(SET\s+(?!LOCAL\b|TRANSACTION\b|CONSTRAINTS\b)|RESET\s|(UN)?LISTEN\s"
+    rb"|SELECT\s+(pg_catalog\.)?set_config\b)",
+    re.IGNORECASE,
+)
+_OF_TRANSACTION = re.compile(
+    rb"\s*(BEGIN|START|SAVEPOINT|RELEASE|SET\s+(LOCAL|TRANSACTION|CONSTRAINTS))\b", re.IGNORECASE
+)
+_OF_DATABASE = re.compile(rb'\s*(CREATE|DROP)\s+DATABASE\s+("[^"]*"|\w+)', re.IGNORECASE)
+#: The server's tag for a statement that has changed something.
+_WRITE = re.compile(rb"(INSERT 0|UPDATE|DELETE|MERGE|COPY) [1-9]|CREATE|ALTER|DROP|TRUNCATE")
+
+
+def _message(kind: bytes, body: bytes = b"") -> bytes:
+    return kind + struct.pack("!I", len(body) + 4) + body
+
+
+def _take_messages(buffer: bytearray) -> Iterator[tuple[bytes, bytes]]:
+    while len(buffer) >= 5 and len(buffer) > (size := int.from_bytes(buffer[1:5], "big")):
+        whole = bytes(buffer[: size + 1])
+        del buffer[: size + 1]
+        yield whole[:1], whole[5:]
+
+
+def _without_database_command(kind: bytes, body: bytes) -> bytes:
+    """The test's database exists and is empty, so creating or dropping it does nothing."""
+    start = body.index(b"\0") + 1 if kind == b"P" else 0
+    command = _OF_DATABASE.match(body, start)
+    if command is None:
+        return body
+    if command[1].upper() == b"CREATE":
+        drivers.note_creation(command[2].decode().strip('"'))
+    return body[:start] + b"UNLISTEN splitbrain" + body[body.index(b"\0", start) :]
+
+
+@dataclasses.dataclass
+class Session:
+    """The state of a connection, as its bytes show it."""
+
+    startup: bytes
+    #: The rest of the `Parse` message of each prepared statement.
+    prepared: dict[bytes, bytes] = dataclasses.field(default_factory=dict)
+    #: The requests that have changed its settings, and those that have opened its transaction.
+    settings: list[bytes] = dataclasses.field(default_factory=list)
+    transaction: list[bytes] = dataclasses.field(default_factory=list)
+    #: The verb of the first write that is not committed.
+    uncommitted: str | None = None
+    is_in_transaction: bool = False
+    is_waiting: bool = True
+    #: What the server no longer knows of: the session, and some of its statements.
+    is_lost: bool = False
+    lost_statements: set[bytes] = dataclasses.field(default_factory=set)
+    #: The effects to send, each with whether the driver must not see its answer.
+    queue: list[tuple[dict[str, Any], bool]] = dataclasses.field(default_factory=list)
+    is_restoring: bool = False
+    sent: bytearray = dataclasses.field(default_factory=bytearray)
+    received: bytearray = dataclasses.field(default_factory=bytearray)
+
+    def lose(self) -> None:
+        self.is_lost = True
+        self.lost_statements = set(self.prepared)
+        self.uncommitted = None
+
+    def read_request(self, data: bytes) -> tuple[list[bytes], bytes]:
+        """Returns the requests that must precede these bytes, and the bytes to send for them."""
+        restoring = [self.startup, *self.settings, *self.transaction] if self.is_lost else []
+        self.is_lost = False
+        self.is_waiting = True
+
+        # The rest of a long message follows in later calls.
+        forwarded = len(self.sent)
+        self.sent += data
+        messages = []
+        for kind, body in _take_messages(self.sent):
+            if kind in b"QP" and not forwarded:
+                body = _without_database_command(kind, body)
+            restoring += self._read_message(kind, body)
+            messages.append(_message(kind, body))
+        return restoring, b"".join([*messages, self.sent])[forwarded:]
+
+    def _read_message(self, kind: bytes, body: bytes) -> list[bytes]:
+        used = None
+        if kind == b"Q":
+            self._remember(body, _message(kind, body))
+            if body.startswith(b"DEALLOCATE "):
+                used = body.removeprefix(b"DEALLOCATE ")[:-1]
+        elif kind == b"P":
+            name, rest = body.split(b"\0", 1)
+            self.prepared[name] = rest
+            self.lost_statements.discard(name)
+        elif kind == b"D" and body.startswith(b"S"):
+            used = body[1:-1]
+        elif kind == b"B":
+            _portal, used, values = body.split(b"\0", 2)
+            statement = self.prepared.get(used, b"")
+            unnamed = _message(b"P", b"\0" + statement) + _message(b"B", b"\0\0" + values)
+            self._remember(statement, unnamed + _message(b"E", bytes(5)) + _message(b"S"))
+
+        if used is None or used not in self.lost_statements:
+            return []
+        self.lost_statements.remove(used)
+        return [_message(b"P", used + b"\0" + self.prepared[used]) + _message(b"S")]
+
+    def _remember(self, text: bytes, request: bytes) -> None:
+        if _OF_TRANSACTION.match(text):
+            self.transaction.append(request)
+        # A script that begins with a setting must not run again.
+        elif _SETTING.match(text) and all(
+            _SETTING.match(one) or not one.strip() for one in text.split(b"\0")[0].split(b";")
+        ):
+            self.settings = [*(one for one in self.settings if one != request), request]
+
+    def read_answer(self, data: bytes) -> None:
+        self.is_waiting = False
+        self.received += data
+        for kind, body in _take_messages(self.received):
+            if kind == b"C" and _WRITE.match(body):
+                self.uncommitted = self.uncommitted or body.split()[0].decode()
+            elif kind == b"Z":
+                self.is_in_transaction = body != b"I"
+                if body != b"T":
+                    self.uncommitted = None
+                if not self.is_in_transaction:
+                    self.transaction.clear()
+
+
+class Listener(database.Listener):
+    """Follows the session of each connection."""
+
+    def __init__(self, folder: str, effects: Effects) -> None:
+        super().__init__(folder, effects)
+        self.sessions: dict[int, Session] = {}
+        #: The execution that all threads work for.
+        self.task: int | None = None
+        #: What stories show instead of a line, for a statement that is not the application's.
+        self.label: str | None = None
+
+    def uncommitted_write(self) -> str | None:
+        return next(filter(None, (one.uncommitted for one in self.sessions.values())), None)
+
+    def roll_back(self) -> None:
+        """Ends the open transactions, as the end of a real request closes its session."""
+        for number, session in self.sessions.items():
+            if session.is_in_transaction and not session.is_lost and not session.is_waiting:
+                super().send({"do": "database_close", "connection": number})
+                session.lose()
+
+    def send(self, effect: dict[str, Any]) -> None:
+        number = effect["connection"]
+        if effect["do"] == "database_close":
+            self.sessions.pop(number, None)
+            super().send(effect)
+            return
+
+        effect.update(task=self.task, place=self.label or effect["place"])
+        data = bytes.fromhex(effect["data"])
+        if number not in self.sessions:
+            self.sessions[number] = Session(data)
+            super().send(effect)
+            return
+
+        session = self.sessions[number]
+        restoring, data = session.read_request(data)
+        session.queue += [({**effect, "data": one.hex()}, True) for one in restoring]
+        session.queue.append(({**effect, "data": data.hex()}, False))
+        self._flush(session)
+
+    def _flush(self, session: Session) -> None:
+        while session.queue and not session.is_restoring:
+            effect, session.is_restoring = session.queue.pop(0)
+            super().send(effect)
+
+    def deliver(self, event: dict[str, Any]) -> None:
+        session = self.sessions.get(event["connection"])
+        if session is not None and session.is_restoring and not event["closed"]:
+            session.is_restoring = False
+            self._flush(session)
+            return
+        if session is not None:
+            session.read_answer(bytes.fromhex(event["data"]))
+        super().deliver(event)
+
+    def by_descriptor(self) -> dict[int, Session]:
+        """Returns each session under the descriptor that its driver holds."""
+        sockets = resources.sockets()
+        found = {}
+        for number, session in self.sessions.items():
+            # Only the driver's end of this connection becomes readable.
+            before = set(select.select(sockets, [], [], 0)[0])
+            with contextlib.suppress(OSError):
+                self._connections[number].peer.send(b"?")
+            for descriptor in set(select.select(sockets, [], [], 0)[0]) - before:
+                os.read(descriptor, 1)
+                found[descriptor] = session
+        return found
+
+    def adopt(self, descriptor: int, session: Session) -> None:
+        """Connects a driver's descriptor to this listener."""
+        ours, theirs = socket.socketpair()
+        forks.replace(descriptor, theirs)
+        self.sessions[self.accept(ours)] = session
+        session.lose()

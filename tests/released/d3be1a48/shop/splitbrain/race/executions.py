@@ -1,0 +1,153 @@
+"""Runs the actors, the tasks and the check in a fork, and reports how each has ended."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import inspect
+import traceback
+from collections.abc import Callable, Mapping
+from typing import Any, NoReturn
+
+from .. import runtime, wire
+from ..app import errors, forks, places, values
+from ..app.handlers import Context
+from ..app.scheduler import SCHEDULER, deadline_after
+from . import checking, objects, resources, scenario, tasks
+from .host import Host, reject
+
+ROLLBACK_ADVICE = (
+    "A fixture that rolls each test back must use plain sessions here, since `race` discards its "
+    "database anyway"
+)
+
+#: The pauses, in seconds, for which an execution waits for the threads and tasks that it started.
+_PAUSES = [0.002 * 2**power for power in range(12)]
+_MESSAGE_LENGTH_MAX = 300
+
+
+@dataclasses.dataclass
+class _Ending:
+    fields: dict[str, Any] = dataclasses.field(default_factory=dict)
+    #: None for a success.
+    reason: str | None = None
+    has_raised: bool = False
+
+
+def _returned(answer: checking.Answer, location: str | None) -> _Ending:
+    if answer.status is None:
+        return _Ending(values.leaves({"value": answer.value}))
+    if answer.status >= 500:
+        return _Ending({"race.exception": f"HTTP {answer.status}"}, str(answer.status), True)
+    if answer.status >= 400:
+        return _Ending(reason=str(answer.status))
+    parts = {"status": answer.status, "redirect": values.segments(location), "body": answer.value}
+    return _Ending(values.leaves(parts))
+
+
+def _raised(error: BaseException) -> _Ending:
+    while len(members := errors._members(error)) == 1:
+        error = members[0]
+    objects.explain(error)
+    print(runtime._failure(error)["traceback"], end="")
+
+    name = type(error).__name__
+    summary = f"{name}: {error}".removesuffix(": ").splitlines()[0][:_MESSAGE_LENGTH_MAX]
+    place = places.innermost_line(reversed(list(traceback.walk_tb(error.__traceback__))))
+    sqlstate = next(filter(None, map(errors._sqlstate, errors._chain(error))), None)
+    fields = {"race.exception": f"{summary} [{place}]" if place else summary, "sqlstate": sqlstate}
+    return _Ending(fields, name, has_raised=True)
+
+
+@dataclasses.dataclass
+class Executor:
+    actors: Mapping[str, Callable[[], Any]]
+    check: checking.Check | None
+    loaded: objects.Loaded
+    snapshot: resources.Snapshot
+
+    def serve(self) -> NoReturn:
+        host = Host.own
+        while True:
+            context = host.next_execution()
+            host.watcher.begin(context)
+            ending = self._execute(context)
+            host.watcher.end(context)
+            host.listener.roll_back()
+            members = {"reason": ending.reason, "raised": ending.has_raised}
+            host.add(context._effect("end", ending.fields, **members))
+
+    def _execute(self, context: Context) -> _Ending:
+        handler: str = context._start["handler"]
+        service, name = handler.split(".")
+        Host.observed = None if handler == scenario.CHECK else context
+        earlier_work = self._background_work()
+        try:
+            if service == scenario.ACTORS:
+                ending = self._act(name, context)
+            elif service == scenario.WORKERS:
+                self.loaded.reload(handler, self._complete)
+                tasks.run(context)
+                ending = _Ending()
+            else:
+                assert self.check is not None
+                self.loaded.reload(handler, self._complete)
+                self.check.verify_result(self._complete(self.check.run()))
+                return _Ending()
+        except BaseException as error:  # `pytest.fail` raises no `Exception`.
+            ending = _raised(error)
+
+        self._await_background(earlier_work)
+        if self.check is not None and Host.observed is not None:
+            self.check.verify_variables()
+        write = Host.own.listener.uncommitted_write() or objects.pending_write()
+        if write is not None and ending.reason is None:
+            reject(
+                f"{name} has returned, but its {write} is not committed, so no other actor would "
+                f"see it: commit as the application does. {ROLLBACK_ADVICE}"
+            )
+        return ending
+
+    def _act(self, name: str, context: Context) -> _Ending:
+        request = context.fields["request"]
+        checking.record(request, checking.Answer(name, error="crash"))
+        try:
+            if not self.loaded.reload(name, self._complete):
+                checking.record(request, checking.Answer(name, error="DoesNotExist"))
+                return _Ending(reason="not_found")
+            status, location, value = values.read_result(self._complete(self.actors[name]()))
+        except BaseException as error:
+            checking.record(request, checking.Answer(name, error=type(error).__name__))
+            raise
+        answer = checking.Answer(name, status, value)
+        checking.record(request, answer)
+        return _returned(answer, location)
+
+    def _complete(self, result: Any) -> Any:
+        if not inspect.isawaitable(result):
+            return result
+        if self.snapshot.own_loop is None:
+            self.snapshot.own_loop = asyncio.new_event_loop()
+            self.snapshot.loops.append(self.snapshot.own_loop)
+        return self.snapshot.own_loop.run_until_complete(result)
+
+    def _background_work(self) -> set[object]:
+        SCHEDULER.yield_to_ready()
+        threads = {one.worker for one in forks.other_threads() if not one.is_idle()}
+        return {*threads, *(task for it in self.snapshot.loops for task in asyncio.all_tasks(it))}
+
+    def _await_background(self, earlier_work: set[object]) -> None:
+        """Makes the work that an execution has left running a part of it, so it can be held."""
+        for seconds in _PAUSES:
+            if self._background_work() <= earlier_work:
+                return
+            if (loop := self.snapshot.own_loop) is None:
+                SCHEDULER.park(deadline_after(seconds))
+            else:
+                loop.call_later(seconds, loop.stop)
+                loop.run_forever()
+        if not self._background_work() <= earlier_work:
+            wire.warn(
+                f"a thread or a task still runs {sum(_PAUSES):.0f} s after its actor has returned, "
+                "so the rest of its work is not tested: wait for it in the actor"
+            )
