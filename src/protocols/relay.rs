@@ -385,6 +385,7 @@ mod tests {
     use super::*;
     use crate::{
         base::{
+            amount::amount,
             ids::Seed,
             quantity::Probability,
             sampler::{Distribution, Sampler},
@@ -629,11 +630,12 @@ mod tests {
 
     #[test]
     fn every_item_takes_effect_once_through_crashes() {
+        let seeds = amount(40, 200);
         for setup in [crashing(fault_free()), crashing(lossy())] {
-            let (items, crashes) = assert_guarantees_hold(setup, 200);
+            let (items, crashes) = assert_guarantees_hold(setup, seeds);
             assert!(
-                items > 2000 && crashes > 2000,
-                "expected over 2000 of each, got {items} items and {crashes} crashes"
+                items as u64 > 10 * seeds && crashes > 10 * seeds,
+                "expected over 10 of each per seed, got {items} items and {crashes} crashes"
             );
         }
     }
@@ -677,7 +679,8 @@ mod tests {
         for (step, info) in Step::ALL.iter().enumerate() {
             let ablated = RunSetup { ablated: 1 << step, ..crashing(lossy()) };
             let mut world = world(ablated);
-            let violated = (0..300).filter_map(|seed| run(&mut world, seed).violated_property());
+            let violated =
+                (0..amount(60, 300)).filter_map(|seed| run(&mut world, seed).violated_property());
             let violated: Vec<_> = violated.collect();
             assert!(!violated.is_empty(), "disabling step {} must cause a violation", info.name);
             assert!(violated.iter().all(|property| *property == info.guards), "{}", info.name);

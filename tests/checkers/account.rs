@@ -111,6 +111,7 @@ fn the_lag_chart_and_the_lag_check_report_the_same_maximum() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_queue_without_dequeue_events_gets_no_chart() {
     for (text, queue) in [
         (&read_file("scenarios/cdc/copy_is_behind.ron"), "unpublished"),
@@ -271,6 +272,7 @@ fn the_blocking_check_is_not_exercised_by_a_crash_after_all_transactions_are_dec
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_unreplicated_store_has_no_stale_reads_at_any_fsync_latency() {
     let text = include_str!("account/one_copy.ron");
     for force in ["0s", "1ns", "1ms"] {

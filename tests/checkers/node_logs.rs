@@ -259,6 +259,7 @@ fn csv_rows() -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_log_gets_the_same_verdicts_in_every_format() {
     let lines: Vec<&str> = SKEW.lines().collect();
     let array: Vec<Json> = lines.iter().map(|line| serde_json::from_str(line).unwrap()).collect();

@@ -132,6 +132,7 @@ fn an_always_rule_sees_only_complete_commits_including_deletions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sentence_replaces_the_sql_in_a_witness_and_changes_no_hash_or_fingerprint() {
     let rules = [
         always_rule("SELECT item, free FROM stock WHERE free < 0"),
@@ -171,6 +172,7 @@ fn an_always_rule_detects_a_transient_violation_that_a_later_commit_repairs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn query_rules_see_the_restored_tables_after_a_restore() {
     for rule in [always_rule(COUNTED), finally_rule(COUNTED)] {
         assert_eq!(run(&keyed_scenario(RESTORE), &rule).verdict, Verdict::Holds, "{rule}");

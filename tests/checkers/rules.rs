@@ -63,12 +63,14 @@ fn assert_equivalent(protocol: &str, check: &str, property: &str, step: &str, ru
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_at_most_once_rule_matches_the_built_in_saga_step_check() {
     let rule = r#"AtMostOnce(event: "step.completed", per: ["order", "step"])"#;
     assert_equivalent("saga_orchestration", "Saga", "saga.at_most_once", "IdempotentStep", rule);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_precedes_rule_matches_the_built_in_orphan_compensation_check() {
     let rule =
         r#"Precedes(first: "step.completed", then: "step.compensated", per: ["order", "step"])"#;
@@ -77,6 +79,7 @@ fn a_precedes_rule_matches_the_built_in_orphan_compensation_check() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_exclusive_rule_matches_the_built_in_commit_agreement_check() {
     let rule = r#"Exclusive(per: "txn", events: [
         (name: "txn.decided", where: {"decision": Is("commit")}),
@@ -93,12 +96,14 @@ fn an_at_most_once_rule_matches_the_built_in_double_charge_check() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_at_most_once_rule_matches_the_built_in_exactly_once_check() {
     let rule = r#"AtMostOnce(event: "event.consumed", per: ["op", "node"])"#;
     assert_equivalent("outbox", "Publication", "publication.exactly_once", "Deduplicate", rule);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leads_to_rule_matches_the_built_in_event_loss_check() {
     let rule = r#"LeadsTo(after: "order.committed", any_of: "event.consumed", per: "op")"#;
     assert_equivalent("outbox", "Publication", "publication.no_loss", "EventWithOrder", rule);

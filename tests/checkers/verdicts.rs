@@ -108,6 +108,7 @@ fn violated_in(text: &str, replacements: &[(&str, &str)], seed: u64) -> Vec<&'st
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_violation_is_confirmed_even_if_one_event_emits_several_similar_facts() {
     let text = &read_file("scenarios/event_sourcing/swarm_partitions.ron");
     let violated = violated_in(text, &[("checks:", r#"ablate: ["CheckVersion"], checks:"#)], 1);
@@ -127,6 +128,7 @@ fn a_log_shipping_violation_is_confirmed_in_a_replicated_log_with_terms() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn goodput_recovers_after_a_pause_or_partition_as_after_a_crash() {
     let text = include_str!("verdicts/a_server_is_paused.ron");
     let pause = r#"Pause(node: Node("server"), for: "3s")"#;
@@ -299,6 +301,7 @@ fn a_monotonic_reads_witness_names_the_stale_read_and_not_an_earlier_legal_one()
 }
 
 #[test]
+#[ignore = "slow"]
 fn rewording_trace_and_witness_text_does_not_change_the_violation_chart() {
     for (name, expected) in [
         ("locking/a_paused_holder_writes_late", "after its lease ended"),

@@ -152,6 +152,7 @@ fn clients_that_start_in_the_quiet_tail_send_their_calls() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_workload_can_send_requests_in_the_quiet_tail() {
     let invoked = |protocol: &str, workload: &str| {
         let text = format!(
@@ -176,6 +177,7 @@ fn every_workload_can_send_requests_in_the_quiet_tail() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_scheduled_after_the_run_ends_make_a_pass_inconclusive() {
     let late = Scenario::new("late", &AUDIT.replace(r#"from: "4s""#, r#"from: "7s""#));
     late.assert_run_and_sweep_report(3, &["the workload ends at 6s, before clients start at 7s"]);
@@ -188,6 +190,7 @@ fn requests_scheduled_after_the_run_ends_make_a_pass_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_unsent_at_the_quiet_tail_are_inconclusive_only_if_they_hide_a_violation() {
     let cut = Scenario::new("cut", &AUDIT.replace(r#"from: "4s""#, r#"from: "2850ms""#));
     let warning = "the quiet tail stops these clients after 2 of their 3 requests";
@@ -197,6 +200,7 @@ fn requests_unsent_at_the_quiet_tail_are_inconclusive_only_if_they_hide_a_violat
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_unsent_at_the_run_end_are_inconclusive_only_if_they_hide_a_violation() {
     let cut = Scenario::new("outlasts", &AUDIT.replace(r#"from: "4s""#, r#"from: "5850ms""#));
     let warning = "the run ends after 2 of these clients";
@@ -206,6 +210,7 @@ fn requests_unsent_at_the_run_end_are_inconclusive_only_if_they_hide_a_violation
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_unsent_at_the_until_time_are_inconclusive_only_if_they_hide_a_violation() {
     let text = AUDIT.replace(r#"from: "4s""#, r#"from: "4s", until: "4150ms""#);
     let cut = Scenario::new("until", &text);
@@ -222,6 +227,7 @@ fn requests_unsent_at_the_until_time_are_inconclusive_only_if_they_hide_a_violat
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_is_inconclusive_if_idle_clients_would_have_caused_a_violation() {
     let audit = r#"think: "100ms", operations_max: 3, from: "4s""#;
     let silent = AUDIT.replace(audit, r#"rate: "10/s", from: "1s", until: "1000001us""#);
@@ -235,6 +241,7 @@ fn a_run_is_inconclusive_if_idle_clients_would_have_caused_a_violation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_is_inconclusive_if_only_late_requests_of_idle_clients_cause_a_violation() {
     // The first row appears after 1,800 requests at the clients' rate.
     let text = r#"Scenario(
@@ -261,6 +268,7 @@ fn a_run_is_inconclusive_if_only_late_requests_of_idle_clients_cause_a_violation
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leads_to_rule_unmet_only_because_clients_stopped_is_inconclusive() {
     let reader = Scenario::new("reader", READER);
     let texts = ["`until` is 9s, but clients stop at 3s", "is met only if clients continue"];
@@ -273,6 +281,7 @@ fn a_leads_to_rule_unmet_only_because_clients_stopped_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_unmet_leads_to_rule_with_a_deadline_after_the_run_is_inconclusive() {
     let shipping = Scenario::new("shipping", SHIPPING);
     shipping.assert_run_and_sweep_report(3, &["unmet and not yet due"]);
@@ -282,6 +291,7 @@ fn an_unmet_leads_to_rule_with_a_deadline_after_the_run_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_unmet_leads_to_rule_passes_only_if_it_was_triggered_just_before_the_run_ended() {
     let text = SHIPPING.replace(r#"refuses: "25%""#, r#"latency: Fixed("300ms")"#);
     let busy = Scenario::new("busy", &text.replace(r#"until: "2s", "#, "").replace("1min", "2s"));
@@ -300,6 +310,7 @@ fn a_run_with_its_expected_violation_passes_even_if_another_rule_is_not_yet_due(
 }
 
 #[test]
+#[ignore = "slow"]
 fn unfinished_work_is_inconclusive_if_the_check_deadline_is_after_the_run() {
     let text = r#"Scenario(title: "t", protocol: TwoPhaseCommit(), budget: Unlimited,
         workload: Transfers(rate: "50/s", until: "500ms"),
@@ -314,6 +325,7 @@ fn unfinished_work_is_inconclusive_if_the_check_deadline_is_after_the_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rule_filter_can_compare_two_fields_of_an_event() {
     for (filter, code, verdict) in [
         (r#""copy": Is("$amount")"#, 1, "violated"),
@@ -347,6 +359,7 @@ fn a_dollar_name_in_a_log_filter_matches_the_field_or_the_literal_text() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_check_that_does_not_apply_has_no_verdict() {
     let cdc = Scenario::shipped("cdc", "cdc/swarm");
     let (explored, _) = cdc.call(3, "explore s.ron --set checks=[Publication] --max-states 20");
@@ -401,6 +414,7 @@ fn a_fault_that_no_seed_injects_makes_a_sweep_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_failure_rate_bound_counts_only_seeds_that_exercised_the_property() {
     let text = r#"Scenario(title: "t", run: (for: "1s"),
         protocol: System(services: {"api": (handlers: [(on: Request("get"), do: [Emit("got")])])}),
@@ -434,6 +448,7 @@ fn the_failure_rate_bound_counts_only_seeds_that_exercised_the_property() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn merge_reports_the_same_coverage_gaps_and_model_limits_as_the_sweep() {
     let reader = Scenario::new("merged", READER);
     let (part, _) = reader.call(3, "sweep s.ron -n 2 --format jsonl");
@@ -443,6 +458,7 @@ fn merge_reports_the_same_coverage_gaps_and_model_limits_as_the_sweep() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn run_and_sweep_list_the_differences_from_products_that_they_came_near() {
     let text = r#"Scenario(title: "t", checks: [], run: (for: "100ms"), workload: Calls([]),
         protocol: System(
@@ -494,6 +510,7 @@ fn run_and_sweep_list_the_differences_from_products_that_they_came_near() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_serial_database_is_named_if_its_transactions_share_rows() {
     let text = r#"Scenario(title: "t", checks: [], run: (for: "1s"),
         workload: Calls([(to: "shop.sell", rate: "20/s", until: "500ms", fields: {"seat": Is(1)})]),

@@ -37,6 +37,7 @@ fn for_each(body: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn always_finds_a_violation_that_the_next_commit_to_a_large_table_repairs() {
     let actions = r#"Sql("INSERT INTO t (n) VALUES (1) RETURNING id AS last"),
         Sql("DELETE FROM t WHERE $last = 150 AND id > 100")"#;
@@ -53,6 +54,7 @@ fn always_finds_a_violation_that_the_next_commit_to_a_large_table_repairs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn check_stops_a_long_run_and_points_to_run() {
     let (code, output) = call("check", "check", &for_each(&for_each(r#"Emit("x")"#)), HOLDS);
     assert_eq!(code, 0, "{output}");

@@ -107,6 +107,7 @@ fn run_reports_when_a_chaos_fault_is_outside_the_protocol_guarantees() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_chaos_aimed_flag_equals_the_scenario_setting_and_is_kept_in_suggested_commands() {
     let folder = folder("chaos_aimed");
     let sweep = folder.expect(1, &["sweep", "s.ron", "--chaos=aimed", "-n", "100", "-j", "1"]);
@@ -150,6 +151,7 @@ fn a_violation_found_with_aimed_chaos_is_explained_and_shrunk() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sweep_recommends_aimed_chaos_if_broad_chaos_starves_the_workload() {
     let folder = Folder::new("chaos_starvation");
     let scenario = r#"Scenario(

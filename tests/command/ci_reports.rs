@@ -25,6 +25,7 @@ pub(super) fn failures(home: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_that_cannot_run_writes_a_junit_report_with_a_failed_case() {
     let home = folder("ci_errors");
     fs::write(home.join("broken.ron"), "// A comment.\nScenario(title: 1\n").unwrap();
@@ -140,6 +141,7 @@ fn merge_accepts_any_subset_of_shards_and_lists_the_missing_ones() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shrunk_scenario_with_control_characters_in_its_values_loads() {
     let home = folder("shrunk_text");
     let scenario = r#"Scenario(

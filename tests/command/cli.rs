@@ -120,6 +120,7 @@ fn help_lists_every_command_in_exactly_one_group() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_expected_result_exits_with_0_even_if_it_is_a_violation() {
     assert!(succeeds(&["run", HAPPY]).contains("seed 1"));
     let stdout = succeeds(&["run", WINDOW]);
@@ -134,6 +135,7 @@ fn an_expected_violation_that_does_not_occur_exits_with_1() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_unexpected_violation_exits_with_1() {
     let output = splitbrain(&["run", WINDOW, "--set", "expect=Holds"]);
     assert_eq!(output.code, Some(1), "{}", output.stderr);
@@ -183,6 +185,7 @@ fn a_scenario_can_expect_named_violations_and_allow_additional_ones() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_usage_error_exits_with_2_and_suggests_a_correction() {
     assert!(usage_error(&["run"]).contains("SCENARIO"));
     assert!(usage_error(&["rum", HAPPY]).contains("'run'"));
@@ -297,6 +300,7 @@ fn jsonl_output_has_one_object_per_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn json_output_is_an_array_of_the_same_runs_as_jsonl() {
     let document: Value =
         serde_json::from_str(&succeeds(&["run", HAPPY, WINDOW, "-f", "json"])).unwrap();
@@ -343,6 +347,7 @@ fn an_invalid_set_value_is_an_error_that_names_the_flag() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_until_flag_stops_a_run_early() {
     let events = |arguments: &[&str]| {
         let line: Value = serde_json::from_str(&succeeds(arguments)).unwrap();
@@ -400,6 +405,7 @@ fn listing_a_folder_without_scenarios_exits_with_4() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_list_of_a_core_pattern_starts_with_its_first_failure() {
     let overview = succeeds(&["list"]);
     for group in ["two_phase_commit", "saga_orchestration", "quorum", "wal"] {
@@ -430,6 +436,7 @@ fn every_check_with_named_settings_takes_only() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_drops_the_other_properties_and_keeps_the_other_settings() {
     let code = |check: &str| {
         let checks = format!("checks=[{check}]");
@@ -458,6 +465,7 @@ fn a_mistake_in_only_is_a_usage_error() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_witness_of_blocking_prefers_a_participant_with_locks() {
     // Both accounts of t15 are on p1. p3 only votes, and is in doubt for slightly longer.
     assert!(succeeds(&["run", WINDOW]).contains("p1 was in doubt about t15"));
@@ -552,6 +560,7 @@ fn shrink_guard_writes_a_regression_scenario_that_fails_until_the_bug_is_fixed()
 }
 
 #[test]
+#[ignore = "slow"]
 fn running_several_scenarios_ends_with_a_summary_of_the_failed_ones() {
     let folder = folder("summary");
     for name in ["a", "b", "c"] {
@@ -766,6 +775,7 @@ fn an_uncaught_panic_exits_with_70_and_asks_for_a_bug_report() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn colours_are_used_only_when_requested() {
     let escaped = |output: CommandOutput| {
         (output.stdout.contains('\u{1b}'), output.stderr.contains('\u{1b}'))

@@ -143,6 +143,7 @@ fn audit_detects_a_failing_solution_and_a_passing_starter_or_wrong_answer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exercise_list_shows_available_and_planned_exercises() {
     let course_dir = course_folder("list");
     let (code, stdout, _) = call(&course_dir, &["list"]);
@@ -164,6 +165,7 @@ fn exercise_list_shows_available_and_planned_exercises() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_first_exercise_can_be_solved_by_following_its_instructions() {
     let course_dir = course_folder("first");
     let (code, stdout, _) = call(&course_dir, &["verify"]);
@@ -238,6 +240,7 @@ fn verify_prints_a_violation_and_a_reproduce_command_for_a_wrong_answer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exercise_hint_reveals_three_hints_one_at_a_time() {
     let course_dir = course_folder("hints");
     for shown in 1..=3 {

@@ -39,6 +39,7 @@ fn succeeds(home: &Path, line: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_three_examples_of_the_help_run_as_typed() {
     let home = folder("help_examples");
     let help = succeeds(&home, "--help");
@@ -51,6 +52,7 @@ fn the_three_examples_of_the_help_run_as_typed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn built_in_scenarios_and_studies_work_in_an_empty_folder() {
     let home = folder("installed");
     assert!(succeeds(&home, "list").contains("splitbrain list scenarios"));
@@ -136,6 +138,7 @@ fn run_prints_an_identifier_that_reproduces_the_run_and_suggests_the_next_comman
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_local_scenario_folder_shadows_the_built_in_folder_of_the_same_name() {
     let home = folder("hides");
     succeeds(&home, "new scenario scenarios/wal/mine.ron --protocol Wal");

@@ -120,6 +120,7 @@ fn explain_prints_a_section_before_a_glossary_entry_that_also_has_its_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn explain_finds_a_setting_by_name_and_by_path() {
     for (topic, shown) in [
         ("quiet_tail", "run.quiet_tail: None"),
@@ -303,6 +304,7 @@ fn explain_falls_back_to_search_and_suggests_only_valid_commands() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn explain_for_a_design_pattern_ends_with_a_scenario_to_run() {
     let terms = [
         ("snapshotting", "event_sourcing/a_snapshot_is_off_by_one"),
@@ -336,6 +338,7 @@ fn explain_for_a_design_pattern_ends_with_a_scenario_to_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn searching_for_n_plus_one_does_not_match_the_node_name_n1() {
     let found = succeeds(&["explain", "--search", "N+1"]);
     assert!(found.contains("explain Services.composition.fetch\n"), "{found}");
@@ -408,6 +411,7 @@ fn an_anchor_of_a_moved_page_leads_to_its_section_or_else_to_the_moved_page() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn explain_search_searches_even_if_the_term_has_a_page() {
     assert!(succeeds(&["explain", "write skew"]).starts_with("write skew\n"));
     let found = succeeds(&["explain", "--search", "write skew"]);

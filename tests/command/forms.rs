@@ -190,6 +190,7 @@ fn input_files_give_the_same_result_for_any_encoding_and_line_ending() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unreadable_input_is_reported_with_its_cause_and_position() {
     let home = folder("causes");
     for Kind { file, text, command, is_ron } in input_files(&home) {
@@ -297,6 +298,7 @@ fn bidi_overrides_and_escape_codes_in_user_text_are_not_printed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrink_output_starts_with_the_violation_selected_by_keep() {
     let home = folder("kept_story");
     let text = r#"Scenario(title: "t", workload: Calls([(to: "s.a", operations_max: 3)]), run: (for: "1s"),

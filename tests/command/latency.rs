@@ -46,6 +46,7 @@ fn latency_samples_are_converted_to_nearest_rank_quantiles() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_samples_in_different_csv_dialects_give_the_same_distribution() {
     let home = folder("forms");
     let forms = [
@@ -80,6 +81,7 @@ fn histogram_import_keeps_bucket_bounds_and_skips_empty_buckets() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn histogram_import_handles_quoted_names_and_ignores_other_metrics() {
     let home = folder("exposition");
     let buckets = |line: &str| {

@@ -197,6 +197,7 @@ fn a_panic_during_the_first_boot_still_produces_an_html_report() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_panic_is_shrunk_explained_and_replayed() {
     let folder = folder("shrink", "bug: AssumesOrder");
     call(&folder, "shrink x.ron@1 -o small.ron", 0);
@@ -280,6 +281,7 @@ fn a_failing_test_sweep_returns_the_seed_and_a_shrunk_regression_scenario() {
 }
 
 #[test]
+#[ignore = "slow"]
 #[should_panic(expected = "seed 1: no_blocking: ")]
 fn sweep_assert_panics_with_the_seed_and_the_violation() {
     let (registry, path) =

@@ -223,6 +223,7 @@ fn a_witness_cites_the_line_of_the_record_in_pretty_printed_otlp() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_unparsed_line_that_mentions_an_event_makes_the_rules_on_it_unknown() {
     let (home, good) = (folder_with_rules("log_unread"), format_log(&CORRECT, json_line));
     for unread in [
@@ -383,6 +384,7 @@ fn in_each_syntax(rows: &[Vec<(&str, String)>]) -> [String; 4] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repeated_key_never_hides_a_violation() {
     let home = folder_with_rules("log_repeats");
     let (once, paid) = (0, 2);

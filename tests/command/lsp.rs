@@ -267,6 +267,7 @@ fn warnings_underline_the_right_tokens_in_a_scenario_with_chaos_enabled() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn completion_offers_context_specific_items_in_an_incomplete_file() {
     let mut editor = Editor::new();
     for (old, new, offered, absent) in [

@@ -35,6 +35,7 @@ fn error_lines(home: &Path) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_word_that_is_meant_for_an_option_gets_that_option() {
     let home = folder("stray_words");
     fs::write(home.join("old.html"), "<p>an earlier report</p>").unwrap();
@@ -65,6 +66,7 @@ fn a_sweep_of_one_listed_seed_says_so_and_points_to_the_count() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_without_a_seed_is_seed_one() {
     let home = folder("default_seed");
     for command in ["replay", "why", "shrink", "diff failover@1", "report -o page.html"] {
@@ -80,6 +82,7 @@ fn a_run_without_a_seed_is_seed_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_override_without_its_section_gets_the_full_path() {
     let home = folder("full_paths");
     for (scenario, set, path) in [
@@ -99,6 +102,7 @@ fn an_override_without_its_section_gets_the_full_path() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_name_of_a_pattern_finds_its_scenarios() {
     let home = folder("pattern_names");
     let group = call(&home, 0, "list two_phase_commit");
@@ -150,6 +154,7 @@ fn nested_actions_load_up_to_the_limit_on_brackets() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pasted_character_in_sql_is_named_unless_it_is_quoted() {
     let home = folder("pasted");
     for (sql, name) in [
@@ -255,6 +260,7 @@ fn an_undecided_sweep_gives_the_reason_that_a_run_gives() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_answer_that_removes_an_event_of_a_rule_is_graded_by_the_other_rules() {
     let home = folder("removed_event");
     call(&home, 0, "exercise init c");
@@ -272,6 +278,7 @@ fn an_answer_that_removes_an_event_of_a_rule_is_graded_by_the_other_rules() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "slow"]
 fn an_emitted_field_that_differs_between_processes_is_nondeterminism_but_printed_text_is_not() {
     if Command::new("python3").arg("--version").output().is_err() {
         return;

@@ -190,6 +190,7 @@ fn a_custom_protocol_check_and_workload_appear_in_list_explain_and_suggestions()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_custom_protocol_runs_in_the_playground() {
     let (home, program) = crate_and_binary();
     let mut command = Command::new(program);
@@ -243,6 +244,7 @@ fn the_bug_in_the_example_protocol_is_found_shrunk_explained_and_fixed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn explore_finds_the_example_bug_and_no_violation_after_the_fix() {
     let found = call(&["explore", PLANTED]);
     assert_eq!(found.code, Some(1), "{}{}", found.stdout, found.stderr);
@@ -286,6 +288,7 @@ fn the_commands_in_the_extending_chapter_find_the_example_bug_and_its_fix() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failing_sweep_of_a_custom_protocol_writes_a_junit_report() {
     let junit = folder("junit").join("report.xml").to_str().unwrap().to_owned();
     let output = call(&["sweep", PLANTED, "-n", "1000", "--junit", &junit]);

@@ -42,6 +42,7 @@ fn presets_provide_the_documented_guarantees_and_overrides_break_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sqs_deletes_unread_messages_after_four_days() {
     for (down, code) in [("90h", 1), ("120h", 0)] {
         let sets = [

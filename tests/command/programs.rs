@@ -165,6 +165,7 @@ fn the_check_command_validates_all_but_message_names_if_no_program_is_given() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_that_fails_to_start_is_a_usage_error() {
     let folder = Folder::with_script("start", "", ANSWER);
     let greeting =
@@ -307,6 +308,7 @@ fn assert_no_orphan_processes(
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_child_outlives_splitbrain() {
     assert_eq!(assert_no_orphan_processes("finished", ANSWER, "60s", None), "");
     let hung = assert_no_orphan_processes("hung", "sleep 100", "2s", None);

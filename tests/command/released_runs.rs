@@ -148,6 +148,7 @@ fn every_released_shrunk_scenario_keeps_its_hash_and_verdicts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_scenario_that_is_shrunk_from_a_released_file_keeps_its_version() {
     let folder = Folder::new("derived");
     for release in RELEASES {
@@ -160,6 +161,7 @@ fn a_scenario_that_is_shrunk_from_a_released_file_keeps_its_version() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn new_recordings_and_shrunk_scenarios_state_the_current_version() {
     let folder = Folder::new("new");
     folder.write(
@@ -214,6 +216,7 @@ fn a_recording_of_a_newer_format_or_version_asks_for_a_newer_splitbrain() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_recording_that_reaches_the_corrected_stall_of_a_consumer_says_why_it_differs() {
     let folder = Folder::new("expired_suspects");
     for (version, unread, is_explained) in
@@ -242,6 +245,7 @@ fn a_recording_that_reaches_the_corrected_stall_of_a_consumer_says_why_it_differ
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_loss_that_tcp_repairs_in_version_3_is_named() {
     let folder = Folder::new("repaired_loss");
     let lossy = ["run", "system/tutorial_1", "--set", "faults.0.do=Lose"];

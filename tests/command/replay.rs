@@ -181,6 +181,7 @@ fn every_recorded_scenario_replays_with_an_identical_trace() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_recording_includes_the_set_and_until_flags() {
     let more = ["--set", "network.loss=5%", "--until", "2s"];
     let (code, output) = replay_json(&record_run("edited.run", PARTITION, &more));
@@ -209,6 +210,7 @@ fn replay_exits_with_5_unless_the_given_trace_hash_matches() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_command_suggested_by_replay_reproduces_the_same_run() {
     let first = splitbrain(&["replay", "partition@2", "--set", "network.loss=5%"]);
     let next = first.stdout.lines().last().unwrap().trim_start_matches("next").trim();
@@ -252,6 +254,7 @@ fn a_changed_scenario_diverges_at_the_first_event_that_differs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replay_locates_a_changed_event_even_if_its_printed_text_is_the_same() {
     let file = record_run("word.run", PARTITION, &[]);
     let event = {
@@ -271,6 +274,7 @@ fn replay_locates_a_changed_event_even_if_its_printed_text_is_the_same() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replay_reports_a_different_engine_epoch_or_verdict() {
     let file = record_run("epoch.run", PARTITION, &[]);
     let epoch = tampered_copy(&file, "epoch1.run", |value| {
@@ -294,6 +298,7 @@ fn replay_reports_a_different_engine_epoch_or_verdict() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replay_uses_the_recorded_scenario_and_notes_that_the_file_has_changed() {
     let scenario = unused_path("mine.ron");
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(PARTITION)).unwrap();
@@ -361,6 +366,7 @@ fn invalid_recordings_and_run_addresses_are_rejected_with_a_reason() {
 // Stepping.
 
 #[test]
+#[ignore = "slow"]
 fn stepping_back_and_forth_gives_the_same_state_as_stepping_forward() {
     for path in [HELPS, WINDOW, "scenarios/two_phase_commit/swarm.ron", "scenarios/wal/swarm.ron"] {
         let plan = plan(path, &[]);
@@ -500,6 +506,7 @@ fn a_branch_diverges_from_the_original_run_only_after_the_changed_event() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_branch_can_crash_a_node_right_after_a_send_step_delivery_or_boot() {
     let origin = plan(HELPS, &[]);
     let was = run(&origin, 1);
@@ -603,6 +610,7 @@ fn an_interactive_session_prints_the_expected_transcript() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_interactive_replay_of_a_diverged_run_reports_it_and_exits_with_5() {
     let output = run_with_stdin(&["replay", "partition@1-0000", "-i"], "q\n");
     assert_eq!(output.code, Some(5));

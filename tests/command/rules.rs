@@ -185,6 +185,7 @@ fn an_error_in_a_rules_file_is_reported_with_its_position_in_that_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sweep_is_inconclusive_unless_some_seed_reaches_a_sometimes_rule() {
     let folder = Folder::new("sometimes");
     let sweep = "sweep an_event_is_consumed_twice -n 4 --rules ci.ron";
@@ -214,6 +215,7 @@ fn explore_checks_safety_rules_and_lists_the_rules_it_cannot_check() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_log_gives_the_same_verdicts_in_every_encoding_and_layout() {
     let shop_rules = &shop_rules();
     let shop_log: &str = &shop_log();

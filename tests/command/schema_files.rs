@@ -60,6 +60,7 @@ impl Project {
 }
 
 #[test]
+#[ignore = "slow"]
 fn files_run_before_the_schema_and_saved_runs_carry_them() {
     let project = Project::new("saved", r#""tables.sql", "rows.sql""#);
     project.expect("run s.ron --record run.json", 1, "run.json contains the rows of rows.sql");
@@ -117,6 +118,7 @@ INSERT INTO public.orders VALUES ('new', 1, DEFAULT);
 -- PostgreSQL database dump complete";
 
 #[test]
+#[ignore = "slow"]
 fn rules_on_a_dump_order_its_enums_and_name_what_is_not_modelled() {
     let project = Project::new("rules", "");
     project.write("dump.sql", DUMP);

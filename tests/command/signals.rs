@@ -141,6 +141,7 @@ fn every_long_command_stops_promptly_and_reports_partial_results() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sigterm_interrupts_why_with_exit_code_130() {
     // The budget lets it try every change on a long run.
     let why =

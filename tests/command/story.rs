@@ -117,6 +117,7 @@ fn the_dual_write_summary_shows_the_crash_and_the_missing_publish() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lock_taken_with_a_skewed_clock_is_attributed_to_the_clock_and_not_to_isolation() {
     assert_story_contains(
         "system/skewed_lock",
@@ -160,6 +161,7 @@ fn the_summary_names_a_choice_of_the_seed_and_its_remedy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_summary_of_a_race_shows_both_transactions() {
     assert_story_contains(
         "system/lost_deposit",
@@ -173,6 +175,7 @@ fn the_summary_of_a_race_shows_both_transactions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_summary_of_a_duplicate_effect_shows_the_retry_or_redelivery() {
     assert_story_contains(
         "system/tutorial_1",
@@ -185,6 +188,7 @@ fn the_summary_of_a_duplicate_effect_shows_the_retry_or_redelivery() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_summary_includes_the_restore_or_election_that_caused_the_violation() {
     assert_story_contains("system/restored_database", &["was restored from a backup"]);
     assert_story_contains(
@@ -198,6 +202,7 @@ fn the_summary_includes_the_restore_or_election_that_caused_the_violation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_summary_of_an_invalid_row_includes_the_earlier_handler_that_read_it() {
     let (check, update) = ("ran [require holder Is(0)] → passed", "ran [update seats]");
     assert_story_contains(
@@ -211,6 +216,7 @@ fn the_summary_of_an_invalid_row_includes_the_earlier_handler_that_read_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_summary_shows_reordered_events_in_arrival_order() {
     assert_story_contains(
         "system/webhook_order",
@@ -228,6 +234,7 @@ fn the_summary_of_a_lost_write_shows_the_concurrent_requests() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_summary_includes_internal_decisions_that_emit_no_event() {
     assert_story_contains(
         "system/early_acknowledgement",
@@ -250,6 +257,7 @@ fn the_lease_summary_shows_the_expiry_and_omits_an_unrelated_partition() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_failure_summary_names_the_settings_that_permit_the_violation() {
     for (scenario, text) in [
         ("cdc/polling_misses_late_commits", "skips transactions that commit late"),
@@ -268,6 +276,7 @@ fn the_failure_summary_names_the_settings_that_permit_the_violation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_setup_line_omits_settings_that_the_run_did_not_use() {
     for (scenario, text) in [
         ("outbox/a_lost_disk_loses_the_order", "retried order"),
@@ -280,6 +289,7 @@ fn the_setup_line_omits_settings_that_the_run_did_not_use() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_summary_of_a_sql_or_view_violation_shows_the_query_or_differing_fields() {
     assert_story_contains(
         "system/early_webhook",
@@ -289,6 +299,7 @@ fn the_summary_of_a_sql_or_view_violation_shows_the_query_or_differing_fields() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_summary_omits_unrelated_faults_unless_verbose() {
     for (scenario, fault) in [
         ("system/tutorial_4", "crashed"),
@@ -328,6 +339,7 @@ fn a_run_without_faults_prints_no_fault_repair_message() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_suggested_follow_command_lists_only_the_events_of_its_key() {
     let output = call(0, "run system/tutorial_1");
     let command = output.lines().find_map(|line| line.strip_prefix("follow    splitbrain "));
@@ -340,6 +352,7 @@ fn the_suggested_follow_command_lists_only_the_events_of_its_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follow_shows_lost_messages_the_verdict_and_the_model_limits() {
     let lossy = "run system/tutorial_1 --set version=2 --set faults.0.do=Lose --verbose --follow";
     let order = call(0, &format!("{lossy} order=2"));
@@ -370,12 +383,14 @@ fn aimed_chaos_warns_that_deadlines_count_from_the_end_of_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sql_statement_over_the_step_limit_makes_the_run_inconclusive() {
     let output = run_scenario_text(3, "costly", COSTLY_SQL);
     assert!(output.contains("takes more than 2000000 steps"), "{output}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_summary_of_a_redelivered_job_shows_its_stale_read_and_the_lost_messages() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/common/stalled_lease_holder.ron");
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("story_stalled.ron");

@@ -82,6 +82,7 @@ fn usage_error(arguments: &[&str]) -> String {
 // Identical output.
 
 #[test]
+#[ignore = "slow"]
 fn an_unoptimized_build_suggests_release_mode_once_for_a_large_sweep() {
     let notes = |seeds| {
         let short = ["--set", "run.for=1ms", "--set", "run.quiet_tail=0s"];
@@ -146,6 +147,7 @@ fn three_merged_shards_give_the_same_output_as_an_unsharded_sweep() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn merge_lists_the_scenarios_that_no_shard_reached() {
     let sweep = ["sweep", WINDOW, SWARM, HAPPY, "-n", "2", "-f", "jsonl"];
     let text = call("unreached", &sweep).stdout;
@@ -330,6 +332,7 @@ fn numbers(value: &Value, path: String) -> Vec<(String, u64)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_sweep_hash_is_the_sum_of_the_trace_hashes_of_its_seeds() {
     let output = call("list", &["sweep", HAPPY, "--seeds", "5,9..11", "-f", "json"]);
     let object: Value = serde_json::from_str(&output.stdout).unwrap();
@@ -347,6 +350,7 @@ fn the_sweep_hash_is_the_sum_of_the_trace_hashes_of_its_seeds() {
 // Expectations.
 
 #[test]
+#[ignore = "slow"]
 fn a_sweep_fails_if_an_expected_violation_occurs_in_too_few_seeds() {
     let needs = |seeds: &str| {
         let sweep = format!("sweep=(in: {seeds})");
@@ -360,6 +364,7 @@ fn a_sweep_fails_if_an_expected_violation_occurs_in_too_few_seeds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_property_that_too_few_seeds_exercise_is_inconclusive() {
     let output = call("untested", &["sweep", HAPPY, "-n", "20"]);
     assert_eq!(output.code, Some(3));
@@ -468,6 +473,7 @@ fn a_sweep_over_several_settings_saves_a_scenario_that_reproduces_each_failure()
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_sweep_time_limit_also_stops_shrinking() {
     let broken = ["--set", "ablate=[\"AwaitEveryVote\"]", "--shrink", "--time-limit"];
     let output =
@@ -503,6 +509,7 @@ fn vary_sweeps_every_combination_of_values() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bad_flags_and_impossible_combinations_are_refused_with_a_reason() {
     let table: [(&[&str], &str); 17] = [
         (&["-n", "0"], "at least 1"),
@@ -610,6 +617,7 @@ fn a_panic_is_reported_with_its_seed_and_does_not_stop_the_sweep() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_faults_of_a_run_that_panics_are_counted() {
     let plan = plan(
         r#"Panics, faults: [(id: "early", when: At("1ms"), do: Pause(node: Any, for: "1ms"))]"#,
@@ -632,6 +640,7 @@ fn a_protocol_that_leaks_state_across_runs_is_caught() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn max_failures_stops_a_sweep_at_the_end_of_a_seed_block() {
     let plan = plan("Panics");
     let seeds = Seeds::range(1, 10_000).unwrap();

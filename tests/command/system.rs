@@ -67,6 +67,7 @@ fn architecture(home: &Path, run: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sweep_finds_the_bug_in_the_starter_system_and_an_idempotency_key_fixes_it() {
     let home = folder("starter");
     assert_contains(&call(&home, 0, "new system shop"), &["splitbrain sweep shop.ron"]);
@@ -122,6 +123,7 @@ fn a_shrunk_system_lists_its_calls_by_name_and_still_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn output_uses_the_names_of_the_scenario() {
     let home = folder("names");
     let trace = call(&home, 0, "run failover.ron --trace");

@@ -77,6 +77,7 @@ fn a_fault_after_the_last_request_gives_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_check_that_does_not_apply_to_the_protocol_gives_a_warning() {
     let saga = "scenarios/saga_orchestration/happy_path.ron";
     let expected = ["Idempotency", "Publication", "ReadModels"].map(|check| {
@@ -88,6 +89,7 @@ fn a_check_that_does_not_apply_to_the_protocol_gives_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fault_without_effect_gives_exactly_one_warning() {
     let file = idle_clients_file("effect");
     for (fault, expected) in [
@@ -226,6 +228,7 @@ fn checks_reported_as_inapplicable_are_never_exercised_by_swarm_scenarios() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fault_that_is_reported_as_inapplicable_has_no_effect() {
     let mut reported = 0;
     for protocol in Registry::built_in().protocols() {

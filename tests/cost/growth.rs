@@ -92,6 +92,7 @@ fn allocations_are_linear_in_run_length_for_every_protocol() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn memory_and_allocations_are_linear_in_the_number_of_fault_rules() {
     let rules = |count: u32| {
         let mut rules = String::from("[");

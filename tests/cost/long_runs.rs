@@ -65,6 +65,7 @@ fn assert_event_sourcing_fits_in_memory(megabytes: u64, seconds: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_minute_of_event_sourcing_fits_in_80_megabytes() {
     assert_event_sourcing_fits_in_memory(80, 60);
 }

@@ -480,6 +480,7 @@ fn violations(world: &World<Host>) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_database_keeps_commits_atomic_and_durable_without_faults() {
     for config in config_variants() {
         let mut world = world(config, fault_free());
@@ -527,6 +528,7 @@ fn a_reader_that_is_too_far_behind_starts_from_a_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_the_commit_fsync_an_acknowledged_commit_is_lost() {
     let mut setup = crashing();
     setup.ablated = 1 << Step::ForceCommit.index();

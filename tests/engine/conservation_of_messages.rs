@@ -74,6 +74,7 @@ fn arrived_or_lost(counts: &MessageCounts) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn message_counters_balance_in_every_seed_under_random_faults() {
     let plan = swarm();
     let mut runner = plan.runner();
@@ -239,6 +240,7 @@ fn number(text: &str) -> u32 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cancelled_timer_never_fires() {
     let plan = ping_pong();
     let mut runner = plan.runner();

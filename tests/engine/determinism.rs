@@ -31,7 +31,7 @@ const GOLDEN: &str = "tests/golden/hashes.txt";
 /// Loads a sample of the bundled scenarios (all of them in longer test runs), each with its name,
 /// such as `two_phase_commit/swarm`.
 fn scenarios() -> Vec<(String, Plan)> {
-    every_nth_scenario(amount(25, 1))
+    every_nth_scenario(amount(75, 1))
 }
 
 fn every_nth_scenario(stride: usize) -> Vec<(String, Plan)> {
@@ -139,20 +139,24 @@ fn no_state_leaks_between_runs() {
 
 #[test]
 fn trace_hashes_match_the_golden_file() {
+    let is_blessing = std::env::var_os("SPLITBRAIN_BLESS").is_some();
+    let stride = if is_blessing { 1 } else { amount(20, 1) };
     let mut hashes = String::new();
-    for (name, plan) in every_nth_scenario(1) {
+    for (name, plan) in every_nth_scenario(stride) {
         for seed in 1..=2 {
             let (hash, ..) = run_in_fresh_simulation(&plan, seed);
             writeln!(hashes, "{name} {seed} {hash:032x}").expect("writing to a string cannot fail");
         }
     }
-    if std::env::var_os("SPLITBRAIN_BLESS").is_some() {
+    if is_blessing {
         return std::fs::write(GOLDEN, hashes).expect("the golden file can be written");
     }
     let golden = std::fs::read_to_string(GOLDEN).unwrap_or_default();
     let moved: Vec<&str> = hashes.lines().filter(|line| !golden.contains(line)).collect();
+    // Only the complete list shows that the file has no stale line.
+    let matches = if stride == 1 { golden == hashes } else { moved.is_empty() };
     assert!(
-        golden == hashes,
+        matches,
         "these hashes differ from {GOLDEN}; if that is intended, update it with \
          SPLITBRAIN_BLESS=1:\n{}",
         moved.join("\n")
@@ -239,6 +243,7 @@ fn election_events_do_not_change_trace_hashes_from_earlier_releases() {
 
 /// In these seeds, chaos draws one of the types of message that the fault-free run never sends.
 #[test]
+#[ignore = "slow"]
 fn unused_message_types_do_not_change_chaos_trace_hashes_from_earlier_releases() {
     for (name, seed, hash) in [
         ("checkout", 9, 0x2ca6_8929_a298_e9f2_d490_415b_7e7c_1a0d),

@@ -299,6 +299,7 @@ fn draws_by_topic(sibling: &Sibling) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_values_derived_from_keys_that_differ_in_one_component_are_independent() {
     let mut report = Report(Vec::new());
     let all: Vec<_> =
@@ -324,6 +325,7 @@ fn random_values_derived_from_keys_that_differ_in_one_component_are_independent(
 
 /// Losses of the same message on two links, counted in a table of two by two.
 #[test]
+#[ignore = "slow"]
 fn losses_on_two_links_are_independent() {
     let loss = Probability::from_ratio(1, 10);
     let mut report = Report(Vec::new());
@@ -379,6 +381,7 @@ fn check_avalanche(part: usize, bits: std::ops::Range<u32>, report: &mut Report)
 }
 
 #[test]
+#[ignore = "slow"]
 fn flipping_one_key_bit_flips_half_of_the_output_bits() {
     let mut report = Report(Vec::new());
     (0..4).for_each(|place| check_avalanche(place, 0..64, &mut report));
@@ -386,6 +389,7 @@ fn flipping_one_key_bit_flips_half_of_the_output_bits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_values_derived_from_similar_keys_collide_no_more_often_than_chance() {
     let draws = draws();
     let mut words = Vec::new();

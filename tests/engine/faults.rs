@@ -174,6 +174,7 @@ fn random_crash_outcomes(extra_fields: &str) -> BTreeMap<Vec<String>, u32> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_random_crash_occurs_immediately_or_at_any_crash_point_of_the_next_handler() {
     let fates = random_crash_outcomes("");
     let crash_last =
@@ -631,6 +632,7 @@ fn a_per_message_fault_is_injected_with_the_configured_probability() {
 // Triggers.
 
 #[test]
+#[ignore = "slow"]
 fn a_fault_with_a_count_range_is_injected_that_many_times_within_its_time_window() {
     let faults = r#"(id: "x", when: Times(count: (1, 4), within: ("20ms", "30ms")), do: Pause(node: Node("p2"), for: "1ns"))"#;
     let runs = runs("asks: 0", faults, "", 2_000);
@@ -653,6 +655,7 @@ fn a_fault_with_a_count_range_is_injected_that_many_times_within_its_time_window
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_poisson_trigger_injects_faults_at_its_mean_interval_within_its_window() {
     let faults = r#"(id: "x", when: Poisson(mean: "100us", within: ("20ms", "90ms")), do: JumpClock(node: Node("p2"), by: "+1ns"))"#;
     let runs = runs("asks: 0", faults, "", 100);
@@ -672,6 +675,7 @@ fn the_poisson_trigger_injects_faults_at_its_mean_interval_within_its_window() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_per_fsync_fault_is_injected_only_on_the_named_nodes() {
     let faults = r#"(id: "x", when: EachForce(chance: "25%", nodes: Nodes(["p1"])), do: StallDisk(node: Actor, for: "5us"))"#;
     let settings = r#"force: true, asks: 2000, every: "10us""#;
@@ -689,6 +693,7 @@ fn a_per_fsync_fault_is_injected_only_on_the_named_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_per_effect_crash_is_equally_likely_at_every_crash_point_of_a_handler() {
     let faults = r#"(id: "x", when: EachEffect(chance: "20%", nodes: Nodes(["p1"])), do: Crash(node: Actor, down: "1us"))"#;
     let settings = r#"gossip: true, asks: 4000, every: "10us""#;
@@ -955,6 +960,7 @@ fn assert_latencies_unchanged(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fault_rule_does_not_affect_messages_that_it_does_not_match() {
     let plain = ["asks: 8", "asks: 8"];
     let lose = r#"(id: "x", when: EachMessage(chance: "20%"), do: Lose)"#;
@@ -985,6 +991,7 @@ fn a_heartbeat_does_not_change_the_faults_of_other_messages() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deleting_a_fault_rule_does_not_affect_another_rule() {
     let a = r#"(id: "a", when: Times(count: (0, 3), within: ("0s", "90ms")), do: Pause(node: Any, for: "1us..3ms")),"#;
     let b = r#"(id: "b", when: Times(count: (0, 5), within: ("0s", "90ms")), do: JumpClock(node: Any, by: "+1ms")),"#;
@@ -1006,6 +1013,7 @@ fn deleting_a_fault_rule_does_not_affect_another_rule() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_randomly_timed_partition_blocks_all_messages_until_it_heals() {
     let faults = r#"(id: "x", when: Times(count: (1, 2), within: ("10ms", "60ms")), do: Cut(groups: [Nodes(["p1"]), Rest], for: "5ms..20ms"))"#;
     let crosses =

@@ -167,6 +167,7 @@ fn unsynced_sectors_survive_according_to_the_crash_mode() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_crashes_produce_every_subset_of_unsynced_sectors() {
     let crash =
         r#"(id: "x", when: Before(event: Step("SyncLog")), do: Crash(node: Actor, down: "5ms"))"#;

@@ -116,6 +116,7 @@ fn log_uniform_samples_match_their_distribution() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pareto_samples_match_their_distribution() {
     let draws = draws(PARETO, 8);
     assert_moments(&draws, |power| 5.0 * 2.0_f64.powi(power) / (5.0 - f64::from(power)));

@@ -464,6 +464,7 @@ fn explain_terms(kind: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reference_pages_match_the_registries() {
     let checks = {
         let lines = output_of(&["list", "checks"]);

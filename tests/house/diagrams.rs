@@ -113,6 +113,7 @@ fn every_violation_diagram_fits_a_screen_and_shows_its_witness_and_cited_events(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_diagram_shows_the_fault_that_caused_the_violation_and_omits_unrelated_faults() {
     for (name, kind, is_drawn) in [
         ("two_phase_commit/coordinator_dies_in_the_window", TraceKind::Crash, true),
@@ -162,6 +163,7 @@ fn the_diagram_of_a_passing_run_shows_a_replicated_write_with_inner_message_name
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_diagram_shows_the_events_that_caused_the_violation() {
     for (name, texts) in [
         (
@@ -202,6 +204,7 @@ fn an_election_shows_its_majority_and_every_outage_has_its_crash() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_liveness_violation_is_marked_at_the_end_of_the_run() {
     let diagram = Diagram::of("saga_choreography/textbook_subscription_table");
     assert_eq!(

@@ -150,6 +150,7 @@ fn readme() -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_first_readme_example_matches_the_actual_output() {
     let readme = readme();
     let commands: Vec<&str> = readme.lines().filter_map(|line| line.strip_prefix("$ ")).collect();

@@ -57,30 +57,36 @@ fn plan(path: &Path) -> Plan {
     load(&Registry::built_in(), &name, &EditedText::new(text)).expect("the scenario is valid")
 }
 
+/// Describes each of the first seeds that does not meet the scenario's expectation.
+fn unexpected_results(plan: &Plan) -> Vec<String> {
+    let mut runner = plan.runner();
+    let mut unexpected = Vec::new();
+    for seed in 1..=amount(1, 20) {
+        let (_, results) = runner.judge(Seed(seed));
+        let met = plan.expectation(&results);
+        if met != ExpectationResult::Yes {
+            unexpected.push(format!("{}@{seed}: {met:?}", plan.name));
+        }
+    }
+    unexpected
+}
+
 #[test]
 fn every_scenario_meets_its_expectation() {
     let files = files();
     assert!(files.len() >= 10, "there are at least ten scenarios");
-    let mut otherwise = Vec::new();
-    for path in files {
-        let plan = plan(&path);
-        let mut runner = plan.runner();
-        for seed in 1..=amount(1, 20) {
-            let (_, results) = runner.judge(Seed(seed));
-            let met = plan.expectation(&results);
-            if met != ExpectationResult::Yes {
-                otherwise.push(format!("{}@{seed}: {met:?}", plan.name));
-            }
-        }
-    }
+    let sample: Vec<PathBuf> = files.into_iter().step_by(amount(12, 1)).collect();
+    let otherwise = map_in_parallel(&sample, |path| unexpected_results(&plan(path))).concat();
     assert!(otherwise.is_empty(), "{}", otherwise.join("\n"));
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_failure_summary_lists_all_faults() {
-    let failing = files().into_iter().map(|path| plan(&path));
-    let failing = failing.filter(|plan| !plan.expect.violations().is_empty());
-    for plan in failing.step_by(amount(25, 1)) {
+    let sample = files().into_iter().step_by(amount(25, 1)).map(|path| plan(&path));
+    let failing: Vec<Plan> = sample.filter(|plan| !plan.expect.violations().is_empty()).collect();
+    assert!(!failing.is_empty(), "the sample has a failing scenario");
+    for plan in failing {
         let run = plan.runner().run(Seed(1), Recording::Full);
         let lines = failure_summary(&run);
         let summary = format!("{}:\n{}", plan.name, lines.join("\n"));

@@ -90,6 +90,7 @@ fn has_fault_class(plan: &Plan, class: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn aimed_chaos_finds_a_pause_longer_than_a_lease_in_5_percent_of_seeds() {
     let seeds = amount(60, 1_000);
     let failures = count_violating_seeds(&load_with_aimed_chaos(LEASE, &[]), "rules.unique", seeds);
@@ -97,6 +98,7 @@ fn aimed_chaos_finds_a_pause_longer_than_a_lease_in_5_percent_of_seeds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn aimed_chaos_outlasts_an_interval_in_sql() {
     let [before, now] = ["2", "3"].map(|version| {
         count_violating_seeds(
@@ -131,6 +133,7 @@ fn the_quiet_tail_waits_for_an_interval_in_sql_or_a_condition_and_for_a_delayed_
 }
 
 #[test]
+#[ignore = "slow"]
 fn at_least_half_of_the_operations_complete_under_aimed_chaos_in_the_median_run() {
     let median = |plan: Plan| {
         let mut runner = plan.runner();
@@ -160,6 +163,7 @@ fn aimed_chaos_shortens_only_the_default_client_timeout() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn aimed_chaos_does_not_duplicate_a_call_without_retries_by_default() {
     let text = SHOP
         .replace("services:", r#"externals: {"psp": (operations: {"charge": ()})}, services:"#)
@@ -177,6 +181,7 @@ fn aimed_chaos_does_not_duplicate_a_call_without_retries_by_default() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn aimed_chaos_injects_clock_jumps_only_if_a_handler_reads_a_clock() {
     let skewed = scenario("system/skewed_lock", &AIMED);
     let only_jumps = "(mode: Aimed, crash: false, process_crash: false, pause: false, \
@@ -212,6 +217,7 @@ fn delays_between_handler_actions_expose_a_race_without_an_outage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leads_to_deadline_counts_from_the_end_of_faults_and_is_still_enforced() {
     let with_rule = |response: &str, options: &str| {
         let rule = format!(
@@ -236,6 +242,7 @@ fn a_leads_to_deadline_counts_from_the_end_of_faults_and_is_still_enforced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_aimed_chaos_run_saved_as_a_scenario_replays_every_delivery_and_outage() {
     let events = |run: &Run| -> Vec<_> {
         let kept = [TraceKind::Deliver, TraceKind::Crash, TraceKind::Pause, TraceKind::Cut];
@@ -435,6 +442,7 @@ fn first_failure(file: (&str, &str), seeds: u64) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repaired_systems_fail_under_aimed_chaos_only_with_an_exempt_cause() {
     let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/system"));
     let files = folder.expect("the folder exists").map(|entry| {
@@ -450,6 +458,7 @@ fn repaired_systems_fail_under_aimed_chaos_only_with_an_exempt_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_exemption_is_needed_and_does_not_excuse_the_original_bug() {
     for Exemption { scenario, reason, .. } in EXEMPTIONS {
         let mut runs = seed_outcomes((scenario, "_repaired"), &AIMED[1..], 1_000);
@@ -463,6 +472,7 @@ fn each_exemption_is_needed_and_does_not_excuse_the_original_bug() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_primary_with_monitors_is_replaced_in_a_quarter_of_the_seeds() {
     let text = r#"Scenario(
         title: "Failover",

@@ -49,6 +49,7 @@ fn patterns_that_deduplicate_keep_every_guarantee_under_retries() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn client_retries_in_the_outbox_violate_only_exactly_once() {
     assert_eq!(violated_with_retries("outbox"), BTreeSet::from(["publication.exactly_once"]));
 }

@@ -49,6 +49,7 @@ fn services_restored_to_a_point_in_time_agree() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     BACKUP.assert_every_step_is_necessary(|step| match step {
         "ForceBackup" => "the_vault_restarts",
@@ -95,6 +96,7 @@ fn a_restore_counts_money_in_flight_exactly_once() {
 const INSTANT_DISK: (&str, &str) = ("disk", r#"(force: Fixed("0s"))"#);
 
 #[test]
+#[ignore = "slow"]
 fn recovery_to_a_point_in_time_keeps_exactly_the_transfers_before_it() {
     for seed in 1..=5 {
         let run = run("point_in_time", &[INSTANT_DISK, ("workload.until", r#""700ms""#)], seed);

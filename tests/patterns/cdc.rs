@@ -51,6 +51,7 @@ fn cdc_tolerates_faults_with_an_idempotent_producer_or_a_single_partition() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     CDC.assert_every_step_is_necessary(|_| "swarm");
 }

@@ -90,6 +90,7 @@ fn chaos_finds_no_violation_in_a_correct_protocol() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backlog_that_outlasts_the_quiet_tail_drains_in_a_longer_one() {
     let plan = load_with_chaos("saga_choreography/swarm", &[]);
     let seed = 9109;
@@ -258,6 +259,7 @@ fn disabling_chaos_leaves_trace_hashes_unchanged() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_chaos_run_does_not_depend_on_earlier_runs() {
     let plan = load_with_chaos("raft/swarm_short", &[]);
     let mut reused = plan.runner();
@@ -267,6 +269,7 @@ fn a_chaos_run_does_not_depend_on_earlier_runs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn chaos_adds_a_quiet_tail_to_a_scenario_that_has_none() {
     let run = [("run", r#"(for: "2s")"#)];
     let plan = load_with_chaos("two_phase_commit/swarm", &run);

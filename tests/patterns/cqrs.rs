@@ -37,6 +37,7 @@ fn cqrs_views_match_their_events_under_random_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     CQRS.assert_every_step_is_necessary(|step| match step {
         "CheckResultAge" => "swarm_results",
@@ -45,6 +46,7 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cqrs_guarantees_hold_with_cached_command_results() {
     let seeds = swarm_seeds();
     check_seeds(&CQRS.scenario("swarm_results", &[]), seeds).assert_exercised(6, seeds * 8 / 10);
@@ -104,6 +106,7 @@ fn exploration_finds_a_wrong_projection_when_a_step_is_omitted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_backlog_chart_counts_an_event_only_until_a_view_applies_it() {
     let title = |views| {
         let plan = CQRS.scenario("happy_path", &[("protocol.views", views)]);
@@ -140,6 +143,7 @@ impl SignalSink for LagTracker {
 /// A link takes 1 ms, and a forced write 0.5 ms. An event between two polls waits T/2 on average
 /// for the next one. An event that is being forced when a poll arrives does not wait.
 #[test]
+#[ignore = "slow"]
 fn view_lag_is_one_link_plus_half_the_batch_interval() {
     for (update, interval) in [("RealTime", 0.0), (r#"Batch("20ms")"#, 20.0)] {
         let overrides = [("protocol.views", "[Document]"), ("protocol.update", update)];

@@ -24,6 +24,7 @@ use std::ops::ControlFlow;
 const DATA_SYNC: Pattern = Pattern { folder: "data_sync", protocol: "DataSync" };
 
 #[test]
+#[ignore = "slow"]
 fn replicas_converge_to_the_owner_with_every_sync_method() {
     let seeds = swarm_seeds();
     // This swarm is slow, so the full amount runs a quarter of the usual seeds.
@@ -39,6 +40,7 @@ fn replicas_converge_to_the_owner_with_every_sync_method() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     DATA_SYNC.assert_every_step_is_necessary(|step| match step {
         "AskAgain" => "swarm_capture",

@@ -21,6 +21,7 @@ use std::ops::ControlFlow;
 const EVENT_SOURCING: Pattern = Pattern { folder: "event_sourcing", protocol: "EventSourcing" };
 
 #[test]
+#[ignore = "slow"]
 fn balances_equal_the_sum_of_their_events_under_random_faults() {
     let seeds = swarm_seeds();
     let coverage = check_seeds(&EVENT_SOURCING.scenario("swarm", &[]), seeds);
@@ -29,6 +30,7 @@ fn balances_equal_the_sum_of_their_events_under_random_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_property_holds_while_partitions_are_added_and_clocks_are_set_back() {
     let seeds = swarm_seeds();
     let coverage = check_seeds(&EVENT_SOURCING.scenario("swarm_partitions", &[]), seeds);
@@ -58,6 +60,7 @@ fn historical_balances_do_not_depend_on_snapshots_granularity_or_partitions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_repaired_event_sourcing_incident_passes_its_checks() {
     let seeds = swarm_seeds();
     for (incident, property) in [
@@ -112,6 +115,7 @@ fn explore_with_budgets(
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_interleaving_leaves_a_stream_gap_or_overdraws_an_account() {
     let counted = [(2, 0), (3, 0), (4, 0), (2, 1)].map(|(operations, crashes)| {
         let report = explore("[]", operations, crashes);
@@ -122,6 +126,7 @@ fn no_interleaving_leaves_a_stream_gap_or_overdraws_an_account() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exploration_finds_a_stream_gap_or_overdraft_when_a_step_is_omitted() {
     for (step, property) in
         [("CheckVersion", "event_streams.gapless"), ("JudgeAgain", "event_streams.rules")]

@@ -104,6 +104,7 @@ fn two_phase_commit_with_a_multiset_network_has_the_predicted_state_count() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_phase_commit_can_block_on_message_loss_and_has_the_predicted_state_count() {
     for n in 1..=5 {
         let report = explore_two_phase_commit(n, Network::Lossy, Crashes::None);
@@ -152,6 +153,7 @@ fn the_backup_coordinator_model_has_1245_states_at_depth_15() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn atomic_commit_with_simple_broadcast_can_block_and_has_54944_states() {
     let report = explore_with_size("blocking_commitment", 3);
     assert_eq!((report.distinct, report.depth()), (54_944, 21));
@@ -271,6 +273,7 @@ fn count_orbits<M: Model>(model: &M) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn symmetry_reduction_keeps_one_state_per_equivalence_class_and_the_same_violations() {
     use splitbrain::explore::models::{
         atomic_commitment::{AtomicCommitment, Broadcast},

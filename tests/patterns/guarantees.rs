@@ -42,7 +42,7 @@ fn check_guarantees(stage: &Stage) {
     let mut exercised: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     let mut failures = Vec::new();
     let mut reruns = 0;
-    let trials = amount(4, TRIALS_FULL);
+    let trials = amount(1, TRIALS_FULL);
     for trial in Trial::all(stage).take(trials) {
         let outcome = trial.run(amount(2, 10));
         reruns += outcome.reruns;

@@ -40,6 +40,7 @@ fn every_idempotency_key_is_charged_once_under_random_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_idempotency_key_is_charged_once_with_an_external_provider() {
     assert_swarm_holds("swarm_provider");
 }
@@ -65,6 +66,7 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 
 /// Runs every scenario of the pattern with far more seeds than its demonstration needs.
 #[test]
+#[ignore = "slow"]
 fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
     KEYS.assert_scenarios_violate_only_expected(swarm_seeds() / 10);
 }

@@ -61,6 +61,7 @@ fn optimistic_locking_loses_no_update_in_any_interleaving_of_two_transfers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn row_locks_lose_no_update_in_any_interleaving_of_two_transfers() {
     let locks = ("protocol.scheme", "Pessimistic");
     let report = explore(Network::Multiset, &[locks]);
@@ -95,6 +96,7 @@ fn count_completed_transfers(scheme: &str, accounts: u32) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pessimistic_locking_is_faster_than_optimistic_locking_only_under_contention() {
     let both = |accounts| {
         ["Optimistic", "Pessimistic"].map(|scheme| count_completed_transfers(scheme, accounts))

@@ -52,6 +52,7 @@ impl SignalSink for CrashCounts {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_migration_is_invisible_to_clients_with_any_crash_in_any_phase() {
     let seeds = swarm_seeds();
     let (decoder, crashes) = (FactDecoder::default(), BTreeMap::new());

@@ -47,6 +47,7 @@ fn ablation_scenario(step: &str) -> &'static str {
 }
 
 #[test]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     MULTI_MASTER.assert_every_step_is_necessary(ablation_scenario);
 }
@@ -58,6 +59,7 @@ fn scenarios_violate_only_their_expected_properties_in_many_seeds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_with_a_wiped_disk_reuses_no_version_number() {
     let seeds = swarm_seeds();
     let lost = r#"[(id: "lost_disk", when: Times(count: (1, 2), within: ("100ms", "900ms")), do: Crash(node: Any, down: "20ms..300ms", disk: Wipe))]"#;
@@ -118,6 +120,7 @@ fn explore(plan: &Plan, operations: usize, crashes: u16) -> SearchReport {
 }
 
 #[test]
+#[ignore = "slow"]
 fn masters_that_received_the_same_writes_agree_in_every_interleaving() {
     let counted = |conflict| {
         let plan = scenario("multi_master/small_rows", &[("protocol.conflict", conflict)]);

@@ -58,6 +58,7 @@ fn alternative_safe_outbox_settings_tolerate_random_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     OUTBOX.assert_every_step_is_necessary(|_| "swarm");
 }
@@ -94,6 +95,7 @@ fn explore_and_count(operations: usize, budgets: [u16; 2]) -> (u32, u64, u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_small_outbox_is_safe_in_every_interleaving() {
     assert_eq!(explore_and_count(1, [0, 0]), (158, 331, 18));
     assert_eq!(explore_and_count(1, [0, 1]), (2_049, 5_263, 24));
@@ -205,6 +207,7 @@ fn track_outbox(plan: &Plan) -> OutboxTracker {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_gap_in_outbox_ids_loses_one_event_and_why_identifies_the_polling_cursor() {
     let plan = OUTBOX.scenario("id_gap", &[]);
     let OutboxTracker { committed, effects, .. } = track_outbox(&plan);

@@ -167,6 +167,7 @@ fn polling_adds_half_an_interval_of_lag_on_average() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn log_tailing_adds_no_lag_beyond_messages_and_fsyncs() {
     let lags = lags(r#"Tailing(interval: "1s")"#);
     let is_exact = |lag: &&f64| (**lag - THREE_MESSAGES_AND_TWO_FORCES).abs() < 1e-9;

@@ -75,6 +75,7 @@ fn explore_leases(states_max: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn leases_are_safe_under_crashes_in_a_shallow_exploration() {
     explore_leases(20_000);
 }

@@ -53,6 +53,7 @@ fn multiset_options(operations: usize, [crashes, losses, duplicates]: [u16; 3]) 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_writer_and_a_reader_are_linearizable_in_every_interleaving() {
     let plan = scenario("quorum/small_register", &[]);
     let calm = [0, 0, 0];

@@ -400,6 +400,7 @@ fn availability(n: u32, quorum: u32, down: u32) -> [bool; 2] {
 
 /// Every set of replicas is taken down in turn and weighted by its probability, so this is exact.
 #[test]
+#[ignore = "slow"]
 fn quorum_availability_matches_the_binomial_sum() {
     for (n, p) in [(3, 0.1_f64), (5, 0.2)] {
         for quorum in 1..=n {

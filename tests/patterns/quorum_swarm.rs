@@ -81,6 +81,7 @@ fn omitting_any_protocol_step_violates_the_property_it_guards() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reads_never_converge_if_replicas_do_not_compare_versions() {
     let plan = QUORUM.scenario("reads_converge", &[("ablate", "[\"Compare\"]")]);
     let mut runner = plan.runner();

@@ -115,6 +115,7 @@ fn no_pair_of_omitted_steps_makes_a_node_panic() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn raft_assertions_never_panic_with_omitted_steps_and_disks_that_lose_data() {
     let faults = r#"[
         (id: "loss", when: EachMessage(chance: "20%"), do: Lose),

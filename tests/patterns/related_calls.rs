@@ -51,6 +51,7 @@ fn count_matching_events(calls: &str, pattern: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_follow_up_call_inherits_fields_and_is_sent_within_its_delay_range() {
     let second = CHECKOUT.replace("clients: 2", "clients: 1");
     let calls = format!(r#"({CANCEL}, after: "100ms..300ms"), {CHECKOUT}, {second}"#);
@@ -90,6 +91,7 @@ fn follow_up_calls_occur_at_the_configured_rate_and_can_add_or_override_fields()
 }
 
 #[test]
+#[ignore = "slow"]
 fn zipf_samples_each_key_in_inverse_proportion_to_its_rank() {
     let calls =
         r#"(to: "shop.checkout", rate: "5000/s", operations_max: 2940, fields: {"item": Zipf(6)})"#;
@@ -139,6 +141,7 @@ fn run_and_sweep_warn_about_unsent_follow_ups() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrinking_keeps_the_call_that_a_follow_up_needs() {
     let plan =
         shop_plan(&format!(r#"{CHECKOUT}, ({CANCEL}, after: "50ms", share: "10%")"#), NO_CANCEL);

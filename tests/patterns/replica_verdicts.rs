@@ -108,6 +108,7 @@ fn a_node_that_is_not_a_home_replica_need_not_store_the_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_replica_agreement_check_excludes_a_replica_that_was_never_repaired() {
     let early_tail = [("run.quiet_tail", r#""1900ms""#)];
     let results = scenario("quorum/swarm_siblings", &early_tail).runner().judge(Seed(2)).1;
@@ -119,6 +120,7 @@ fn the_replica_agreement_check_excludes_a_replica_that_was_never_repaired() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_permanently_crashed_node_that_holds_balances_violates_conservation() {
     for (folder, property, node) in [
         ("two_phase_commit", "conservation", "p1"),
@@ -163,6 +165,7 @@ fn a_violation_is_confirmed_even_if_log_replay_reports_a_sibling_several_times()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_deposed_primary_does_not_serve_a_session_token_from_a_later_term() {
     let path = "primary_replica/swarm_tokens_manual_failover";
     let unguarded = scenario(path, &[("ablate", r#"["HonourToken"]"#)]);

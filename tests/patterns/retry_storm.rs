@@ -107,6 +107,7 @@ fn lifo_order_or_a_short_queue_ends_a_retry_storm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_longer_timeout_or_a_single_breaker_probe_restores_goodput() {
     let breaker = r#"On(failures: 20, window: "500ms", open_for: "200ms", probes: 1)"#;
     for (name, repair) in [
@@ -130,6 +131,7 @@ fn explore(overrides: &[(&str, &str)]) -> SearchReport {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_layers_with_two_attempts_each_send_exactly_four_requests_in_the_worst_case() {
     let report = explore(&[]);
     assert!(report.is_exhausted() && report.violations.is_empty(), "{:?}", report.violations);

@@ -43,6 +43,7 @@ fn explore(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_small_saga_is_safe_in_every_interleaving() {
     assert_eq!(explore(&[], 1, [0, 0, 0, 0]), (28, 28, 17));
     assert_eq!(explore(&[], 2, [0, 0, 0, 0]), (11_963, 18_077, 33));

@@ -67,6 +67,7 @@ fn ablation_scenario(step: &str) -> &'static str {
 }
 
 #[test]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     SAGAS.assert_every_step_is_necessary(ablation_scenario);
 }

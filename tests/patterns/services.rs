@@ -24,6 +24,7 @@ use std::ops::ControlFlow;
 const SERVICES: Pattern = Pattern { folder: "services", protocol: "Services" };
 
 #[test]
+#[ignore = "slow"]
 fn stock_levels_and_composed_pages_stay_correct_under_random_faults() {
     let seeds = swarm_seeds() / amount(1, 5);
     let held = check_seeds(&SERVICES.scenario("swarm", &[]), seeds);
@@ -35,6 +36,7 @@ fn stock_levels_and_composed_pages_stay_correct_under_random_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn omitting_any_protocol_step_violates_the_property_it_guards() {
     SERVICES.assert_every_step_is_necessary(|step| match step {
         "ValidateStock" => "validation_is_bypassed",

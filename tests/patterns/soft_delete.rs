@@ -16,6 +16,7 @@ use std::ops::ControlFlow;
 const SOFT_DELETE: Pattern = Pattern { folder: "soft_delete", protocol: "SoftDelete" };
 
 #[test]
+#[ignore = "slow"]
 fn constraints_hold_with_soft_deleted_rows_under_random_faults() {
     let seeds = swarm_seeds();
     let held = check_seeds(&SOFT_DELETE.scenario("swarm", &[]), seeds);

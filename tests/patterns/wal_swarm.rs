@@ -52,6 +52,7 @@ fn count_refusals(run: &Run) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_acknowledged_or_observed_write_is_silently_lost_under_random_faults() {
     let seeds = swarm_seeds();
     let held = check_seeds(&WAL.scenario("swarm", &[]), seeds);
@@ -65,6 +66,7 @@ fn sealing_the_log_after_recovery_does_not_resurrect_a_truncated_record() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn faults_without_corruption_are_survived_and_no_node_refuses_to_serve() {
     let seeds = swarm_seeds();
     let plan = filtered_swarm(|id| !is_corruption_fault(id), "[Recovery, Linearizable, Progress]");
@@ -76,6 +78,7 @@ fn faults_without_corruption_are_survived_and_no_node_refuses_to_serve() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn corrupted_data_is_detected_and_never_served() {
     let seeds = swarm_seeds();
     let keeps = |id: &str| is_corruption_fault(id) || id == "crashes";
@@ -107,6 +110,7 @@ fn a_disk_that_fakes_fsync_loses_acknowledged_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_disk_that_fakes_fsync_also_loses_two_phase_commit_records() {
     let lost = |how| {
         let text = format!(

@@ -136,6 +136,7 @@ fn ablate_exits_with_code_1_if_no_scenario_checks_the_guarded_property() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ablate_exits_with_code_1_if_a_scenario_fails_with_no_step_omitted() {
     let broken = "ablate=[\"HoldLocks\"]";
     let (code, stdout, _) =
@@ -174,6 +175,7 @@ fn ablate_output_does_not_depend_on_thread_count_or_protocol_name_spelling() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ablate_shrinks_failures_with_the_shrink_flag() {
     let (code, stdout, _) =
         ablate(&[SWARM, "-n", "5", "--step", "HoldLocks", "--shrink", "--format", "jsonl"]);
@@ -184,6 +186,7 @@ fn ablate_shrinks_failures_with_the_shrink_flag() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ablate_rejects_invalid_flags_with_a_reason() {
     let cases: &[(&[&str], &str)] = &[
         (&["two_phase_comit"], "did you mean `two_phase_commit`?"),

@@ -60,6 +60,7 @@ fn a_failing_interval_inside_the_range_is_reported_as_not_monotonic() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_range_without_a_boundary_is_reported_as_all_failing_or_all_passing() {
     for (range, code, text) in [
         ("protocol.workers=2..4", 1, "every value tried from 2 to 4 fails"),

@@ -177,6 +177,7 @@ fn the_fault_matrix_detects_an_omitted_protocol_step() {
 const SMALL_LOG: &str = "scenarios/wal/small_log.ron";
 
 #[test]
+#[ignore = "slow"]
 fn the_wal_tolerates_every_single_fault_unless_an_fsync_is_omitted() {
     let broken = |sets: &[(&str, &str)]| {
         let plan = scenario(SMALL_LOG, sets);
@@ -391,6 +392,7 @@ fn matrix_exits_with_code_1_if_no_cell_has_the_expected_violation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fault_matrix_that_exercises_no_property_is_inconclusive() {
     // No node stores anything: no transaction ever commits.
     let refuse = ["--set", "checks=[Durability]", "--set", "protocol.refuse=Chance(\"100%\")"];

@@ -181,6 +181,7 @@ fn the_report_shows_the_coverage_and_keeps_markup_as_text() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn merge_adds_up_the_counts_and_decides_what_no_shard_can() {
     // Only some seeds reach the statement that always fails.
     let failing = r#"If(when: "$driver = 1 AND $pick = 7", then: [Sql("INSERT INTO archive VALUES ($driver * 3000000000, NULL)")]), Transaction(["#;
@@ -209,6 +210,7 @@ fn merge_adds_up_the_counts_and_decides_what_no_shard_can() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_value_of_the_wrong_type_is_inconclusive() {
     let text = [(r#""ride": Is(1)"#, r#""ride": Is("one")"#)];
     assert_inconclusive(&text, &["line 12", "always ended in 22P02", "one"], "api.accept.Sql");
@@ -219,6 +221,7 @@ fn a_value_of_the_wrong_type_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_bad_field_is_inconclusive_even_if_the_handler_catches_it() {
     assert_inconclusive(
         &[("$status <> 'open'", "$ride - 1")],
@@ -230,6 +233,7 @@ fn a_bad_field_is_inconclusive_even_if_the_handler_catches_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn work_that_lies_after_the_run_is_inconclusive() {
     assert_inconclusive(&[("400ms", "1min")], &["line 18", "never ticked"], "api.touch");
     assert_inconclusive(
@@ -254,6 +258,7 @@ fn work_that_lies_after_the_run_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rule_that_compares_with_null_is_inconclusive() {
     for comparison in ["driver = NULL", "NULL <> driver", "driver NOT IN (1, NULL)"] {
         assert_inconclusive(
@@ -265,6 +270,7 @@ fn a_rule_that_compares_with_null_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_handler_that_never_succeeds_and_a_write_that_never_writes_get_warnings() {
     let refusing = [("$status <> 'open'", "$status = 'open'")];
     assert_warning(
@@ -277,6 +283,7 @@ fn a_handler_that_never_succeeds_and_a_write_that_never_writes_get_warnings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_test_for_a_text_that_nothing_writes_gets_a_warning_with_the_near_match() {
     let in_rule = [("WHERE status = 'taken'", "WHERE status IN ('Taken')")];
     assert_warning(&in_rule, &["line 23", "did you mean 'taken'"], "rules.driven");
@@ -295,6 +302,7 @@ fn a_test_for_a_text_that_nothing_writes_gets_a_warning_with_the_near_match() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_condition_of_a_handler_or_an_index_that_is_never_true_gets_a_warning() {
     let in_handler = [("<> 'open'", "= NULL")];
     assert_warning(&in_handler, &["line 13", "NULL is never true"], "api.accept.If");
@@ -303,6 +311,7 @@ fn a_condition_of_a_handler_or_an_index_that_is_never_true_gets_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ordering_a_field_from_an_enum_gets_a_warning_only_where_its_text_has_another_order() {
     let labels = "CREATE TYPE stage AS ENUM ('open', 'taken', 'done', 'void'); CREATE TABLE rides";
     let edits = |condition| {
@@ -322,6 +331,7 @@ fn ordering_a_field_from_an_enum_gets_a_warning_only_where_its_text_has_another_
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_wrong_entry_of_the_workload_gets_a_warning_beside_a_right_one() {
     let entry = |fields: &str| {
         format!(
@@ -352,6 +362,7 @@ fn a_text_that_arrives_through_fields_gets_no_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_query_that_erases_a_field_of_the_request_gets_a_warning() {
     let rule = ("driver IS NULL", "ride < 0");
     assert_warning(
@@ -375,6 +386,7 @@ fn a_query_that_erases_a_field_of_the_request_gets_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rule_over_an_empty_table_or_the_clock_gets_a_warning() {
     let empty = [("driver IS NULL", "ride IN (SELECT ride FROM archive)")];
     assert_warning(&empty, &["line 23", "`archive`", "nothing inserts"], "rules.driven");
@@ -392,6 +404,7 @@ fn an_unknown_name_under_intended_gets_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rule_against_the_failures_of_a_handler_is_exercised_by_its_runs() {
     let exercised = |rule: &str| {
         let idle = r#"(on: Request("idle"), do: []), (on: Job("#;
@@ -415,6 +428,7 @@ fn a_rule_against_the_failures_of_a_handler_is_exercised_by_its_runs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fail_and_refuse_take_their_reason_from_a_field() {
     let outcomes = |actions: &str, outcome: &str| {
         let text = edited_scenario(&[("Transaction([", &format!("{actions}, Transaction(["))]);

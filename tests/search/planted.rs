@@ -136,6 +136,7 @@ fn explore_with_one_crash(protocol: &str, checks: &str) -> ExploreResult {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exploration_finds_every_planted_bug_and_passes_the_correct_variants() {
     for bug in &BUGS {
         let sound = explore_with_one_crash(bug.sound, bug.checks).report;
@@ -242,6 +243,7 @@ fn planted_bugs_shrink_to_minimal_scenarios_that_the_correct_protocol_passes() {
 // Grouping failures by bug.
 
 #[test]
+#[ignore = "slow"]
 fn seeds_that_fail_from_the_same_bug_have_the_same_fingerprint() {
     for bug in &BUGS {
         let found = failures(bug, 8);

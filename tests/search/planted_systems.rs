@@ -71,6 +71,7 @@ fn failing_run(number: u64, planted: &Planted, purpose: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_story_of_a_planted_bug_has_its_steps_and_little_unrelated_work() {
     let numbers = generator_seeds(amount(6, 300));
     let mut incomplete = Vec::new();

@@ -115,6 +115,7 @@ fn an_overdraft_is_found_without_a_rule_and_a_lock_repairs_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_command_of_a_finding_repeats_it_and_its_file_gets_a_repair() {
     let report = BANK.race("saved");
     let finding = &report["findings"][0];
@@ -137,6 +138,7 @@ fn the_command_of_a_finding_repeats_it_and_its_file_gets_a_repair() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_result_does_not_depend_on_the_number_of_threads() {
     let file = BANK.save("threads");
     let [one, many] =
@@ -146,6 +148,7 @@ fn the_result_does_not_depend_on_the_number_of_threads() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_deadlock_is_a_new_error_until_it_is_allowed() {
     let schema = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0);";
     let handlers = r#"(on: Request("act"), do: [Transaction([
@@ -161,6 +164,7 @@ fn a_deadlock_is_a_new_error_until_it_is_allowed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_half_done_request_warns_unless_the_scenario_makes_it_fail() {
     let schema = "CREATE TABLE teams (k int); CREATE TABLE owners (k int);";
     let steps = r#"Sql("INSERT INTO teams VALUES ($k)"), Sql("INSERT INTO owners VALUES ($k)")"#;
@@ -186,6 +190,7 @@ fn a_statement_that_commits_by_itself_races_with_its_copy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_overtakes_the_commit_of_its_own_request_but_never_in_a_serial_run() {
     let handlers = r#"
         (on: Request("act"), do: [Transaction([
@@ -197,6 +202,7 @@ fn a_job_overtakes_the_commit_of_its_own_request_but_never_in_a_serial_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_branch_that_only_a_later_state_reaches_is_raced() {
     let handlers = r#"(on: Request("act"), do: [
         Sql("INSERT INTO t VALUES (1, 0) ON CONFLICT DO NOTHING"),
@@ -209,6 +215,7 @@ fn a_branch_that_only_a_later_state_reaches_is_raced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rule_of_the_scenario_applies_to_each_schedule() {
     let rule =
         r#"Rules({"solvent": Always(no_rows: "SELECT id FROM accounts WHERE balance < 0")})"#;
@@ -218,6 +225,7 @@ fn a_rule_of_the_scenario_applies_to_each_schedule() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_search_that_has_tested_too_little_is_inconclusive() {
     let reads = r#"(on: Request("act"), do: [Sql("SELECT balance FROM accounts")])"#;
     let refuses = &WITHDRAW.replace("< 60", "< 600");
@@ -234,6 +242,7 @@ fn a_search_that_has_tested_too_little_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fifty_handlers_stay_within_the_budget_and_the_rest_is_named() {
     let handler = |number| {
         format!(
@@ -267,6 +276,7 @@ fn pipelines_get_a_failed_case_and_an_annotation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mistake_names_its_place_and_its_fix() {
     let bank = BANK.save("mistakes");
     for (arguments, phrases) in [

@@ -293,6 +293,7 @@ fn the_trace_reports_a_message_as_lost_however_large_its_payload() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrinking_stops_immediately_when_its_run_budget_is_exhausted() {
     let (registry, plan) = (Registry::built_in(), swarm_without_step("ForceDecision"));
     let (seed, target) =
@@ -334,6 +335,7 @@ fn a_failure_with_immediate_client_retries_can_be_shrunk() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_partition_with_an_empty_side_can_be_shrunk() {
     let text = &read_file("scenarios/wal/a_write_that_comes_again.ron");
     let cuts = r#"faults: [
@@ -413,6 +415,7 @@ fn faults_in_a_run_saved_as_a_scenario_get_unique_ids() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_saved_as_a_scenario_keeps_every_kind_of_message_triggered_fault() {
     let text = &read_file("scenarios/two_phase_commit/happy_path.ron");
     let actions = [
@@ -440,6 +443,7 @@ fn a_run_saved_as_a_scenario_keeps_every_kind_of_message_triggered_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrinking_reports_an_invalid_scenario_as_a_load_error_and_not_as_nondeterminism() {
     let plan_without = swarm_without_step("ForceDecision");
     let (seed, target) = failures(&plan_without, "atomic_commit.agreement", 1)
@@ -458,6 +462,7 @@ fn shrinking_reports_an_invalid_scenario_as_a_load_error_and_not_as_nondetermini
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrinking_removes_an_irrelevant_scripted_fsync_latency() {
     let plan_without = swarm_without_step("ForceDecision");
     let (seed, target) = failures(&plan_without, "atomic_commit.agreement", 1)

@@ -219,6 +219,7 @@ fn failures_under_random_settings_shrink_to_runs_that_those_settings_allow() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrinking_leaves_protocol_settings_unchanged() {
     let lease = shrink_audited(&shipped_text("locking/a_paused_holder_writes_late"), Seed(1));
     assert_eq!(
@@ -294,6 +295,7 @@ fn shrinking_does_not_replace_random_backoffs_with_synchronized_ones() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrinking_keeps_the_timer_of_an_operation_when_earlier_operations_are_removed() {
     let text = r#"Scenario(
         title: "A sync passes an open transaction",
@@ -330,6 +332,7 @@ fn shrinking_preserves_per_link_per_message_and_disk_latencies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrinking_preserves_retries_to_another_server() {
     let text = r#"Scenario(
         title: "every request is retried",

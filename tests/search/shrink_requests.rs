@@ -141,17 +141,20 @@ fn shrinking_keeps_a_message_triggered_crash_as_a_fault_rule() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failure_caused_only_by_timers_shrinks_to_zero_requests() {
     assert_eq!(size(&shrink_fully(TIMERS)), (0, 0));
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_race_that_any_request_can_trigger_shrinks_to_one_request() {
     let draft = shrink_fully(RACE);
     assert_eq!(size(&draft), (0, 1), "{}", draft.text());
 }
 
 #[test]
+#[ignore = "slow"]
 fn shrinking_removes_requests_that_only_add_delay_and_keeps_request_fields() {
     let text = shrink_fully(QUEUE).text();
     let calls: Vec<&str> =

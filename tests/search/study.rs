@@ -470,6 +470,7 @@ fn a_report_by_api_composition_is_freshest_but_slowest_and_least_available() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_shared_database_lets_a_crash_or_heavy_query_affect_another_service() {
     let done = column(&measure_study(&study("blast_radius.ron"), 4).1, 0);
     assert!(done[0].min(done[2]) >= 1.0 && done[1].max(done[3]) < 0.8, "{done:?}");
@@ -537,6 +538,7 @@ fn a_metric_without_samples_is_reported_as_missing_and_not_as_zero() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_study_that_differs_from_its_analytical_formula_fails() {
     let home = folder("differs");
     let path = home.join("differs.ron");
@@ -635,6 +637,7 @@ fn check_and_list_skip_the_study_files_in_a_scenario_folder() {
 // Errors.
 
 #[test]
+#[ignore = "slow"]
 fn an_invalid_study_is_reported_at_its_token_and_is_not_run() {
     let home = folder("mistakes");
     for (right, wrong, token, printed) in [

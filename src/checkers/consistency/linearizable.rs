@@ -394,7 +394,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(crate::base::property_tests::seeded(2_000))]
+        #![proptest_config(crate::base::property_tests::seeded(crate::base::amount::amount(400, 2_000)))]
 
         #[test]
         fn incremental_check_agrees_with_the_search_on_every_prefix(

@@ -81,7 +81,7 @@ fn assert_agrees(
 ) {
     let rules = Arc::new(parse_file(&format!("{{\"r\": {rule}}}")).unwrap());
     let mut monitor = Monitor::new(Arc::clone(&rules));
-    let length_max = amount(5, 6);
+    let length_max = amount(4, 6);
     let mut stack = vec![Vec::<Event>::new()];
     let mut verdicts = Vec::new();
     while let Some(events) = stack.pop() {

@@ -4,7 +4,12 @@
 
 use super::{Constraints, Contradiction};
 use crate::{
-    base::{amount::rng_seed, digest::hash_text, model_version::ModelVersion, symbol::Symbol},
+    base::{
+        amount::{amount, rng_seed},
+        digest::hash_text,
+        model_version::ModelVersion,
+        symbol::Symbol,
+    },
     sql::{Query, Relation, Row, Value},
 };
 
@@ -111,7 +116,8 @@ impl Generator {
 fn a_random_query_with_a_contradiction_has_no_rows() {
     let mut generator = Generator(rng_seed(0));
     let mut refuted = 0;
-    for _ in 0..1500 {
+    let queries = amount(500, 1500);
+    for _ in 0..queries {
         let text = generator.expand("<query>");
         // The parser limits the nesting.
         if text.matches('(').count() > 6 {
@@ -127,5 +133,5 @@ fn a_random_query_with_a_contradiction_has_no_rows() {
             assert!(rows.is_empty(), "{text}: {found:?}, but it has rows in {tables:?}");
         }
     }
-    assert!(refuted > 150, "only {refuted} queries were refuted");
+    assert!(refuted > queries / 10, "only {refuted} queries were refuted");
 }

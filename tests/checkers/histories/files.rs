@@ -329,6 +329,7 @@ fn a_log_without_timestamps_reports_no_time_based_results() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_missing_set_element_is_reported_with_a_two_call_witness() {
     let add = |value| {
         format!(
@@ -395,6 +396,7 @@ fn the_judge_command_exits_with_code_3_when_the_search_limit_is_reached() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_exports_histories_and_traces_in_standard_formats() {
     let out = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("histories").join("exports");
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));

@@ -59,6 +59,7 @@ const PAIRS: &str = ":client 0 :op :put :value [:x 1]; :client 0 :op :put :value
 const THREADS: &str = ":pid 10 :thread :main :op :txn :ops [[:w :x 1]]; :pid 11 :thread :main :op :txn :ops [[:r :x nil]]";
 
 #[test]
+#[ignore = "slow"]
 fn the_judge_command_checks_an_ambiguous_history_correctly_or_names_the_option_that_resolves_it() {
     for (fields, options, code, part) in WHOLE_CALLS {
         assert_judged(

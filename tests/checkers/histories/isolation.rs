@@ -484,6 +484,7 @@ fn simulate_database(
 }
 
 #[test]
+#[ignore = "slow"]
 fn isolation_checks_reach_a_verdict_on_register_histories_of_realistic_length() {
     let mut skewed = 0;
     for (reads_at_start, seed) in

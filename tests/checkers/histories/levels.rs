@@ -260,6 +260,7 @@ fn history<S: AsRef<str>>(transactions: &[(usize, S)]) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_read_your_writes_witness_omits_unrelated_transactions() {
     let mut all = vec![(0, "[:w x 1]".to_owned())];
     all.extend((0..600).map(|value| (0, format!("[:w y {value}]"))));

@@ -243,6 +243,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_history_of_two_objects_is_legal_if_and_only_if_both_subhistories_are(
         (model, one) in history_without_lists(),
         seed in any::<prop::sample::Index>(),

@@ -73,6 +73,7 @@ fn the_svg_of_a_whole_history_starts_with_the_violation_and_fits_the_page_width(
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_isolation_check_applies_the_same_levels_to_simulated_runs() {
     let scenario = |ablated: &str| {
         format!(

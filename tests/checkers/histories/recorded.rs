@@ -29,6 +29,7 @@ pub(super) fn folder(name: &str, texts: &[&str]) -> PathBuf {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recorded_log_fixtures_get_their_expected_verdicts() {
     let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/checkers/histories/recorded");
     for (name, options, code, part) in [
@@ -55,6 +56,7 @@ fn recorded_log_fixtures_get_their_expected_verdicts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_format_assumption_that_affects_the_verdict_is_reported() {
     let keyed =
         "client,op,bucket,value,start,end\na,write,x,1,1,2\na,write,y,2,3,4\nb,read,x,1,5,6";

@@ -12,6 +12,7 @@ use super::naive::{
     Op, OpKind, history, is_linearizable, list_satisfies_guarantee, op_of, reads_the_future, rules,
     satisfies_guarantee, worst_lag,
 };
+use crate::amount::amount;
 use splitbrain::{
     base::time::Duration,
     checkers::history::{
@@ -178,7 +179,7 @@ fn the_register_checker_matches_the_definition_on_all_small_histories() {
         OpKind::Read(Some(1)),
         OpKind::Read(Some(2)),
     ];
-    for calls in 1..=4 {
+    for calls in 1..=amount(3, 4) {
         let (count, illegal) = check_all_histories(Model::Register, &alphabet, calls);
         println!("{count} histories of {calls} calls, {illegal} illegal");
         assert!(illegal > 0 && count > illegal);

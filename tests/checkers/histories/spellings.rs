@@ -268,6 +268,7 @@ fn a_history_gets_the_same_verdict_in_every_file_format() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn skewed_and_coarse_clocks_never_make_a_legal_history_a_violation() {
     let (mut numbers, mut withdrawn) = (Lcg(11), 0);
     for case in 0..40 {

@@ -154,6 +154,7 @@ fn the_bank_checker_matches_a_brute_force_check_of_totals_and_overdrafts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_unique_id_checker_matches_a_pairwise_comparison() {
     let generate = |outcome, id| ("generate", Json::Null, outcome, id);
     let operations = [

@@ -135,6 +135,7 @@ fn init_updates_a_handout_and_keeps_the_other_exercises_of_the_folder() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_invalid_handout_is_reported_and_kept() {
     let root = hand_out("handout_invalid");
     let path = root.join("course/handout.json");

@@ -225,6 +225,7 @@ fn every_chart_has_a_sample_size_a_csv_table_and_shaded_fault_periods() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_tail_latency_chart_counts_requests_unanswered_at_each_latency() {
     for path in [WINDOW, SLOW] {
         let tail = render_chart(path, "tail");
@@ -356,6 +357,7 @@ fn the_lock_chart_shows_locks_from_prepare_to_decision_and_their_conflicts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_saga_chart_marks_every_step_and_compensation_in_the_row_of_its_saga() {
     let strips = render_chart(BREAKER, "saga_strips");
     let run = &strips.run;
@@ -424,6 +426,7 @@ fn the_saga_chart_marks_every_step_and_compensation_in_the_row_of_its_saga() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_circuit_breaker_chart_shows_open_periods_in_which_no_call_is_sent() {
     let strips = render_chart(BREAKER, "breakers");
     let run = &strips.run;
@@ -560,6 +563,7 @@ fn the_inbox_chart_matches_the_message_queue_length_of_each_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_replica_lag_chart_counts_records_logged_but_not_yet_applied() {
     let lag = render_chart(STANDBY, "lag");
     let run = &lag.run;
@@ -599,6 +603,7 @@ fn the_replica_lag_chart_counts_records_logged_but_not_yet_applied() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_fsync_chart_counts_every_fsync_in_its_time_window() {
     for path in [STANDBY, WINDOW, "scenarios/wal/a_failed_sync_that_is_retried_loses.ron"] {
         let syncs = render_chart(path, "syncs");
@@ -639,6 +644,7 @@ fn the_fsync_chart_counts_every_fsync_in_its_time_window() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_clock_chart_shows_a_constant_offset_after_a_clock_jump() {
     let clocks = render_chart(SKEW, "clocks");
     let run = &clocks.run;

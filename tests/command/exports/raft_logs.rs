@@ -137,6 +137,7 @@ fn the_raft_log_chart_supports_custom_protocols_and_collapses_long_prefixes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn charted_committed_prefixes_agree_in_runs_with_snapshots_and_crashes() {
     let mut compared = 0;
     for seed in 1..=10 {

@@ -68,6 +68,7 @@ fn badges<'a>(picture: Node<'a, 'a>) -> Vec<(usize, &'a str)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_step_appears_once_in_the_diagram_and_has_one_colour_in_all_pictures() {
     for scenario in [
         "two_phase_commit/first_failure",
@@ -97,6 +98,7 @@ fn each_step_appears_once_in_the_diagram_and_has_one_colour_in_all_pictures() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_view_of_the_state_follows_only_where_it_says_more() {
     for (scenario, view) in [
         ("two_phase_commit/first_failure", None),

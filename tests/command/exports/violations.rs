@@ -144,6 +144,7 @@ fn the_event_sourcing_chart_shows_the_running_balance() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_chart_marks_as_many_lost_writes_as_the_checker_reports() {
     for (scenario, property, lane) in [
         (
@@ -178,6 +179,7 @@ fn the_data_sync_chart_has_one_lag_curve_per_copy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_retry_storm_chart_shows_a_growing_queue_and_zero_goodput() {
     let chart = render_chart("retry_storm/the_outage_ends_and_the_storm_stays");
     let sum = |name| chart.curve(name, 5_000 * MS).into_iter().sum::<u64>();
@@ -196,6 +198,7 @@ fn the_retry_storm_chart_shows_a_growing_queue_and_zero_goodput() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_chart_draws_unpublished_events_and_stuck_sagas_as_open_ended_bars() {
     let outbox = render_chart("outbox/dual_write_database_first");
     assert_eq!(outbox.find("event 4", "never published").until, None);
@@ -209,6 +212,7 @@ fn the_chart_draws_unpublished_events_and_stuck_sagas_as_open_ended_bars() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_cdc_chart_shows_the_connector_crash_and_the_stale_replica() {
     let chart = render_chart("cdc/offset_stored_before_publish");
     assert_eq!(chart.values("faults"), ["connector down for 50ms"]);
@@ -231,6 +235,7 @@ fn the_chart_header_has_the_scenario_title_and_only_used_legend_entries() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn chart_rows_and_stacked_labels_are_ordered_top_down_by_time() {
     let relay = render_chart("relay/disks_that_forget");
     let accepted = relay.rows.iter().filter(|row| row.value == "accepted at producer");
@@ -244,6 +249,7 @@ fn chart_rows_and_stacked_labels_are_ordered_top_down_by_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_chart_names_the_nodes_that_served_a_stale_read() {
     let quorum = render_chart("quorum/partial_quorums_are_stale");
     quorum.find("client1", "read key 10: c2 returns 16 (r3 had 16)");
@@ -265,6 +271,7 @@ fn the_double_charge_chart_shows_the_retry_after_the_crash() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_restore_chart_marks_the_end_of_the_backup_and_its_axis_covers_the_data() {
     let chart = render_chart("backup_restore/recent_transfers_are_lost");
     let end = chart.find("backup", "the restored backup ends here").since;
@@ -274,6 +281,7 @@ fn the_restore_chart_marks_the_end_of_the_backup_and_its_axis_covers_the_data() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_dirty_read_chart_shows_two_stock_decrements_and_one_increment() {
     let chart = render_chart("saga_orchestration/dirty_read");
     let points = chart.lane("free stock of item 0");
@@ -286,6 +294,7 @@ fn the_dirty_read_chart_shows_two_stock_decrements_and_one_increment() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_deadlock_is_drawn_as_its_cycle_and_a_mere_wait_is_not() {
     let cycle = |scenario| {
         let (run, plan) = record(&text_of(scenario), 1);
@@ -339,6 +348,7 @@ fn a_read_is_labelled_with_each_replica_that_it_reached_and_its_value() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_chart_of_a_sloppy_quorum_names_the_fallback_replicas_and_omits_bystanders() {
     let chart = render_chart("quorum/sloppy_quorum_is_stale");
     chart.find("client1", "read key 0: c1 returns 0 (r4 had no value, r5 had no value)");

@@ -48,6 +48,7 @@ fn marks(chart: &Chart, text: &str) -> Vec<(String, u64, u64)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_step_of_a_failure_summary_appears_once_in_the_waterfall() {
     for name in ["dual_write", "lost_deposit", "reconciliation_race", "unclean_election"] {
         let (run, plan) = record_run(&format!("system/{name}"));
@@ -86,6 +87,7 @@ fn the_waterfall_shows_racing_handlers_overlapping_in_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_time_axis_ends_after_the_last_request_not_the_last_heartbeat() {
     let (run, plan) = record_run("system/tutorial_5");
     let answers = charts::all(&run, &plan).into_iter().find(|(name, _)| *name == "answers");

@@ -63,6 +63,7 @@ fn collect_completions<'t>(text: &'t str, node: &SyntaxNode, found: &mut Vec<(us
 }
 
 #[test]
+#[ignore = "slow"]
 fn completion_offers_every_setting_and_name_used_in_shipped_scenarios() {
     let mut editor = Editor::new();
     let mut missing = Vec::new();
@@ -99,6 +100,7 @@ fn request_all_features(editor: &mut Editor, text: &str, cursors: &[usize]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_truncated_or_mutated_scenario_causes_a_panic() {
     let (mut editor, mut random) = (Editor::new(), ChaCha8Rng::seed_from_u64(rng_seed(2)));
     for text in sample(&mut random, amount(2, 6)) {

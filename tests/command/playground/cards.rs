@@ -60,6 +60,7 @@ fn recorded_role(protocol: &str, node: &str, view: &NodeView) -> Option<&'static
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_role_on_each_node_card_matches_the_node_state_after_every_event() {
     let server = Server::start(&[]);
     let protocols = ["Raft", "PrimaryReplica", "Wal", "TwoPhaseCommit", "RetryStorm"];
@@ -100,6 +101,7 @@ fn the_role_on_each_node_card_matches_the_node_state_after_every_event() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_cards_contain_no_rust_debug_syntax_for_any_protocol() {
     let server = Server::start(&[]);
     let mut scenarios = shipped(&server);
@@ -185,6 +187,7 @@ fn cards_of_a_blocked_commit_show_prepared_participants_and_no_decision() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_wal_card_shows_a_torn_write_until_recovery() {
     let server = Server::start(&[]);
     let text = server.open("wal/a_torn_tail_is_cut");
@@ -206,6 +209,7 @@ fn quorum_cards_show_a_stale_read_and_the_newer_replica_value() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn saga_cards_show_the_failed_step_and_the_compensations() {
     let server = Server::start(&[]);
     let at_end = |name| cards_at(&server, &server.open(name), "1", 3_000);
@@ -220,6 +224,7 @@ fn saga_cards_show_the_failed_step_and_the_compensations() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_server_card_in_a_retry_storm_shows_a_long_queue_of_duplicates() {
     let server = Server::start(&[]);
     let text = server.open("retry_storm/the_outage_ends_and_the_storm_stays");

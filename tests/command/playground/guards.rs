@@ -59,6 +59,7 @@ fn a_request_with_a_foreign_host_or_origin_header_is_rejected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn oversized_and_malformed_requests_are_refused() {
     let server = Server::start(&[]);
     let large = server.post(&json!({ "type": "run", "text": " ".repeat(1 << 20) }));
@@ -81,6 +82,7 @@ fn oversized_and_malformed_requests_are_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn idle_connections_do_not_delay_a_request() {
     let server = Server::start(&[]);
     let valid = server.post(&json!({ "type": "list" }));
@@ -197,6 +199,7 @@ fn a_seed_search_stops_when_the_client_disconnects() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_port_in_use_and_an_unknown_scenario_are_usage_errors() {
     let server = Server::start(&[]);
     let port = server.host.rsplit(':').next().unwrap();

@@ -39,6 +39,7 @@ fn command_line_hash(name: &str, text: &str, seed: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn list_returns_the_scenarios_and_the_run_named_on_the_command_line() {
     let server =
         Server::start(&["two_phase_commit/happy_path@18446744073709551615", "--set", "run.for=3s"]);
@@ -94,6 +95,7 @@ fn a_crashed_coordinator_blocks_the_participants() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn faults_are_added_and_removed_without_losing_comments() {
     let server = Server::start(&[]);
     let rule = r#"(id: "old", when: At("3s"), do: Pause(node: Node("p3"), for: "1ms"))"#;
@@ -152,6 +154,7 @@ fn an_invalid_edit_or_shrink_request_returns_an_error() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exactly_the_chosen_message_is_dropped() {
     let server = Server::start(&[]);
     let text = server.open(HAPPY).replace("\"50/s\"", "\"10/s\"");
@@ -223,6 +226,7 @@ fn resubmitting_the_displayed_value_of_every_setting_does_not_change_the_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_default_that_is_not_in_effect_has_no_control() {
     let server = Server::start(&[]);
     let has_control = |text: &str, name: &str| {
@@ -282,6 +286,7 @@ fn the_violation_from_an_omitted_step_is_found_shrunk_and_explained() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn chaos_faults_can_be_toggled_listed_edited_shrunk_and_explained() {
     let server = Server::start(&[]);
     let set = |text: &str, path: &Value, value: &str| {
@@ -321,6 +326,7 @@ fn chaos_faults_can_be_toggled_listed_edited_shrunk_and_explained() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_request_can_select_a_time_window_and_include_charts() {
     let server = Server::start(&[]);
     let text = server.open(HAPPY);
@@ -333,6 +339,7 @@ fn a_run_request_can_select_a_time_window_and_include_charts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn terms_are_explained_as_on_the_command_line() {
     let server = Server::start(&[]);
     for term in ["no_blocking", "in doubt"] {

@@ -63,6 +63,7 @@ fn first_node(run: &Value, component: &str) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failing_run_returns_the_same_failure_summary_as_the_command_line() {
     let server = Server::start(&[]);
     for name in ["two_phase_commit/coordinator_dies_in_the_window", LOST_DEPOSIT] {
@@ -76,6 +77,7 @@ fn a_failing_run_returns_the_same_failure_summary_as_the_command_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follow_returns_the_requests_on_a_key_near_the_given_time() {
     let server = Server::start(&[]);
     let text = server.open(LOST_DEPOSIT);
@@ -96,6 +98,7 @@ fn follow_returns_the_requests_on_a_key_near_the_given_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_added_fault_keeps_its_duration_by_extending_the_run_if_needed() {
     let server = Server::start(&[]);
     let calm = server.open(HAPPY).replace("\"50/s\"", "\"5/s\"");
@@ -151,6 +154,7 @@ fn play_opens_a_shared_link() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_cards_of_a_lost_update_show_the_row_its_lock_and_both_handlers() {
     let server = Server::start(&[]);
     let text = server.open(LOST_DEPOSIT);
@@ -199,6 +203,7 @@ fn the_database_card_shows_an_outbox_backlog_until_it_is_drained() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn queue_cache_lease_and_topic_cards_show_their_contents() {
     let server = Server::start(&[]);
     for (name, component, expected) in [

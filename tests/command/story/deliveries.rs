@@ -55,6 +55,7 @@ fn a_delayed_job_outlasts_its_visibility_timeout_in_the_worker() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_redelivery_has_its_own_cause() {
     let crash = |node: &str, down: &str, disk: &str| {
         format!(

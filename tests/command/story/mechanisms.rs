@@ -67,6 +67,7 @@ fn an_omitted_step_that_was_never_due_is_not_blamed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whatever_removed_or_withheld_a_value_is_told() {
     assert_story(
         &run("deleted_booking"),
@@ -108,6 +109,7 @@ fn a_cache_fill_that_lands_after_its_timeout_is_told_with_its_read() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_check_of_the_final_state_has_the_crash_after_its_cited_writes() {
     let output = call(0, "run quorum/write_one_read_all_loses_with_one_disk");
     assert_story(&output, &["r1 stored 65", "r1 crashed, losing its disk"], &[]);

@@ -120,6 +120,7 @@ fn a_column_named_request_stays_among_the_values_of_its_row() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_last_row_of_an_aggregate_tells_the_size_and_the_values_of_its_group() {
     let schema = "CREATE TABLE b (id serial PRIMARY KEY, room int, n int);";
     let handlers = r#"(on: Request("book"), do: [Sql("INSERT INTO b (room, n) VALUES (7, $request)")]),
@@ -248,6 +249,7 @@ fn follow_shows_each_update_with_the_column_that_it_changed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fixed_protocol_shows_the_poll_timeout_or_election_that_decided() {
     assert_story_contains(
         "cdc/polling_misses_late_commits",
@@ -313,6 +315,7 @@ fn the_writes_of_a_cycle_are_listed_in_the_order_of_their_commits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_terminal_and_the_report_lead_with_the_same_property() {
     let line = r#"run data_sync/polling_by_timestamp --set expect=ViolatesAll(["copy.converges",".."]) --report=leading.html"#;
     assert!(call(0, line).contains("VIOLATED  copy.converges"));

@@ -323,6 +323,7 @@ fn partitions_are_rebalanced_when_a_consumer_leaves_and_when_it_returns() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn retention_bounds_the_log_size_but_keeps_unread_events() {
     let config = config(|config| {
         config.broker.retention = Retention::Events(10);

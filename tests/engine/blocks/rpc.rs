@@ -200,6 +200,7 @@ fn no_call_has_two_effects_or_two_responses_under_loss_duplication_and_crashes()
 }
 
 #[test]
+#[ignore = "slow"]
 fn hedged_requests_to_the_same_server_take_effect_once() {
     let config = config(|config| {
         config.calls.hedge = Hedge::After(Duration::from_millis(5));

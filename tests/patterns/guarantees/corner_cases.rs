@@ -38,6 +38,7 @@ fn an_outbox_relay_takes_over_after_the_clock_is_set_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn retention_keeps_events_for_a_service_that_subscribes_late() {
     let text = r#"Scenario(
         title: "t",

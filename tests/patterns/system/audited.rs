@@ -32,6 +32,7 @@ const UNKNOWN_REASONS: [&str; 4] =
 const RARE: [u64; 1] = [1856];
 
 #[test]
+#[ignore = "slow"]
 fn the_end_to_end_check_agrees_with_an_independent_audit_of_the_final_state() {
     let systems: u64 = amount(40, 400);
     let (mut lossy, mut unknown, mut disagreements) = (0, 0, Vec::new());

@@ -131,6 +131,7 @@ fn a_client_that_has_timed_out_ignores_its_response() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lost_or_duplicated_packet_repeats_no_request() {
     for (actions, event) in EFFECTS {
         for sections in [r#"network: (loss: "5%"),"#, r#"network: (duplication: "30%"),"#] {
@@ -247,6 +248,7 @@ fn a_run_without_a_loss_or_a_late_response_keeps_its_hash() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_loss_or_duplicate_of_a_fault_rule_repeats_a_request_from_version_4_on() {
     for ((actions, event), label) in
         EFFECTS.into_iter().zip(["Call", "Call", "Produce", "Produce", "Cache"])

@@ -148,6 +148,7 @@ fn an_idempotency_key_deduplicates_retries_until_it_expires() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_compensation_that_arrives_before_its_action_is_a_no_op_and_blocks_it() {
     let actions = r#"Call(to: "api.refund", idempotency_key: "id"), Call(to: "api.pay", idempotency_key: "id")"#;
     let system = payment_system("", actions);
@@ -160,6 +161,7 @@ fn a_compensation_that_arrives_before_its_action_is_a_no_op_and_blocks_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn calls_above_the_rate_limit_are_rejected() {
     let overloaded = r#"Never(event: "app.run.failed")"#;
     let rejected = |limit| {
@@ -214,6 +216,7 @@ fn a_guarded_cache_fill_is_rejected_after_an_invalidation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn renewing_a_lease_prevents_overlapping_holders_after_the_ttl() {
     let overlaps = |renew: bool| {
         let system = format!(

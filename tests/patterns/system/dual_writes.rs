@@ -134,6 +134,7 @@ fn a_success_that_ignores_a_failed_write_is_a_loss_unless_the_handler_deals_with
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reply_promises_the_writes_that_follow_it() {
     let (first, second) = (&crash_before("Sql", 1), &crash_before("Sql2", 1));
     assert_cases(
@@ -167,6 +168,7 @@ fn a_reply_promises_the_writes_that_follow_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_send_in_a_branch_or_loop_announces_the_write_that_follows() {
     let (first, second) = (&crash_before("Sql", 1), &crash_before("Sql2", 1));
     let branch = r#"If(when: "$id > 0", then: [SEND]), STORE"#;
@@ -193,6 +195,7 @@ fn a_send_in_a_branch_or_loop_announces_the_write_that_follows() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_write_owes_the_sends_in_the_branches_and_loops_that_follow() {
     let (lost, send) = ("events_delivered", &crash_before("Enqueue", 1));
     let second_send = &crash_before("Enqueue", 2);

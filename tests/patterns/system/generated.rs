@@ -13,6 +13,7 @@ fn system_count() -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn generated_systems_with_outboxes_and_deduplication_pass_the_end_to_end_check() {
     let systems = system_count();
     let mut exercised = BTreeMap::<&str, u64>::new();

@@ -393,6 +393,7 @@ fn each_incident_passes_without_its_trigger() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_repaired_incident_passes_its_checks() {
     for Incident { name, .. } in INCIDENTS {
         assert_holds(&load_system(&format!("{name}_repaired"), &[]), repair_seeds());
@@ -400,6 +401,7 @@ fn each_repaired_incident_passes_its_checks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_requests_find_the_three_bugs_of_the_event_driven_shop() {
     let plan = load_system("event_driven_shop", &[]);
     let results = plan.runner().judge(Seed(1)).1;

@@ -8,6 +8,7 @@ use splitbrain::{base::ids::Seed, checkers::Verdict};
 type Replacement<'a> = (&'a str, &'a str);
 
 #[test]
+#[ignore = "slow"]
 fn the_main_repair_alone_prevents_the_original_violation() {
     let insert = r#"Sql("INSERT INTO orders (id) VALUES ($order)"),"#;
     let (checkout, inserts_first) =

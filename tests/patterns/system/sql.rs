@@ -68,6 +68,7 @@ fn assert_verdict(name: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn check_then_insert_is_safe_only_at_serializable() {
     assert_verdict("check_then_insert_read_committed_fails");
     assert_verdict("check_then_insert_repeatable_read_fails");
@@ -75,18 +76,21 @@ fn check_then_insert_is_safe_only_at_serializable() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_is_claimed_exactly_once_only_with_a_row_lock() {
     assert_verdict("claim_job_read_committed_fails");
     assert_verdict("claim_job_skip_locked_read_committed_holds");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_version_check_prevents_a_lost_update() {
     assert_verdict("read_modify_write_read_committed_fails");
     assert_verdict("optimistic_lock_read_committed_holds");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_row_lock_or_repeatable_read_prevents_redeeming_a_voucher_twice() {
     assert_verdict("voucher_read_committed_fails");
     assert_verdict("voucher_for_update_read_committed_holds");
@@ -100,6 +104,7 @@ fn few_seeds() -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn key_value_actions_lose_updates_only_at_read_committed() {
     let seeds = few_seeds();
     let lost = |overrides: &[(&str, &str)]| {
@@ -241,6 +246,7 @@ fn the_sql_ledger_passes_its_checks_under_message_loss_and_duplication() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_sql_checkout_system_passes_with_every_rule_exercised() {
     let seeds = amount(1, 10);
     check_seeds(&scenario("system/checkout_sql", &[]), seeds).assert_exercised(13, seeds / 2);

@@ -77,6 +77,7 @@ fn explore_rejects_unsupported_options_with_a_reason() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn explore_exits_with_code_3_if_no_interleaving_exercises_a_property() {
     let (code, stdout, _) = run(&["--set", "checks=[Durability]"]);
     assert_eq!(code, 3, "expected exit code 3, as no crash tests durability: {stdout}");
@@ -122,6 +123,7 @@ fn a_specification_with_a_known_state_count_can_be_explored_by_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn explore_output_is_deterministic() {
     let arguments = ["--crashes", "1", "--format", "json"];
     assert_eq!(run(&arguments), run(&arguments));

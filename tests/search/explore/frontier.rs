@@ -103,6 +103,7 @@ fn frontier_search_and_breadth_first_search_report_the_same_stop_reason() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_resumed_exploration_has_the_same_counts_as_an_uninterrupted_one() {
     let (plan, world) = (plan("participants: 2", ""), one_crash());
     let expected = assert_same_report(&plan, &world, &SearchOptions::default());

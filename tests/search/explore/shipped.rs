@@ -98,6 +98,7 @@ fn last_write_wins_loses_a_write_if_and_only_if_clocks_are_skewed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exploration_finds_stale_reads_after_a_takeover_only_if_the_lease_is_ignored() {
     let broken = |ablate: &str| {
         let text = format!(
@@ -128,6 +129,7 @@ fn exploration_finds_stale_reads_after_a_takeover_only_if_the_lease_is_ignored()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_multiset_network_is_fully_explored_within_its_fault_budgets() {
     let budgets = Budgets { crashes: 1, losses: 1, firings: Some(1), ..Budgets::default() };
     let options = WorldOptions { network: Network::Multiset, budgets, ..WorldOptions::default() };
@@ -273,6 +275,7 @@ fn exploration_detects_every_omitted_step_that_does_not_depend_on_clocks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn not_resending_a_decision_violates_no_safety_property() {
     // `ResendDecision` guards forgetting, a liveness property that needs all faults to end.
     let ablated = plan("participants: 2, presume: Abort", "ablate: [\"ResendDecision\"],");

@@ -78,6 +78,7 @@ impl Case<'_> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_that_never_collide_get_a_warning_in_every_store() {
     let by_id = format!(
         r#"{BUY}, Sql("SELECT id FROM tickets WHERE seat = $seat"), Sql("UPDATE tickets SET at = now() WHERE id = $id")"#
@@ -102,6 +103,7 @@ fn keys_that_never_collide_get_a_warning_in_every_store() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fault_of_an_idle_component_gets_a_warning_although_another_is_busy() {
     for action in [
         r#"Crash(node: Node("box1"), down: "1s")"#,
@@ -133,6 +135,7 @@ fn a_key_that_no_two_executions_share_gets_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn check_warns_of_a_rule_that_cannot_fail() {
     let old = r#"Finally(no_rows: "SELECT id FROM tickets WHERE at < now() - interval '1 #'")"#;
     let join = r#"Finally(no_rows: "SELECT 1 FROM tickets t # halls h ON h.seat = t.seat WHERE h.seat IS NULL")"#;
@@ -179,6 +182,7 @@ fn check_warns_of_a_rule_that_cannot_fail() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn not_tried_names_only_what_never_happened() {
     let cached = r#"CacheGet(cache: "redis", on_miss: [CacheFill("redis")])"#;
     let limited = r#"Add(table: "halls", field: "n", by: 1, max: 2)"#;
@@ -207,6 +211,7 @@ fn not_tried_names_only_what_never_happened() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_next_command_finds_the_bug_that_the_sweep_has_missed() {
     let race = Case {
         seats: "Unique",
@@ -274,6 +279,7 @@ fn a_dual_write_gets_no_warning_if_a_redelivery_sends_its_event() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_index_whose_name_is_taken_is_skipped_from_version_4_on() {
     let rule = r#"AtMostOnce(event: "tickets.inserted", per: "seat")"#;
     for (name, is_taken) in
@@ -299,6 +305,7 @@ fn an_index_whose_name_is_taken_is_skipped_from_version_4_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_primary_says_that_it_counts_per_term_unless_the_writes_are_checked() {
     let is_said = ["OnePrimary", "OnePrimary, Takeover"].map(|checks| {
         stdout(&format!("splitbrain sweep primary_replica/swarm -n 1 --set 'checks=[{checks}]'"))

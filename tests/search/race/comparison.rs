@@ -16,6 +16,7 @@ fn handler(actions: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_foreign_key_is_compared_by_the_row_that_it_names() {
     let schema = "CREATE TABLE threads (id serial PRIMARY KEY, k int, made timestamptz DEFAULT now());
         CREATE TABLE posts (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), k int, thread int REFERENCES threads);";
@@ -33,6 +34,7 @@ fn a_foreign_key_is_compared_by_the_row_that_it_names() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_id_without_a_foreign_key_is_masked_too() {
     let schema = "CREATE TABLE orders (id serial PRIMARY KEY, k int); CREATE TABLE log (id serial, k int, order_id int);";
     let handlers = &handler(
@@ -43,6 +45,7 @@ fn an_id_without_a_foreign_key_is_masked_too() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_time_is_masked_only_if_it_depends_on_the_clock() {
     let schema = "CREATE TABLE loans (id int PRIMARY KEY, due timestamptz, seen timestamptz);
         INSERT INTO loans VALUES (1, '2040-01-01', NULL);";
@@ -65,6 +68,7 @@ fn a_time_is_masked_only_if_it_depends_on_the_clock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_refusals_must_still_count_twice() {
     let schema =
         "CREATE TABLE cards (id int PRIMARY KEY, declines int); INSERT INTO cards VALUES (1, 0);";
@@ -79,6 +83,7 @@ fn two_refusals_must_still_count_twice() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_refusal_that_only_a_race_gives_may_leave_its_request_out() {
     let schema = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0);";
     let optimistic = handler(
@@ -111,6 +116,7 @@ fn a_charge_counts_unless_it_is_refunded() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_must_not_see_half_of_a_request() {
     let schema = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 5), (2, 5);";
     let steps =

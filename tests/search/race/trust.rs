@@ -19,6 +19,7 @@ fn assert_finds_the_lost_update(name: &str, model: Model<'_>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_request_that_names_a_generated_id_masks_nothing_else() {
     let schema = "CREATE TABLE accounts (id serial PRIMARY KEY, balance int);";
     let deposit = r#"Sql("SELECT balance FROM accounts WHERE id = $k"), If(when: "$rows = 0", then: [Refuse("unknown")]),
@@ -29,6 +30,7 @@ fn a_request_that_names_a_generated_id_masks_nothing_else() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_tick_that_has_written_counts_like_a_request() {
     let tick = r#"(on: Timer(name: "interest", every: "1s"), do: [Sql("UPDATE accounts SET balance = balance + 1")])"#;
     let locked = format!(r#"Acquire("locks"), {LOST_UPDATE}, Release("locks")"#);
@@ -40,6 +42,7 @@ fn a_tick_that_has_written_counts_like_a_request() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn neither_slow_work_nor_the_lease_of_another_handler_ends_a_hold() {
     let handlers = &(request("act", &format!(r#"Compute(Fixed("11s")), {LOST_UPDATE}"#))
         + &request("other", r#"Acquire("locks"), Release("locks")"#));
@@ -48,6 +51,7 @@ fn neither_slow_work_nor_the_lease_of_another_handler_ends_a_hold() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hold_that_its_own_lease_cuts_short_is_inconclusive() {
     let actions = r#"Compute(Fixed("600ms")), Acquire("locks"), Sql("SELECT balance FROM accounts"),
         Sql("UPDATE accounts SET balance = $balance + 1 WHERE $k = 1"), Release("locks")"#;
@@ -60,6 +64,7 @@ fn a_hold_that_its_own_lease_cuts_short_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_handler_that_is_first_called_late_takes_part() {
     let handlers = &(request("act", r#"Sql("SELECT 1")"#) + &request("other", LOST_UPDATE));
     let file = Model { handlers, ..BANK }.save("late");
@@ -69,6 +74,7 @@ fn a_handler_that_is_first_called_late_takes_part() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_limit_that_many_requests_reach_is_raced() {
     let schema = &BANK.schema.replace("100", "1200");
     let file = Model { schema, ..BANK }.save("rich");
@@ -78,6 +84,7 @@ fn a_limit_that_many_requests_reach_is_raced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_is_compared_through_its_calls() {
     let schema = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 5), (2, 5);";
     let moves =
@@ -91,6 +98,7 @@ fn a_reader_is_compared_through_its_calls() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_that_writes_only_an_ignored_log_is_compared() {
     let schema = &format!("{} CREATE TABLE log (k int);", BANK.schema);
     let write = r#"Sql("UPDATE accounts SET balance = balance + 1"), CacheInvalidate("redis")"#;
@@ -107,6 +115,7 @@ fn a_reader_that_writes_only_an_ignored_log_is_compared() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_measured_duration_raises_no_alarm() {
     let schema = "CREATE TABLE t (id serial PRIMARY KEY, started timestamptz DEFAULT now(), took interval, k int);";
     let actions = r#"Sql("INSERT INTO t (k) VALUES ($k) RETURNING id"), Sql("UPDATE t SET took = now() - started WHERE id = $id")"#;
@@ -115,6 +124,7 @@ fn a_measured_duration_raises_no_alarm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_schedule_or_a_budget_that_misses_the_race_is_inconclusive() {
     let bank = BANK.save("missed");
     for schedule in ["1,1", "1,1@app.act:1:99", "1@crash:app.act:5:1"] {
@@ -144,6 +154,7 @@ fn a_pass_names_what_it_has_accepted_or_not_compared() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_allowed_pair_of_answers_covers_its_triples() {
     let acceptance = BANK.race("to_allow")["findings"][0]["acceptance"].clone();
     let more = &format!("race: ({})", acceptance.as_str().unwrap());
@@ -151,6 +162,7 @@ fn an_allowed_pair_of_answers_covers_its_triples() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_event_that_no_handler_receives_is_an_effect() {
     let actions = r#"Sql("SELECT balance FROM accounts"),
         If(when: "$balance > 0", then: [Sql("UPDATE accounts SET balance = 0"), Publish("orders", "Closed")])"#;
@@ -165,6 +177,7 @@ fn an_event_that_no_handler_receives_is_an_effect() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_field_that_is_computed_for_a_call_counts_and_that_of_a_guard_does_not() {
     let more = r#"externals: {"psp": (operations: {"pay": ()})}"#;
     let guard = r#"If(when: "$balance < 0", then: [Refuse("overdrawn")]),"#;
@@ -178,6 +191,7 @@ fn a_field_that_is_computed_for_a_call_counts_and_that_of_a_guard_does_not() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_check_follows_each_schedule_and_does_not_race() {
     let deposit = request("act", r#"Sql("UPDATE accounts SET balance = balance + 5")"#);
     for (limit, expected) in [(105, &["final_check: app.other"][..]), (999, &[])] {

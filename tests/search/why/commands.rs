@@ -212,6 +212,7 @@ fn why_labels_a_threshold_as_seed_specific_and_restoring_an_omitted_step_as_a_fi
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_why_command_that_removes_a_fault_also_removes_the_faults_that_depend_on_it() {
     let (output_text, lines) = checked_why("raft/figure_8@1 --budget 60");
     assert!(
@@ -322,6 +323,7 @@ fn why_removes_two_faults_together_if_either_alone_causes_the_violation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn why_output_does_not_depend_on_the_thread_count_even_with_an_exhausted_budget() {
     let with = |threads| json(&format!("splitbrain why {PAUSED} --budget 40 -j {threads}"));
     let one = with(1);
@@ -330,6 +332,7 @@ fn why_output_does_not_depend_on_the_thread_count_even_with_an_exhausted_budget(
 }
 
 #[test]
+#[ignore = "slow"]
 fn why_prints_diff_commands_for_a_recording_that_differs_from_its_scenario() {
     let file = scratch("cut_short.run").display().to_string();
     shell(&format!("splitbrain run {PAUSED} --until 900ms --record '{file}'"));

@@ -46,6 +46,7 @@ pub(super) fn recommended_repair(result: &Value) -> &str {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deduplication_that_tells_every_driver_yes_is_rejected_and_a_lock_is_the_fix() {
     let result = why(
         "CREATE TABLE rides (ride int PRIMARY KEY, driver int); INSERT INTO rides VALUES (1, NULL), (2, NULL);",

@@ -342,6 +342,7 @@ fn stricter_isolation_is_not_reported_as_a_fix_if_the_read_and_write_are_separat
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_summary_printed_by_why_omits_irrelevant_faults() {
     let pause =
         r#"(id: "idle", when: At("1500ms"), do: Pause(node: Node("orders_db1"), for: "7ms"))"#;

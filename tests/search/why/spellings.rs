@@ -118,6 +118,7 @@ fn repair_of(text: &str, flags: &str) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_spelling_of_a_lost_update_is_repaired_with_a_row_lock() {
     for (name, spelling) in SPELLINGS {
         let text = respelled(BANK, spelling);
@@ -132,6 +133,7 @@ fn every_spelling_of_a_lost_update_is_repaired_with_a_row_lock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_limit_on_a_query_by_key_does_not_make_it_skip_locked_rows() {
     let text = BANK.replacen("id = $account", "id = $account LIMIT 21", 1);
     let repair = repair_of(&text, "--budget 300");

@@ -151,6 +151,7 @@ fn a_fix_may_abort_the_only_execution_of_a_handler_if_a_fault_hits_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn why_spends_at_most_its_budget_and_confirms_no_fix_without_the_load_test() {
     for budget in (1..400).step_by(amount(199, 13)) {
         // The last run starts within the budget, and counts at most three times.

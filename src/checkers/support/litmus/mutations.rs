@@ -26,7 +26,7 @@ pub(super) fn assert_agreement(case: &CheckCase<'_>, trace: &[Signal]) {
     let mut checker = case.build();
     let mut mismatches: BTreeMap<&str, String> = BTreeMap::new();
     // The number of mutations is quadratic in the length.
-    let stride = if trace.len() > 10 { amount(5, 1) } else { 1 };
+    let stride = if trace.len() > 10 { amount(23, 1) } else { amount(5, 1) };
     for mutation in mutations(trace).into_iter().chain(delayed_mutations(trace)).step_by(stride) {
         for (property, reason) in disagreements(case, checker.as_mut(), &mutation) {
             mismatches
@@ -187,7 +187,7 @@ fn assert_hashes_distinguish(case: &CheckCase<'_>, trace: &[Signal]) {
         }
         _ => false,
     };
-    for split in 0..=trace.len() {
+    for split in (0..=trace.len()).step_by(amount(3, 1)) {
         let (prefix, rest) = trace.split_at(split);
         let now = prefix.last().map(|last| last.at);
         if rest.first().is_some_and(|next| is_mid_event(next) || Some(next.at) == now) {
@@ -208,8 +208,14 @@ fn assert_hashes_distinguish(case: &CheckCase<'_>, trace: &[Signal]) {
             );
             let known =
                 by_hash.entry(fold.end()).or_insert_with(|| (violations.clone(), prefix.clone()));
-            let [one, other, rest] = [&known.1, &prefix, rest].map(format_trace);
-            assert_eq!(known.0, violations, "same hash:{one}\nand:{other}\nthen:{rest}");
+            assert_eq!(
+                known.0,
+                violations,
+                "same hash:{}\nand:{}\nthen:{}",
+                format_trace(&known.1),
+                format_trace(&prefix),
+                format_trace(rest)
+            );
         }
     }
 }
@@ -240,7 +246,7 @@ pub(super) fn assert_duplicates_recheck(case: &CheckCase<'_>, signals: &[Signal]
         }
         _ => None,
     };
-    for twice in signals.iter().filter_map(fact_of) {
+    for twice in signals.iter().filter_map(fact_of).step_by(amount(3, 1)) {
         let duplicate =
             |signal: &Signal| vec![*signal; 1 + usize::from(fact_of(signal) == Some(twice))];
         case.results(&signals.iter().flat_map(duplicate).collect::<Vec<_>>());

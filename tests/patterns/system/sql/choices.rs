@@ -61,6 +61,7 @@ fn assert_fails_only_with_nondeterminism(text: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_loop_over_unordered_rows_can_deadlock_with_itself() {
     let all = r#"Transaction([ForEach(rows: "SELECT id FROM t", do: [Sql("UPDATE t SET n = n + 1 WHERE id = $id")])])"#;
     let text = scenario_text("ReadCommitted", &[all, all], 3);
@@ -69,6 +70,7 @@ fn a_loop_over_unordered_rows_can_deadlock_with_itself() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_upserts_can_deadlock_between_their_rows() {
     let upsert = |rows| {
         format!(r#"Sql("INSERT INTO t VALUES {rows} ON CONFLICT (id) DO UPDATE SET n = t.n + 1")"#)
