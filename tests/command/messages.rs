@@ -278,11 +278,8 @@ fn an_answer_that_removes_an_event_of_a_rule_is_graded_by_the_other_rules() {
 
 #[cfg(unix)]
 #[test]
-#[ignore = "slow"]
+#[ignore = "needs Python"]
 fn an_emitted_field_that_differs_between_processes_is_nondeterminism_but_printed_text_is_not() {
-    if Command::new("python3").arg("--version").output().is_err() {
-        return;
-    }
     let home = folder("emitted_pid");
     let program = r#"Program(fields: ["n"], emits: ["seen"])"#;
     write_system(&home, TABLE, program, r#"Never(event: (name: "seen", when: "n < 0"))"#);
