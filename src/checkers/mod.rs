@@ -111,6 +111,12 @@ pub trait Checker: Send {
         &[]
     }
 
+    /// Returns what a run needs in order to exercise a property. If a scenario rules one of these
+    /// out, a sweep reports the property as not applicable, instead of being inconclusive.
+    fn premises(&self, _property: &str) -> &'static [Premise] {
+        &[]
+    }
+
     /// Returns the time by which this check's settings assume that faults have ended. Chaos starts
     /// no fault after it.
     fn faults_end(&self) -> Option<Time> {
@@ -170,6 +176,18 @@ pub trait Checker: Send {
     fn broken(&mut self) -> Vec<&'static str> {
         Vec::new()
     }
+}
+
+/// Something that a run needs in order to exercise a property.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Premise {
+    /// A node crashes and starts again.
+    Restart,
+    /// A fault of any kind takes effect.
+    Fault,
+    /// No fault takes effect.
+    NoFault,
 }
 
 /// The obligations of one property that a run did not meet in time.

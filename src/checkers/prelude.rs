@@ -13,7 +13,7 @@ pub(super) use crate::{
         time::{Duration, Time},
     },
     checkers::{
-        CheckEntry, CheckResult, Checker, EndOfRun, NoSettings, PropertyInfo, Witness,
+        CheckEntry, CheckResult, Checker, EndOfRun, NoSettings, Premise, PropertyInfo, Witness,
         support::verdicts::FaultStatus,
     },
     engine::{

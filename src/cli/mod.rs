@@ -122,7 +122,7 @@ enum Command {
     Diff(commands::diff::Arguments),
     /// Check a recorded history or log: linearizability, isolation, sessions, or your own rules.
     Judge(commands::judge::Arguments),
-    /// Find errors in scenario files without running them.
+    /// Find errors in scenario files, and the properties that cannot apply to them.
     Check(commands::check::Arguments),
     /// List the events that a scenario's rules can refer to, with their fields and examples.
     Events(commands::events::Arguments),

@@ -10,7 +10,7 @@
 //! situation never occurred, so the result is inconclusive and does not pass. Measures use the
 //! metrics of studies, so students can chart them.
 
-use super::{assess::Frequency, model::Claim};
+use super::{assess::Frequency, metric_subject::MetricSubject, model::Claim};
 use crate::{
     base::{
         quantity::Probability,
@@ -57,6 +57,7 @@ struct MetricBound {
     direction: BoundDirection,
     /// The bound as written in the exercise.
     text: String,
+    subject: MetricSubject,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -173,8 +174,9 @@ fn resolve_metric_bound(
         let message = format!("`{bound}` is not written in the unit of `{name}`: {}", unit.words());
         return Err(vec![Diagnostic::error(Code::BadQuantity, node.anchor(), message)]);
     };
+    let subject = MetricSubject::of(text, metric_node);
     let text = bound.to_owned();
-    let measured = MetricBound { metric, unit, bound: bound_value, direction, text };
+    let measured = MetricBound { metric, unit, bound: bound_value, direction, text, subject };
     Ok(ResolvedClaim { name, kind: ClaimKind::Measure(Box::new(measured)) })
 }
 
@@ -376,8 +378,8 @@ impl MetricBound {
         };
         let status = if self.allows(value) { ClaimStatus::Met } else { ClaimStatus::Broken };
         let message = format!(
-            "the metric {name} is {}; required: {comparison} {}",
-            format_value(value, self.unit),
+            "{}; required: {comparison} {}",
+            self.subject.sentence(&format_value(value, self.unit)),
             self.text
         );
         (status, message, None)

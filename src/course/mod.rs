@@ -28,6 +28,8 @@ pub mod trial;
 
 mod answers;
 
+mod metric_subject;
+
 mod unread_rules;
 pub mod verify;
 

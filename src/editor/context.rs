@@ -14,7 +14,7 @@ use crate::{
             ArgumentSchema, Bounds, Described as _, FieldSchema, SettingsSchema as Schema,
             values::unwrapped,
         },
-        text::source::Span,
+        text::{source::Span, spellings::synonym},
     },
     checkers,
     scenario::{chaos::ChaosSettings, model::Scenario, presets, registry::Registry},
@@ -144,7 +144,8 @@ impl<'a> Context<'a> {
             return self.schema.map(drop);
         }
         let name = if self.steps.is_empty() && is_scenario(node) { SCENARIO } else { node.name() };
-        let (variant, layout) = match self.choices().iter().find(|choice| choice.name == name) {
+        let is_meant = |choice: &&Choice| choice.name == name || synonym(name) == Some(choice.name);
+        let (variant, layout) = match self.choices().iter().find(is_meant) {
             Some(choice) => (choice.name, choice.holds),
             None => ("", unwrapped(self.schema?)),
         };
@@ -172,6 +173,11 @@ impl<'a> Context<'a> {
                 Some(String::form())
             }
             (Kind::List, Schema::List(item)) | (Kind::Map, Schema::Map(item)) => Some(item()),
+            // The short form of `Nodes([…])`.
+            (Kind::List, Schema::Choices(all)) if all.iter().any(|it| it.name == "Nodes") => {
+                self.trail.extend(["Nodes", POSITIONS[0]]);
+                Some(String::form())
+            }
             // A rule takes a list of alternatives wherever it takes an event or a field.
             (Kind::List, item) if self.trail.contains(&RULES) => Some(item),
             _ => return None,

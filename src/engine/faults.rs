@@ -119,7 +119,7 @@ pub enum TriggerEvent {
     Send,
     /// A message is handled.
     Deliver,
-    /// A log record is written with fsync. An `After` trigger fires once it is durable.
+    /// A log record is written and synced. An `After` trigger fires once it is durable.
     Force,
     /// A timer fires.
     Timer,
@@ -216,7 +216,7 @@ crate::settings! {
 #[serde(deny_unknown_fields)]
 #[serde(rename = "Trouble")]
 pub enum DiskFault {
-    /// BadDisk(how: Lies), for the fault's duration: syncs and forces are acknowledged while the
+    /// BadDisk(how: Lies), for the fault's duration: syncs are acknowledged while the
     /// data is still in the drive's volatile cache. A crash then keeps any subset of those sectors,
     /// or a prefix of those records. The next real sync on this disk persists all of it. Directory
     /// syncs are unaffected. The fault counts as effective when a crash loses acknowledged data.
@@ -364,7 +364,7 @@ impl FaultAction {
         matches!(self, Self::Lose | Self::Delay(_) | Self::Duplicate(_))
     }
 
-    /// Returns whether the fault can be injected at a log fsync.
+    /// Returns whether the fault can be injected at a log sync.
     pub(crate) fn is_disk_fault(&self) -> bool {
         matches!(self, Self::FailForce { .. } | Self::StallDisk { .. } | Self::BadDisk { .. })
     }
@@ -465,8 +465,8 @@ pub(crate) fn fault_name(class: &str) -> String {
         "wipe" => "crash with disk loss",
         "slow" => "slowdown",
         "stall_disk" => "disk stall",
-        "fail_force" => "fsync failure",
-        "lie" => "fake fsync",
+        "fail_force" => "sync failure",
+        "lie" => "fake sync",
         "rot" => "bit rot",
         "misdirect" => "misdirected write",
         "jump_clock" => "clock jump",

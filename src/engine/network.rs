@@ -283,6 +283,17 @@ impl Network {
         &self.partitions
     }
 
+    /// Returns whether a partition or a slowdown affects a link of the node.
+    pub(super) fn has_link_fault_at(&self, node: NodeId) -> bool {
+        let endpoint = Endpoint::from(node);
+        let includes = |side: &[Endpoint]| side.is_empty() || side.contains(&endpoint);
+        let is_on_a_side = |partition: &ActivePartition| {
+            partition.groups.get(usize::from(node.0)).is_some_and(|group| *group != u8::MAX)
+        };
+        self.partitions.iter().any(is_on_a_side)
+            || self.slowdowns.iter().any(|it| includes(&it.from) || includes(&it.to))
+    }
+
     /// Returns whether any partition or slowdown is active.
     pub(super) fn has_link_faults(&self) -> bool {
         !(self.partitions.is_empty() && self.slowdowns.is_empty())

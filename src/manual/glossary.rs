@@ -53,20 +53,33 @@ pub(super) fn is_alias(topic: &str) -> bool {
 pub(super) const RUN_TERMS: &[Term] = &[
     term(
         &["checks", "check", "verdict", "verdicts"],
-        "The verdict on each property: holds, violated, unknown, or not exercised. After a violation's \
-         story, `--verbose` adds the checks that hold, the costs, the faults and the trace hash.",
+        "The verdict on each property: holds, violated, unknown, not exercised, or not applicable. \
+         `--verbose` lists every property, and adds the costs, the faults and the trace hash.",
         "checks    conservation  holds  values sum to 1900 after 19 committed updates",
     ),
     term(
+        &["pass", "fail"],
+        "Whether the run or sweep is as its scenario expects. PASS gives exit code 0, also for an \
+         expected violation. FAIL gives 1, and UNDECIDED gives 3.",
+        "PASS      4 properties hold",
+    ),
+    term(
+        &["not applicable", "n/a"],
+        "The scenario rules out what the property needs, such as a restart or a compensation. The \
+         property is still checked, but a sweep passes without exercising it. A property that you \
+         name in `only` or `--require-exercised` must be exercised anyway.",
+        "n/a       atomic_commit.nontriviality: it applies only to runs without faults",
+    ),
+    term(
         &["setup"],
-        "The settings that permit the violation of a story: a disabled safeguard, an exception to \
-         the protocol's guarantees, or a setting of a component. No rerun has confirmed them; \
+        "The settings that permit the violation of a story: a disabled safeguard, an unmet \
+         condition of the protocol's guarantees, or a setting of a component. No rerun has confirmed them; \
          `why` does that.",
         "setup     db has `replication: Asynchronous`: a commit waits for no standby.",
     ),
     term(
         &["story", "follow"],
-        "The steps that led to a violation, in the order of time. ✖ marks a fault, and ∅ a step that \
+        "The events that led to a violation, in the order of time. ✖ marks a fault, and ∅ an event that \
          never happened. `shop1 (checkout #2)` is the handler `checkout` on the node shop1, working \
          for client request 2. `run --follow order=2` lists the work on one key, and \
          `--verbose` adds all verdicts, costs and faults.",
@@ -116,7 +129,8 @@ pub(super) const RUN_TERMS: &[Term] = &[
         &["step", "steps"],
         "A named action of a protocol that protects a property, such as syncing a log record to \
          disk before sending a message. A fault can be triggered at a step, and `ablate` omits \
-         one. `splitbrain explain PROTOCOL` lists a protocol's steps.",
+         one. `splitbrain explain PROTOCOL` lists a protocol's steps. A saga step is something \
+         else: one of the local transactions that make up a saga.",
         "when: Before(event: Step(\"ForceDecision\"), nth: 1)",
     ),
     term(
@@ -189,9 +203,9 @@ pub(super) const RUN_TERMS: &[Term] = &[
     ),
     term(
         &["costs", "cost"],
-        "The resources that the run used: messages between nodes, fsynced and buffered log \
+        "The resources that the run used: messages between nodes, synced and buffered log \
          writes, and file syncs.",
-        "costs     460 messages · 118 fsynced log writes + 136 buffered",
+        "costs     460 messages · 118 synced log writes + 136 buffered",
     ),
     term(
         &[
@@ -216,17 +230,18 @@ pub(super) const RUN_TERMS: &[Term] = &[
             "forced writes",
             "forced",
             "forced write",
+            "synced",
             "fsynced",
             "unforced",
             "fsyncs",
             "forces",
             "buffered",
         ],
-        "To force a log record is to write it and wait for the fsync, so that it survives a crash. \
-         An unforced write returns at once, and a crash may lose it. Summaries and traces say \
-         \"fsynced\" and \"buffered\"; steps such as ForceDecision, settings, metrics and counters \
-         say \"forced\" and \"unforced\" for the same writes.",
-        "141 fsynced log writes + 34 buffered",
+        "To force a log record is to write it and wait for the sync, so that it survives a crash. \
+         An unforced write returns at once, and a crash may lose it. Screens say \"synced\" and \
+         \"buffered\". Names such as ForceDecision, `disk.force` and ForcedWrites follow the \
+         literature on transactions.",
+        "141 synced log writes + 34 buffered",
     ),
     term(
         &["faults", "fault", "fired", "armed", "effects", "effect", "no effect"],
@@ -255,7 +270,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
         &["topic numbers"],
         "A trace prints a broker's topics by number. A choreographed saga has one topic for each \
          step and kind of event. Such a topic prints as its event, with steps counted from 0.",
-        "broker  fsyncs Subscribed(group 2, [topic Did(step 0), topic Failed(step 0)])",
+        "broker  syncs Subscribed(group 2, [topic Did(step 0), topic Failed(step 0)])",
     ),
     term(
         &["producer sequence"],
@@ -270,7 +285,7 @@ pub(super) const RUN_TERMS: &[Term] = &[
         &["seed"],
         "The number that determines all random decisions of a run. The same scenario and seed \
          give the same run on every machine.",
-        "splitbrain run two_phase_commit/swarm --seed 7",
+        "splitbrain run two_phase_commit/swarm@7",
     ),
     term(
         &["address", "run"],
@@ -293,10 +308,11 @@ pub(super) const RUN_TERMS: &[Term] = &[
         "run       happy_path@1 · engine epoch 2 · trace 21c204daac5a16610d3377706c03b196",
     ),
     term(
-        &["next", "again"],
+        &["next", "again", "advice"],
         "`next` suggests a command to continue with: `shrink` or `why` after a failure, otherwise \
-         a sweep. `again` is the command that reproduces this output.",
-        "next      splitbrain why scenarios/two_phase_commit/partition.ron@1",
+         a sweep. `again` is the command that reproduces this output. `advice` says how to make an \
+         inconclusive sweep decide.",
+        "next      splitbrain why two_phase_commit/partition@1",
     ),
     term(
         &["reports"],

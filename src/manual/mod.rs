@@ -28,6 +28,7 @@ use crate::{
         },
         text::{
             diagnostic::{Code as MistakeCode, suggest},
+            spellings::synonym,
             wrap::paragraph,
         },
     },
@@ -63,7 +64,7 @@ pub(crate) fn page(registry: &Registry, topic: &str) -> Option<String> {
         })
         .or_else(|| check_page(registry, topic))
         .or_else(|| workload_page(registry, topic))
-        .or_else(|| choice_pages(topic, "a fault", &fault_choices()))
+        .or_else(|| choice_pages(synonym(topic).unwrap_or(topic), "a fault", &fault_choices()))
         .or_else(|| choice_pages(topic, "a latency distribution", choices(Distribution::form())))
         .or_else(|| settings_page(topic, "a building block", blocks::SETTINGS))
         .or_else(|| settings_page(topic, "a section of a scenario", SECTIONS))

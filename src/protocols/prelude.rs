@@ -18,7 +18,7 @@ pub(super) use crate::{
     engine::{
         api::{
             declarations::Declarations,
-            guarantees::{Exception, Guarantees},
+            guarantees::{Exception, Guarantees, ScenarioInputs, UnreachableProperty},
             protocol::{Alternative, BadSetting, Logged, NodeSpec, UnusedSetting},
         },
         events::{

@@ -328,6 +328,10 @@ impl Protocol for Quorum {
         config.validate()
     }
 
+    fn effective_settings(config: &Config) -> Option<Config> {
+        Some(config.with_defaults_of_mode())
+    }
+
     fn sufficient_core(config: &Config) -> LivenessQuorum {
         config.sufficient_core()
     }

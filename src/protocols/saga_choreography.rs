@@ -398,6 +398,13 @@ impl Protocol for SagaChoreography {
         config.ineffective_settings()
     }
 
+    fn unreachable_properties(
+        config: &Config,
+        inputs: &ScenarioInputs<'_>,
+    ) -> Vec<UnreachableProperty> {
+        config.outline(inputs).unreachable_properties()
+    }
+
     fn facts(record: &Record, facts: &mut Facts) {
         if let Record::Turn(txn) = record {
             txn.emit_facts(facts);

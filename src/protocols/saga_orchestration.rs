@@ -73,6 +73,7 @@ pub mod settings;
 
 mod card;
 mod guarantees;
+mod outline;
 
 pub mod journal;
 
@@ -364,6 +365,13 @@ impl Protocol for SagaOrchestration {
 
     fn idle_settings(config: &Config) -> Vec<UnusedSetting> {
         config.ineffective_settings()
+    }
+
+    fn unreachable_properties(
+        config: &Config,
+        inputs: &ScenarioInputs<'_>,
+    ) -> Vec<UnreachableProperty> {
+        config.outline(inputs).unreachable_properties()
     }
 
     /// Emits checker events for a log record: saga plans and outcomes at the orchestrator, and step

@@ -26,7 +26,8 @@ use crate::{
     vocabulary::sentences::{describe_outcome, describe_request},
 };
 
-/// Describes the start of the final fault-free period. Its entry names the nodes left unrepaired.
+/// Describes the start of the final fault-free period. Its entry names the nodes that keep a
+/// fault.
 pub(super) fn describe_heal(entry: &TraceEntry) -> String {
     match clip(&sanitize(&entry.text), 60).as_str() {
         "" => "fault injection ends; all faults are repaired".to_owned(),
@@ -79,9 +80,9 @@ pub(super) const fn legend_label(kind: TraceKind) -> &'static str {
         TraceKind::Deliver => "receive",
         TraceKind::Lose(_) => "lost",
         TraceKind::Write | TraceKind::FileWrite => "write",
-        TraceKind::Force | TraceKind::Sync => "fsync",
+        TraceKind::Force | TraceKind::Sync => "sync",
         TraceKind::Durable | TraceKind::Synced => "durable",
-        TraceKind::SyncFailed => "fsync failed",
+        TraceKind::SyncFailed => "sync failed",
         TraceKind::Read => "read",
         TraceKind::Step => "step",
         TraceKind::Timer => "timer",
@@ -231,7 +232,7 @@ impl<'a> EventFormatter<'a> {
                 format!("{text}  lost: {}", self.loss_reason(lost, entry.peer))
             }
             TraceKind::Write => format!("writes {text}"),
-            TraceKind::Force => format!("fsyncs {text}"),
+            TraceKind::Force => format!("syncs {text}"),
             TraceKind::Durable => match self.forced.get(&(entry.cause, entry.who)) {
                 Some(record) => format!("durable: {}", sanitize(record)),
                 None => "durable".to_owned(),

@@ -150,7 +150,7 @@ fn describe_crash(run: &Run, down: &TimeSpan<Downtime>) -> String {
             format!(" where the disabled step {} would have run", run.catalog.step(step))
         }
         (Some(step), ..) => format!(" just before step {}", step_title(&run.catalog, step)),
-        (_, Some(record), _) => format!(" during the fsync of {}", sanitize(record)),
+        (_, Some(record), _) => format!(" during the sync of {}", sanitize(record)),
         (_, None, Some(step)) => {
             format!(" after step {}", step_title(&run.catalog, step))
         }
@@ -261,7 +261,7 @@ mod tests {
             texts,
             [
                 "p1, p2, p3 in doubt about transaction t1 for 5.5s",
-                "c crashed during the fsync of Decided(t1, Commit)",
+                "c crashed during the sync of Decided(t1, Commit)",
                 "fault injection ends; all faults are repaired",
             ]
         );

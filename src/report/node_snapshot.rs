@@ -1,7 +1,7 @@
 //! Formats a snapshot of a node: its status, state, log, timers and pending work.
 //!
 //! ```text
-//!   p1  up · waiting for an fsync
+//!   p1  up · waiting for a sync
 //!     in_doubt  {t3: Promise { … }}
 //!     log       @6 Prepared(t3, …)  not yet durable      5 more before
 //!     timers    Inquire(t3) at 0.153s
@@ -58,7 +58,7 @@ pub(super) fn status_text(status: NodeStatus) -> &'static str {
     match status {
         NodeStatus::Down => "down, volatile state lost",
         NodeStatus::Up => "up",
-        NodeStatus::Forcing => "waiting for an fsync",
+        NodeStatus::Forcing => "waiting for a sync",
         NodeStatus::Paused => "paused",
         NodeStatus::Serving => "busy with an event",
     }
@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn an_overview_fits_the_width_and_shows_the_latest_records() {
         let output = format_snapshot("p1", &view(), Detail::Overview);
-        assert!(output.starts_with("p1  up · waiting for an fsync\n"), "{output}");
+        assert!(output.starts_with("p1  up · waiting for a sync\n"), "{output}");
         assert!(
             output.contains("@5 Prepared(t5)  (not yet durable)") && output.contains("… 2 earlier")
         );

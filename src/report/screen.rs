@@ -1,4 +1,4 @@
-//! The one-screen terminal summary of a run.
+//! The full terminal summary of a run, which `--verbose` prints. `brief` has the default one.
 //!
 //! ```text
 //!   title            seed · nodes · time
@@ -14,7 +14,9 @@
 
 mod brief;
 
-pub(crate) use brief::{brief_screen, story_text, verbose_screen, verdict_text};
+pub(crate) use brief::{
+    JudgedRun, brief_screen, plain_screen, plain_story, story_text, verbose_screen, verdict_text,
+};
 
 use super::{
     highlights::{Highlight, OMITTED_SYMBOL, highlights},
@@ -30,7 +32,7 @@ use crate::{
         sim::runner::{DOWN_REASON, StopReason},
     },
     report::prelude::*,
-    scenario::run::RuleReport,
+    scenario::{accounting::NotApplicable, run::RuleReport},
 };
 use anstyle::{AnsiColor, Style};
 use std::fmt::Write as _;
@@ -82,7 +84,7 @@ pub fn screen_at(
 ) -> String {
     let mut screen = SummaryWriter { out: String::new(), colour };
     screen.title(run);
-    screen.details(address, run, surroundings);
+    screen.details(address, run, surroundings, &[]);
     screen.out
 }
 
@@ -138,9 +140,15 @@ impl SummaryWriter {
     }
 
     /// Writes all of the full screen but its title.
-    fn details(&mut self, address: &str, run: &Run, context: &SummaryContext) {
+    fn details(
+        &mut self,
+        address: &str,
+        run: &Run,
+        context: &SummaryContext,
+        not_applicable: &[NotApplicable],
+    ) {
         self.highlights(run);
-        self.checks(run);
+        self.checks(run, not_applicable);
         if let Some(expected) = &context.expected {
             self.expected(expected);
         }
@@ -189,13 +197,16 @@ impl SummaryWriter {
         }
     }
 
-    fn checks(&mut self, run: &Run) {
+    fn checks(&mut self, run: &Run, not_applicable: &[NotApplicable]) {
         let names = run.judgements.iter().map(|result| display_width(result.property));
         let width = names.max().unwrap_or(0) + 2;
         for (nth, result) in run.judgements.iter().enumerate() {
-            let (verdict, style) = verdict_label(&result.verdict);
+            let exempt = not_applicable.iter().find(|it| it.property == result.property);
+            let ((verdict, style), reason) = match exempt {
+                Some(exempt) => (("not applicable", FAINT), exempt.reason.clone()),
+                None => (verdict_label(&result.verdict), explanation(result)),
+            };
             let name = pad(result.property, width);
-            let reason = explanation(result);
             let indent = MARGIN + width + VERDICT_WIDTH;
             let parts = wrap_clipped(&reason, WIDTH.saturating_sub(indent).max(20));
             let margin = self.paint(FAINT, &pad(if nth == 0 { "checks" } else { "" }, MARGIN));
@@ -324,7 +335,7 @@ impl SummaryWriter {
 
 /// Formats the counts of log writes and file syncs.
 fn format_writes(totals: &CostTotals, syncs: u64) -> String {
-    let forced = plural(totals.forced, "fsynced log write");
+    let forced = plural(totals.forced, "synced log write");
     match (totals.forced + totals.unforced, syncs) {
         (_, 0) => format!("{forced} + {} buffered", totals.unforced),
         (0, _) => plural(syncs, "file sync"),
@@ -460,11 +471,11 @@ mod tests {
     #[test]
     fn costs_include_file_syncs() {
         let totals = |forced, unforced| CostTotals { messages: 0, forced, unforced };
-        assert_eq!(format_writes(&totals(0, 0), 0), "0 fsynced log writes + 0 buffered");
+        assert_eq!(format_writes(&totals(0, 0), 0), "0 synced log writes + 0 buffered");
         assert_eq!(format_writes(&totals(0, 0), 305), "305 file syncs");
         assert_eq!(
             format_writes(&totals(2, 1), 1),
-            "2 fsynced log writes + 1 buffered · 1 file sync"
+            "2 synced log writes + 1 buffered · 1 file sync"
         );
     }
 

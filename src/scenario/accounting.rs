@@ -7,7 +7,8 @@
 //! ```
 //!
 //! A gap that could change a verdict makes that property inconclusive, with the reason. Any other
-//! gap is a warning. Verdicts are corrected inside the runner, so every command sees the same ones.
+//! gap is a warning, and `premises` tells which properties do not apply at all. Verdicts are
+//! corrected inside the runner, so every command sees the same ones.
 //!
 //! A scenario that expects a violation claims no pass. There, a property that would otherwise hold
 //! is reported as not exercised, which keeps a shrunk run conclusive although it ends early.
@@ -22,13 +23,17 @@ mod interruptions;
 mod model;
 mod not_tried;
 mod overload;
+mod premises;
 mod requests;
 pub(crate) mod risks;
 mod settings;
 
-pub(crate) use self::not_tried::{NextSearch, NotTried};
 pub(super) use self::{
     deadlines::strict_checkers, overload::check_overload, settings::ineffective_settings,
+};
+pub(crate) use self::{
+    not_tried::{NextSearch, NotTried},
+    premises::{Exemption, NotApplicable, Proof},
 };
 use super::{
     plan::{Plan, Runner},
@@ -61,8 +66,11 @@ pub(super) struct CheckGaps {
     inapplicable: Option<String>,
     /// The reason that some requests of the workload are never sent.
     unsent: Option<String>,
-    /// The properties that no run can exercise and that the scenario did not configure.
-    unrequested: Vec<&'static str>,
+    /// The properties that no run can exercise and that the scenario did not configure, with the
+    /// reasons.
+    unrequested: Vec<(&'static str, String)>,
+    /// Whether the check is one of splitbrain's own.
+    is_built_in: bool,
     /// Set if the run can end before the check's deadline.
     late_deadline: Option<deadlines::LateDeadline>,
 }
@@ -164,6 +172,11 @@ impl Untested {
 pub(crate) struct Account {
     pub(crate) gaps: Vec<Gap>,
     pub(crate) left_out: Vec<Omission>,
+    /// The properties that the scenario rules out.
+    pub(crate) not_applicable: Vec<NotApplicable>,
+    /// Those that it rules out although they must be exercised, which leaves a sweep inconclusive.
+    #[serde(skip_serializing)]
+    pub(crate) impossible: Vec<NotApplicable>,
     /// The coverage of a system's model in a sweep.
     #[serde(skip_serializing)]
     pub(crate) model: Option<ModelCoverage>,
@@ -264,11 +277,16 @@ impl Account {
         self.left_out.iter().filter(move |omission| is_verbose || omission.near)
     }
 
-    /// Adds the properties that a run left unknown or did not exercise.
+    pub(crate) fn is_not_applicable(&self, property: &str) -> bool {
+        self.not_applicable.iter().any(|it| it.property == property)
+    }
+
+    /// Adds the properties that a run left unknown or did not exercise, although they apply.
     pub(crate) fn add_results(&mut self, results: &[CheckResult]) {
         for CheckResult { property, verdict, note, .. } in results {
             let (severity, message) = match verdict {
                 Verdict::Unknown(reason) => (Severity::Inconclusive, reason.clone()),
+                Verdict::NotExercised if self.is_not_applicable(property) => continue,
                 Verdict::NotExercised => (Severity::Warning, format!("not exercised: {note}")),
                 Verdict::Holds | Verdict::Violated(_) => continue,
             };

@@ -12,7 +12,11 @@
 
 use super::{plan::Plan, presets, run::RuleReport};
 use crate::{
-    base::order::Order as _,
+    base::{
+        order::Order as _,
+        settings::{Defaults, values::scenario_syntax},
+        text::plural::join_with_and,
+    },
     engine::{
         api::guarantees::{CLIENT_LOSS, CLIENT_RETRIES, CRASH_LOOP, Exception},
         faults::chaos::FaultKind,
@@ -37,7 +41,7 @@ const CLASSES: [(&str, &[&str]); 8] = [
 
 impl Plan {
     /// Returns the sentences of a story about the protocol's settings: the exceptions that void the
-    /// violated property in a run with these faults, or else the settings themselves.
+    /// violated property in a run with these faults.
     pub(super) fn setup_of(
         &self,
         property: &str,
@@ -62,7 +66,7 @@ impl Plan {
         exceptions.order_by_key(|it| (it.faults.contains(&CLIENT_RETRIES), it.faults.is_empty()));
         let sentence = |exception: &Exception| match exception.settings {
             "" => exception.why.to_owned(),
-            settings => match self.written_values(settings) {
+            settings => match self.values_named_in(settings) {
                 Some(values) => format!("{} This scenario has {values}.", exception.why),
                 None => format!("{} This applies with {settings}.", exception.why),
             },
@@ -75,43 +79,48 @@ impl Plan {
             }
             own.into_iter().map(sentence).collect()
         };
-        let mut sentences = voiding(property);
-        if sentences.is_empty() {
-            sentences.extend(self.written_settings());
-            // A stale read is not linearizable either.
-            if matches!(property.split('.').next(), Some("staleness" | "sessions")) {
-                sentences.extend(voiding("linearizable"));
+        let sentences = voiding(property);
+        // A stale read is not linearizable either.
+        let is_stale_read = matches!(property.split('.').next(), Some("staleness" | "sessions"));
+        if sentences.is_empty() && is_stale_read { voiding("linearizable") } else { sentences }
+    }
+
+    /// Lists the settings that a condition names, with the values that are in effect.
+    fn values_named_in(&self, condition: &str) -> Option<String> {
+        let text = Defaults::printed(&self.configured.effective_settings());
+        let root = SyntaxTree::parse(&text).ok()?.root;
+        let is_named = |name: &str| words(condition).any(|word| word == name);
+
+        let mut values = Vec::new();
+        for field in root.fields().iter().filter(|field| is_named(field.name(&text))) {
+            let name = field.name(&text);
+            // Of a section such as `broker`, only some settings matter. A variant is named whole.
+            let is_section = !field.value.name(&text).is_some_and(is_named);
+            let mut inner = field.value.fields().iter().filter(|it| is_named(it.name(&text)));
+            match inner.next().filter(|_| is_section) {
+                Some(first) => values.extend([first].into_iter().chain(inner).map(|it| {
+                    self.describe_setting(&format!("{name}.{}", it.name(&text)), &text, &it.value)
+                })),
+                None => values.push(self.describe_setting(name, &text, &field.value)),
             }
         }
-        sentences
+        (!values.is_empty()).then(|| join_with_and(&values))
     }
 
-    /// Returns the protocol's settings that a condition names, as the scenario writes them.
-    fn written_values(&self, condition: &str) -> Option<String> {
-        let root = SyntaxTree::parse(&self.text).ok()?.root;
-        let fields = root.field(&self.text, "protocol")?.fields().iter();
-        let values: Vec<String> = fields
-            .map(|field| (field.name(&self.text), field.value.text(&self.text)))
-            .filter(|(name, _)| words(condition).any(|word| word == *name))
-            .map(|(name, value)| format!("`{name}: {}`", on_one_line(value)))
-            .collect();
-        (!values.is_empty()).then(|| values.join(", "))
-    }
-
-    /// Returns the protocol as the scenario writes it, on one line, and the values of its preset.
-    fn written_settings(&self) -> Option<String> {
-        let root = SyntaxTree::parse(&self.text).ok()?.root;
-        let node = root.field(&self.text, "protocol").filter(|it| !it.fields().is_empty())?;
-        let written = on_one_line(node.text(&self.text));
-        let is_written = |path: &str| words(&written).any(|it| Some(it) == words(path).last());
-        let values = presets::of(&self.text).map_or(&[][..], |preset| preset.values).iter();
-        let values: Vec<String> = (values.filter(|it| !is_written(it.setting)))
-            .map(|it| format!("{}: {}", it.setting, it.value))
-            .collect();
-        Some(match values.is_empty() {
-            true => format!("Settings: {written}"),
-            false => format!("Settings: {written}, with {}", values.join(", ")),
-        })
+    /// Formats a setting as the scenario writes it, or else with its value `node` and its origin.
+    fn describe_setting(&self, path: &str, text: &str, node: &SyntaxNode) -> String {
+        let tree = SyntaxTree::parse(&self.text).ok();
+        let written =
+            tree.as_ref().and_then(|it| it.find(&self.text, &format!("protocol.{path}")).ok());
+        if let Some(written) = written {
+            return format!("`{path}: {}`", on_one_line(written.text(&self.text)));
+        }
+        let mut preset_values = presets::of(&self.text).into_iter().flat_map(|it| it.values);
+        let origin = match preset_values.any(|it| it.setting == path) {
+            true => "from its preset",
+            false => "the default",
+        };
+        format!("`{path}: {}` ({origin})", scenario_syntax(text, node, None))
     }
 
     /// Returns a note for each unexpected violation of a property that the protocol declares it

@@ -89,9 +89,9 @@ pub enum FaultSpec {
         /// The duration of the slowdown.
         r#for: DurationSpec,
     },
-    /// A node's forced log writes, syncs and reads complete only after the stall, in their original
-    /// order. A node handles no events while it waits for one, so a node with a record log blocks
-    /// at its next forced write. Only shared syncs, such as a group commit, do not block it.
+    /// A node's syncs and reads complete only after the stall, in their original order. A node
+    /// handles no events while it waits for one, so a node with a record log blocks at its next
+    /// sync. Only shared syncs, such as a group commit, do not block it.
     StallDisk {
         /// The node whose disk stalls.
         node: TargetNode,
@@ -114,13 +114,13 @@ pub enum FaultSpec {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         r#for: Option<DurationSpec>,
     },
-    /// A node's next forced log write (fsync) fails and the node stops, like a database that can no
+    /// A node's next sync of its log fails and the node stops, like a database that can no
     /// longer trust its log. If the sync of a raw file fails, the protocol decides whether the node
     /// stops, retries (which succeeds without writing anything) or ignores the error. As on Linux,
     /// the dirty pages are then marked clean; `disk: (failed_sync: …)` determines the result of
     /// reading them.
     FailForce {
-        /// The node whose forced log write fails.
+        /// The node whose sync fails.
         node: TargetNode,
         /// How long the node stays down.
         down: DurationSpec,
@@ -134,8 +134,10 @@ pub enum FaultSpec {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         names: Option<u32>,
     },
-    /// A network partition: no message passes between the groups. It applies to a message on
-    /// arrival. A node in no group reaches all others and forms a bridge. `held: Hold` buffers
+    /// A network partition: no message passes between the groups, as in
+    /// `Partition(groups: [["r1", "r2"], Rest], for: "1s")`. It applies to a message on arrival. A
+    /// node in no group reaches all others and forms a bridge. `Partition` is another name for this
+    /// fault, which also warns of such a node. `held: Hold` buffers
     /// messages until the scheduled end of the partition, and loses them with `for: "forever"`.
     /// When the run's final fault-free period (`quiet_tail`) begins, the partition heals between
     /// the repaired nodes (the core), even with `for: "forever"`. Other nodes stay partitioned.
@@ -252,7 +254,7 @@ impl FaultSpec {
             Self::Pause { .. } => format!("the pause{of}"),
             Self::Slow { .. } => format!("the slowdown{of}"),
             Self::StallDisk { .. } => format!("the stalled disk{of}"),
-            Self::BadDisk { how: DiskFault::Lies, .. } => format!("the fake fsync period{of}"),
+            Self::BadDisk { how: DiskFault::Lies, .. } => format!("the fake sync period{of}"),
             Self::BadDisk { how: DiskFault::Full, .. } => format!("the full disk{of}"),
             Self::BadDisk { how: DiskFault::Slow(_), .. } => format!("the slow disk{of}"),
             Self::BadDisk { how: DiskFault::Rots { .. }, .. } => {
@@ -261,7 +263,7 @@ impl FaultSpec {
             Self::BadDisk { how: DiskFault::Misdirects, .. } => {
                 format!("the misdirected write{of}")
             }
-            Self::FailForce { .. } => format!("the failed fsync{of}"),
+            Self::FailForce { .. } => format!("the failed sync{of}"),
             Self::JumpClock { .. } => format!("the clock jump{of}"),
             Self::Cut { groups, .. } => {
                 format!(

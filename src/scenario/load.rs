@@ -27,6 +27,7 @@ use super::{
     resolve::{Resolver, compile},
     rules_file, server_faults,
     supported_requests::unsupported_request_errors,
+    value_help,
     version::ModelVersion,
     write::Draft,
 };
@@ -126,6 +127,8 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
     let fail = |mut errors: Vec<Diagnostic>| {
         edited.name_flags(&mut errors);
         errors.order_by_key(|error| error.span);
+        // The scenario and its protocol or workload both find a quantity without quotes.
+        errors.dedup();
         LoadError { text: text.clone(), mistakes: errors }
     };
     let tree = SyntaxTree::parse(text).map_err(|error| fail(vec![error]))?;
@@ -154,7 +157,10 @@ pub fn load(registry: &Registry, name: &str, edited: &EditedText) -> Result<Plan
             edited.name_flags(&mut plan.warnings);
             Ok(plan)
         }
-        _ => Err(fail(loader.errors)),
+        _ => {
+            value_help::add(registry, text, &tree.root, &mut loader.errors);
+            Err(fail(loader.errors))
+        }
     }
 }
 
@@ -658,7 +664,10 @@ impl Loader<'_> {
             let node = self.root.field(self.text, "run");
             let node = node.and_then(|run| run.field(self.text, "quiet_tail"));
             let span = node.map_or(self.root.anchor(), |node| node.span);
-            self.errors.push(Diagnostic::error(Code::BadSetting, span, message).label("too long"));
+            let help =
+                format!("`for` includes the tail: write `for: \"{}\"`", scenario.run.r#for + tail);
+            let error = Diagnostic::error(Code::BadSetting, span, message);
+            self.errors.push(error.label("too long").help(help));
         }
         Some(end.saturating_sub(tail))
     }

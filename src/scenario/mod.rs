@@ -34,6 +34,7 @@ pub(crate) mod chaos;
 mod resolve;
 pub(crate) mod rules_file;
 pub(crate) mod supported_requests;
+mod value_help;
 pub(crate) mod version;
 
 pub mod write;

@@ -284,7 +284,7 @@ crate::settings! {
     #[derive(Clone, Debug, Deserialize)]
     #[serde(default, deny_unknown_fields)]
     pub struct Disk {
-        /// The latency of a forced log write or sync.
+        /// The latency of a sync (fsync).
         pub force: Distribution,
         /// The seek time between non-adjacent locations in files.
         pub seek: Duration,
@@ -418,11 +418,11 @@ pub enum TriggerSpec {
         #[serde(default)]
         to: Option<String>,
     },
-    /// when: EachForce(chance: "1%"): at each forced log write of any node or of `nodes`, with this
+    /// when: EachForce(chance: "1%"): at each synced log write of any node or of `nodes`, with this
     /// probability. For disk faults.
     #[serde(skip_serializing)]
     EachForce {
-        /// The probability per forced log write.
+        /// The probability per synced log write.
         chance: Probability,
         /// Only at these nodes.
         #[serde(default)]
@@ -532,7 +532,7 @@ crate::settings! {
         Send(String),
         /// A message of this type is handled.
         Deliver(String),
-        /// A log record of this type is forced to disk; `After` fires once it is durable.
+        /// A log record of this type is synced to disk; `After` fires once it is durable.
         Force(String),
         /// A timer of this type fires.
         Timer(String),

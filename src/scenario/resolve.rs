@@ -256,7 +256,11 @@ impl Resolver<'_> {
     /// Returns the help text for a role name used where a node name is required.
     fn role_help(&self, role: &str, nodes: &[NodeId]) -> String {
         let names: Vec<&str> = nodes.iter().map(|&node| self.catalog.node(node)).collect();
-        format!("`{role}` is a role; its nodes are {}", names.join(", "))
+        format!(
+            "`{role}` is a role; its nodes are {}. A fault takes `AnyOf(\"{role}\")` for one of \
+             them, and `Role(\"{role}\")` for a group of all",
+            names.join(", ")
+        )
     }
 
     fn role(&mut self, name: &str, node: &SyntaxNode) -> Vec<NodeId> {
@@ -297,7 +301,10 @@ impl Resolver<'_> {
         let mut group_of = vec![u8::MAX; nodes + usize::from(self.clients)];
         if !(2..=200).contains(&groups.len()) {
             let message = "a partition needs at least two groups";
-            self.error(Code::BadSetting, self.field_span(node, "groups"), message);
+            let help = "add `Rest` to the list, for the nodes that are in no other group";
+            let error =
+                Diagnostic::error(Code::BadSetting, self.field_span(node, "groups"), message);
+            self.errors.push(error.label("here").help(help));
         }
         let group_nodes = node.field(self.text, "groups").map_or(&[][..], SyntaxNode::items);
         for (number, group) in groups.iter().enumerate() {
@@ -405,7 +412,7 @@ impl Resolver<'_> {
             matches!(when, Engine::At(_) | Engine::Times { .. } | Engine::Poisson { .. });
         if actor && is_timed {
             let message = "a rule with a time trigger has no `Actor`";
-            let help = "write `Node(\"name\")`, `AnyOf(\"role\")` or `Any`";
+            let help = "write a node's `\"name\"`, `AnyOf(\"role\")` or `Any`";
             let span = self.field_span(node, "node");
             let diagnostic = Diagnostic::error(Code::NeverFires, span, message).help(help);
             return self.errors.push(diagnostic.label("no actor"));
@@ -430,19 +437,23 @@ impl Resolver<'_> {
             let diagnostic = Diagnostic::error(Code::EmptyWindow, span, message);
             self.errors.push(diagnostic.label("here").help(help));
         } else if from > self.end {
-            let message =
-                format!("the fault at {from} can never happen: the run ends at {}", self.end);
-            self.error(Code::AfterTheEnd, span, message);
+            self.report_after_end(from, span);
         }
     }
 
     fn check_before_end(&mut self, at: Time, node: &SyntaxNode) {
         if at > self.end {
             let span = node.children().first().map_or(node.anchor(), |child| child.span);
-            let message =
-                format!("the fault at {at} can never happen: the run ends at {}", self.end);
-            self.error(Code::AfterTheEnd, span, message);
+            self.report_after_end(at, span);
         }
+    }
+
+    fn report_after_end(&mut self, at: Time, span: TextSpan) {
+        let message = format!("the fault at {at} can never happen: the run ends at {}", self.end);
+        let later_end = at + self.end.saturating_since(Time::ZERO);
+        let help = format!("schedule it earlier, or write `for: \"{later_end}\"` in `run`");
+        self.errors
+            .push(Diagnostic::error(Code::AfterTheEnd, span, message).label("here").help(help));
     }
 
     fn check_chance(&mut self, chance: Probability, node: &SyntaxNode) {

@@ -62,8 +62,8 @@ impl SeedThreshold {
 
 impl CoverageFloor {
     /// Returns the floors that a scenario implies. One seed must reach each `Sometimes` rule and, if
-    /// all properties are to hold, inject each scheduled or triggered fault. A property that only
-    /// comes with its check, and that the protocol cannot exercise, needs no seed.
+    /// all properties are to hold, inject each scheduled or triggered fault. A property that does
+    /// not apply needs no seed.
     pub(crate) fn implied_by(plan: &Plan) -> Vec<Self> {
         let properties = plan.checks.iter().flat_map(|check| check.properties);
         let names = properties.filter(|it| is_reachability(it));
@@ -72,9 +72,12 @@ impl CoverageFloor {
         let faults = plan.setup.written_rules().iter();
         let faults = faults.filter(|rule| must_hold && !rule.when.is_random());
         let required = names.chain(faults.map(|rule| format!("{}{INJECTED}", rule.id)));
-        let optional = plan.unrequested_properties().map(|name| (name.to_owned(), 0));
-        let floor = |(name, seeds)| Self { of: Some(name), least: SeedThreshold::Seeds(seeds) };
-        required.map(|name| (name, 1)).chain(optional).map(floor).collect()
+        let floor = |name| Self { of: Some(name), least: SeedThreshold::Seeds(1) };
+        let mut floors: Vec<Self> = required.map(floor).collect();
+        if must_hold {
+            floors.extend(super::exemptions::floors(plan));
+        }
+        floors
     }
 
     /// Returns the id of the fault rule, if this floor counts its injections.

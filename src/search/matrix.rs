@@ -591,7 +591,7 @@ fn describe_event(run: &Run, entry: &TraceEntry) -> String {
         TraceKind::Send => format!("sends {text} to {peer}"),
         TraceKind::Deliver => format!("handles {text} from {peer}"),
         TraceKind::Write => format!("writes {text}"),
-        TraceKind::Force => format!("fsyncs {text}"),
+        TraceKind::Force => format!("syncs {text}"),
         TraceKind::Sync => format!("syncs {text}"),
         TraceKind::Durable | TraceKind::Synced => "finishes its disk write".to_owned(),
         TraceKind::Read => format!("reads {text}"),

@@ -38,6 +38,7 @@ pub mod sweep;
 
 // Evaluating a sweep.
 pub mod confidence;
+mod exemptions;
 pub mod floors;
 pub(crate) mod nondeterminism;
 pub mod quarantine;

@@ -5,17 +5,22 @@
 //!   the story of one failing seed
 //!   checks     property   held, violated, exercised
 //!   failures   fingerprint   count with interval; below it, the smallest seed and its witness
-//!   faults · repeated · expected · bound · unknown · warning · left out · not tried
+//!   n/a · faults · repeated · expected · bound · unknown · warning · left out · not tried
 //!   next       the command that reproduces the first failure named under `expected`
 //! ```
+//!
+//! This is the full screen, which `--verbose` prints. `brief` has the default one.
 //!
 //! The summary depends only on the header, the statistics and the scenario, so a merged sweep looks
 //! the same as one from a single machine. It has no wall-clock times.
 
+mod brief;
+mod faults;
 mod json;
 mod model;
 mod next;
 
+pub(crate) use brief::render_line;
 pub(crate) use json::accounted_json;
 pub use json::to_json;
 
@@ -24,7 +29,7 @@ use super::{
     quarantine::KnownFailure,
     sweep::{SweepResult, SweepStopReason},
     sweep_account::{self, Bound},
-    sweep_stats::{FailureSummary, PropertyStats, RuleStats},
+    sweep_stats::{FailureSummary, PropertyStats},
     verdict::verdict,
 };
 use crate::{
@@ -32,9 +37,8 @@ use crate::{
         order::Order as _,
         text::{plural::plural, sanitize::sanitize, wrap::wrap},
     },
-    engine::faults::{chaos::Chaos, fault_name},
     scenario::{
-        accounting::{Account, Gap, GapKind, Severity},
+        accounting::{Account, Gap, GapKind, NotApplicable, Severity},
         chaos,
         plan::NO_CHECKS_TEXT,
     },
@@ -75,21 +79,23 @@ pub(crate) fn program_flags() -> String {
 
 /// Formats the summary of a sweep for a terminal.
 pub fn render_text(header: &SweepHeader, result: &SweepResult) -> String {
-    render_accounted(
-        header,
-        result,
-        &sweep_account::of_statistics(header, &result.tally),
-        &Detail::Full(""),
-    )
+    let account = sweep_account::of_statistics(header, &result.tally);
+    render_accounted(header, result, &account, &Detail::Verbose(None))
 }
 
-/// The extent of a sweep's screen, with the story that it begins with.
+/// The story of one failing seed, with which a sweep's screen begins.
+pub(crate) struct ToldStory {
+    pub(crate) seed: u64,
+    pub(crate) property: &'static str,
+    pub(crate) text: String,
+}
+
+/// The extent of a sweep's screen.
 pub(crate) enum Detail<'a> {
-    /// Without the checks that hold, the shares of faults and the checksum.
-    Brief(&'a str),
-    Full(&'a str),
-    /// Also with the whole coverage of a system's model.
-    Verbose(&'a str),
+    /// The verdict, and what qualifies it. `names_file` adds the scenario's path to its title.
+    Brief { story: Option<&'a ToldStory>, names_file: bool },
+    /// Also the counts of each property, the checksum and the whole coverage of a system's model.
+    Verbose(Option<&'a ToldStory>),
 }
 
 /// Like [`render_text`], with the gaps and omissions that the scenario itself reveals.
@@ -99,23 +105,17 @@ pub(crate) fn render_accounted(
     account: &Account,
     detail: &Detail<'_>,
 ) -> String {
-    let (&Detail::Brief(story) | &Detail::Full(story) | &Detail::Verbose(story)) = detail;
-    let is_brief = matches!(detail, Detail::Brief(_));
-    let mut writer = SummaryWriter { header, result, is_brief, out: String::new() };
-    writer.title();
-    writer.out += story;
-    writer.checks();
-    writer.failures();
-    if let Some(model) = &account.model {
-        writer.model(model, matches!(detail, Detail::Verbose(_)));
+    let mut writer = SummaryWriter::new(header, result);
+    match *detail {
+        Detail::Brief { story, names_file } => {
+            writer.title(names_file || !header.variation.is_empty());
+            writer.brief(account, story);
+        }
+        Detail::Verbose(story) => {
+            writer.title(true);
+            writer.verbose(account, story);
+        }
     }
-    writer.faults(account);
-    if !is_brief {
-        writer.determinism();
-    }
-    writer.expectation();
-    writer.account(account, matches!(detail, Detail::Verbose(_)));
-    writer.next_command(account);
     writer.out
 }
 
@@ -126,7 +126,7 @@ pub fn reproduce_command(header: &SweepHeader, seed: u64) -> String {
 
 /// Returns the command that runs one seed of a scenario with `--set` overrides.
 pub fn run_command(scenario: &str, seed: u64, sets: &[(String, String)]) -> String {
-    let mut command = format!("splitbrain run {} --seed {seed}", shell_quote_path(scenario));
+    let mut command = format!("splitbrain run {}", shell_quote_path(&format!("{scenario}@{seed}")));
     command.extend(sets.iter().map(|set| override_flag("--set", set)));
     command + &program_flags()
 }
@@ -188,11 +188,47 @@ fn describe_stop_reason(reason: SweepStopReason) -> Option<&'static str> {
 struct SummaryWriter<'a> {
     header: &'a SweepHeader,
     result: &'a SweepResult,
-    is_brief: bool,
     out: String,
 }
 
-impl SummaryWriter<'_> {
+impl<'a> SummaryWriter<'a> {
+    fn new(header: &'a SweepHeader, result: &'a SweepResult) -> Self {
+        Self { header, result, out: String::new() }
+    }
+
+    fn counts(&self, property: &str) -> PropertyStats {
+        self.result.tally.properties.get(property).copied().unwrap_or_default()
+    }
+
+    /// Writes all of the full screen but its title.
+    fn verbose(&mut self, account: &Account, story: Option<&ToldStory>) {
+        if let Some(story) = story {
+            self.out += &story.text;
+        }
+        self.checks(account);
+        if !self.result.tally.failures.is_empty() {
+            self.out.push('\n');
+        }
+        self.failure_list("failures", None);
+        self.out.push('\n');
+        self.not_applicable(account);
+        if let Some(model) = &account.model {
+            self.model(model, true);
+        }
+        self.fault_shares(account, true);
+        self.idle_faults();
+        self.determinism();
+        self.expectation();
+        self.known_failures();
+        if self.result.tally.seeds > 0 && self.result.tally.failing == 0 {
+            self.bound();
+        }
+        self.ending();
+        self.gaps(account, &|_| false);
+        self.omissions(account, true);
+        self.next_command(account);
+    }
+
     fn line(&mut self, label: &str, text: &str) {
         let line = format!("{label:<MARGIN$}{}", sanitize(text));
         _ = writeln!(self.out, "{}", line.trim_end());
@@ -210,9 +246,9 @@ impl SummaryWriter<'_> {
     }
 
     /// Writes a label and a list, wrapping between items.
-    fn list(&mut self, label: &str, prefix: &str, items: &[String]) {
+    fn list(&mut self, label: &str, items: &[String]) {
         let mut label = label;
-        let mut line = prefix.to_owned();
+        let mut line = String::new();
         for (nth, item) in items.iter().enumerate() {
             let item = format!("{item}{}", if nth + 1 < items.len() { " · " } else { "" });
             if nth > 0 && TEXT_WIDTH < line.chars().count() + item.trim_end().chars().count() {
@@ -224,37 +260,37 @@ impl SummaryWriter<'_> {
         self.line(label, &line);
     }
 
-    fn title(&mut self) {
-        let SweepHeader { title, seeds, slice, .. } = self.header;
+    fn title(&mut self, names_file: bool) {
+        let SweepHeader { title, seeds, slice, scenario, variation, .. } = self.header;
         let part = if slice.of > 1 { format!(", {slice} of them") } else { String::new() };
         let noun = if seeds.count() == 1 { "only seed" } else { "seeds" };
-        let title = format!("{}   {noun} {seeds}{part}", sanitize(title));
-        _ = writeln!(self.out, "{title}");
-        let variation =
-            self.header.variation.iter().map(|(path, value)| format!(" · {path}={value}"));
-        let variant = format!("{}{}", self.header.scenario, variation.collect::<String>());
-        _ = writeln!(self.out, "{}\n", sanitize(&variant));
+        _ = writeln!(self.out, "{}   {noun} {seeds}{part}", sanitize(title));
+        if names_file {
+            let variation = variation.iter().map(|(path, value)| format!(" · {path}={value}"));
+            let variant = format!("{scenario}{}", variation.collect::<String>());
+            _ = writeln!(self.out, "{}", sanitize(&variant));
+        }
+        self.out.push('\n');
     }
 
-    fn checks(&mut self) {
+    fn checks(&mut self, account: &Account) {
         let header = self.header;
         let width = header.properties.iter().map(String::len).max().unwrap_or(0);
-        let tally = &self.result.tally;
-        let is_brief = self.is_brief;
-        let counts = |property| tally.properties.get(property).copied().unwrap_or_default();
-        let is_shown =
-            |it: PropertyStats| !is_brief || it.violated + it.unknown > 0 || it.exercised == 0;
-        let (shown, hidden): (Vec<_>, Vec<_>) =
-            header.properties.iter().partition(|it| is_shown(counts(*it)));
-        for (nth, property) in shown.into_iter().enumerate() {
-            let counts = counts(property);
-            let verdict = verdict_label(counts);
-            let description = self.describe_counts(counts);
+        for (nth, property) in header.properties.iter().enumerate() {
             let label = if nth == 0 { "checks" } else { "" };
-            self.paragraph(label, &format!("{property:<width$}  {verdict:<13}  "), &description);
+            if account.is_not_applicable(property) {
+                self.line(label, &format!("{property:<width$}  not applicable"));
+                continue;
+            }
+            let counts = self.counts(property);
+            let prefix = format!("{property:<width$}  {:<13}  ", verdict_label(counts));
+            self.paragraph(label, &prefix, &self.describe_counts(counts));
         }
-        if !hidden.is_empty() {
-            self.line("", &format!("{} more held · --verbose shows all", hidden.len()));
+    }
+
+    fn not_applicable(&mut self, account: &Account) {
+        for (nth, line) in NotApplicable::lines(&account.not_applicable).iter().enumerate() {
+            self.paragraph(if nth == 0 { "n/a" } else { "" }, "", line);
         }
     }
 
@@ -281,33 +317,29 @@ impl SummaryWriter<'_> {
         description
     }
 
-    fn failures(&mut self) {
+    /// Writes each kind of failure with its rate, and its witness unless the story has told it.
+    fn failure_list(&mut self, label: &str, story: Option<&ToldStory>) {
         let groups = failure_groups(self.header, self.result);
         for (nth, (fingerprint, failure)) in groups.iter().take(GROUPS_MAX).enumerate() {
-            if nth == 0 {
-                self.out.push('\n');
-            }
             let rate = self.format_rate(failure.seeds);
-            let smallest = failure.smallest;
             let expected = match self.header.quarantined(fingerprint) {
                 _ if self.header.expects(fingerprint) => ", as expected".to_owned(),
                 Some(known) => format!(", in quarantine until {}", known.until),
                 None => String::new(),
             };
             let description = format!("{fingerprint}  {rate}{expected}");
-            self.paragraph(if nth == 0 { "failures" } else { "" }, "", &description);
-            // The story has told the only failure's witness.
-            let witness = match self.is_brief && groups.len() == 1 {
-                true => "see above",
-                false => &failure.sentence,
-            };
-            self.paragraph("", "  ", &format!("smallest seed {smallest}: {witness}"));
+            self.paragraph(if nth == 0 { label } else { "" }, "", &description);
+
+            let FailureSummary { smallest, sentence, .. } = failure;
+            if !story.is_some_and(|it| it.seed == *smallest && it.property == fingerprint.property)
+            {
+                self.paragraph("", "  ", &format!("smallest seed {smallest}: {sentence}"));
+            }
         }
         if GROUPS_MAX < groups.len() {
             let more = plural((groups.len() - GROUPS_MAX) as u64, "kind");
             self.line("", &format!("and {more} of failure not shown"));
         }
-        self.out.push('\n');
     }
 
     fn format_rate(&self, failed: u64) -> String {
@@ -317,42 +349,6 @@ impl SummaryWriter<'_> {
         let low = percent(low);
         let high = percent(high);
         format!("in {failed} of {seeds} (95 % CI {low} to {high})")
-    }
-
-    fn faults(&mut self, account: &Account) {
-        let rules = &self.result.tally.rules;
-        let counts_of = |id: &String| rules.get(id).copied().unwrap_or_default();
-        let idle = self.header.rules.iter().filter(|(id, _)| counts_of(id).effects == 0);
-        let idle: Vec<String> = idle
-            .filter(|(id, _)| counts_of(id).fired > 0 || !Chaos::is_rule_id(id))
-            .map(|(id, class)| {
-                let RuleStats { armed, refused, fired, .. } = counts_of(id);
-                format!(
-                    "`{id}` ({}: {} to fire, {refused} skipped, {fired} injected)",
-                    fault_name(class),
-                    plural(armed, "chance")
-                )
-            })
-            .collect();
-        if self.header.rules.is_empty() {
-            return;
-        }
-        let rates = self.header.rules.iter().filter(|(id, _)| counts_of(id).effects > 0);
-        let seeds = self.result.tally.seeds.max(1);
-        let rates: Vec<String> = rates
-            .map(|(id, _)| {
-                let is_idle =
-                    account.model.as_ref().is_some_and(|model| model.risks.is_idle_fault(id));
-                let share = percent(counts_of(id).effective as f64 / seeds as f64);
-                format!("`{id}` {share}{}", if is_idle { ", but no work" } else { "" })
-            })
-            .collect();
-        if !rates.is_empty() && !self.is_brief {
-            self.list("faults", "share of seeds that each fault affected: ", &rates);
-        }
-        if !idle.is_empty() {
-            self.list("no effect", "", &idle);
-        }
     }
 
     fn determinism(&mut self) {
@@ -370,7 +366,6 @@ impl SummaryWriter<'_> {
 
     fn expectation(&mut self) {
         let header = self.header;
-        let stats = &self.result.tally;
         let expected = header.expectation();
         let verdict = verdict(header, self.result);
         let text = match verdict.why() {
@@ -382,39 +377,41 @@ impl SummaryWriter<'_> {
             Some(why) => expected.describe_unmet(why),
         };
         self.paragraph("expected", "", &text);
-        for known in &header.known {
-            let seen = stats.failures.keys().any(|outcome| known.covers(outcome));
+    }
+
+    fn known_failures(&mut self) {
+        for known in &self.header.known {
+            let seen = self.result.tally.failures.keys().any(|outcome| known.covers(outcome));
             let KnownFailure { failure, until, reason } = known;
             let seen = if seen { "" } else { ", not seen in this sweep" };
-            self.paragraph(
-                "known",
-                "",
-                &format!("{failure}, in quarantine until {until}{seen}: {reason}"),
-            );
+            let text = format!("{failure}, in quarantine until {until}{seen}: {reason}");
+            self.paragraph("known", "", &text);
         }
-        if stats.seeds > 0 && stats.failing == 0 {
-            self.bound();
-        }
+    }
+
+    fn ending(&mut self) {
         if let Some(why) = describe_stop_reason(self.result.ending) {
-            let done = stats.seeds;
-            let all = header.seeds.count();
-            self.line("ended", &format!("{why}, after {done} of {all}", all = plural(all, "seed")));
+            let done = self.result.tally.seeds;
+            let all = plural(self.header.seeds.count(), "seed");
+            self.line("ended", &format!("{why}, after {done} of {all}"));
         }
+    }
+
+    fn verb_of_failure(&self) -> &'static str {
+        if self.header.expect.is_empty() { "fail" } else { "fail unexpectedly" }
     }
 
     fn bound(&mut self) {
-        let (failure, fail) = match self.header.expect.is_empty() {
-            true => ("failure", "fail"),
-            false => ("unexpected failure", "fail unexpectedly"),
-        };
+        let failure = if self.header.expect.is_empty() { "failure" } else { "unexpected failure" };
         let seeds = plural(self.result.tally.seeds, "seed");
         self.line("bound", &format!("no {failure} in {seeds}; this is not a proof"));
-        self.paragraph("", "", &Bound::of(self.header, &self.result.tally).describe(fail));
+        let bound = Bound::of(self.header, &self.result.tally);
+        self.paragraph("", "", &bound.describe(self.verb_of_failure()));
     }
 
-    /// Writes the gaps that no other line or diagnostic shows, and what the model leaves out.
-    fn account(&mut self, account: &Account, is_verbose: bool) {
-        for (index, gap) in account.gaps.iter().enumerate() {
+    /// Writes the gaps that no other line or diagnostic shows.
+    fn gaps(&mut self, account: &Account, is_told: &dyn Fn(&Gap) -> bool) {
+        for (index, gap) in account.gaps.iter().enumerate().filter(|(_, gap)| !is_told(gap)) {
             let is_same =
                 |earlier: &Gap| (earlier.seed, &earlier.message) == (gap.seed, &gap.message);
             match (gap.seed, gap.severity) {
@@ -434,6 +431,10 @@ impl SummaryWriter<'_> {
                 (None, _) => {}
             }
         }
+    }
+
+    /// Writes what the model leaves out, and what no seed has tried.
+    fn omissions(&mut self, account: &Account, is_verbose: bool) {
         for (nth, omission) in account.shown_omissions(is_verbose).enumerate() {
             let label = if nth == 0 { "left out" } else { "" };
             let text = omission.to_string();
@@ -445,7 +446,7 @@ impl SummaryWriter<'_> {
         let not_tried =
             account.not_tried.describe(if is_verbose { usize::MAX } else { UNTRIED_NAMES_MAX });
         if !not_tried.is_empty() {
-            self.list("not tried", "", &not_tried);
+            self.list("not tried", &not_tried);
         }
     }
 }

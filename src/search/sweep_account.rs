@@ -11,12 +11,17 @@
 use super::{
     block::PanicCatcher,
     confidence::{percent, upper_bound},
+    exemptions::{is_exempt, spared_no_seed},
     floors::SeedThreshold,
     reasons,
     sweep::{SweepResult, SweepStopReason},
     verdict::{SweepVerdict, verdict},
 };
-use crate::{engine::faults::chaos::Chaos, scenario::accounting::Account, search::prelude::*};
+use crate::{
+    engine::faults::chaos::Chaos,
+    scenario::accounting::{Account, Exemption, NotApplicable, Proof},
+    search::prelude::*,
+};
 
 /// The number of seeds that are rerun to see whether chaos starves the workload.
 const STARVATION_SEEDS: usize = 15;
@@ -70,7 +75,8 @@ pub(super) fn decided_seeds<'h>(
         // A `Sometimes` rule cannot fail.
         let is_reachability =
             header.floors.iter().any(|floor| floor.reachability_rule() == Some(name.as_str()));
-        let is_optional = counts.exercised == 0 && (needs_no_seed || !header.expect.is_empty());
+        let is_optional = counts.exercised == 0
+            && (needs_no_seed || !header.expect.is_empty() || is_exempt(header, stats, name));
         let is_claimed = !expect.allows(name) && !is_reachability && !is_optional;
         is_claimed.then_some((name.as_str(), counts.exercised.saturating_sub(counts.unknown)))
     })
@@ -95,6 +101,7 @@ impl UnknownBlocks {
 /// Accounts for a sweep whose scenario is not at hand.
 pub(crate) fn of_statistics(header: &SweepHeader, stats: &SweepStats) -> Account {
     let mut account = Account::default();
+    add_exemptions(&mut account, header, stats, &[]);
     add_statistics(&mut account, header, stats, &|_| None);
     account
 }
@@ -107,6 +114,7 @@ pub(crate) fn of_sweep(
     catch: &PanicCatcher,
 ) -> Account {
     let mut account = Account::of(plan);
+    add_exemptions(&mut account, header, &result.tally, &plan.exemptions());
     let may_rerun = result.ending != SweepStopReason::Interrupted && result.tally.seeds > 0;
     if let Some(first) = header.seeds.block(0).next().filter(|_| may_rerun) {
         // The sweep has reported any panic.
@@ -138,6 +146,29 @@ pub(crate) fn of_sweep(
         }
     }
     account
+}
+
+/// Adds the properties that no seed exercised because the scenario rules them out.
+fn add_exemptions(
+    account: &mut Account,
+    header: &SweepHeader,
+    stats: &SweepStats,
+    exemptions: &[Exemption],
+) {
+    let is_proven = |exemption: &&Exemption| match &exemption.proof {
+        Proof::Text | Proof::Sweep => true,
+        Proof::Fault { id, injections_min } => spared_no_seed(stats, id, *injections_min),
+    };
+    for property in header.properties.iter().filter(|_| header.expect.is_empty()) {
+        let known = exemptions.iter().filter(is_proven).find(|it| it.property == property);
+        let counts = stats.properties.get(property).copied().unwrap_or_default();
+        if is_exempt(header, stats, property) {
+            let reason = known.map_or("the scenario rules it out", |it| &it.reason).to_owned();
+            account.not_applicable.push(NotApplicable { property: property.clone(), reason });
+        } else if counts.exercised + counts.unknown == 0 {
+            account.impossible.extend(known.map(NotApplicable::from));
+        }
+    }
 }
 
 /// Returns a seed in which a property is unknown, with the reason.

@@ -8,10 +8,11 @@
 //! ```
 //!
 //! Sweeps and merged slices share one function, so they get the same exit code. A sweep that never
-//! exercised a property does not pass. A slice without blocks, which occurs if there are more
-//! slices than blocks, passes.
+//! exercised a property does not pass, unless the property does not apply. A slice without blocks,
+//! which occurs if there are more slices than blocks, passes.
 
 use super::{
+    exemptions::is_exempt,
     fingerprint::PANIC,
     floors::CoverageFloor,
     sweep::{SweepHeader, SweepResult, SweepStopReason},
@@ -226,8 +227,9 @@ fn is_located_in(panic: &str, prefixes: &[&str]) -> bool {
 fn describe_low_coverage(header: &SweepHeader, stats: &SweepStats) -> Option<String> {
     let is_named =
         |name: &String| header.floors.iter().any(|floor| floor.of.as_ref() == Some(name));
-    let to_hold =
-        header.properties.iter().filter(|name| header.expect.is_empty() && !is_named(name));
+    let to_hold = header.properties.iter().filter(|name| {
+        header.expect.is_empty() && !is_named(name) && !is_exempt(header, stats, name)
+    });
     let general = header.floors.iter().filter(|floor| floor.of.is_none());
     let general = general.map(|floor| floor.least.of(stats.seeds)).max();
     let general = general.unwrap_or(header.exercised_min);

@@ -154,19 +154,19 @@ pub const ALL: &[MetricEntry] = &[
     MetricEntry {
         name: "Records",
         unit: Unit::PerOperation,
-        summary: "log records written, forced or not, optionally only those of a `role` or `label`",
+        summary: "log records written, synced or not, optionally only those of a `role` or `label`",
         build: |text, named, plan| counter_metric(text, named, plan, CounterKind::Records),
     },
     MetricEntry {
         name: "ForcedWrites",
         unit: Unit::PerOperation,
-        summary: "forced log writes, optionally only those of a `role` or `label`",
+        summary: "synced log writes, optionally only those of a `role` or `label`",
         build: |text, named, plan| counter_metric(text, named, plan, CounterKind::Forced),
     },
     MetricEntry {
         name: "Flushes",
         unit: Unit::PerOperation,
-        summary: "disk flushes (fsyncs); with group commit, several records share one",
+        summary: "disk syncs; with group commit, several records share one",
         build: |text, named, _| {
             named.decode::<NoOptions>(text)?;
             Ok(per_operation(|run| run.counters.flushes))

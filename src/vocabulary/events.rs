@@ -109,7 +109,7 @@ pub(crate) const TWO_PHASE_COMMIT: &[DerivedEvent] = &[
     event(
         "txn.declined",
         Fact(FactKind::Declined),
-        "A participant voted no without an fsync.",
+        "A participant voted no without a sync.",
         &[("txn", 0, Signed), ("op", 0, Signed)],
     ),
     event(

@@ -8,6 +8,7 @@ pub(crate) mod events;
 pub mod orders;
 pub mod patterns;
 pub(crate) mod raft;
+pub(crate) mod saga_outline;
 pub(crate) mod sentences;
 pub(crate) mod system;
 

@@ -35,22 +35,21 @@ fn a_violation_found_with_chaos_is_reproduced_explained_and_shrunk() {
     let folder = folder("chaos_workflow");
     let sweep = folder.expect(1, &["sweep", "s.ron", "--chaos", "-n", "300"]);
     let run = printed_command(&sweep, "run s.ron");
-    let [_, _, "--seed", seed, "--chaos"] = run[..] else { panic!("{run:?}") };
+    let ["run", address, "--chaos"] = run[..] else { panic!("{run:?}") };
     assert!(
         !folder.expect(1, &run).contains("fired 0"),
         "fault rules that never fired must not be listed"
     );
-    folder.expect(0, &run[..4]);
+    folder.expect(0, &run[..2]);
 
-    let address = format!("s.ron@{seed}");
-    let why = folder.expect(0, &["why", &address, "--chaos", "--budget", "300", "-v"]);
+    let why = folder.expect(0, &["why", address, "--chaos", "--budget", "300", "-v"]);
     assert_contains(
         &why,
         &["without the crashes injected by chaos: no violation", "with the step ForceDecision"],
     );
     folder.expect(0, &printed_command(&why, "chaos.crash=false"));
 
-    folder.expect(0, &["shrink", &address, "--chaos", "-o", "small.ron"]);
+    folder.expect(0, &["shrink", address, "--chaos", "-o", "small.ron"]);
     let small = folder.read("small.ron");
     assert!(!small.contains("    chaos:") && small.contains("do: Crash("), "{small}");
     assert_contains(&folder.expect(0, &["run", "small.ron"]), &["VIOLATED"]);
@@ -112,7 +111,8 @@ fn the_chaos_aimed_flag_equals_the_scenario_setting_and_is_kept_in_suggested_com
     let folder = folder("chaos_aimed");
     let sweep = folder.expect(1, &["sweep", "s.ron", "--chaos=aimed", "-n", "100", "-j", "1"]);
     let run = printed_command(&sweep, "run s.ron");
-    let [_, _, "--seed", seed, "--chaos=aimed"] = run[..] else { panic!("{run:?}") };
+    let ["run", address, "--chaos=aimed"] = run[..] else { panic!("{run:?}") };
+    let seed = address.strip_prefix("s.ron@").unwrap();
     let section = |settings| SCENARIO.replace("checks:", &format!("chaos: {settings}, checks:"));
     folder.write("aimed.ron", &section("(mode: Aimed)"));
     folder.write("broad.ron", &section("()"));
@@ -142,10 +142,10 @@ fn a_violation_found_with_aimed_chaos_is_explained_and_shrunk() {
     let flags = ["--chaos=aimed", "--set", "faults=[]"];
     let sweep = ["sweep", "system/expired_lease", "-n", "100", "--set", "expect=Holds"];
     let sweep = folder.expect(1, &[&sweep[..], &flags].concat());
-    let address = format!("system/expired_lease@{}", printed_command(&sweep, "--seed")[3]);
-    let why = folder.expect(0, &[&["why", &address, "--budget", "300"][..], &flags].concat());
+    let address = printed_command(&sweep, "run ")[1];
+    let why = folder.expect(0, &[&["why", address, "--budget", "300"][..], &flags].concat());
     assert_contains(&why, &["injected by chaos: no violation", "--chaos=aimed"]);
-    folder.expect(0, &[&["shrink", &address, "-o", "small.ron"][..], &flags].concat());
+    folder.expect(0, &[&["shrink", address, "-o", "small.ron"][..], &flags].concat());
     assert!(!folder.read("small.ron").contains("    chaos:"));
     assert_contains(&folder.expect(0, &["run", "small.ron"]), &["VIOLATED"]);
 }

@@ -60,7 +60,7 @@ fn the_judge_command_writes_a_failed_junit_case_exactly_when_its_exit_code_is_no
     for (code, line, message) in [
         (0, "store/lists --level snapshot-isolation", None),
         (1, "store/lists --level serializable", Some("write skew")),
-        (1, "clients", Some("no order of the calls")),
+        (1, "clients", Some(" read ")),
         (3, "clients --clock-skew 5ms", Some("within the clock skew")),
         (0, "nodes/commit.jsonl", None),
     ] {
@@ -157,7 +157,7 @@ fn a_shrunk_scenario_with_control_characters_in_its_values_loads() {
     )"#;
     fs::write(home.join("text.ron"), scenario).unwrap();
     call(&home, 0, "shrink text.ron@1 -o small.ron");
-    assert_contains(&call(&home, 0, "run small.ron"), &["a violation of"]);
+    assert_contains(&call(&home, 0, "run small.ron"), &["the scenario expects this violation"]);
     let text = fs::read_to_string(home.join("small.ron")).unwrap();
     assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text:?}");
 }

@@ -101,19 +101,19 @@ fn help_lists_the_options_of_a_command_and_all_exit_codes() {
 }
 
 #[test]
-fn help_lists_every_command_in_exactly_one_group() {
+fn help_describes_the_main_commands_and_names_each_other_one_once() {
     let help = succeeds(&["--help"]);
-    assert!(
-        !help.contains("Other commands:"),
-        "every command needs a group in `cli::support::help`:\n{help}"
-    );
+    let (main, rest) = help.split_once("Other commands,").unwrap();
+    let (others, _) = rest.split_once("Options:").unwrap();
     // The completion script is generated from the same commands, without the groups.
     let script = succeeds(&["completions", "bash"]);
     let cases = script.lines().filter_map(|line| line.trim().strip_prefix("splitbrain,"));
     let commands: Vec<&str> = cases.map(|case| case.trim_end_matches(')')).collect();
     assert!(commands.len() > 20, "{commands:?}");
     for command in commands.into_iter().filter(|command| *command != "help") {
-        assert_eq!(help.matches(&format!("\n  {command} ")).count(), 1, "{command}:\n{help}");
+        let described = main.matches(&format!("\n  {command} ")).count();
+        let named = others.split([' ', ',', '\n']).filter(|name| *name == command).count();
+        assert_eq!(described + named, 1, "{command}:\n{help}");
     }
     assert!(help.lines().all(|line| line.chars().count() <= 100), "{help}");
     assert_eq!(succeeds(&["help"]), help);
@@ -124,7 +124,7 @@ fn help_lists_every_command_in_exactly_one_group() {
 fn an_expected_result_exits_with_0_even_if_it_is_a_violation() {
     assert!(succeeds(&["run", HAPPY]).contains("seed 1"));
     let stdout = succeeds(&["run", WINDOW]);
-    assert!(stdout.contains("as the scenario specifies"), "{stdout}");
+    assert!(stdout.contains("PASS      the scenario expects this violation"), "{stdout}");
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn an_expected_violation_that_does_not_occur_exits_with_1() {
 fn an_unexpected_violation_exits_with_1() {
     let output = splitbrain(&["run", WINDOW, "--set", "expect=Holds"]);
     assert_eq!(output.code, Some(1), "{}", output.stderr);
-    assert!(output.stdout.contains("no_blocking is violated"), "{}", output.stdout);
+    assert!(output.stdout.contains("VIOLATED  no_blocking"), "{}", output.stdout);
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn a_run_that_exercises_no_check_exits_with_3() {
     let run = |checks: &str| splitbrain(&["run", HAPPY, "--set", &format!("checks={checks}")]);
     let output = run("[Durability]");
     assert_eq!(output.code, Some(3), "{}", output.stdout);
-    assert!(output.stdout.contains("but nothing was exercised"), "{}", output.stdout);
+    assert!(output.stdout.contains("UNDECIDED nothing was exercised"), "{}", output.stdout);
     assert_eq!(
         run("[Durability, Conservation]").code,
         Some(0),

@@ -178,7 +178,7 @@ fn the_first_exercise_can_be_solved_by_following_its_instructions() {
         .output()
         .unwrap();
     let output = String::from_utf8(sweep.stdout).unwrap();
-    let seed = output.split("smallest seed ").nth(1).unwrap().split(':').next().unwrap();
+    let seed = output.split_once("first.ron@").unwrap().1.trim_end();
     let answers = course_dir.join("00_hello_drop/answers.ron");
     replace(&answers, "silent: \"?\"", &format!("silent: {seed}"));
     replace(&answers, "knows: \"?\"", "knows: No");
@@ -236,7 +236,7 @@ fn verify_prints_a_violation_and_a_reproduce_command_for_a_wrong_answer() {
         .output()
         .unwrap();
     assert_eq!(ran.status.code(), Some(1), "{look}");
-    assert!(stdout.contains("linearizable: no order of the calls"), "{stdout}");
+    assert!(stdout.contains("linearizable: client"), "{stdout}");
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn built_in_scenarios_and_studies_work_in_an_empty_folder() {
     let here = succeeds(&home, &format!("run {WINDOW}"));
     let there = succeeds(Path::new(env!("CARGO_MANIFEST_DIR")), &format!("run {WINDOW}"));
     assert_eq!(here, there, "the built-in scenario and its file give the same run");
-    assert!(succeeds(&home, "sweep quorum/happy_path -n 3").contains("3 seeds"));
+    assert!(succeeds(&home, "sweep quorum/happy_path -n 3").contains("seeds 1 to 3"));
     assert!(succeeds(&home, "study abort_by_loss -n 20").contains("participants"));
     assert!(succeeds(&home, "check scenarios/wal").contains("scenarios without errors"));
     succeeds(&home, &format!("new scenario mine.ron --from {WINDOW}"));

@@ -266,7 +266,7 @@ fn a_command_suggested_by_sweep_escapes_a_file_name_that_starts_with_a_dash() {
     let (_, stdout, stderr) = call(&home, &["sweep", "-n", "2", "--", "-lead/z.ron"]);
     let next = stdout.lines().find(|line| line.starts_with("next "));
     let next = next.unwrap_or_else(|| panic!("{stdout}{stderr}"));
-    assert!(next.contains("splitbrain run ./-lead/z.ron --seed"), "{next}");
+    assert!(next.contains("splitbrain run ./-lead/z.ron@1"), "{next}");
 }
 
 // Terminal control characters.
@@ -347,7 +347,7 @@ fn folder_scans_skip_hidden_files_symlink_loops_and_non_scenario_files() {
     fs::write(home.join("mine/study.ron"), STUDY).unwrap();
     assert_eq!(list(), clean);
     let checked = call(&home, &["check", "mine"]);
-    assert_eq!(checked.1, "2 scenarios without errors\n", "{}", checked.2);
+    assert!(checked.1.ends_with("\n2 scenarios without errors\n"), "{}{}", checked.1, checked.2);
     let hidden = home.join("hidden/.git/x.ron");
     fs::create_dir_all(hidden.parent().unwrap()).unwrap();
     fs::write(hidden, happy_path_text()).unwrap();

@@ -178,7 +178,7 @@ fn the_html_report_of_a_panic_shows_its_message_and_location() {
     let folder = folder("page", "bug: AssumesOrder");
     call(&folder, "report x.ron@1 -o report.html", 0);
     let screen = call(&folder, "run x.ron --report=run.html --export history", 1);
-    assert_contains(&screen, &["SB0502", "run.html", "relay shrink x.ron@1"]);
+    assert_contains(&screen, &["SB0502", "run.html", "relay shrink x@1"]);
     for page in ["report.html", "run.html"] {
         let page = fs::read_to_string(folder.join(page)).unwrap();
         let parts = ["libraries.rs:", "is &lt;late&gt;\nsecond line</pre>", "the run panicked"];
@@ -269,7 +269,7 @@ fn a_failing_test_sweep_returns_the_seed_and_a_shrunk_regression_scenario() {
     let [failure] = error.failures() else { panic!("{error}") };
     let seed = failure.seed();
     assert_eq!(failure.property(), "panic");
-    let again = [format!(".seeds({seed}..={seed})"), format!("--seed {seed} --set protocol.bug=")];
+    let again = [format!(".seeds({seed}..={seed})"), format!("x.ron@{seed} --set protocol.bug=")];
     assert_contains(&error.to_string(), &["injected panic", "libraries.rs:", &again[0], &again[1]]);
     assert_eq!(sweep.seeds(seed..=seed).run().unwrap_err().failures().len(), 1);
     let regression = Sweep::text(&registry, failure.shrunk().unwrap()).seeds(77..=77);

@@ -11,6 +11,7 @@ mod accounting;
 mod advice;
 #[path = "../../src/base/amount.rs"]
 mod amount;
+mod applicability;
 mod authors;
 mod bounded_runs;
 mod chaos;
@@ -47,8 +48,10 @@ mod replay;
 mod repository;
 mod rules;
 mod schema_files;
+mod screens;
 mod scripted_raft;
 mod signals;
+mod spellings;
 mod story;
 mod subprocess;
 mod sweep;

@@ -212,7 +212,7 @@ fn the_example_protocol_writes_reports_and_passes_under_faults() {
     assert!(fs::read_to_string(picture).unwrap().contains("office"));
     let floors = ["--require-exercised", "90%,crashes=50%"];
     let sweep = succeeds(&["sweep", UNDER_FAULTS, "-n", "500", floors[0], floors[1]]);
-    assert!(sweep.contains("this is not a proof"), "{sweep}");
+    assert!(sweep.contains("PASS"), "{sweep}");
 }
 
 #[test]
@@ -276,7 +276,7 @@ fn the_commands_in_the_extending_chapter_find_the_example_bug_and_its_fix() {
         );
         if finds {
             let next = output.stdout.lines().last().unwrap();
-            assert!(next.ends_with(&format!("--seed {seed}")), "{next}");
+            assert!(next.ends_with(&format!("@{seed}")), "{next}");
             assert!(
                 next.contains(" box_office run "),
                 "the command must name the crate's own program: {next}"

@@ -238,7 +238,7 @@ fn a_program_exit_fails_only_its_seed_and_the_suggested_command_reproduces_it() 
     let action = format!("if [ -e ok ]; then {ANSWER}; else : > ok; echo bye >&2; exit 3; fi");
     let folder = Folder::with_script("exit", "", &action);
     let swept = folder.expect_with_script(5, &["sweep", "s.ron", "-n", "9", "-j", "1"]);
-    assert_contains(&swept, &["in 1 of 9 seeds", "exit status: 3", "exercised in 8 seeds"]);
+    assert_contains(&swept, &["in 1 of 9 seeds", "exit status: 3", "1 other property holds"]);
 
     let folder = Folder::with_script("exits", "", "echo bye >&2; exit 3");
     let swept = folder.expect_with_script(1, &["sweep", "s.ron", "-n", "3"]);
@@ -267,7 +267,7 @@ fn a_short_sweep_uses_all_threads_and_its_output_is_independent_of_their_count()
         folder.write(part, &sweep(&["-n", "515", "--partition", &slice, "-f", "jsonl"]));
     }
     let whole = sweep(&["-n", "515", "-j", "3"]);
-    assert_contains(&whole, &["exercised in 515 seeds"]);
+    assert_contains(&whole, &["seeds 1 to 515", "PASS"]);
     assert_eq!(folder.expect_with_script(0, &["merge", "1", "2"]), whole);
     // Only the suggested command, at the end, needs the program.
     let without_program = folder.expect(0, &["merge", "1", "2"]);

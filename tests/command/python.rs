@@ -72,7 +72,7 @@ fn fixture(path: &str) -> String {
 
 /// Returns the seed of the first reproduction command in the output of `sweep`.
 fn smallest_seed(sweep: &str) -> &str {
-    sweep.split_once("--seed ").unwrap().1.split(' ').next().unwrap()
+    sweep.split_once(".ron@").unwrap().1.split(' ').next().unwrap()
 }
 
 #[test]

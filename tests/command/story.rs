@@ -77,10 +77,15 @@ fn run_scenario_text(code: i32, name: &str, text: &str) -> String {
     call(code, &format!("run ../story_{name}.ron"))
 }
 
-/// Returns the output's explanation of a violation: from the `VIOLATED` line up to `checks`.
+/// Returns the output's explanation of a violation: from the `VIOLATED` line up to the result.
 fn story_of(output: &str) -> String {
     let lines = output.lines().skip_while(|line| !line.starts_with("VIOLATED"));
-    lines.take_while(|line| !line.starts_with("checks")).collect::<Vec<_>>().join("\n")
+    lines.take_while(|line| !is_result(line)).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns whether a line of a screen is the first after the story.
+fn is_result(line: &str) -> bool {
+    ["PASS", "FAIL", "checks"].iter().any(|label| line.starts_with(label))
 }
 
 /// Runs a bundled scenario, and asserts that the explanation of its violation contains
@@ -263,8 +268,7 @@ fn the_failure_summary_names_the_settings_that_permit_the_violation() {
         ("cdc/polling_misses_late_commits", "skips transactions that commit late"),
         ("soft_delete/what_no_copy_had_is_lost", "Replication is asynchronous"),
         ("raft/stale_vote_counted", "omits the safeguard \"A candidate counts only"),
-        ("raft/endless_elections", "Raft(pre_vote: false, check_quorum: false)"),
-        ("presets/cassandra", "r: One, w: One"),
+        ("presets/cassandra", "`r: One` (from its preset)"),
         ("quorum/partial_quorums_are_stale", "`r: One`"),
         ("idempotency_key/keys_in_memory", "`keys: Memory`"),
         ("system/tutorial_5", "orders_db has `replication: Asynchronous`"),
@@ -282,6 +286,7 @@ fn the_setup_line_omits_settings_that_the_run_did_not_use() {
         ("outbox/a_lost_disk_loses_the_order", "retried order"),
         ("outbox/id_gap", "single disk"),
         ("system/dual_write", "setup"),
+        ("raft/endless_elections", "setup"),
     ] {
         let story = story_of(&call(0, &format!("run {scenario}")));
         assert!(!story.contains(text), "{story}");
@@ -356,9 +361,7 @@ fn the_suggested_follow_command_lists_only_the_events_of_its_key() {
 fn follow_shows_lost_messages_the_verdict_and_the_model_limits() {
     let lossy = "run system/tutorial_1 --set version=2 --set faults.0.do=Lose --verbose --follow";
     let order = call(0, &format!("{lossy} order=2"));
-    for text in
-        ["from psp1 to shop1 was lost", "charged_once VIOLATED", "expected  yes", "left out"]
-    {
+    for text in ["from psp1 to shop1 was lost", "charged_once VIOLATED", "PASS", "left out"] {
         assert!(order.contains(text), "{order}");
     }
     assert!(!call(0, &format!("{lossy} order=1")).contains("was lost"));

@@ -366,7 +366,9 @@ fn a_sweep_fails_if_an_expected_violation_occurs_in_too_few_seeds() {
 #[test]
 #[ignore = "slow"]
 fn a_property_that_too_few_seeds_exercise_is_inconclusive() {
-    let output = call("untested", &["sweep", HAPPY, "-n", "20"]);
+    let rare = r#"faults=[(id: "f", when: Poisson(mean: "9999s", within: ("0s", "1s")),
+        do: Crash(node: Any, down: "1s"))]"#;
+    let output = call("untested", &["sweep", HAPPY, "-n", "20", "--set", rare]);
     assert_eq!(output.code, Some(3));
     let printed = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(printed.contains("proves nothing about it"), "{printed}");
@@ -381,7 +383,7 @@ fn a_property_that_too_few_seeds_exercise_is_inconclusive() {
 #[test]
 #[ignore = "slow"]
 fn a_passing_sweep_prints_a_failure_rate_bound_and_that_it_is_not_a_proof() {
-    let output = call("bound", &["sweep", SWARM, "-n", "300"]);
+    let output = call("bound", &["sweep", SWARM, "-n", "300", "--verbose"]);
     assert_eq!(output.code, Some(0), "{}", output.stdout);
     // Only 52 seeds exercise `atomic_commit.nontriviality`, and 1 - 0.05^(1/52) is 5.6 %.
     for words in ["at most 5.6 %", "this is not a proof", "as the scenario specifies"] {

@@ -73,8 +73,8 @@ fn a_sweep_finds_the_bug_in_the_starter_system_and_an_idempotency_key_fixes_it()
     assert_contains(&call(&home, 0, "new system shop"), &["splitbrain sweep shop.ron"]);
     assert_eq!(call(&home, 0, "check shop.ron"), "1 scenario without errors\n");
     let found = call(&home, 1, "sweep shop.ron -n 10");
-    assert_contains(&found, &["failures  rules.charged_once/"]);
-    assert_contains(&found, &["5 more held"]);
+    assert_contains(&found, &["FAIL      rules.charged_once/"]);
+    assert_contains(&found, &["5 other properties hold"]);
     let text = fs::read_to_string(home.join("shop.ron")).unwrap();
     let fixed = text.replace(
         r#"Call(to: "psp.charge")"#,
@@ -106,7 +106,7 @@ fn why_confirms_that_replication_fixes_the_checkout() {
     let home = folder("checkout");
     let set = "--set protocol.databases.orders_db.replication=Asynchronous";
     let swept = call(&home, 1, &format!("sweep system/checkout -n 100 {set}"));
-    let seed = swept.split_once("smallest seed ").unwrap().1.split(':').next().unwrap();
+    let seed = swept.rsplit_once('@').unwrap().1.split(' ').next().unwrap();
     let why = call(&home, 0, &format!("why system/checkout@{seed} {set}"));
     let fix = why.lines().find(|line| line.contains("orders_db.replication = SemiSynchronous"));
     assert!(fix.is_some_and(|line| line.contains("fixed in all")), "{why}");

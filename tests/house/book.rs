@@ -131,7 +131,9 @@ fn transcript(folder: &Path, line: &str) -> String {
     assert_eq!(arguments.first().map(String::as_str), Some("splitbrain"), "{line}");
     arguments.remove(0);
     let (printed, code) = run(folder, &arguments);
-    let mut lines: Vec<&str> = printed.lines().collect();
+    // Whether an unoptimized build says that it is slow depends on the load of the machine.
+    let is_stable = |line: &&str| !line.starts_with("note: this build is unoptimized");
+    let mut lines: Vec<&str> = printed.lines().filter(is_stable).collect();
     let count = |pipe: &str| pipe.split('-').nth(1).unwrap().parse::<usize>().unwrap();
     match pipe {
         Some(pipe) if pipe.starts_with("head -") => lines.truncate(count(pipe)),
@@ -377,13 +379,19 @@ fn listed_names(category: &str) -> Vec<String> {
         .collect()
 }
 
-/// The subcommands that a help text lists.
+/// The subcommands that a help text describes, and those that it only names.
 fn subcommands(help: &str) -> Vec<String> {
-    let lines = help.lines().skip_while(|line| !line.starts_with("Usage:"));
-    let lines = lines.take_while(|line| !["Arguments:", "Options:"].contains(line));
-    let lines = lines.filter(|line| line.starts_with("  ") && !line.starts_with("   "));
-    let names = lines.map(|line| line.split_whitespace().next().unwrap().to_owned());
-    names.filter(|name| name != "help").collect()
+    let (_, rest) = help.split_once("Usage:").unwrap();
+    let lines = rest.lines().take_while(|line| !["Arguments:", "Options:"].contains(line));
+    let (mut names, mut are_only_named) = (Vec::new(), false);
+    for line in lines {
+        are_only_named |= line.starts_with("Other commands");
+        if line.starts_with("  ") && !line.starts_with("   ") {
+            let words = line.split([' ', ',']).filter(|word| !word.is_empty());
+            names.extend(words.take(if are_only_named { usize::MAX } else { 1 }));
+        }
+    }
+    names.into_iter().filter(|name| *name != "help").map(str::to_owned).collect()
 }
 
 /// Whether a line of a help text begins an option's entry.
@@ -393,10 +401,12 @@ fn is_option(line: &str) -> bool {
 
 /// Removes the options listed in `global` from a help text, and any heading that is left empty.
 fn without_options(help: &str, global: &str) -> String {
+    // A short description follows its flag on the same line.
+    let flag = |line: &str| line.trim_start().split("  ").next().map(str::to_owned);
     let (mut kept, mut is_global) = (Vec::<&str>::new(), false);
     for line in help.lines() {
         if is_option(line) {
-            is_global = global.lines().any(|known| known == line);
+            is_global = global.lines().any(|known| flag(known) == flag(line));
         } else if !line.is_empty() && !line.starts_with(' ') {
             is_global = false;
         }
@@ -415,7 +425,11 @@ fn without_options(help: &str, global: &str) -> String {
 fn commands_page() -> String {
     fn append_help(page: &mut String, path: &[&str], global: &str) {
         let help = output_of(&[path, &["--help"]].concat());
-        let shown = if path.is_empty() { help.clone() } else { without_options(&help, global) };
+        let shown = match path {
+            [] => help.clone(),
+            ["run"] => without_options(&help, &output_of(&["--help"])),
+            _ => without_options(&help, global),
+        };
         let level = "#".repeat(2 + path.len().saturating_sub(1).min(1));
         let name = [&["splitbrain"], path].concat().join(" ");
         *page += &format!("{level} `{name}`\n\n{}", code_block(&shown));
@@ -424,9 +438,12 @@ fn commands_page() -> String {
         }
     }
     let mut page = format!(
-        "{GENERATED_HEADER}# Commands\n\nThe first section's options apply to all commands.\n\n"
+        "{GENERATED_HEADER}# Commands\n\nShared options appear once: those of the output in the \
+         first section, and those for your own code under `run`.\n\n"
     );
-    append_help(&mut page, &[], &output_of(&["--help"]));
+    let run = output_of(&["run", "--help"]);
+    let own_code = run.split_once("Your own code:").unwrap().1;
+    append_help(&mut page, &[], &(output_of(&["--help"]) + own_code));
     assert_eq!(page.matches("      --color <COLOR>").count(), 1);
     page
 }

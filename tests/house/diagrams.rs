@@ -171,16 +171,16 @@ fn a_diagram_shows_the_events_that_caused_the_violation() {
             &[
                 "new ← mover: Copy(",
                 "message delay injected by the fault `slow_copy`",
-                "new: fsyncs Rows([key 1",
+                "new: syncs Rows([key 1",
             ][..],
         ),
         (
             "saga_choreography/textbook_subscription_table",
-            &["payment: fsyncs Turn(saga 1,", "broker ← inventory: Publish((saga 1, Failed"],
+            &["payment: syncs Turn(saga 1,", "broker ← inventory: Publish((saga 1, Failed"],
         ),
         ("quorum/wiped_disk_breaks_intersection", &["c2 ← r3: State(o2, [value 1"]),
         ("relay/disks_that_forget", &["broker ← consumer: Fetch(offset 42)"]),
-        ("data_sync/each_at_its_own_pace", &["analytics: fsyncs Took("]),
+        ("data_sync/each_at_its_own_pace", &["analytics: syncs Took("]),
     ] {
         let diagram = Diagram::of(name);
         assert!(texts.iter().all(|text| diagram.shows(text)), "{name}: {:?}", diagram.texts);

@@ -128,13 +128,13 @@ fn the_run_command_names_the_guarantee_exception_that_covers_a_violation() {
             command.args(["run", &format!("scenarios/{path}.ron")]).args(arguments).output();
         String::from_utf8(output.expect("the program starts").stderr).expect("the output is UTF-8")
     };
-    let holds = ["--set", "expect=Holds"];
+    let holds = ["--set", "expect=Holds", "--verbose"];
     let by_settings = notes("locking/jobs_outlast_their_leases", &holds);
     assert!(by_settings.contains("Locking does not guarantee progress with scheme: Leases, think"));
     assert_eq!(by_settings.matches("note:").count(), 1, "{by_settings}");
     let by_fault = notes("migration/a_node_never_returns", &holds);
     assert!(by_fault.contains(r#"progress with down: "forever""#), "{by_fault}");
-    assert_eq!(notes("locking/jobs_outlast_their_leases", &[]), "");
+    assert_eq!(notes("locking/jobs_outlast_their_leases", &["--verbose"]), "");
 }
 
 #[test]

@@ -154,7 +154,7 @@ fn timeline_log_records() -> Vec<String> {
     let output = command.args(["run", scenario, "--trace"]).output().expect("the program starts");
     let text = String::from_utf8(output.stdout).expect("the output is UTF-8");
     let logs = |line: &str| {
-        let (prefix, record) = line.split_once("  fsyncs ").or(line.split_once("  writes "))?;
+        let (prefix, record) = line.split_once("  syncs ").or(line.split_once("  writes "))?;
         Some(format!("{} {record}", prefix.split_whitespace().last()?))
     };
     text.lines().filter_map(logs).collect()

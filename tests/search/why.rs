@@ -241,7 +241,7 @@ fn why_identifies_a_failed_fsync_as_the_cause_of_a_lost_write() {
     let (wanted, changed) = run_counterfactuals(&plan(text), Seed(1), &[]);
     assert_eq!(wanted.property, "recovery.acknowledged");
     let tried = outcomes(&changed, CounterfactualKind::Without);
-    for what in ["the failed fsync", "the crash"] {
+    for what in ["the failed sync", "the crash"] {
         let without = tried.iter().find(|(tried, _)| tried.starts_with(&format!("without {what}")));
         assert!(matches!(without, Some((_, CounterfactualOutcome::Holds))), "{what}: {tried:?}");
     }

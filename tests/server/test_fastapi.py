@@ -61,7 +61,7 @@ RULES = """
 @pytest.mark.parametrize(
     ("place", "code", "phrase"),
     [
-        ("view", "pass", "expected yes"),
+        ("view", "pass", "PASS"),
         ("view", "raise fastapi.HTTPException(409)", "3 failed"),
         ("view", "1 / 0", "ZeroDivisionError"),
         ("start", "1 / 0", "ZeroDivisionError"),

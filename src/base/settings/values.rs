@@ -6,7 +6,10 @@
 //! ```
 
 use super::{Quantity, SettingsSchema as Schema, VariantSchema};
-use crate::base::text::source::{SyntaxKind, SyntaxNode};
+use crate::base::text::{
+    source::{SyntaxKind, SyntaxNode},
+    spellings::{implied_variant, synonym},
+};
 
 /// The value to use for each kind of scalar in an example.
 pub(crate) type ExampleValues<'a> = &'a [(Quantity, &'a str)];
@@ -20,6 +23,20 @@ pub(crate) fn unwrapped(schema: Schema) -> Schema {
         Schema::Optional(inner) | Schema::Within(inner, _) => unwrapped(inner()),
         other => other,
     }
+}
+
+/// Returns the variant that a value names, or that its natural spelling stands for.
+pub(crate) fn written_variant(
+    choices: &'static [VariantSchema],
+    text: &str,
+    node: &SyntaxNode,
+) -> Option<&'static VariantSchema> {
+    let named = |name: &str| choices.iter().find(|choice| choice.name == name);
+    if let Some(name) = node.name(text) {
+        return named(name).or_else(|| named(synonym(name)?));
+    }
+    let names: Vec<&str> = choices.iter().map(|choice| choice.name).collect();
+    named(implied_variant(text, node, &names)?)
 }
 
 /// Returns the schema of a node's field or item.

@@ -25,6 +25,8 @@ pub mod sanitize;
 
 pub mod source;
 
+pub(crate) mod spellings;
+
 pub(crate) mod wrap;
 
 pub(crate) mod xml;

@@ -2,10 +2,15 @@
 //!
 //! Widths are in terminal columns. A word is never split, so a long one exceeds the width.
 
+use super::sanitize::sanitize;
 use unicode_width::UnicodeWidthStr as _;
 
 /// The width of a paragraph, with its indentation.
 const PARAGRAPH_WIDTH: usize = 92;
+
+/// The width of a command's screen, and that of its labels.
+const SCREEN_WIDTH: usize = 100;
+pub(crate) const LABEL_WIDTH: usize = 10;
 
 /// Joins words with spaces into lines of at most `width` columns. Returns at least one line.
 pub(crate) fn fill_lines(
@@ -39,6 +44,12 @@ pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
 /// Like [`paragraph_within`], at the width of the manual's pages.
 pub(crate) fn paragraph(text: &str, indentation: &str) -> String {
     paragraph_within(text, indentation, PARAGRAPH_WIDTH)
+}
+
+/// Formats a paragraph of a command's screen, with its label in the margin.
+pub(crate) fn labelled(label: &str, text: &str) -> String {
+    let lines = paragraph_within(&sanitize(text), &" ".repeat(LABEL_WIDTH), SCREEN_WIDTH);
+    format!("{label:LABEL_WIDTH$}{}\n", lines.trim_start())
 }
 
 /// Reflows a text into lines of `width` columns, each of which starts with `indentation`.

@@ -16,6 +16,7 @@
 //!
 //! Limits: the verdict is unknown if the search exceeds its configuration limit.
 
+mod anomaly;
 pub(super) mod models;
 pub(super) mod search;
 pub(super) mod set_elements;

@@ -197,6 +197,10 @@ impl Checker for Recovery {
         results.collect()
     }
 
+    fn premises(&self, _: &str) -> &'static [Premise] {
+        &[Premise::Restart]
+    }
+
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
         recheck::recheck(property, witness, signals)
     }

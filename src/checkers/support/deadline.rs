@@ -175,6 +175,10 @@ impl Checker for WithDeadlines {
         self.checker.explorable()
     }
 
+    fn premises(&self, property: &str) -> &'static [Premise] {
+        self.checker.premises(property)
+    }
+
     fn eventual(&self) -> &'static [&'static str] {
         self.checker.eventual()
     }

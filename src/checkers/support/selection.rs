@@ -162,6 +162,10 @@ impl Checker for Restricted {
         self.explorable
     }
 
+    fn premises(&self, property: &str) -> &'static [Premise] {
+        self.checker.premises(property)
+    }
+
     fn faults_end(&self) -> Option<Time> {
         self.checker.faults_end()
     }

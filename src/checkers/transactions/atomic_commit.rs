@@ -170,6 +170,14 @@ impl Checker for AtomicCommit {
         ]
     }
 
+    fn premises(&self, property: &str) -> &'static [Premise] {
+        match property {
+            STABILITY => &[Premise::Restart],
+            NONTRIVIALITY => &[Premise::NoFault],
+            _ => &[],
+        }
+    }
+
     fn eventual(&self) -> &'static [&'static str] {
         &[TERMINATION]
     }

@@ -136,6 +136,10 @@ impl Checker for Durability {
         Finding::of_kind(FindingKind::Unfinished)
     }
 
+    fn premises(&self, _: &str) -> &'static [Premise] {
+        &[Premise::Restart]
+    }
+
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
         if property != DURABILITY {
             return evidence::no_such_property(property);

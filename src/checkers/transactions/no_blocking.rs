@@ -127,6 +127,10 @@ impl Checker for NoBlocking {
         since.map(|since| Finding::late(since, self.limit)).unwrap_or_default()
     }
 
+    fn premises(&self, _: &str) -> &'static [Premise] {
+        &[Premise::Fault]
+    }
+
     fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String> {
         if property != NO_BLOCKING {
             return evidence::no_such_property(property);

@@ -5,10 +5,14 @@
 //! ```
 //!
 //! A scheduled or triggered rule that never fires tests nothing. Only a run can detect this, so
-//! `check` also runs the default seed, as long as that is cheap.
+//! `check` also runs the default seed, as long as that is cheap. It lists the properties that do
+//! not apply.
 
 use crate::{
-    base::{run_limit::RunLimit, text::plural::plural},
+    base::{
+        run_limit::RunLimit,
+        text::{plural::plural, wrap::labelled},
+    },
     cli::{
         Format,
         prelude::*,
@@ -17,7 +21,10 @@ use crate::{
             threads::is_interrupted,
         },
     },
-    scenario::{accounting::Untested, plan::Runner},
+    scenario::{
+        accounting::{Exemption, NotApplicable, Untested},
+        plan::Runner,
+    },
 };
 use std::path::{Path, PathBuf};
 
@@ -91,6 +98,10 @@ fn check_files(environment: &Environment<'_>, arguments: &Arguments) -> Code {
         };
         let Untested { warnings, unfired } = Untested::of(&file.plan, &runner, &results);
         environment.print_warnings(file, &warnings);
+        if environment.format == Format::Human && file.plan.expect.violations().is_empty() {
+            let exemptions = file.plan.exemptions_of_run(&runner.rules(), &results);
+            environment.print(&describe_exemptions(&path, &file.plan, &exemptions));
+        }
         for message in unfired {
             failed += 1;
             environment.eprint(&format!("error[SB0501]: {path}: {message}\n"));
@@ -100,6 +111,21 @@ fn check_files(environment: &Environment<'_>, arguments: &Arguments) -> Code {
         return Code::Usage;
     }
     report_success(environment, loaded.len() + skipped.len(), "scenario")
+}
+
+/// Lists the properties that do not apply, and says if that will leave a sweep inconclusive.
+fn describe_exemptions(path: &str, plan: &Plan, exemptions: &[Exemption]) -> String {
+    let required = plan.wholly_exempt(exemptions).concat();
+    let describe = |exemption: &Exemption| {
+        let mut entry = NotApplicable::from(exemption);
+        if exemption.is_named || required.contains(&exemption.property) {
+            entry.reason += ", so a sweep is inconclusive";
+        }
+        entry
+    };
+    let entries: Vec<NotApplicable> = exemptions.iter().map(describe).collect();
+    let lines = NotApplicable::lines(&entries);
+    lines.iter().map(|line| labelled("n/a", &format!("{path}: {line}"))).collect()
 }
 
 fn is_cut_off(runner: &Runner<'_>) -> bool {

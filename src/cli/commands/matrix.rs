@@ -80,7 +80,7 @@ pub(crate) struct Arguments {
     cell: Option<String>,
 
     /// Write the cell's scenario to this file instead of stdout.
-    #[arg(long, short, value_name = "FILE", requires = "cell")]
+    #[arg(long = "output", visible_alias = "out", short, value_name = "FILE", requires = "cell")]
     out: Option<PathBuf>,
 
     /// Write the matrix to this file as SVG.

@@ -11,7 +11,7 @@
 //! sweep, in every format. Missing or stopped shards are reported: a failure still counts, but
 //! without one the result is inconclusive.
 
-use super::sweep::{end_line, screen::Screen, verdict_code};
+use super::sweep::{end_line, screen::Screens, verdict_code};
 use crate::{
     blueprint::coverage::ModelCoverage,
     cli::{
@@ -51,8 +51,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE", help_heading = "Pipelines")]
     pub(crate) junit: Option<PathBuf>,
 
-    /// Also print a system's whole coverage, and after a failure's story the checks that hold, the
-    /// faults and the checksum.
+    /// Print each scenario in full: every property's counts, the checksum and a system's coverage.
     #[arg(long, short)]
     verbose: bool,
 }
@@ -85,15 +84,12 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
     }
 
     let mut code = Code::AsExpected;
-    let mut objects = Vec::new();
+    let mut screens = Screens::new(environment, merged.len() + unreached.len(), arguments.verbose);
     let mut suites = Vec::new();
     let mut summary = Summary::default();
     let later = merged.iter().skip(1).map(|(sweep, _)| variant_name(&sweep.head));
     let later: Vec<String> = later.chain(unreached.iter().cloned()).collect();
     for (index, (sweep, model)) in merged.iter().enumerate() {
-        if index > 0 && environment.format == Format::Human {
-            environment.print("\n");
-        }
         if environment.format == Format::Jsonl {
             let followed_by = if index == 0 { &later[..] } else { &[] };
             let header = SweepLine::Header(Box::new(sweep.head.clone()));
@@ -111,10 +107,7 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
             (&sweep.head, &sweep.swept.tally),
             plan.as_ref(),
         );
-        let is_verbose = arguments.verbose;
-        let is_only_scenario = merged.len() == 1;
-        let screen = Screen { plan: plan.as_ref(), is_verbose, is_only_scenario };
-        screen.print(environment, (&sweep.head, &sweep.swept), &account, &mut objects);
+        screens.add(plan.as_ref(), (&sweep.head, &sweep.swept), &account);
         let sweep_code = verdict_code(&sweep.head, &sweep.swept);
         summary.add_sweep(&sweep.head, &sweep.swept, sweep_code);
         code = code.most_severe(sweep_code);
@@ -128,11 +121,7 @@ pub(crate) fn merge(environment: &Environment<'_>, arguments: &Arguments) -> Cod
         summary.add(name, Code::Inconclusive, UNREACHED.to_owned());
         code = code.most_severe(Code::Inconclusive);
     }
-    match environment.format {
-        Format::Human => environment.print(&summary.text()),
-        Format::Json => environment.print(&format!("{}\n", serde_json::Value::from(objects))),
-        Format::Jsonl => {}
-    }
+    screens.finish(&summary);
     environment.ci.add(suites);
     code
 }
@@ -149,8 +138,9 @@ fn account(plan: Option<&Plan>, MergedSweep { head, swept, blocks, .. }: &Merged
 /// unchanged.
 fn ci_suite(plan: Option<&Plan>, MergedSweep { head, swept, .. }: &MergedSweep) -> CiSuite {
     let lines = |property: &str| plan.map_or(1, |plan| line_of(plan, property));
-    let render_seed =
-        |seed| plan.map_or_else(String::new, |plan| render_failing_seed(plan, head, seed));
+    let render_seed = |seed, property: &str| {
+        plan.map_or_else(String::new, |plan| render_failing_seed(plan, head, seed, property))
+    };
     CiSuite::from_sweep(head, swept, &lines, &render_seed, &ArtifactFolders::new())
 }
 

@@ -39,7 +39,7 @@ pub(crate) struct Arguments {
     run: RunArguments,
 
     /// The file to write; defaults to reports/NAME/SEED/report.html.
-    #[arg(long, short, value_name = "FILE")]
+    #[arg(long = "output", visible_alias = "out", short, value_name = "FILE")]
     out: Option<PathBuf>,
 
     /// Show at most this many events in detail, around the violation.

@@ -49,7 +49,7 @@ use crate::{
         story::Key,
     },
     scenario::{
-        accounting::{Account, Untested},
+        accounting::{Account, NotApplicable, Untested},
         custom_history::without_citation_text,
         plan::{ExpectationResult, NO_CHECKS_TEXT, Runner, is_unexercised},
     },
@@ -94,7 +94,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FIELD=VALUE")]
     follow: Option<Key>,
 
-    /// After a violation's story, also print every verdict, cost, fault and file.
+    /// Also print every verdict, cost, fault and file, and the trace hash.
     #[arg(long, short)]
     verbose: bool,
 
@@ -361,6 +361,9 @@ impl ScenarioRunner<'_> {
     fn account(&self, run: &Run) -> Account {
         let mut account = Account::of(&self.file.plan);
         account.add_situations(&self.file.plan, &Situations::of(&run.counters.tally));
+        let exemptions = self.file.plan.exemptions_of_run(&run.rules, &run.judgements);
+        let unnamed = exemptions.iter().filter(|exemption| !exemption.is_named);
+        account.not_applicable = unnamed.map(NotApplicable::from).collect();
         account.add_results(&run.judgements);
         account
     }
@@ -385,7 +388,11 @@ impl ScenarioRunner<'_> {
             }
             ExpectationResult::Yes => Code::AsExpected,
             ExpectationResult::No(_) => {
-                self.environment.eprint(&self.file.plan.exception_notes(&run.judgements).concat());
+                // On the brief screen, `setup` says the same.
+                if self.arguments.verbose || self.environment.format != Format::Human {
+                    let notes = self.file.plan.exception_notes(&run.judgements);
+                    self.environment.eprint(&notes.concat());
+                }
                 Code::NotAsExpected
             }
             ExpectationResult::Undecided(_) => Code::Inconclusive,
@@ -533,7 +540,7 @@ impl ScenarioRunner<'_> {
 }
 
 /// Returns the file names and contents of a run's HTML page and charts.
-fn report_files(run: &Run, plan: &Plan, page: String) -> Vec<(String, String)> {
+pub(super) fn report_files(run: &Run, plan: &Plan, page: String) -> Vec<(String, String)> {
     let space_time = space_time(run, SpaceTimeOptions::default());
     let mut files =
         vec![("report.html".to_owned(), page), ("space_time.svg".to_owned(), space_time)];

@@ -17,7 +17,7 @@ pub(crate) mod screen;
 pub(crate) mod table;
 pub(crate) mod vary;
 
-use self::{failed_seeds::FailedSeeds, options::SweepOptions, screen::Screen, vary::VaryAxis};
+use self::{failed_seeds::FailedSeeds, options::SweepOptions, screen::Screens, vary::VaryAxis};
 use crate::{
     base::text::plural::plural,
     blueprint::coverage::ModelCoverage,
@@ -141,7 +141,7 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with_all = ["partition", "dry_run"])]
     shrink: bool,
 
-    /// Save each distinct failure under this folder: the shrunk scenario, its output and a diagram.
+    /// Save each distinct failure under this folder: the shrunk scenario, its output and its report.
     #[arg(long, value_name = "FOLDER", conflicts_with_all = ["partition", "dry_run"])]
     artifacts: Option<PathBuf>,
 
@@ -149,8 +149,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["partition", "dry_run"])]
     report: Option<PathBuf>,
 
-    /// Also print a system's whole coverage, and after a failure's story the checks that hold, the
-    /// faults and the checksum.
+    /// Print each scenario in full: every property's counts, the checksum and a system's coverage.
     #[arg(long, short)]
     verbose: bool,
 
@@ -297,7 +296,8 @@ struct SweepSession<'a> {
 impl SweepSession<'_> {
     fn sweep_all(&self, cases: &[ScenarioVariant]) -> Code {
         let mut code = Code::AsExpected;
-        let mut objects = Vec::new();
+        let mut screens = Screens::new(self.environment, cases.len(), self.arguments.verbose)
+            .with_shrunk_stories(self.arguments.shrink);
         let mut suites = Vec::new();
         let mut failed_seeds = FailedSeeds::default();
         let mut page_cases = Vec::new();
@@ -306,13 +306,7 @@ impl SweepSession<'_> {
             let later = || cases[index + 1..].iter().map(|case| variant_name(&case.head));
             let followed_by: Vec<String> = if index == 0 { later().collect() } else { Vec::new() };
             let (swept, account) = self.sweep(case, cases.len() - index, &followed_by);
-            if index > 0 && self.environment.format == Format::Human {
-                self.environment.print("\n");
-            }
-            let plan = Some(&case.file.plan);
-            let is_verbose = self.arguments.verbose;
-            let screen = Screen { plan, is_verbose, is_only_scenario: cases.len() == 1 };
-            screen.print(self.environment, (&case.head, &swept), &account, &mut objects);
+            screens.add(Some(&case.file.plan), (&case.head, &swept), &account);
             if case.head.slice == Slice::WHOLE {
                 failed_seeds.record(&case.head, &swept.failed);
             }
@@ -326,7 +320,7 @@ impl SweepSession<'_> {
                 page_cases.push((page::page_case(&case.head, &swept, &account), details));
             }
             if (self.arguments.shrink || self.arguments.artifacts.is_some())
-                && let Err(error) = self.shrink_all(case, &swept, &mut artifacts)
+                && let Err(error) = self.shrink_all(case, &swept, &mut artifacts, &mut screens)
             {
                 code = code.or_secondary(self.environment.usage_error(&error));
             }
@@ -338,13 +332,7 @@ impl SweepSession<'_> {
                 break;
             }
         }
-        match self.environment.format {
-            Format::Human => self.environment.print(&summary.text()),
-            Format::Json => {
-                self.environment.print(&format!("{}\n", serde_json::Value::from(objects)));
-            }
-            Format::Jsonl => {}
-        }
+        screens.finish(&summary);
         // Failing to save the seeds does not affect the result.
         if let Err(error) = failed_seeds.save(&self.arguments.out) {
             self.environment
@@ -366,7 +354,8 @@ impl SweepSession<'_> {
     ) -> Option<CiSuite> {
         (self.arguments.junit.is_some() || self.environment.annotates).then(|| {
             let lines = |property: &str| line_of(&file.plan, property);
-            let render_seed = |seed| render_failing_seed(&file.plan, head, seed);
+            let render_seed =
+                |seed, property: &str| render_failing_seed(&file.plan, head, seed, property);
             CiSuite::from_sweep(head, swept, &lines, &render_seed, artifacts)
         })
     }

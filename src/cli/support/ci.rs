@@ -27,7 +27,7 @@ use crate::{
         text::{diagnostic::position, plural::plural},
     },
     cli::prelude::*,
-    scenario::accounting::{Account, GapKind, Severity},
+    scenario::accounting::{Account, GapKind, NotApplicable, Severity},
     search::{
         fingerprint::Fingerprint,
         floors::CoverageFloor,
@@ -42,6 +42,9 @@ pub(crate) use publish::CiResults;
 pub(crate) use rerun::{reload_plan, render_failing_seed};
 pub(crate) use single_run::RunSuiteBuilder;
 use std::path::PathBuf;
+
+/// Begins the reason of a case that is skipped because its property does not apply.
+const NOT_APPLICABLE: &str = "not applicable";
 
 /// The CI results of one variant of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,7 +89,7 @@ pub(crate) enum CiOutcome {
 pub(crate) struct CiFailure {
     /// A one-line description.
     pub(crate) message: String,
-    /// The failing run as plain text; empty if unavailable.
+    /// The story of the failing run as plain text; empty if unavailable.
     pub(crate) trace: String,
     /// The command that reproduces the failure.
     pub(crate) reproduce: String,
@@ -94,8 +97,9 @@ pub(crate) struct CiFailure {
     pub(crate) artifacts: Option<PathBuf>,
 }
 
-/// Renders the run of a failing seed as text. Returns an empty string if it is unavailable.
-pub(crate) type RenderSeed<'a> = &'a dyn Fn(u64) -> String;
+/// Renders the story of a property's violation in a seed. Returns an empty string if it is
+/// unavailable.
+pub(crate) type RenderSeed<'a> = &'a dyn Fn(u64, &str) -> String;
 
 /// Artifact directories by failure fingerprint.
 pub(crate) type ArtifactFolders = Table<String, PathBuf>;
@@ -174,6 +178,13 @@ impl CiSuite {
                     *why += &format!("; seed {seed}: {}", gap.message);
                 }
                 _ => {}
+            }
+        }
+        for NotApplicable { property, reason } in &account.not_applicable {
+            if let Some(case) = self.cases.iter_mut().find(|case| case.name == *property)
+                && let CiOutcome::Skipped(why) = &mut case.outcome
+            {
+                *why = format!("{NOT_APPLICABLE}: {reason}");
             }
         }
         let omissions = account.shown_omissions(false);
@@ -287,7 +298,7 @@ fn failure_outcome(
             "{sentence} (in {seeds}, smallest {smallest})",
             seeds = plural(seeds, "seed")
         ),
-        trace: render_seed(*smallest),
+        trace: render_seed(*smallest, &fingerprint.property),
         reproduce: reproduce_command(head, *smallest),
         artifacts: artifacts.get(&fingerprint.to_string()).cloned(),
     }))

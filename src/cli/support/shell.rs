@@ -10,7 +10,10 @@
 //! name. The name is substituted when text is printed, because most commands are formatted in lower
 //! layers that do not know it.
 
-use super::{ci::escape_stderr, help::group_commands};
+use super::{
+    ci::escape_stderr,
+    help::{group_commands, hide_idle_flags},
+};
 use crate::{
     base::quantity::parse_count,
     cli::exit::Code,
@@ -92,7 +95,7 @@ pub(crate) fn count_within<T: TryFrom<u64> + 'static>(
 pub(crate) fn parse_arguments(
     arguments: Vec<OsString>,
 ) -> Result<crate::cli::Arguments, clap::Error> {
-    let command = allow_negative_numbers(crate::cli::Arguments::command());
+    let command = allow_negative_numbers(hide_idle_flags(crate::cli::Arguments::command()));
     let mut command = group_commands(command, &program_name(arguments.first()));
     let matches = command.try_get_matches_from_mut(&arguments);
     if let Some(error) = super::stray::find(&command, &arguments, matches.as_ref()) {

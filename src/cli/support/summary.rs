@@ -6,9 +6,9 @@
 //!   undecided wal/swarm@1: the scenario expects no violation, but nothing was exercised
 //! ```
 //!
-//! Every scenario's output is printed in full, so a failure can scroll out of sight. The summary
-//! repeats the failures at the end. With `--vary` it is a table of all variants. It is omitted for a
-//! single scenario.
+//! Where every scenario's output is printed in full, a failure can scroll out of sight, so the
+//! summary repeats it. A brief sweep prints its failures last, and needs only the total. With
+//! `--vary` the summary is a table of all variants. It is omitted for a single scenario.
 
 use crate::{
     base::{
@@ -34,18 +34,21 @@ struct SummaryEntry {
     name: String,
     code: Code,
     reason: String,
+    /// Whether a sweep's screen gives the reason.
+    has_screen: bool,
 }
 
 impl Summary {
     /// Records a scenario's exit code and its explanation.
     pub(crate) fn add(&mut self, name: String, code: Code, reason: String) {
-        self.entries.push(SummaryEntry { name, code, reason });
+        self.entries.push(SummaryEntry { name, code, reason, has_screen: false });
     }
 
     /// Records the result of a sweep.
     pub(crate) fn add_sweep(&mut self, head: &SweepHeader, swept: &SweepResult, code: Code) {
         let reason = verdict(head, swept).why().unwrap_or_default().to_owned();
-        self.add(variant_name(head), code, reason);
+        let has_screen = !reason.is_empty();
+        self.entries.push(SummaryEntry { name: variant_name(head), code, reason, has_screen });
         if !head.variation.is_empty() {
             self.variants.add(head, swept, label(code));
         }
@@ -54,6 +57,15 @@ impl Summary {
     /// Formats the counts per outcome, then each unexpected result. Empty for fewer than two
     /// scenarios.
     pub(crate) fn text(&self) -> String {
+        self.text_listing(|_| true)
+    }
+
+    /// Like [`Self::text`], without the results that a screen just above it has given.
+    pub(crate) fn total(&self) -> String {
+        self.text_listing(|entry| !entry.has_screen)
+    }
+
+    fn text_listing(&self, is_listed: fn(&SummaryEntry) -> bool) -> String {
         if self.entries.len() < 2 {
             return String::new();
         }
@@ -73,8 +85,8 @@ impl Summary {
         if self.variants.len() == self.entries.len() {
             return text + &self.variants.text(MARGIN);
         }
-        for SummaryEntry { name, code, reason } in
-            self.entries.iter().filter(|one| label(one.code) != AS_EXPECTED)
+        for SummaryEntry { name, code, reason, .. } in
+            self.entries.iter().filter(|one| label(one.code) != AS_EXPECTED && is_listed(one))
         {
             let wrapped = paragraph(&format!("{name}: {reason}"), &" ".repeat(MARGIN));
             text += &format!("{:MARGIN$}{}\n", label(*code), wrapped.trim_start());

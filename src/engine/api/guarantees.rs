@@ -14,6 +14,8 @@
 //!
 //! Limits: faults are identified by their names in scenario files. `A with B` needs both.
 
+use crate::engine::events::request_kinds::RequestKind;
+
 /// The name for client retries in the list of faults that void a guarantee.
 pub const CLIENT_RETRIES: &str = "clients: (retry: …)";
 
@@ -128,6 +130,37 @@ impl Exception {
     /// Whether one of this exception's faults may occur, or it needs none.
     pub(crate) fn has_its_fault(&self, may_occur: &dyn Fn(&str) -> bool) -> bool {
         self.faults.is_empty() || self.faults.iter().any(|fault| may_occur(fault))
+    }
+}
+
+/// What a scenario does to a protocol, apart from choosing its settings.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ScenarioInputs<'a> {
+    /// Whether the scenario has a fault rule, or chaos.
+    pub has_faults: bool,
+    /// The kinds of request that the workload may send; empty if they are unknown.
+    pub requests: &'a [RequestKind],
+}
+
+/// A property that a protocol does not exercise under some settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnreachableProperty {
+    pub(crate) property: &'static str,
+    pub(crate) reason: &'static str,
+    pub(crate) is_certain: bool,
+}
+
+impl UnreachableProperty {
+    /// No run can exercise the property. `reason` is a clause: `no step changes a balance`.
+    pub const fn certain(property: &'static str, reason: &'static str) -> Self {
+        Self { property, reason, is_certain: true }
+    }
+
+    /// Nothing in the scenario aims at the property, but a run might still reach it. It is reported
+    /// as not applicable only by a sweep in which no seed did.
+    pub const fn likely(property: &'static str, reason: &'static str) -> Self {
+        Self { property, reason, is_certain: false }
     }
 }
 

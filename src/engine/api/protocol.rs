@@ -19,7 +19,7 @@ use super::{
     context::Ctx,
     declarations::{Declarations, LoadContext},
     files::SyncFailureAction,
-    guarantees::Guarantees,
+    guarantees::{Guarantees, ScenarioInputs, UnreachableProperty},
 };
 use crate::{
     base::settings::SettingsSchema,
@@ -100,6 +100,21 @@ pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
     /// with a warning.
     fn idle_settings(_config: &Self::Config) -> Vec<UnusedSetting> {
         Vec::new()
+    }
+
+    /// Returns the properties that these settings never reach. A sweep reports them as not
+    /// applicable, instead of being inconclusive.
+    fn unreachable_properties(
+        _config: &Self::Config,
+        _inputs: &ScenarioInputs<'_>,
+    ) -> Vec<UnreachableProperty> {
+        Vec::new()
+    }
+
+    /// Returns the settings with a value for each omitted one whose default depends on the others,
+    /// so that a failure's `setup` can name it. Returns `None` if there are no such settings.
+    fn effective_settings(_config: &Self::Config) -> Option<Self::Config> {
+        None
     }
 
     /// Resolves the settings against the rest of the scenario. Returns `None` if they do not depend

@@ -724,10 +724,11 @@ impl Core {
         self.network.heal(healed);
         let no_endpoints = (Endpoint::default(), Endpoint::default());
         let catalog = self.catalog.clone();
+        let nodes = (0..self.runtimes.len() as u16).map(NodeId);
+        let left: Vec<NodeId> =
+            nodes.filter(|&node| !healed.contains(node) && self.has_active_fault(node)).collect();
         self.cause = self.trace_event(TraceKind::Heal, no_endpoints, 0, 0, || {
-            let left =
-                (0..).zip(&catalog.nodes).filter(|(node, _)| !healed.contains(NodeId(*node)));
-            left.map(|(_, name)| name.as_str()).collect::<Vec<_>>().join(", ")
+            left.iter().map(|&node| catalog.node(node)).collect::<Vec<_>>().join(", ")
         });
         self.signal(self.cause, SignalKind::Healed);
         let mut unhealed =
@@ -748,6 +749,14 @@ impl Core {
             }
         }
         healed.iter().filter(|&node| self.runtime(node).is_down()).collect()
+    }
+
+    fn has_active_fault(&self, node: NodeId) -> bool {
+        let runtime = &self.runtimes[usize::from(node.0)];
+        runtime.is_down()
+            || self.is_up_but_faulty(node)
+            || runtime.storage.has_active_fault(self.now())
+            || self.network.has_link_fault_at(node)
     }
 
     fn is_up_but_faulty(&self, node: NodeId) -> bool {

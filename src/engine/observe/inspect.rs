@@ -32,7 +32,7 @@ pub struct NodeView {
     pub log: Vec<LogRecordView>,
     /// Active timers and their deadlines in true time; `None` for an expired timer in the inbox.
     pub timers: Vec<(String, Option<Time>)>,
-    /// Effects that wait for an fsync to complete, in order.
+    /// Effects that wait for a sync to complete, in order.
     pub behind_force: Vec<String>,
     /// The events waiting for the node, in order.
     pub inbox: Vec<String>,
@@ -257,7 +257,7 @@ impl Core {
             Effect::Send(to, _) => format!("send {payload} to {}", self.node_name(*to)),
             Effect::SetTimer(..) => format!("set timer {payload}"),
             Effect::CancelTimer(_) => format!("cancel timer {payload}"),
-            Effect::Force(..) => format!("fsync {payload}"),
+            Effect::Force(..) => format!("sync {payload}"),
             Effect::Write(_) => format!("write {payload}"),
             Effect::Checkpoint(_) => format!("checkpoint {payload}"),
             Effect::File(effect) => effect.to_string(),

@@ -27,7 +27,7 @@ use crate::{
         api::{
             card::Card,
             declarations::{Attachment, Declarations, Describer, LoadContext},
-            guarantees::{Exception, GuaranteeInfo},
+            guarantees::{Exception, GuaranteeInfo, ScenarioInputs, UnreachableProperty},
             protocol::{
                 Alternative, BadSetting, FaultTolerance, NodeSpec, Step, StepInfo, UnusedSetting,
             },
@@ -112,6 +112,15 @@ pub trait ConfiguredProtocol: Send + Sync {
     /// Returns the settings that the other settings make ineffective.
     fn idle_settings(&self) -> Vec<UnusedSetting> {
         Vec::new()
+    }
+    /// Returns the properties that the settings never reach.
+    fn unreachable_properties(&self, _inputs: &ScenarioInputs<'_>) -> Vec<UnreachableProperty> {
+        Vec::new()
+    }
+    /// Formats the settings that are in effect, including defaults that depend on other settings.
+    #[doc(hidden)]
+    fn effective_settings(&self) -> String {
+        self.settings()
     }
     /// Resolves the settings against the rest of the scenario. Returns `None` if they do not depend
     /// on it.
@@ -588,6 +597,12 @@ impl<P: Protocol> ConfiguredProtocol for TypedProtocol<P> {
     }
     fn idle_settings(&self) -> Vec<UnusedSetting> {
         P::idle_settings(&self.config)
+    }
+    fn unreachable_properties(&self, inputs: &ScenarioInputs<'_>) -> Vec<UnreachableProperty> {
+        P::unreachable_properties(&self.config, inputs)
+    }
+    fn effective_settings(&self) -> String {
+        format!("{:?}", P::effective_settings(&self.config).as_ref().unwrap_or(&self.config))
     }
     fn bind(&self, context: &mut LoadContext<'_>) -> Option<Box<dyn ConfiguredProtocol>> {
         Some(Box::new(Self::new(P::bind(&self.config, context)?)))

@@ -159,6 +159,11 @@ impl DiskDevice {
         (self.fake_syncs, self.full, self.slow, self.misdirected_by) = (None, None, None, None);
     }
 
+    pub(crate) fn has_active_fault(&self, now: Time) -> bool {
+        let ends = [self.fake_syncs, self.full, self.slow.map(|(until, rule, _)| (until, rule))];
+        self.misdirected_by.is_some() || ends.into_iter().flatten().any(|(until, _)| now < until)
+    }
+
     /// Starts a fault that affects later jobs. Bit rot affects stored data, not the device.
     pub(crate) fn inject(&mut self, fault: &DiskFault, until: Time, rule: u16) {
         match fault {

@@ -216,6 +216,13 @@ impl NodeStorage {
         self.stall.filter(|&(until, _)| now < until)
     }
 
+    /// Returns whether [`Self::repair`] would end a fault.
+    pub(crate) fn has_active_fault(&self, now: Time) -> bool {
+        self.stalled_until(now).is_some()
+            || self.sync_failure.is_some()
+            || self.device.has_active_fault(now)
+    }
+
     /// Clears all active faults. Damage to stored data remains.
     pub(crate) fn repair(&mut self) {
         (self.stall, self.sync_failure) = (None, None);

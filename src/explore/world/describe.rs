@@ -1,8 +1,8 @@
 //! Formats the steps of an explored path for display.
 //!
 //! ```text
-//!   p1 receives Prepare(t1) from c: fsyncs Prepared(t1)
-//!   c receives Yes(t1) from p2, and crashes after 3 effects: fsyncs Decided(t1)
+//!   p1 receives Prepare(t1) from c: syncs Prepared(t1)
+//!   c receives Yes(t1) from p2, and crashes after 3 effects: syncs Decided(t1)
 //! ```
 //!
 //! The effects come from the engine's trace of a rerun of the step.
@@ -130,7 +130,7 @@ impl WorldModel {
             TraceKind::Send => {
                 Some(format!("sends {text} to {}", self.catalog.endpoint(entry.peer)))
             }
-            TraceKind::Force => Some(format!("fsyncs {text}")),
+            TraceKind::Force => Some(format!("syncs {text}")),
             TraceKind::Write => Some(format!("writes {text}")),
             TraceKind::FileWrite => Some(text.clone()),
             TraceKind::Sync => Some(format!("syncs {text}")),

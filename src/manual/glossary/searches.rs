@@ -15,7 +15,7 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
          did. It counts only the seeds that exercised a property, and is given for the property \
          with the fewest. More seeds lower the bound, but it never reaches zero: a sweep is not a \
          proof.",
-        "bound     no failure in 200 seeds; this is not a proof",
+        "bound     with 95 % confidence, at most 1.5 % of all seeds fail",
     ),
     term(
         &["repeated", "two worlds", "worlds", "checksum"],
@@ -77,7 +77,7 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
     term(
         &["race", "actors", "tried", "untried", "again", "is held"],
         "Compares concurrent requests with the same requests one at a time, so it needs no rule. Its \
-         actors are requests and ticks of timers. A schedule holds one execution between two steps \
+         actors are requests and ticks of timers. A schedule holds one execution between two actions \
          while the others run, or crashes it there. `--budget` decides how many are tried.",
         "tried     50 schedules (8 with a hold, 2 with a crash, 40 from later states), from 2 distinct actors",
     ),
@@ -135,8 +135,8 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
     ),
     term(
         &["summary", "failed", "differed", "stopped", "error"],
-        "The totals after a command has run several scenarios. Each scenario that did not behave \
-         as expected is listed with the reason.",
+        "The totals after a command has run several scenarios. A sweep prints a line for each \
+         scenario that passes, and then the screens of the others.",
         "summary   166 scenarios: 1 failed, 165 as expected",
     ),
     term(
@@ -183,7 +183,7 @@ pub(in crate::manual) const SEARCH_TERMS: &[Term] = &[
             "gone forcing kept",
         ],
         "In a matrix: variants of a crash. A plain crash loses unsynced log records. With `kept` \
-         they survive, and with `forcing` the crash interrupts an fsync. \
+         they survive, and with `forcing` the crash interrupts a sync. \
          `gone` is a crash after which the node stays down (`--forever`).",
         "crash forcing       c                     b",
     ),

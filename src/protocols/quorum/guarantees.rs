@@ -6,7 +6,7 @@
 //!
 //! `tests/patterns/guarantees.rs` checks them under random settings and faults.
 
-use super::settings::{Config, Order};
+use super::settings::{Config, Order, QuorumKind, ReadRepair};
 use crate::{
     engine::api::guarantees::{CLIENT_RETRIES, FAILED_SYNC_READ_AS_NEW, ViolationEvidence},
     protocols::prelude::*,
@@ -43,15 +43,46 @@ pub(super) const GUARANTEES: Guarantees<Config> = Guarantees {
             },
         ),
         (
-            |config| !config.is_linearizable(),
+            |config| !config.are_quorums_large_enough(),
             Exception {
                 breaks: &["linearizable"],
-                settings: "mode: Dynamo, unless r + w > n, w > n / 2, order: Query, \
-                           read_repair: On, quorum: Strict",
+                settings: "r + w <= n or w <= n / 2",
                 faults: &[],
-                why: "A read can miss the last write, or return an older value than an earlier \
-                      read did.",
+                why: "The quorums need not overlap, so a request can miss the last write.",
+                shown: ViolationEvidence::By(&["quorum/partial_quorums_are_stale@1"]),
+            },
+        ),
+        (
+            |config| config.quorum == QuorumKind::Sloppy,
+            Exception {
+                breaks: &["linearizable"],
+                settings: "quorum: Sloppy",
+                faults: &[],
+                why: "A write that is stored on fallbacks can be missed by a read of the home \
+                      replicas.",
+                shown: ViolationEvidence::By(&["quorum/sloppy_quorum_is_stale@1"]),
+            },
+        ),
+        (
+            |config| config.read_repair() != ReadRepair::On,
+            Exception {
+                breaks: &["linearizable"],
+                settings: "read_repair: any but On",
+                faults: &[],
+                why: "Unless a read writes its result back first, a later read can return an older \
+                      value.",
                 shown: ViolationEvidence::By(&["quorum/inversion_without_write_back@1"]),
+            },
+        ),
+        (
+            |config| config.order() != Order::Query,
+            Exception {
+                breaks: &["linearizable"],
+                settings: "order: any but Query",
+                faults: &[],
+                why: "Unless a write first queries the latest version, it can be ordered before an \
+                      earlier write.",
+                shown: ViolationEvidence::By(&["quorum/skewed_clocks_lose_the_later_write@1"]),
             },
         ),
         (

@@ -239,13 +239,21 @@ impl Config {
         })
     }
 
-    /// Returns whether the settings give a linearizable register: overlapping quorums, version
-    /// numbers from a read quorum and write-back.
-    pub(super) fn is_linearizable(&self) -> bool {
-        self.quorums_intersect()
-            && self.w() > u32::from(self.n) / 2
-            && self.order() == Order::Query
-            && self.read_repair() == ReadRepair::On
+    /// Returns the settings with the values that the mode gives to omitted ones.
+    pub(super) fn with_defaults_of_mode(&self) -> Self {
+        Self {
+            r: self.r.or(Some(QuorumSize::Quorum)),
+            w: self.w.or(Some(QuorumSize::Quorum)),
+            order: Some(self.order()),
+            read_repair: Some(self.read_repair()),
+            ..self.clone()
+        }
+    }
+
+    /// Whether a write quorum is large enough to overlap every read quorum and every other one.
+    pub(super) fn are_quorums_large_enough(&self) -> bool {
+        let n = u32::from(self.n);
+        self.r() + self.w() > n && self.w() > n / 2
     }
 
     /// Whether every read quorum shares a replica with every write quorum.

@@ -24,6 +24,10 @@ use crate::{
     blocks::broker::{self, GroupId, ProducerConfig, ProducerId, TopicId},
     engine::events::facts::StepKind,
     protocols::prelude::*,
+    vocabulary::{
+        orders::PLACE_ORDER_REQUEST,
+        saga_outline::{SagaOutline, StepOutline},
+    },
 };
 use serde::{Deserialize, Serialize};
 
@@ -247,6 +251,27 @@ const STEPS_MAX: usize = 32;
 
 /// Derived configuration.
 impl Config {
+    /// Returns what a scenario with these settings lets its sagas do.
+    pub(super) fn outline(&self, inputs: &ScenarioInputs<'_>) -> SagaOutline {
+        let ample = Self::default();
+        let is_scarce =
+            self.stock < ample.stock || self.credit < ample.credit || ample.price < self.price;
+        let is_set_to_fail = is_scarce || !matches!(self.refuse, RefusalRule::Never);
+        let outline = |step: &PlannedStep| StepOutline {
+            kind: step.kind,
+            predecessors: step.predecessors,
+            can_be_undone: step.is_compensable(),
+            is_set_to_fail,
+            changes_balance: step.action != Action::Note,
+        };
+        SagaOutline {
+            steps: self.plan().steps.iter().map(outline).collect(),
+            retries_failures: false,
+            has_faults: inputs.has_faults,
+            can_be_aborted: self.saga_timeout.is_some() || inputs.requests != [PLACE_ORDER_REQUEST],
+        }
+    }
+
     /// Numbers the steps. Unresolved names are skipped here and reported by [`Self::validate`].
     pub(super) fn plan(&self) -> Plan {
         let mut plan = Plan::default();

@@ -92,8 +92,8 @@ fn instant(run: &Run, entry: &TraceEntry) -> Option<Fault> {
             let what = match run.rules.get(usize::from(entry.label))?.class {
                 "slow" => "slows down",
                 "stall_disk" => "disk stalls",
-                "fail_force" => "next fsync fails",
-                "lie" => "disk acknowledges fsync without persisting",
+                "fail_force" => "next sync fails",
+                "lie" => "disk acknowledges sync without persisting",
                 "full_disk" => "disk full",
                 "slow_disk" => "disk slows down",
                 "rot" => "bit rot on disk",

@@ -47,7 +47,7 @@ pub(super) fn syncs(run: &Run) -> Option<Chart> {
     if failed > 0 {
         curves.push(line("failed", DANGER, 2, 2, Fill::None));
     }
-    let description = "The rates of requested, completed and failed fsyncs per time window.";
+    let description = "The rates of requested, completed and failed syncs per time window.";
     let panel = Panel { unit: "syncs per second", tick_labels: TickLabels::Integers, curves };
     let svg = time_series::draw(run, &title, description, &[panel]);
     let mut csv = "from_ns,asked,done,failed\n".to_owned();

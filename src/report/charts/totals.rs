@@ -155,7 +155,7 @@ pub(super) fn messages(run: &Run) -> Option<Chart> {
         let writes = match (forced, syncs) {
             (0, 0) => String::new(),
             (0, _) => format!(" and {:.1} file syncs", per(syncs)),
-            _ => format!(" and {:.1} forced writes", per(forced)),
+            _ => format!(" and {:.1} synced writes", per(forced)),
         };
         format!(", {:.1} messages{writes} for each", per(total))
     };

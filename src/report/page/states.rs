@@ -188,7 +188,7 @@ pub(crate) fn snapshot_fields(view: &NodeView) -> Vec<(String, String)> {
         None => format!("{timer}, due"),
     });
     parts.extend(listed("timers", timers));
-    parts.extend(listed("waiting for fsync", view.behind_force.iter().cloned()));
+    parts.extend(listed("waiting for sync", view.behind_force.iter().cloned()));
     parts.extend(listed("inbox", view.inbox.iter().cloned()));
     parts
 }

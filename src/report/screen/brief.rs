@@ -1,7 +1,8 @@
-//! The short screen of a run with a violation: its story, and one line for everything else.
+//! The short screen of a run, which says each thing once.
 //!
 //! ```text
-//!   title · VIOLATED and the story · checks · expected · requests · run · report · next
+//!   title · VIOLATED and the story · PASS or FAIL · checks · requests · run · reports · next
+//!   title · highlights · PASS or UNDECIDED · n/a · untested · waiting · requests · run · next
 //! ```
 //!
 //! Other violations and inconclusive checks keep their reasons. Passing checks, costs, faults and
@@ -9,31 +10,59 @@
 
 use super::{
     super::{
-        story::{Length, Story},
-        text::sanitize,
+        story::{Faults, Length, Story, can_explain},
+        text::{pad, sanitize},
     },
-    BAD, Colour, ExpectationSummary, FAINT, MARGIN, PLAIN, SummaryContext, SummaryWriter, WARNING,
-    explanation,
+    BAD, Colour, FAINT, GOOD, MARGIN, PLAIN, SummaryContext, SummaryWriter, WARNING, WIDTH,
+    explanation, screen, wrap_clipped,
 };
-use crate::{checkers::CheckResult, report::prelude::*};
+use crate::{
+    checkers::CheckResult,
+    report::prelude::*,
+    scenario::{
+        accounting::{Account, NotApplicable, Severity},
+        model::Expect,
+        plan::ExpectationResult,
+    },
+};
 
-/// Renders a violated run. `commands` are suggestions besides the next command, with headings.
+/// A run, and how it compares with its scenario.
+#[derive(Clone, Copy)]
+pub(crate) struct JudgedRun<'a> {
+    pub(crate) run: &'a Run,
+    pub(crate) story: Option<&'a Story>,
+    pub(crate) expect: &'a Expect,
+    pub(crate) met: &'a ExpectationResult,
+    pub(crate) account: &'a Account,
+}
+
+/// Renders a run. `commands` are suggestions besides the next command, with headings.
 pub(crate) fn brief_screen(
     address: &str,
-    (run, story): (&Run, &Story),
+    judged: JudgedRun<'_>,
     context: &SummaryContext,
     commands: &[(&str, String)],
 ) -> String {
+    let run = judged.run;
     let mut screen = SummaryWriter { out: String::new(), colour: Colour::Always };
     screen.title(run);
-    screen.story(story, Length::Clipped);
-    screen.line("");
-    screen.other_checks(run, Some(story.property));
-    if let Some(expected) = &context.expected {
-        screen.expected(expected);
+    match judged.story {
+        Some(story) => {
+            screen.story(story, Length::Clipped);
+            screen.line("");
+        }
+        None => screen.highlights(run),
     }
-    screen.omitted(run);
+
+    screen.verdicts(judged);
+    // A story's `setup` and its steps name the omissions that matter.
+    if judged.story.is_none() {
+        screen.untested(judged);
+        screen.omitted(run);
+        screen.waiting(run);
+    }
     screen.requests(run);
+
     screen.unwrapped("run", address);
     screen.list("reports", &context.reports.iter().map(|it| sanitize(it)).collect::<Vec<_>>());
     for (heading, command) in commands {
@@ -46,25 +75,24 @@ pub(crate) fn brief_screen(
 /// Renders the full screen of a run, with the story below the title.
 pub(crate) fn verbose_screen(
     address: &str,
-    (run, story): (&Run, Option<&Story>),
+    judged: JudgedRun<'_>,
     context: &SummaryContext,
 ) -> String {
     let mut screen = SummaryWriter { out: String::new(), colour: Colour::Always };
-    screen.title(run);
-    if let Some(story) = story {
+    screen.title(judged.run);
+    if let Some(story) = judged.story {
         screen.story(story, Length::Whole);
         screen.line("");
     }
-    screen.details(address, run, context);
+    screen.details(address, judged.run, context, &judged.account.not_applicable);
     screen.out
 }
 
 /// Renders the verdicts that follow the steps of one key.
-pub(crate) fn verdict_text(run: &Run, expected: &ExpectationSummary) -> String {
+pub(crate) fn verdict_text(judged: JudgedRun<'_>) -> String {
     let mut screen = SummaryWriter { out: String::new(), colour: Colour::Always };
-    screen.other_checks(run, None);
-    screen.expected(expected);
-    screen.omitted(run);
+    screen.verdicts(judged);
+    screen.omitted(judged.run);
     screen.out
 }
 
@@ -72,6 +100,33 @@ pub(crate) fn verdict_text(run: &Run, expected: &ExpectationSummary) -> String {
 pub(crate) fn story_text(story: &Story) -> String {
     let mut screen = SummaryWriter { out: String::new(), colour: Colour::Always };
     screen.story(story, Length::Clipped);
+    screen.out
+}
+
+/// Renders the steps that led to a property's violation, for a CI report that states the violation
+/// itself. A run without a story, such as one that panicked, gets its full screen.
+pub(crate) fn plain_story(run: &Run, property: &str, reproduce: &str) -> String {
+    let result = run.judgements.iter().find(|result| result.property == property);
+    let story = result.and_then(|result| Story::about(run, result, Faults::Nearby));
+    let Some(story) = story.filter(|story| can_explain(run) && !story.steps.is_empty()) else {
+        let context =
+            SummaryContext { expected: None, reproduce: reproduce.to_owned(), reports: Vec::new() };
+        return screen(run, &context, Colour::Never);
+    };
+    let mut screen = SummaryWriter { out: String::new(), colour: Colour::Never };
+    screen.steps(&story, Length::Whole);
+    screen.out
+}
+
+/// Renders the full screen of a run with its story, for a file.
+pub(crate) fn plain_screen(run: &Run, context: &SummaryContext) -> String {
+    let mut screen = SummaryWriter { out: String::new(), colour: Colour::Never };
+    screen.title(run);
+    if let Some(story) = Story::of(run).filter(|_| can_explain(run)) {
+        screen.story(&story, Length::Whole);
+        screen.line("");
+    }
+    screen.details(&format!("{}@{}", run.name, run.seed), run, context, &[]);
     screen.out
 }
 
@@ -85,6 +140,10 @@ impl SummaryWriter {
         if !story.steps.is_empty() {
             self.line("");
         }
+        self.steps(story, length);
+    }
+
+    fn steps(&mut self, story: &Story, length: Length) {
         for (kind, line) in story.step_lines(length) {
             let style = match kind {
                 StepKind::Action => PLAIN,
@@ -99,32 +158,97 @@ impl SummaryWriter {
         }
     }
 
-    fn other_checks(&mut self, run: &Run, told: Option<&str>) {
-        let others = || run.judgements.iter().filter(|result| Some(result.property) != told);
-        let count = |verdict: Verdict| others().filter(|result| result.verdict == verdict).count();
-        let is_violated = |result: &&CheckResult| matches!(result.verdict, Verdict::Violated(_));
-        let mut parts = match (told, others().filter(is_violated).count()) {
-            (Some(told), _) => vec![format!("{told} VIOLATED")],
-            (None, 0) => Vec::new(),
-            (None, violated) => vec![format!("{violated} VIOLATED")],
+    /// Writes whether the run is as expected, and the verdicts that the story has not given.
+    fn verdicts(&mut self, JudgedRun { run, story, expect, met, account }: JudgedRun<'_>) {
+        let violations = run.judgements.iter().filter(|result| is_violated(result)).count();
+        let holding = run.judgements.iter().filter(|it| it.verdict == Verdict::Holds).count();
+        let is_fault_missing = account.gaps.iter().any(|gap| gap.severity == Severity::Error);
+        let is_plain_pass = *met == ExpectationResult::Yes && violations == 0 && !is_fault_missing;
+        let (label, style, text) = match met {
+            ExpectationResult::Yes if is_plain_pass => {
+                ("PASS", GOOD, describe_holding(holding, ""))
+            }
+            ExpectationResult::Yes if is_fault_missing => {
+                ("UNDECIDED", WARNING, "a fault of the scenario was never injected".to_owned())
+            }
+            ExpectationResult::Yes => {
+                let object = if violations == 1 { "this violation" } else { "these violations" };
+                ("PASS", GOOD, format!("the scenario expects {object}"))
+            }
+            ExpectationResult::No(_) if *expect == Expect::Holds => {
+                ("FAIL", BAD, "the scenario expects no violation".to_owned())
+            }
+            ExpectationResult::No(why) => ("FAIL", BAD, expect.describe_unmet(why)),
+            ExpectationResult::Undecided(why) => ("UNDECIDED", WARNING, why.clone()),
         };
-        match count(Verdict::Holds) {
-            0 => {}
-            1 => parts.push("1 property holds".to_owned()),
-            holding => parts.push(format!("{holding} properties hold")),
+        let mut margin = self.paint(style, &pad(label, MARGIN));
+        for line in wrap_clipped(&sanitize(&text), WIDTH - MARGIN) {
+            self.line(&format!("{margin}{line}"));
+            margin = " ".repeat(MARGIN);
         }
-        if let unexercised @ 1.. = count(Verdict::NotExercised) {
-            parts.push(format!("{unexercised} not exercised"));
+
+        if !is_plain_pass {
+            self.other_checks(run, story, holding);
         }
-        parts.extend(told.map(|_| "--verbose shows all".to_owned()));
-        self.block("checks", "", &parts.join(" · "));
-        for result in others() {
+        if story.is_none() {
+            self.list("n/a", &NotApplicable::lines(&account.not_applicable));
+        }
+    }
+
+    fn other_checks(&mut self, run: &Run, story: Option<&Story>, holding: usize) {
+        let told = story.map(|story| story.property);
+        let mut lines = Vec::new();
+        for result in run.judgements.iter().filter(|result| Some(result.property) != told) {
             let label = match result.verdict {
                 Verdict::Violated(_) => "VIOLATED",
                 Verdict::Unknown(_) => "unknown",
                 Verdict::Holds | Verdict::NotExercised => continue,
             };
-            self.block("", "", &format!("{} {label}: {}", result.property, explanation(result)));
+            lines.push(format!("{} {label}: {}", result.property, explanation(result)));
         }
+
+        let mut counts = Vec::new();
+        if holding > 0 {
+            counts.push(describe_holding(holding, "other "));
+        }
+        let unexercised = run.judgements.iter().filter(|it| it.verdict == Verdict::NotExercised);
+        // Without a story, the lines `n/a` and `untested` name these.
+        if let (count @ 1.., Some(_)) = (unexercised.count(), story) {
+            counts.push(format!("{count} not exercised"));
+        }
+        if !counts.is_empty() {
+            lines.push(counts.join(" · ") + " · --verbose shows all");
+        }
+        for (nth, line) in lines.iter().enumerate() {
+            self.block(if nth == 0 { "checks" } else { "" }, "", line);
+        }
+    }
+
+    /// Names the properties that apply to the scenario, and that this run did not exercise. Unless
+    /// the run passes, it says what each one lacked.
+    fn untested(&mut self, JudgedRun { run, met, account, .. }: JudgedRun<'_>) {
+        let untested = run.judgements.iter().filter(|result| {
+            result.verdict == Verdict::NotExercised && !account.is_not_applicable(result.property)
+        });
+        if *met != ExpectationResult::Yes {
+            let lines = untested.map(|it| format!("{}: {}", it.property, explanation(it)));
+            return self.list("untested", &lines.collect::<Vec<_>>());
+        }
+        let names: Vec<&str> = untested.map(|result| result.property).collect();
+        if !names.is_empty() {
+            self.block("untested", "", &format!("{} · --verbose says why", names.join(", ")));
+        }
+    }
+}
+
+fn is_violated(result: &CheckResult) -> bool {
+    matches!(result.verdict, Verdict::Violated(_))
+}
+
+/// Formats `2 properties hold`, with `other` before the noun.
+fn describe_holding(count: usize, other: &str) -> String {
+    match count {
+        1 => format!("1 {other}property holds"),
+        _ => format!("{count} {other}properties hold"),
     }
 }

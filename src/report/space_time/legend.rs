@@ -1,7 +1,7 @@
 //! Draws the legend of the space-time diagram, with only the shapes that occur in it.
 //!
 //! ```text
-//!   ● send   ○ receive   ◷ timer fires   ▣ fsync starts   ■ fsync done   ✖ crash   ▲ restart
+//!   ● send   ○ receive   ◷ timer fires   ▣ sync starts   ■ sync done   ✖ crash   ▲ restart
 //! ```
 
 use super::{MARGIN, layout::Layout, shapes::draw_shape};
@@ -15,9 +15,9 @@ const SHAPES: [(&[TraceKind], &str); 12] = [
     (&[TraceKind::Send, TraceKind::Reply, TraceKind::Invoke], "send"),
     (&[TraceKind::Deliver, TraceKind::End], "receive"),
     (&[TraceKind::Timer], "timer fires"),
-    (&[TraceKind::Write, TraceKind::FileWrite], "write, no fsync"),
-    (&[TraceKind::Force, TraceKind::Sync], "fsync starts"),
-    (&[TraceKind::Durable, TraceKind::Synced], "fsync done"),
+    (&[TraceKind::Write, TraceKind::FileWrite], "write, no sync"),
+    (&[TraceKind::Force, TraceKind::Sync], "sync starts"),
+    (&[TraceKind::Durable, TraceKind::Synced], "sync done"),
     (&[TraceKind::Read], "file read"),
     (&[TraceKind::Step], "skipped or interrupted step"),
     (&[TraceKind::Crash], "crash"),

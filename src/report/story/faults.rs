@@ -92,7 +92,7 @@ fn crash_text(run: &Run, crash: &Fault<'_>, down: &Downtime) -> String {
     let is_named = |step: &u16| !run.catalog.is_system() && !run.catalog.is_omitted(*step);
     let moment = match down.next_step.filter(is_named) {
         Some(step) => format!(" just before step {}", run.catalog.step(step)),
-        None if down.forcing.is_some() => " during an fsync".to_owned(),
+        None if down.forcing.is_some() => " during a sync".to_owned(),
         None => String::new(),
     };
     let event = match (down.is_planned, data_loss.is_empty()) {
@@ -115,7 +115,7 @@ fn disturbance(run: &Run, entry: &TraceEntry) -> Step {
     let (separator, label) = match run.injection(entry).map(|injection| &injection.what) {
         Some(FaultAction::JumpClock { by, .. }) => ("'s", format!("clock jumped by {by}")),
         Some(FaultAction::BadDisk { how: DiskFault::Lies, .. }) => {
-            ("'s", "disk began to acknowledge fsyncs without persisting the data".to_owned())
+            ("'s", "disk began to acknowledge syncs without persisting the data".to_owned())
         }
         _ => (":", run.fault_rule(entry).map_or_else(|| entry.text.clone(), describe_injection)),
     };

@@ -1,7 +1,7 @@
 //! Chooses what a story says about the scenario's settings.
 //!
 //! ```text
-//!   disabled safeguards of the property ──none──▶ the exceptions to its guarantee, or the settings
+//!   disabled safeguards of the property ──none──▶ the unmet conditions of its guarantee
 //!   a system's caveats whose occasion is in the story
 //! ```
 //!

@@ -11,7 +11,7 @@
 
 use super::mark_unexercised;
 use crate::{
-    checkers::{history::STALENESS, selection::ONLY},
+    checkers::history::STALENESS,
     engine::events::custom::CustomType as _,
     scenario::{applicability::applies_to, plan::Plan, prelude::*},
     vocabulary::patterns::Arrived,
@@ -19,22 +19,20 @@ use crate::{
 
 pub(super) fn after_loading(registry: &Registry, plan: &mut Plan) {
     let Plan { protocol, text, catalog, checks, warnings, .. } = plan;
-    let is_alone = checks.len() == 1;
-    for check in
-        checks.iter_mut().filter(|it| it.name == "Staleness" && registry.is_built_in(it.name))
-    {
-        let is_unset = |name| check.node.field(text, name).is_none_or(|it| it.text(text) == "None");
-        let bounds = ["k", "t"].into_iter().zip(STALENESS);
-        let unset: Vec<_> = bounds.filter(|(name, _)| is_unset(name)).map(|it| it.1).collect();
-        // A sweep that checks nothing at all stays inconclusive.
-        if !is_alone || check.properties.iter().any(|info| !unset.contains(&info.name)) {
-            check.gaps.unrequested = unset;
+    for check in checks.iter_mut() {
+        check.gaps.is_built_in = registry.is_built_in(check.name);
+    }
+    for check in checks.iter_mut().filter(|it| it.name == "Staleness" && it.gaps.is_built_in) {
+        for (bound, property) in ["k", "t"].into_iter().zip(STALENESS) {
+            if check.node.field(text, bound).is_none_or(|it| it.text(text) == "None") {
+                check.gaps.unrequested.push((property, format!("`Staleness` sets no `{bound}`")));
+            }
         }
     }
     if !registry.is_built_in(protocol) {
         return;
     }
-    for check in checks.iter_mut().filter(|check| registry.is_built_in(check.name)) {
+    for check in checks.iter_mut().filter(|check| check.gaps.is_built_in) {
         if !applies_to(protocol, check.name) {
             let message = format!("the check `{}` does not apply to {protocol}", check.name);
             let help =
@@ -45,8 +43,9 @@ pub(super) fn after_loading(registry: &Registry, plan: &mut Plan) {
         } else if check.name == "Goodput" && !catalog.words.contains(&Arrived::INFO) {
             let reason = format!("{protocol} does not report the attempts of an operation");
             let setting = check.node.field(text, "attempts");
-            let is_requested = setting.is_some() || check.node.field(text, ONLY).is_some();
-            check.gaps.unrequested.extend((!is_requested).then_some("goodput.attempts"));
+            if setting.is_none() {
+                check.gaps.unrequested.push(("goodput.attempts", reason.clone()));
+            }
             warnings.extend(setting.map(|setting| {
                 let message = format!("`attempts` cannot be checked: {reason}");
                 let warning = Diagnostic::warning(Code::NotApplicable, setting.span, message);
@@ -75,11 +74,6 @@ pub(super) fn after_run(plan: &Plan, results: &mut [CheckResult]) {
 }
 
 impl Plan {
-    /// Returns the properties that a sweep passes without exercising.
-    pub(crate) fn unrequested_properties(&self) -> impl Iterator<Item = &'static str> {
-        self.checks.iter().flat_map(|check| check.gaps.unrequested.iter().copied())
-    }
-
     /// Creates the checkers of the checks that apply to the protocol.
     pub(crate) fn applicable_checkers(&self) -> Vec<Box<dyn Checker>> {
         let all = self.checkers().into_iter().zip(&self.checks);

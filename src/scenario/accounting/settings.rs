@@ -12,7 +12,10 @@
 //! values are errors and are reported where they are parsed.
 
 use crate::{
-    base::labels::Labels,
+    base::{
+        labels::Labels,
+        text::{plural::join_with_and, spellings::PARTITION},
+    },
     blocks::rpc::Retry,
     engine::{
         faults::{CrashMode, CrashPoint},
@@ -21,7 +24,7 @@ use crate::{
     scenario::{
         applicability::{has_raw_files, immunity},
         faults::FaultSpec,
-        model::{Clients, Fault, Scenario, TargetNode, TriggerSpec},
+        model::{Clients, Fault, Group, Scenario, TargetNode, TriggerSpec},
         prelude::*,
     },
 };
@@ -55,6 +58,7 @@ pub(in crate::scenario) fn ineffective_settings(
             collector.check_fault_applies(name, fault, &format!("faults[{index}].do"));
         }
         collector.check_crash(fault, &format!("faults[{index}].do"), has_record_log);
+        collector.check_partition(fault, &format!("faults[{index}].do"), catalog);
         if let Some(heal_at) = heal_at {
             collector.check_quiet_tail(fault, &format!("faults[{index}].when"), heal_at);
         }
@@ -87,6 +91,44 @@ impl WarningCollector<'_> {
                 self.warn(&format!("{path}.{field}"), "this protocol has no raw files");
             }
         }
+    }
+
+    /// Warns about the nodes that a `Partition` does not list. `Cut` leaves them out on purpose.
+    fn check_partition(&mut self, fault: &Fault, path: &str, catalog: &Catalog) {
+        let FaultSpec::Cut { groups, .. } = &fault.r#do else { return };
+        let Ok(node) = self.tree.find(self.text, path) else { return };
+        if node.name(self.text) != Some(PARTITION) {
+            return;
+        }
+
+        let mut unlisted: Vec<&str> = catalog.nodes.iter().map(String::as_str).collect();
+        for group in groups {
+            let members: Vec<&str> = match group {
+                Group::Nodes(names) => names.iter().map(String::as_str).collect(),
+                Group::Role(role) => catalog
+                    .nodes_of(role)
+                    .into_iter()
+                    .flatten()
+                    .map(|it| catalog.node(it))
+                    .collect(),
+                Group::Rest => return,
+                Group::Clients => continue,
+            };
+            unlisted.retain(|name| !members.contains(name));
+        }
+        if unlisted.is_empty() {
+            return;
+        }
+
+        let message = format!(
+            "the partition `{}` leaves {} connected to all sides",
+            fault.id,
+            join_with_and(&unlisted)
+        );
+        let help = "list each node in a group, or add `Rest` as one more group; write `Cut` if \
+                    these nodes are meant to bridge the sides";
+        let warning = Diagnostic::warning(Code::BadSetting, node.anchor(), message);
+        self.warnings.push(warning.label("does not list every node").help(help));
     }
 
     fn check_clients(&mut self, clients: &Clients, total_timeout: Duration) {

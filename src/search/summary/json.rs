@@ -62,6 +62,7 @@ pub(crate) fn accounted_json(
         "failing_share_max_by_property": Value::Object(bounds.collect()),
         "gaps": account.gaps,
         "left_out": account.left_out,
+        "not_applicable": account.not_applicable,
         "not_tried": account.not_tried.entries,
         "next_search": account.not_tried.next.map(|search| search_command(header, search)),
         "model": account.model,

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     scenario::{
-        accounting::{Account, Gap, GapKind, NextSearch, Severity},
+        accounting::{Account, Gap, GapKind, NextSearch, NotApplicable, Severity},
         chaos,
     },
     search::{
@@ -42,7 +42,7 @@ impl SummaryWriter<'_> {
         let command = match illustrating_seed(self.header, &self.result.tally).or_else(unknown) {
             Some(seed) => reproduce_command(self.header, seed),
             None if matches!(verdict(self.header, self.result), SweepVerdict::Undecided(_)) => {
-                self.undecided()
+                self.undecided(account)
             }
             None => match account.not_tried.next {
                 Some(search) => search_command(self.header, search),
@@ -53,7 +53,7 @@ impl SummaryWriter<'_> {
     }
 
     /// Writes advice for an inconclusive sweep, and returns the command to suggest.
-    fn undecided(&mut self) -> String {
+    fn undecided(&mut self, account: &Account) -> String {
         let verdict = verdict(self.header, self.result);
         let undercovered =
             verdict.too_seldom().filter(|name| self.header.properties.iter().any(|p| p == name));
@@ -61,6 +61,14 @@ impl SummaryWriter<'_> {
             return format!("splitbrain sweep {}", shell_quote(&self.header.scenario))
                 + &program_flags();
         };
+        if account.impossible.iter().any(|it| it.property == property) {
+            let reasons = NotApplicable::lines(&account.impossible).join("; ");
+            let advice = "More seeds cannot help: add what is missing to the scenario, or stop \
+                          asking for it";
+            self.paragraph("advice", "", &format!("{reasons}. {advice}"));
+            return format!("splitbrain explain {property}");
+        }
+
         let mut text =
             "run more seeds with `-n`, or change the scenario to exercise this property; \
              the next command says what exercises it"
@@ -71,7 +79,7 @@ impl SummaryWriter<'_> {
             text +=
                 ". If the design cannot exercise it, list the others in its check's `only: […]`";
         }
-        self.paragraph("undecided", "", &text);
+        self.paragraph("advice", "", &text);
         format!("splitbrain explain {property}")
     }
 }

@@ -370,7 +370,7 @@ fn describe_choice(protocol: &str, ChoiceLine { node, label, topic, .. }: &Choic
 }
 
 fn describe_force(ScriptedDuration { node, label, takes, .. }: &ScriptedDuration) -> String {
-    format!("the {takes} forced write of {label} on {node}")
+    format!("the {takes} sync of {label} on {node}")
 }
 
 fn describe_sync(ScriptedDuration { node, label, takes, .. }: &ScriptedDuration) -> String {

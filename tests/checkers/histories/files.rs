@@ -286,7 +286,7 @@ fn a_linearizability_violation_lists_its_calls_and_the_legal_results() {
     assert_eq!(output.code, Some(1), "{}", output.stderr);
     for part in [
         "linearizable  VIOLATED",
-        "the response `read -> 1` to process 1 at 50ns; linearizability allows read -> 2",
+        "process 1 read 1 from key \"x\" at 50ns, after process 0 had written 2 at 30ns",
         "├─ write 2",
         "legal instead: read -> 2",
     ] {
@@ -324,7 +324,7 @@ fn a_log_without_timestamps_reports_no_time_based_results() {
     assert_eq!(lag.code, Some(3), "{}", lag.stdout);
     assert!(lag.stdout.contains("the log has no times"), "{}", lag.stdout);
     let output = judge(&path, &[]);
-    assert!(output.stdout.contains("`read -> null` to process 0 at #4"), "{}", output.stdout);
+    assert!(output.stdout.contains("read null from the object at #4"), "{}", output.stdout);
     assert!(!output.stdout.contains("4ns"), "{}", output.stdout);
 }
 

@@ -102,8 +102,7 @@ fn a_read_must_return_the_last_write_or_a_concurrent_write() {
     );
     assert_eq!(
         sentence,
-        "no order of the calls on the object explains the response `read -> 1` to process 1 at \
-         40ns; linearizability allows read -> 2"
+        "process 1 read 1 from the object at 40ns, after process 0 had written 2 at 30ns: a stale read"
     );
 }
 
@@ -284,8 +283,27 @@ fn a_new_old_inversion_violates_linearizability() {
         Model::Register,
         &["0: write 1 @0..100", "1: read 1 @10..20", "2: read null @30..40"],
     );
-    assert!(sentence.contains("`read -> null` to process 2"), "{sentence}");
-    assert!(sentence.ends_with("linearizability allows read -> 1"), "{sentence}");
+    assert_eq!(
+        sentence,
+        "process 2 read null from the object at 40ns, after process 1 had read 1 at 20ns: the reads \
+         went back in time"
+    );
+}
+
+#[test]
+fn an_anomaly_is_named_only_if_the_calls_prove_it() {
+    for (lines, text) in [
+        (&["0: write 1 @0..10", "1: read 2 @20..30"][..], "a value that no call had written"),
+        (&["0: write 1 @0..5", "0: cas 1 2 @10..20", "1: cas 1 3 @10..21"], "a lost update"),
+        // The value 1 has two sources, so neither is known to be the older one.
+        (
+            &["0: write 1 @0..5", "0: write 1 @6..9", "0: write 2 @10..20", "1: read 1 @30..40"],
+            "explains `read -> 1` by process 1 at 40ns, given ",
+        ),
+    ] {
+        let sentence = assert_illegal(Model::CasRegister, lines);
+        assert!(sentence.contains(text), "{sentence}");
+    }
 }
 
 /// Asserts which of the four session guarantees a history violates, in the order of `SESSIONS`.

@@ -89,7 +89,7 @@ fn the_isolation_check_applies_the_same_levels_to_simulated_runs() {
         )
     };
     for (ablated, code, parts) in
-        [("", 0, ["isolation", "holds"]), ("\"HoldLocks\"", 1, ["VIOLATED", "G0: t"])]
+        [("", 0, ["PASS", "1 property holds"]), ("\"HoldLocks\"", 1, ["VIOLATED", "G0: t"])]
     {
         let path = file("transfers.ron", &scenario(ablated));
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));

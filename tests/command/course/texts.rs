@@ -58,8 +58,8 @@ fn commands_in_exercise_instructions_and_hints_run_and_the_files_they_name_exist
             if !allowed.contains(&code.unwrap()) {
                 failures.push(format!("`{line}` exits with {code:?}\n{stdout}{stderr}"));
             }
-            if let Some((_, rest)) = stdout.split_once("smallest seed") {
-                seed = rest.split(|c: char| !c.is_ascii_digit()).nth(1).map(str::to_owned);
+            if let Some((_, rest)) = stdout.rsplit_once(".ron@").filter(|_| verb == "sweep") {
+                seed = rest.split(|c: char| !c.is_ascii_digit()).next().map(str::to_owned);
             }
         }
         // Paths in a task are relative to its exercise; those in a hint, to the course folder.

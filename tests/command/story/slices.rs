@@ -2,7 +2,7 @@
 //!
 //! The network has a fixed latency, so the order of the steps follows from the scenario.
 
-use super::{assert_story_contains, call, run_scenario_text, story_of};
+use super::{assert_story_contains, call, is_result, run_scenario_text, story_of};
 use std::{fs, path::Path};
 
 /// Returns a system with one database, the service `app` and a fixed network.
@@ -37,9 +37,7 @@ fn requests(calls: &[(u32, &str)]) -> String {
 /// Returns the steps of a screen without their times, each on one line.
 fn steps_of(screen: &str) -> Vec<String> {
     let mut steps: Vec<String> = Vec::new();
-    for line in
-        screen.lines().take_while(|line| !line.starts_with("setup") && !line.starts_with("checks"))
-    {
+    for line in screen.lines().take_while(|line| !line.starts_with("setup") && !is_result(line)) {
         let (first, rest) = line.trim_start().split_once(' ').unwrap_or_default();
         match first.strip_suffix('s').is_some_and(|time| time.parse::<f64>().is_ok()) {
             true => steps.push(rest.trim_start().to_owned()),

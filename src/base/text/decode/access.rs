@@ -28,7 +28,8 @@ use super::{
 /// Reads the items of a list or tuple, or placeholders for a tuple's items.
 pub(super) struct SeqReader<'t> {
     reader: Reader<'t>,
-    placeholder_count: usize,
+    /// The length of a tuple, or zero for a list.
+    count: usize,
     /// The number of items read so far.
     consumed: &'t Cell<usize>,
     path: String,
@@ -37,22 +38,15 @@ pub(super) struct SeqReader<'t> {
 
 impl<'t> SeqReader<'t> {
     pub(super) fn new(reader: Reader<'t>, count: usize, consumed: &'t Cell<usize>) -> Self {
-        let placeholders = if reader.placeholder.is_some() { count } else { 0 };
-        SeqReader {
-            reader,
-            placeholder_count: placeholders,
-            consumed,
-            path: String::new(),
-            field: String::new(),
-        }
+        SeqReader { reader, count, consumed, path: String::new(), field: String::new() }
     }
 
     #[inline(never)]
     fn next(&mut self) -> Option<Reader<'_>> {
         let at = self.consumed.get();
-        if self.reader.placeholder.is_some() {
+        if self.reader.placeholder.is_some() || self.reader.is_one_number_for_pair(self.count) {
             self.consumed.set(at + 1);
-            return (at < self.placeholder_count).then_some(self.reader);
+            return (at < self.count).then_some(self.reader);
         }
         let item = self.reader.node.items().get(at)?;
         self.path = format!("{}[{at}]", self.reader.path);
@@ -274,7 +268,9 @@ impl<'de> VariantAccess<'de> for Reader<'_> {
         self,
         seed: S,
     ) -> Result<S::Value, DecodeError> {
-        self.newtype_payload()?.read(seed)
+        // A short form such as `3` for `Exactly(3)` has no name, and is its own payload.
+        let payload = if self.own_name().is_some() { self.newtype_payload()? } else { self };
+        payload.read(seed)
     }
 
     fn tuple_variant<V: Visitor<'de>>(

@@ -8,7 +8,7 @@
 //! Each reader knows its node, so error positions are exact. The same reader also supplies
 //! placeholders during error recovery, so each type is compiled for only one deserializer.
 //! Type-independent logic is non-generic for the same reason. A differential test checks that the
-//! reader accepts the same input as `ron`.
+//! reader accepts the same input as `ron`, apart from the natural spellings.
 //!
 //! This file is long because serde's `Deserializer` has about thirty methods.
 //!
@@ -24,6 +24,7 @@ use super::{
     super::{
         diagnostic::Code,
         source::{Span, SyntaxKind, SyntaxNode},
+        spellings::{implied_variant, is_whole_number, synonym},
     },
     access::{MapReader, SeqReader, StructReader, VariantReader},
     error::{Cause, DecodeError, ErrorLocation, Names},
@@ -300,10 +301,16 @@ impl<'t> Reader<'t> {
         if self.placeholder.is_none()
             && !matches!(self.node.kind, SyntaxKind::Tuple(_))
             && !self.is_empty_parens()
+            && !self.is_one_number_for_pair(count)
         {
             return Err(self.type_error(describe_arity(count)));
         }
         Ok(SeqReader::new(self, count, consumed))
+    }
+
+    /// Returns whether a tuple of `count` values is written as one number: `3` for `(3, 3)`.
+    pub(super) fn is_one_number_for_pair(&self, count: usize) -> bool {
+        count == 2 && is_whole_number(self.text, self.node)
     }
 
     /// Checks that the tuple has no unread items.
@@ -392,7 +399,12 @@ impl<'t> Reader<'t> {
                 reader: self,
             });
         }
-        if let Some(name) = self.own_name() {
+        if let Some(written) = self.own_name() {
+            let meant =
+                synonym(written).filter(|it| names.contains(it) && !names.contains(&written));
+            return Ok(VariantReader { name: meant.unwrap_or(written), reader: self });
+        }
+        if let Some(name) = implied_variant(self.text, self.node, names) {
             return Ok(VariantReader { name, reader: self });
         }
         let choice = self.node.string(self.text).filter(|content| names.contains(content));

@@ -15,7 +15,8 @@
 //! a budget, and a call is kept if its relaxation cannot be checked within it.
 
 use super::{
-    ObjectVerdict, check_object, find_linearization, key_name, models::Model, relevant_calls,
+    ObjectVerdict, anomaly::Conflict, check_object, find_linearization, key_name, models::Model,
+    relevant_calls,
 };
 use crate::base::order::Order as _;
 use crate::{
@@ -88,7 +89,7 @@ fn anchored_proof(history: &History, calls: &[Call], config: &ModelConfig) -> Op
     let (mut proven, context) = Minimizer::new(history, &after.config).needed_calls(&after.calls);
     proven.insert(0, after.anchor);
     let legal = minimizer.legal_responses(&calls, last);
-    let sentence = minimizer.message(&proven, Some(calls[last]), &legal);
+    let sentence = minimizer.message(&calls, &proven, Some(calls[last]), &legal);
     Some(Proof { sentence, calls: proven, context, legal })
 }
 
@@ -100,7 +101,7 @@ pub(crate) fn full_proof(history: &History, calls: Vec<Call>, config: &ModelConf
     let last = last_to_end(&calls);
     let (proven, context) = minimizer.needed_calls(&calls);
     let legal = last.map_or_else(Vec::new, |last| minimizer.legal_responses(&calls, last));
-    let sentence = minimizer.message(&proven, last.map(|last| calls[last]), &legal);
+    let sentence = minimizer.message(&calls, &proven, last.map(|last| calls[last]), &legal);
     Proof { sentence, calls: proven, context, legal }
 }
 
@@ -262,23 +263,21 @@ impl<'h> Minimizer<'h> {
         was_found.then(|| format!("read -> {}", self.history.list_text(&result.observed_state)))
     }
 
-    fn message(&self, calls: &[Call], last: Option<Call>, legal: &[String]) -> String {
+    fn message(
+        &self,
+        calls: &[Call],
+        proof: &[Call],
+        last: Option<Call>,
+        legal: &[String],
+    ) -> String {
         let history = self.history;
-        let object = calls.first().map_or(String::new(), |call| key_name(history, call.key));
         let Some(last) = last else {
+            let object = proof.first().map_or(String::new(), |call| key_name(history, call.key));
             return format!("{object}: no order of the calls explains the responses");
         };
-        let caller = history.whose.name(last.process);
-        let action = history.format_action(last.action);
-        let at = history.when(last.ended.unwrap_or(last.invoked));
-        let mut sentence = format!(
-            "no order of the calls on {object} explains the response `{action}` to {caller} at {at}"
-        );
-        if !legal.is_empty() {
-            sentence += "; linearizability allows ";
-            sentence += &legal.join(" or ");
-        }
-        sentence
+        let is_register = matches!(self.config.model, Model::Register | Model::CasRegister);
+        let initial = is_register.then(|| self.config.initial_value());
+        Conflict { history, calls, initial, proof, last, legal }.describe()
     }
 }
 

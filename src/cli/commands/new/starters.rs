@@ -167,7 +167,7 @@ const STARTERS: &[Starter] = &[
         protocol: "BackupRestore",
         latency: r#"Uniform("5ms", "15ms")"#,
         workload: r#"Transfers(clients: 2, rate: "100/s", accounts: 2, until: "1s")"#,
-        faults: r#"(id: "lost", when: At("600ms"), do: Crash(node: Node("s1"), down: "100ms", disk: Wipe))"#,
+        faults: r#"(id: "lost", when: At("600ms"), do: Crash(node: "s1", down: "100ms", disk: Wipe))"#,
         checks: "Ledgers, DataLoss, Progress",
         step: "RestoreChannels",
         violates: r#"ViolatesAll(["ledgers.in_flight", "ledgers.balance"])"#,
@@ -201,9 +201,9 @@ const STARTERS: &[Starter] = &[
     },
     Starter {
         protocol: "RetryStorm",
-        settings: r#"work: Fixed("20ms"), deadline: "300ms", front: (timeout: "300ms", retry: Immediate)"#,
+        settings: r#"work: "20ms", deadline: "300ms", front: (timeout: "300ms", retry: Immediate)"#,
         workload: r#"Registers(clients: 4, rate: "10/s", reads: "100%", until: "3s")"#,
-        faults: r#"(id: "outage", when: At("200ms"), do: Crash(node: Node("server"), down: "1s"))"#,
+        faults: r#"(id: "outage", when: At("200ms"), do: Crash(node: "server", down: "1s"))"#,
         checks: r#"Goodput(within: "800ms")"#,
         step: "DropExpired",
         ..DEFAULTS

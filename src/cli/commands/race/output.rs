@@ -5,7 +5,10 @@
 use super::{Finding, Report};
 use crate::{
     base::text::{
-        diagnostic::position, plural::plural, sanitize::sanitize, wrap::paragraph_within,
+        diagnostic::position,
+        plural::plural,
+        sanitize::sanitize,
+        wrap::{LABEL_WIDTH, labelled},
     },
     checkers::{
         Verdict,
@@ -21,20 +24,11 @@ use crate::{
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The width of the output, and that of its labels.
-const WIDTH: usize = 100;
-const LABEL_WIDTH: usize = 10;
 /// The number of names or reasons that a line lists.
 const LISTED_MAX: usize = 8;
 
 const NOT_REPEATED: &str = "the violation did not occur when its schedule was run again, so the \
                             system is not deterministic; `splitbrain sweep` finds the first difference";
-
-/// Formats a paragraph under a label.
-fn labelled(label: &str, text: &str) -> String {
-    let lines = paragraph_within(&sanitize(text), &" ".repeat(LABEL_WIDTH), WIDTH);
-    format!("{label:LABEL_WIDTH$}{}\n", lines.trim_start())
-}
 
 fn listed(items: impl IntoIterator<Item = impl ToString>, separator: &str) -> Option<String> {
     let mut items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
@@ -233,7 +227,13 @@ impl Report<'_> {
         let excused = listed(&result.excused, ", ").map(|refusals| {
             format!("refusals that change nothing, although no serial order gives them: {refusals}")
         });
+        let label = match verdict {
+            "holds" => "PASS",
+            "failed" => "FAIL",
+            _ => "UNDECIDED",
+        };
         let lines = [
+            (label, Some(conclusion)),
             ("tried", Some(tried)),
             ("untried", self.untried()),
             ("masked", listed(&result.masked, ", ")),
@@ -242,7 +242,6 @@ impl Report<'_> {
             ("excused", excused),
             ("left out", listed(self.left_out(), "; ")),
             ("unknown", listed(doubts.chain(&result.remarks), "; ")),
-            (verdict, Some(conclusion)),
         ];
         text.extend(lines.iter().filter_map(|(label, line)| Some(labelled(label, line.as_ref()?))));
         text

@@ -6,7 +6,8 @@
 //!   nothing was exercised  ──▶ explain PROPERTY, which says what exercises it
 //! ```
 //!
-//! Repeating the run needs no hint: its `scenario@seed` is printed, and `run` accepts it.
+//! Repeating the run needs no hint: its `scenario@seed` is printed, and `run` accepts it. Every
+//! command names the run in that same form.
 
 use super::{ScenarioRunner, verdict};
 use crate::{
@@ -15,6 +16,7 @@ use crate::{
         prelude::*,
         support::{
             address::short_address,
+            loading::scenario_files,
             shell::{set_flags, shell_path},
         },
     },
@@ -26,7 +28,7 @@ use crate::{
     scenario::plan::{ExpectationResult, Runner},
     search::summary::program_flags,
 };
-use std::{io::IsTerminal as _, path::Path};
+use std::{io::IsTerminal as _, path::PathBuf};
 
 /// The maximum width of a handler's description.
 const WIDTH: usize = 80;
@@ -48,14 +50,20 @@ impl ScenarioRunner<'_> {
             let topic = untested.map_or("unknown", |one| one.property);
             return format!("splitbrain explain {topic}");
         }
-        let sets = set_flags(&self.arguments.sets) + &program_flags();
         if verdict(run) != "violated" {
-            return format!("splitbrain sweep {}{sets}", shell_path(&self.file.path));
+            let scenario = shell_path(&self.name_for_sweep());
+            let sets = set_flags(&self.arguments.sets);
+            return format!("splitbrain sweep {scenario}{sets}{}", program_flags());
         }
         let verb = if matches!(met, ExpectationResult::Yes) { "why" } else { "shrink" };
-        let mut address = self.file.path.as_os_str().to_owned();
-        address.push(format!("@{}", self.seed));
-        format!("splitbrain {verb} {}{sets}", shell_path(Path::new(&address)))
+        format!("splitbrain {verb} {}{}", self.address(), program_flags())
+    }
+
+    /// Returns the name in the run's address, unless `sweep` would take it for a built-in folder.
+    fn name_for_sweep(&self) -> PathBuf {
+        let name = PathBuf::from(self.names.shortest_name(&self.file.path));
+        let files = scenario_files(std::slice::from_ref(&name)).unwrap_or_default();
+        if files.len() == 1 { name } else { self.file.path.clone() }
     }
 
     /// Returns the shortest `scenario@seed` that identifies this run, with the flags needed to
@@ -68,14 +76,7 @@ impl ScenarioRunner<'_> {
 
     /// Returns the command that reproduces this run.
     pub(super) fn reproduce(&self) -> String {
-        use std::fmt::Write;
-        let path = shell_path(&self.file.path);
-        let mut command = format!("splitbrain run {path} --seed {}", self.seed);
-        command += &set_flags(&self.arguments.sets);
-        if let Some(until) = self.arguments.until {
-            _ = write!(command, " --until {until}");
-        }
-        command + &program_flags()
+        format!("splitbrain run {}{}", self.address(), program_flags())
     }
 }
 

@@ -2,16 +2,17 @@
 //!
 //! ```text
 //!   --trace ──▶ the timeline, and then:
-//!   a violation ──▶ its story          --verbose, or no violation ──▶ every verdict, cost and fault
+//!   its story or its highlights, and the verdict        --verbose ──▶ every verdict, cost and fault
 //!   --follow ──▶ the steps of one key and the verdicts, in place of both
 //! ```
 
 use super::{ScenarioRunner, expectation, hints};
 use crate::{
     cli::support::shell::shell_path,
+    engine::sim::runner::StopReason,
     manual::preset::{footer, omissions_footer},
     report::{
-        screen::{SummaryContext, brief_screen, verbose_screen, verdict_text},
+        screen::{JudgedRun, SummaryContext, brief_screen, verbose_screen, verdict_text},
         story::{Key, Story, can_explain, follow, step_lines},
         timeline::{TimelineOptions, complete_timeline},
     },
@@ -36,9 +37,10 @@ impl ScenarioRunner<'_> {
             environment.print(&format!("{rendered}\n"));
             environment.eprint(&hints::pager_hint(&rendered));
         }
+        let judged = JudgedRun { run, story: None, expect: &plan.expect, met, account };
         match &self.arguments.follow {
-            Some(key) => self.print_key(run, key, met),
-            None => self.print_summary(run, met, reports),
+            Some(key) => self.print_key(judged, key),
+            None => self.print_summary(judged, reports),
         }
         environment.print(&match presets::of(&plan.text) {
             Some(preset) => footer(preset),
@@ -46,26 +48,33 @@ impl ScenarioRunner<'_> {
         });
     }
 
-    fn print_summary(&self, run: &Run, met: &ExpectationResult, reports: Vec<String>) {
-        let environment = self.environment;
+    fn print_summary(&self, judged: JudgedRun<'_>, reports: Vec<String>) {
+        let JudgedRun { run, met, .. } = judged;
         let plan = &self.file.plan;
         let expected = Some(expectation(plan, met));
         let mut context =
             SummaryContext { expected, reproduce: self.next_command(run, met), reports };
         let address = self.address();
-        match Story::of(run).filter(|_| can_explain(run)) {
-            Some(story) if !self.arguments.verbose => {
-                // The page links to the charts beside it.
-                let is_chart = |path: &String| {
-                    Path::new(path).extension().is_some_and(|it| it == "svg" || it == "csv")
-                };
-                context.reports.retain(|path| !is_chart(path));
-                let commands: Vec<_> =
-                    story.keys.iter().map(|key| self.follow_command(key)).collect();
-                environment.print(&brief_screen(&address, (run, &story), &context, &commands));
-            }
-            story => environment.print(&verbose_screen(&address, (run, story.as_ref()), &context)),
+        let story = Story::of(run).filter(|_| can_explain(run));
+        let judged = JudgedRun { story: story.as_ref(), ..judged };
+
+        // A run that broke off, or that checks nothing, has no verdict to lead with.
+        let is_complete = run.end.outcome == StopReason::Finished && !run.has_panicked();
+        let has_verdict = story.is_some() || is_complete && !plan.checks.is_empty();
+        if self.arguments.verbose || !has_verdict {
+            return self.environment.print(&verbose_screen(&address, judged, &context));
         }
+
+        // The page links to the charts beside it.
+        let is_chart = |path: &String| {
+            Path::new(path).extension().is_some_and(|it| it == "svg" || it == "csv")
+        };
+        if matches!(self.arguments.report, Some(None)) {
+            context.reports.retain(|path| !is_chart(path));
+        }
+        let keys = story.iter().flat_map(|story| &story.keys);
+        let commands: Vec<_> = keys.map(|key| self.follow_command(key)).collect();
+        self.environment.print(&brief_screen(&address, judged, &context, &commands));
     }
 
     fn follow_command(&self, key: &Key) -> (&'static str, String) {
@@ -75,7 +84,8 @@ impl ScenarioRunner<'_> {
         )
     }
 
-    fn print_key(&self, run: &Run, key: &Key, met: &ExpectationResult) {
+    fn print_key(&self, judged: JudgedRun<'_>, key: &Key) {
+        let run = judged.run;
         let lines = step_lines(&follow(run, key));
         if lines.is_empty() {
             self.environment.eprint(&format!("warning: {}\n", key.explain_absence(run)));
@@ -84,6 +94,6 @@ impl ScenarioRunner<'_> {
             let lines = lines.join("\n  ");
             self.environment.print(&format!("{address} --follow {key}\n\n  {lines}\n\n"));
         }
-        self.environment.print(&verdict_text(run, &expectation(&self.file.plan, met)));
+        self.environment.print(&verdict_text(judged));
     }
 }

@@ -1,8 +1,8 @@
-//! Sweep artifacts: a shrunk scenario, its output and a diagram for each distinct failure.
+//! Sweep artifacts: a shrunk scenario, its output and its report for each distinct failure.
 //!
 //! ```text
 //!   fingerprint ──smallest seed──▶ shrink ──▶ DIR/path/of/scenario/[variant/]property-shape/
-//!                                              scenario.ron · run.txt · space_time.svg
+//!                                              scenario.ron · run.txt · report.html · diagrams
 //! ```
 //!
 //! There is one directory per fingerprint, since many seeds may hit the same bug. Its path includes
@@ -10,11 +10,17 @@
 //! collide. Expected failures are skipped. If shrinking fails, the reason is printed and the sweep
 //! continues.
 
-use super::{ScenarioVariant, SweepSession};
+use super::{ScenarioVariant, SweepSession, screen::Screens};
 use crate::{
-    base::{ids::Seed, text::plural::plural},
+    base::{
+        ids::Seed,
+        text::{plural::plural, source::EditedText},
+    },
     cli::{
-        commands::shrink::{fingerprint_file_name, scenario_folder, shrink_run},
+        commands::{
+            run::report_files,
+            shrink::{fingerprint_file_name, scenario_folder, shrink_run},
+        },
         support::{
             address::short_address, ci::ArtifactFolders, file_io, lookup::ScenarioIndex,
             panics::displayed, paths::canonical_path, shell::shell_path,
@@ -22,9 +28,10 @@ use crate::{
     },
     diagnosis::{regression, shrunk::format_sizes},
     report::{
-        screen::{Colour, SummaryContext, screen},
-        space_time::{SpaceTimeOptions, space_time},
+        page::{PageOptions, page},
+        screen::{SummaryContext, plain_screen},
     },
+    scenario::load::load,
     search::{
         fingerprint::Fingerprint,
         shrink::ShrinkResult,
@@ -46,27 +53,22 @@ impl SweepSession<'_> {
         case: &ScenarioVariant,
         swept: &SweepResult,
         artifacts: &mut ArtifactFolders,
+        screens: &mut Screens<'_>,
     ) -> Result<(), String> {
         let failures = case.head.unexpected(&swept.tally);
         for (index, (fingerprint, failure)) in failures.iter().enumerate() {
             if self.threads.halt_reason() != WorkerStopReason::Done {
                 let left = failures.len() - index;
-                self.print_text(&format!(
+                screens.add_text(&format!(
                     "\nstopped   {left} of {} not shrunk\n",
                     plural(failures.len(), "failure")
                 ));
                 return Ok(());
             }
             let text = self.shrink_one(case, fingerprint, failure, artifacts)?;
-            self.print_text(&text);
+            screens.add_text(&text);
         }
         Ok(())
-    }
-
-    fn print_text(&self, text: &str) {
-        if self.environment.format == super::Format::Human {
-            self.environment.print(text);
-        }
     }
 
     fn shrink_one(
@@ -85,8 +87,9 @@ impl SweepSession<'_> {
             Ok(shrunk) => {
                 let after = format_sizes(shrunk.before, shrunk.draft.size());
                 let mut text = format!("\nshrunk    {fingerprint}@{seed}: {after}\n");
-                for line in shrunk.draft.story.iter().skip(3) {
-                    text += &format!("  {line}\n");
+                // Without `--shrink`, the sweep's screen has told the story.
+                if self.arguments.shrink {
+                    text.extend(shrunk.draft.story.iter().skip(3).map(|it| format!("  {it}\n")));
                 }
                 if let Some(folder) = self.save_artifacts(case, fingerprint, &shrunk)? {
                     text += &format!("kept      {}\n", folder.display());
@@ -110,17 +113,19 @@ impl SweepSession<'_> {
             .join(scenario_folder(&canonical_path(&case.file.path), &edits))
             .join(fingerprint_file_name(fingerprint));
         let run = &displayed(shrunk.seen.clone());
-        let footer = SummaryContext {
-            expected: None,
-            reproduce: format!("splitbrain run {}", shell_path(&folder.join("scenario.ron")))
-                + &program_flags(),
-            reports: Vec::new(),
-        };
-        let files = [
-            ("scenario.ron", regression::scenario_text(&shrunk.draft, &fingerprint.property)),
-            ("run.txt", screen(run, &footer, Colour::Never)),
-            ("space_time.svg", space_time(run, SpaceTimeOptions::default())),
-        ];
+        let scenario = regression::scenario_text(&shrunk.draft, &fingerprint.property);
+        let address = folder.join(format!("scenario.ron@{}", run.seed));
+        let command = format!("splitbrain run {}", shell_path(&address)) + &program_flags();
+        let footer =
+            SummaryContext { expected: None, reproduce: command.clone(), reports: Vec::new() };
+
+        // A user's program can fail to start again, and the original settings are the next best.
+        let plan = load(self.environment.registry, &run.name, &EditedText::new(&scenario)).ok();
+        let plan = plan.as_ref().unwrap_or(&case.file.plan);
+        let page = page(run, plan, &PageOptions { command, ..PageOptions::default() });
+        let mut files = report_files(run, plan, page);
+        files.push(("run.txt".to_owned(), plain_screen(run, &footer)));
+        files.push(("scenario.ron".to_owned(), scenario));
         for (file, text) in files {
             let path = folder.join(file);
             file_io::write(&path, &text)?;

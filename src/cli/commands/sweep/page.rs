@@ -22,7 +22,7 @@ use crate::{
         },
     },
     scenario::{
-        accounting::{Account, Gap, GapKind},
+        accounting::{Account, Gap, GapKind, NotApplicable},
         chaos,
         plan::{NO_CHECKS_TEXT, Plan},
         rules_file,
@@ -72,6 +72,8 @@ pub(super) fn page_case(head: &SweepHeader, swept: &SweepResult, account: &Accou
     let verdict = verdict(head, swept);
     let findings = account.gaps.iter().filter(|gap| gap.kind == GapKind::Model);
     let mut notes: Vec<String> = findings.map(Gap::describe).collect();
+    let not_applicable = NotApplicable::lines(&account.not_applicable);
+    notes.extend(not_applicable.iter().map(|line| format!("not applicable: {line}")));
     if tally.failing == 0 && tally.seeds > 0 {
         let bound = Bound::of(head, tally).describe("fail unexpectedly");
         notes.push(format!(

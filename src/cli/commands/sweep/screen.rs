@@ -1,7 +1,9 @@
-//! Prints the result of a sweep, beginning with the story of one failing seed.
+//! Prints the results of sweeps, each beginning with the story of one failing seed.
 //!
 //! ```text
-//!   the illustrating seed ──run again──▶ story ──▶ brief summary, or all with --verbose
+//!   one scenario   the illustrating seed ──run again──▶ story ──▶ brief summary
+//!   several        a line for each that passes ──▶ the screens of the others ──▶ the total
+//!   --verbose      the full summary of each, in order
 //! ```
 //!
 //! A sweep of several scenarios tells only the stories of unexpected failures.
@@ -10,7 +12,10 @@ use crate::{
     cli::{
         Format,
         prelude::*,
-        support::panics::{catch_panic, displayed},
+        support::{
+            panics::{catch_panic, displayed},
+            summary::{Summary, variant_name},
+        },
     },
     engine::observe::outline::NO_TEXT,
     report::{
@@ -21,49 +26,114 @@ use crate::{
     scenario::accounting::Account,
     search::{
         shrink::CapturedRun,
-        summary::{self, Detail},
+        summary::{self, Detail, ToldStory},
         sweep::{SweepResult, SweepStopReason},
-        verdict::{SweepVerdict, illustrating_seed, panic_or_nondeterminism},
+        verdict::{SweepVerdict, illustrating_seed, panic_or_nondeterminism, verdict},
     },
 };
 
-/// How to print a sweep.
-#[derive(Clone, Copy)]
-pub(crate) struct Screen<'a> {
-    /// `None` if the scenario is not available.
-    pub(crate) plan: Option<&'a Plan>,
-    pub(crate) is_verbose: bool,
-    pub(crate) is_only_scenario: bool,
+/// Prints the sweeps of one command, in its output format.
+pub(crate) struct Screens<'a> {
+    environment: &'a Environment<'a>,
+    is_verbose: bool,
+    is_only_scenario: bool,
+    /// Whether each unexpected failure is shrunk and told afterwards, so that it needs no story here.
+    tells_shrunk_stories: bool,
+    has_printed: bool,
+    /// The screens that follow the lines of the passing scenarios.
+    deferred: String,
+    objects: Vec<serde_json::Value>,
 }
 
-impl Screen<'_> {
-    /// Prints a sweep's result or, with `--format json`, collects it for a single document.
-    pub(crate) fn print(
-        self,
-        environment: &Environment<'_>,
-        (head, swept): (&SweepHeader, &SweepResult),
-        account: &Account,
-        objects: &mut Vec<serde_json::Value>,
-    ) {
-        match environment.format {
-            Format::Human => {
-                let story = self.story(head, swept);
-                let detail = match story.as_deref() {
-                    story if self.is_verbose => Detail::Verbose(story.unwrap_or_default()),
-                    Some(story) => Detail::Brief(story),
-                    None => Detail::Full(""),
-                };
-                environment.print(&summary::render_accounted(head, swept, account, &detail));
-            }
-            Format::Json => objects.push(summary::accounted_json(head, swept, account)),
-            Format::Jsonl => {}
+impl<'a> Screens<'a> {
+    pub(crate) fn new(
+        environment: &'a Environment<'a>,
+        scenarios: usize,
+        is_verbose: bool,
+    ) -> Self {
+        Self {
+            environment,
+            is_verbose,
+            is_only_scenario: scenarios == 1,
+            tells_shrunk_stories: false,
+            has_printed: false,
+            deferred: String::new(),
+            objects: Vec::new(),
         }
     }
 
-    fn story(self, head: &SweepHeader, swept: &SweepResult) -> Option<String> {
-        let plan = self.plan?;
+    pub(crate) fn with_shrunk_stories(self, tells_shrunk_stories: bool) -> Self {
+        Self { tells_shrunk_stories, ..self }
+    }
+
+    /// Prints or collects a sweep's result. `plan` is `None` if the scenario is not available.
+    pub(crate) fn add(
+        &mut self,
+        plan: Option<&Plan>,
+        (head, swept): (&SweepHeader, &SweepResult),
+        account: &Account,
+    ) {
+        match self.environment.format {
+            Format::Human => {}
+            Format::Json => {
+                return self.objects.push(summary::accounted_json(head, swept, account));
+            }
+            Format::Jsonl => return,
+        }
+        if self.defers_failures() && verdict(head, swept) == SweepVerdict::AsExpected {
+            let line = summary::render_line(&variant_name(head), (head, swept), account);
+            self.has_printed = true;
+            return self.environment.print(&line);
+        }
+
+        let story = plan.and_then(|plan| self.story(plan, head, swept));
+        let detail = match self.is_verbose {
+            true => Detail::Verbose(story.as_ref()),
+            false => Detail::Brief { story: story.as_ref(), names_file: !self.is_only_scenario },
+        };
+        if self.has_printed && !self.defers_failures() || !self.deferred.is_empty() {
+            self.add_text("\n");
+        }
+        self.add_text(&summary::render_accounted(head, swept, account, &detail));
+    }
+
+    /// Adds text for people to the latest screen.
+    pub(crate) fn add_text(&mut self, text: &str) {
+        if self.environment.format != Format::Human {
+            return;
+        }
+        if self.defers_failures() {
+            self.deferred += text;
+        } else {
+            self.has_printed = true;
+            self.environment.print(text);
+        }
+    }
+
+    /// Prints what has been held back, and the total.
+    pub(crate) fn finish(self, summary: &Summary) {
+        let text = match self.environment.format {
+            Format::Human if self.is_verbose => summary.text(),
+            Format::Human => {
+                let gap = if self.has_printed && !self.deferred.is_empty() { "\n" } else { "" };
+                format!("{gap}{}{}", self.deferred, summary.total())
+            }
+            Format::Json => format!("{}\n", serde_json::Value::from(self.objects)),
+            Format::Jsonl => return,
+        };
+        self.environment.print(&text);
+    }
+
+    fn defers_failures(&self) -> bool {
+        !self.is_only_scenario && !self.is_verbose
+    }
+
+    fn story(&self, plan: &Plan, head: &SweepHeader, swept: &SweepResult) -> Option<ToldStory> {
         let tally = &swept.tally;
-        let is_wanted = self.is_only_scenario || !head.unexpected(tally).is_empty();
+        let is_wanted = match head.unexpected(tally).is_empty() {
+            true => self.is_only_scenario,
+            false => self.is_verbose || !self.tells_shrunk_stories,
+        };
         let finding = panic_or_nondeterminism(head, tally).map(|(verdict, _)| verdict);
         let has_raised =
             matches!(finding, Some(SweepVerdict::NotAsExpected(_))) && plan.catalog.runs_program;
@@ -77,7 +147,8 @@ impl Screen<'_> {
             }
             false => catch_panic(|| record(plan, seed, None).unwrap_or_else(outline)).ok()?,
         };
-        let story = story_text(&Story::of(&run).filter(|_| can_explain(&run))?);
-        Some(format!("seed {seed}\n{story}\n"))
+        let story = Story::of(&run).filter(|_| can_explain(&run))?;
+        let text = format!("seed {seed}\n{}\n", story_text(&story));
+        Some(ToldStory { seed: seed.0, property: story.property, text })
     }
 }

@@ -11,7 +11,7 @@
 //!
 //! Limits: a summary is capped at 1 MiB; cases that do not fit are omitted and counted.
 
-use super::{CiCase, CiFailure, CiOutcome, CiSuite};
+use super::{CiCase, CiFailure, CiOutcome, CiSuite, NOT_APPLICABLE};
 use crate::base::{
     digest::hash_text,
     text::xml::{XmlPlace, escape_xml},
@@ -140,7 +140,11 @@ pub(crate) fn summary(suites: &[CiSuite], written: usize) -> String {
 fn case_details(suite: &CiSuite, case: &CiCase) -> String {
     match &case.outcome {
         CiOutcome::Passed => String::new(),
-        CiOutcome::Skipped(_) if !is_quarantined(&case.outcome) => String::new(),
+        CiOutcome::Skipped(why)
+            if !is_quarantined(&case.outcome) && !why.starts_with(NOT_APPLICABLE) =>
+        {
+            String::new()
+        }
         CiOutcome::Skipped(why) | CiOutcome::Error(why) | CiOutcome::Undecided(why) => {
             format!(
                 "\n**{}** in {}: {}\n",

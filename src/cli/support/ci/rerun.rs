@@ -1,4 +1,4 @@
-//! Renders a failing seed for CI reports, as the output of `run` without colours.
+//! Renders a failing seed for CI reports, as the story that `run` tells, without colours.
 //!
 //! ```text
 //!   plan + smallest seed ──rerun with recording──▶ text ──▶ test report, summary
@@ -18,24 +18,24 @@ use crate::{
         },
     },
     engine::sim::cancel::CANCELLED_MESSAGE,
-    report::screen::{Colour, SummaryContext, screen},
+    report::screen::plain_story,
     scenario::load::{edit, load},
     search::{shrink::CapturedRun, summary::reproduce_command},
 };
 use std::path::Path;
 
 /// Reruns one seed of a sweep and renders it. Returns an empty string if it is interrupted.
-pub(crate) fn render_failing_seed(plan: &Plan, head: &SweepHeader, seed: u64) -> String {
+pub(crate) fn render_failing_seed(
+    plan: &Plan,
+    head: &SweepHeader,
+    seed: u64,
+    property: &str,
+) -> String {
     let captured = CapturedRun::of(plan, Seed(seed), &|work| catch_panic(work));
     if captured.panic.as_deref() == Some(CANCELLED_MESSAGE) {
         return String::new();
     }
-    let footer = SummaryContext {
-        expected: None,
-        reproduce: reproduce_command(head, seed),
-        reports: Vec::new(),
-    };
-    screen(&displayed(captured), &footer, Colour::Never)
+    plain_story(&displayed(captured), property, &reproduce_command(head, seed))
 }
 
 /// Reloads the scenario of a merged sweep, if the local file's digest and the simulator's behaviour

@@ -5,7 +5,7 @@
 //!   panic · nondeterminism · a rule that never fired ──▶ a separate failed case
 //! ```
 //!
-//! Every violation includes the run's full output. Cases are named by property instead of
+//! Every violation includes its story. Cases are named by property instead of
 //! fingerprint, since a run has at most one violation per property.
 
 use super::{CiCase, CiFailure, CiOutcome, CiSuite, line_of};
@@ -14,7 +14,7 @@ use crate::{
     checkers::{CheckResult, Verdict},
     cli::prelude::*,
     engine::sim::runner::StopReason as RunOutcome,
-    report::screen::{Colour, SummaryContext, screen},
+    report::screen::plain_story,
     scenario::plan::ExpectationResult,
 };
 
@@ -52,12 +52,10 @@ impl<'a> RunSuiteBuilder<'a> {
 
     /// Adds one case per property, plus one for an unmet expectation that no property explains.
     pub(crate) fn add_results(&mut self, run: &Run, met: &ExpectationResult, reproduce: &str) {
-        let footer =
-            SummaryContext { expected: None, reproduce: reproduce.to_owned(), reports: Vec::new() };
-        let failed = |message: String| {
+        let failed = |property: &str, message: String| {
             CiOutcome::CiFailure(CiFailure {
                 message,
-                trace: screen(run, &footer, Colour::Never),
+                trace: plain_story(run, property, reproduce),
                 reproduce: reproduce.to_owned(),
                 artifacts: None,
             })
@@ -67,10 +65,11 @@ impl<'a> RunSuiteBuilder<'a> {
             let is_expected = expected.contains(property);
             let outcome = match verdict {
                 Verdict::Violated(_) if self.plan.expect.allows(property) => CiOutcome::Passed,
-                Verdict::Violated(witness) => failed(witness.sentence.clone()),
-                _ if is_expected => failed(format!(
-                    "{property} is not violated, but the scenario expects a violation"
-                )),
+                Verdict::Violated(witness) => failed(property, witness.sentence.clone()),
+                _ if is_expected => failed(
+                    property,
+                    format!("{property} is not violated, but the scenario expects a violation"),
+                ),
                 Verdict::Holds => CiOutcome::Passed,
                 Verdict::Unknown(why) => CiOutcome::Undecided(why.clone()),
                 Verdict::NotExercised => CiOutcome::Skipped("not exercised".to_owned()),
@@ -86,7 +85,7 @@ impl<'a> RunSuiteBuilder<'a> {
         }
         match met {
             ExpectationResult::Yes => {}
-            ExpectationResult::No(why) => self.add("expectation", failed(why.clone())),
+            ExpectationResult::No(why) => self.add("expectation", failed("", why.clone())),
             ExpectationResult::Undecided(why) => {
                 self.add("expectation", CiOutcome::Undecided(why.clone()));
             }
