@@ -1,7 +1,8 @@
 # One job for GitHub Actions: it sweeps every scenario that expects to hold, and runs the others once.
 #
 # Copy it to .github/workflows/splitbrain.yml. Set the repository variables SPLITBRAIN_URL and
-# SPLITBRAIN_COMMIT to splitbrain's git URL and a release.
+# SPLITBRAIN_COMMIT to splitbrain's git URL and a release. A release's tag gets its binary, and any
+# other commit is built.
 name: splitbrain
 
 on: [push, pull_request]
@@ -14,11 +15,21 @@ jobs:
       SPLITBRAIN_COMMIT: ${{ vars.SPLITBRAIN_COMMIT }}
     steps:
       - uses: actions/checkout@v7
-      - uses: actions/cache@v6
+      - uses: actions/cache/restore@v6
+        id: cache
         with:
           path: .splitbrain
           key: splitbrain-${{ runner.os }}-${{ vars.SPLITBRAIN_COMMIT }}
-      - run: test -x .splitbrain/bin/splitbrain || cargo install splitbrain --locked --git "${SPLITBRAIN_URL:?}" --rev "${SPLITBRAIN_COMMIT:?}" --root .splitbrain
+      - run: |
+          test -x .splitbrain/bin/splitbrain ||
+            (mkdir -p .splitbrain/bin && curl -fsSL "${SPLITBRAIN_URL%.git}/releases/download/$SPLITBRAIN_COMMIT/splitbrain-x86_64-unknown-linux-gnu.tar.gz" | tar -xz --strip-components=1 -C .splitbrain/bin) ||
+            cargo install splitbrain --locked --git "${SPLITBRAIN_URL:?}" --rev "${SPLITBRAIN_COMMIT:?}" --root .splitbrain
+      # Saved before the tests run, because `actions/cache` would save only after a job that passes.
+      - uses: actions/cache/save@v6
+        if: steps.cache.outputs.cache-hit != 'true'
+        with:
+          path: .splitbrain
+          key: ${{ steps.cache.outputs.cache-primary-key }}
       - run: .splitbrain/bin/splitbrain sweep scenarios --violations-once --artifacts reports/failures --junit reports/splitbrain.xml --format github
       - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}

@@ -2,7 +2,8 @@
 # splitbrain starts its own PostgreSQL, so the job needs the server's programs and no service.
 #
 # Copy it to .github/workflows/pytest.yml. Set the repository variables SPLITBRAIN_URL and
-# SPLITBRAIN_COMMIT to splitbrain's git URL and a release.
+# SPLITBRAIN_COMMIT to splitbrain's git URL and a release. A release's tag gets its binary, and any
+# other commit is built.
 name: pytest
 
 on: [push, pull_request]
@@ -15,15 +16,30 @@ jobs:
       SPLITBRAIN_COMMIT: ${{ vars.SPLITBRAIN_COMMIT }}
     steps:
       - uses: actions/checkout@v7
-      - uses: actions/cache@v6
+      - uses: actions/cache/restore@v6
+        id: cache
         with:
           path: .wheels
           key: splitbrain-wheel-${{ runner.os }}-${{ vars.SPLITBRAIN_COMMIT }}
       - run: sudo apt-get update && sudo apt-get install --yes postgresql python3-venv
       - run: python3 -m venv .venv
-      - run: ls .wheels/splitbrain-*.whl || .venv/bin/pip wheel --wheel-dir .wheels "git+${SPLITBRAIN_URL:?}@${SPLITBRAIN_COMMIT:?}#subdirectory=sdk/python"
+      - run: |
+          release=${SPLITBRAIN_URL%.git}/releases/download/$SPLITBRAIN_COMMIT
+          ls .wheels/splitbrain-*.whl ||
+            (wheel=$(curl -fsSL "$release/SHA256SUMS" | grep -o 'splitbrain-.*manylinux.*x86_64.whl') &&
+              curl -fsSL --create-dirs --output ".wheels/$wheel" "$release/$wheel") ||
+            .venv/bin/pip wheel --wheel-dir .wheels "git+${SPLITBRAIN_URL:?}@${SPLITBRAIN_COMMIT:?}#subdirectory=sdk/python"
+      # Saved before the tests run, because `actions/cache` would save only after a job that passes.
+      - uses: actions/cache/save@v6
+        if: steps.cache.outputs.cache-hit != 'true'
+        with:
+          path: .wheels
+          key: ${{ steps.cache.outputs.cache-primary-key }}
       - run: .venv/bin/pip install .wheels/splitbrain-*.whl pytest --requirement requirements.txt
-      - run: .venv/bin/python -m pytest --junitxml reports/pytest.xml
+      - run: .venv/bin/python -m pytest --basetemp /tmp/pytest --junitxml reports/pytest.xml
+      # Each finding of `race` has a report in pytest's temporary folder.
+      - if: ${{ !cancelled() }}
+        run: mkdir -p reports /tmp/pytest && (cd /tmp/pytest && find . -name 'finding-*.html' -exec cp --parents {} "$OLDPWD/reports" ';')
       - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:

@@ -1,14 +1,15 @@
 # A sharded and a nightly sweep in GitHub Actions. Copy it to .github/workflows/splitbrain.yml.
 #
-#   install builds the program once, unless the cache has it, and passes it to the other jobs
+#   install gets the program once, unless the cache has it, and passes it to the other jobs
 #   change  sweeps the scenarios with fixed seeds, in four shards
 #   judge   merges the shards, even failed or cancelled ones
 #   night   sweeps them with new seeds each night, until a time limit
 #
 # A failure is an annotation on the scenario's line, a case of the test report, a page in the
-# summary, and, from `night`, a folder with the shrunk scenario and its diagram.
+# summary, and, from `night`, a folder with the shrunk scenario and its report.
 #
 # Set the repository variables SPLITBRAIN_URL and SPLITBRAIN_COMMIT to splitbrain's git URL and a release.
+# A release's tag gets its binary, and any other commit is built.
 name: splitbrain
 
 on:
@@ -28,8 +29,10 @@ jobs:
         with:
           path: .splitbrain
           key: splitbrain-${{ runner.os }}-${{ vars.SPLITBRAIN_COMMIT }}
-      - if: steps.cache.outputs.cache-hit != 'true'
-        run: cargo install splitbrain --locked --git "${SPLITBRAIN_URL:?}" --rev "${SPLITBRAIN_COMMIT:?}" --root .splitbrain
+      - run: |
+          test -x .splitbrain/bin/splitbrain ||
+            (mkdir -p .splitbrain/bin && curl -fsSL "${SPLITBRAIN_URL%.git}/releases/download/$SPLITBRAIN_COMMIT/splitbrain-x86_64-unknown-linux-gnu.tar.gz" | tar -xz --strip-components=1 -C .splitbrain/bin) ||
+            cargo install splitbrain --locked --git "${SPLITBRAIN_URL:?}" --rev "${SPLITBRAIN_COMMIT:?}" --root .splitbrain
       - uses: actions/upload-artifact@v7
         with:
           name: program

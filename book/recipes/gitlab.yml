@@ -1,7 +1,8 @@
 # One job for GitLab CI: it sweeps every scenario that expects to hold, and runs the others once.
 #
 # Copy it to .gitlab-ci.yml, or include it from there. Set the CI/CD variables SPLITBRAIN_URL and
-# SPLITBRAIN_COMMIT to splitbrain's git URL and a release.
+# SPLITBRAIN_COMMIT to splitbrain's git URL and a release. A release's tag gets its binary, and any
+# other commit is built.
 splitbrain:
   image: rust:latest
   cache:
@@ -9,7 +10,10 @@ splitbrain:
     paths: [.splitbrain]
     when: always
   script:
-    - test -x .splitbrain/bin/splitbrain || cargo install splitbrain --locked --git "${SPLITBRAIN_URL:?}" --rev "${SPLITBRAIN_COMMIT:?}" --root .splitbrain
+    - |
+      test -x .splitbrain/bin/splitbrain ||
+        (mkdir -p .splitbrain/bin && curl -fsSL "${SPLITBRAIN_URL%.git}/releases/download/$SPLITBRAIN_COMMIT/splitbrain-x86_64-unknown-linux-gnu.tar.gz" | tar -xz --strip-components=1 -C .splitbrain/bin) ||
+        cargo install splitbrain --locked --git "${SPLITBRAIN_URL:?}" --rev "${SPLITBRAIN_COMMIT:?}" --root .splitbrain
     - .splitbrain/bin/splitbrain sweep scenarios --violations-once --artifacts reports/failures --junit reports/splitbrain.xml
   artifacts:
     when: always

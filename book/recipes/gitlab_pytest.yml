@@ -2,7 +2,8 @@
 # splitbrain starts its own PostgreSQL, so the job needs the server's programs and no service.
 #
 # Copy it to .gitlab-ci.yml, or include it from there. Set the CI/CD variables SPLITBRAIN_URL and
-# SPLITBRAIN_COMMIT to splitbrain's git URL and a release.
+# SPLITBRAIN_COMMIT to splitbrain's git URL and a release. A release's tag gets its binary, and any
+# other commit is built.
 pytest:
   image: rust:latest
   cache:
@@ -12,9 +13,17 @@ pytest:
   script:
     - apt-get update && apt-get install --yes postgresql python3-venv
     - python3 -m venv .venv
-    - ls .wheels/splitbrain-*.whl || .venv/bin/pip wheel --wheel-dir .wheels "git+${SPLITBRAIN_URL:?}@${SPLITBRAIN_COMMIT:?}#subdirectory=sdk/python"
+    - |
+      release=${SPLITBRAIN_URL%.git}/releases/download/$SPLITBRAIN_COMMIT
+      ls .wheels/splitbrain-*.whl ||
+        (wheel=$(curl -fsSL "$release/SHA256SUMS" | grep -o 'splitbrain-.*manylinux.*x86_64.whl') &&
+          curl -fsSL --create-dirs --output ".wheels/$wheel" "$release/$wheel") ||
+        .venv/bin/pip wheel --wheel-dir .wheels "git+${SPLITBRAIN_URL:?}@${SPLITBRAIN_COMMIT:?}#subdirectory=sdk/python"
     - .venv/bin/pip install .wheels/splitbrain-*.whl pytest --requirement requirements.txt
-    - .venv/bin/python -m pytest --junitxml reports/pytest.xml
+    - .venv/bin/python -m pytest --basetemp /tmp/pytest --junitxml reports/pytest.xml
+  # Each finding of `race` has a report in pytest's temporary folder.
+  after_script:
+    - mkdir -p reports /tmp/pytest && (cd /tmp/pytest && find . -name 'finding-*.html' -exec cp --parents {} "$OLDPWD/reports" ';')
   artifacts:
     when: always
     paths: [reports]

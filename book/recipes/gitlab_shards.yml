@@ -1,6 +1,6 @@
 # A sharded and a nightly sweep in GitLab CI. Copy it to .gitlab-ci.yml, or include it from there.
 #
-#   install builds the program once, unless the cache has it, and passes it to the other jobs
+#   install gets the program once, unless the cache has it, and passes it to the other jobs
 #   change  sweeps the scenarios with fixed seeds, in four shards
 #   judge   merges the shards, even failed or cancelled ones
 #   night   sweeps them with new seeds each night, until a time limit
@@ -9,6 +9,7 @@
 # of the test report, which merge requests show.
 #
 # Set the CI/CD variables SPLITBRAIN_URL and SPLITBRAIN_COMMIT to splitbrain's git URL and a release.
+# A release's tag gets its binary, and any other commit is built.
 stages: [install, sweep, judge]
 
 default:
@@ -24,7 +25,10 @@ install:
     key: splitbrain-$SPLITBRAIN_COMMIT
     paths: [.splitbrain]
   script:
-    - test -x .splitbrain/bin/splitbrain || cargo install splitbrain --locked --git "${SPLITBRAIN_URL:?}" --rev "${SPLITBRAIN_COMMIT:?}" --root .splitbrain
+    - |
+      test -x .splitbrain/bin/splitbrain ||
+        (mkdir -p .splitbrain/bin && curl -fsSL "${SPLITBRAIN_URL%.git}/releases/download/$SPLITBRAIN_COMMIT/splitbrain-x86_64-unknown-linux-gnu.tar.gz" | tar -xz --strip-components=1 -C .splitbrain/bin) ||
+        cargo install splitbrain --locked --git "${SPLITBRAIN_URL:?}" --rev "${SPLITBRAIN_COMMIT:?}" --root .splitbrain
   artifacts:
     paths: [.splitbrain/bin]
 

@@ -282,10 +282,49 @@ fn script(recipe_name: &str, job: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
+/// Stand-ins for `cargo install`, and for `curl` where a release has a binary and where it has none.
+const CARGO: &str = r#"cargo() { mkdir -p "${!#}/bin"; ln -s "$(which splitbrain)" "${!#}/bin"; }"#;
+const RELEASE: &str = r#"curl() {
+    [ "$2" = repository/releases/download/v1/splitbrain-x86_64-unknown-linux-gnu.tar.gz ] || return 22
+    mkdir archive && echo released > archive/splitbrain && tar -cz archive
+}"#;
+const NO_RELEASE: &str = "curl() { return 22; }";
+
+#[test]
+fn each_recipe_downloads_a_release_and_builds_only_without_one() {
+    for (name, job) in [
+        ("github.yml", "splitbrain"),
+        ("gitlab.yml", "splitbrain"),
+        ("github_shards.yml", "install"),
+        ("gitlab_shards.yml", "install"),
+    ] {
+        let script = script(name, job);
+        let install = &script[..script.find("--root .splitbrain").unwrap()];
+        for (curl, is_built) in [(RELEASE, false), (NO_RELEASE, true)] {
+            let home = folder("installation");
+            let mut job = command("bash", &home);
+            job.envs([("SPLITBRAIN_URL", "repository.git"), ("SPLITBRAIN_COMMIT", "v1")]);
+            job.args(["-ec", &format!("{CARGO}\n{curl}\n{install} --root .splitbrain")]);
+            let output = job.output().unwrap();
+            assert!(output.status.success(), "{name}: {}", text(&output));
+            let program = fs::symlink_metadata(home.join(".splitbrain/bin/splitbrain")).unwrap();
+            assert_eq!(program.is_symlink(), is_built, "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_github_job_saves_its_cache_before_it_runs_a_test_that_may_fail() {
+    for (name, test) in [("github.yml", "splitbrain sweep"), ("github_pytest.yml", "-m pytest")] {
+        let recipe = recipe(name);
+        assert!(recipe.find("actions/cache/save@").unwrap() < recipe.find(test).unwrap(), "{name}");
+    }
+}
+
 #[test]
 #[ignore = "slow"]
 fn the_github_and_gitlab_recipes_fail_on_a_race_and_pass_on_its_repair() {
-    let cargo = r#"cargo() { mkdir -p "${!#}/bin"; ln -s "$(which splitbrain)" "${!#}/bin"; }"#;
+    let cargo = format!("{CARGO}\n{NO_RELEASE}");
     let sharded = |name| {
         let shard = script(name, "change").replace("${{ matrix.part }}", "$CI_NODE_INDEX");
         let [install, judge] = ["install", "judge"].map(|job| script(name, job));
@@ -319,7 +358,12 @@ fn the_github_and_gitlab_recipes_fail_on_a_race_and_pass_on_its_repair() {
             job.env("GITHUB_PATH", "path").env_remove("GITHUB_STEP_SUMMARY");
             let output = job.args(["-ec", &format!("{cargo}\n{script}")]).output().unwrap();
             assert_eq!(output.status.code(), Some(code), "{script}\n{}", text(&output));
-            assert_eq!(text(&output).matches("only seed").count(), 1, "{}", text(&output));
+            assert_eq!(
+                text(&output).matches("as expected (1 seed)").count(),
+                1,
+                "{}",
+                text(&output)
+            );
             let report = fs::read_to_string(home.join("reports/splitbrain.xml")).unwrap();
             assert_eq!(report.contains("<failure"), code == 1, "{report}");
         }

@@ -14,6 +14,7 @@ from test_projects import REPAIRS, edit, starter  # noqa: F401
 INSTALLERS = f"""
 sudo() {{ "$@"; }}
 apt-get() {{ :; }}
+curl() {{ return 22; }}
 python3() {{
     mkdir -p "$3/bin"
     printf '#!/bin/sh\\n' > "$3/bin/pip"
@@ -22,15 +23,21 @@ python3() {{
 }}
 """
 
+# A command of a job: one line, or the indented lines after `|`.
+COMMAND = re.compile(r"^( +)(?:- run: |  run: |- (?!uses:|if:))(?:\|\n((?:\1  .*\n)+)|(.*))", re.M)
+
 
 @pytest.mark.parametrize("name", ["github_pytest.yml", "gitlab_pytest.yml"])
 def test_the_job_fails_on_a_race_and_passes_on_its_repair(
     name: str,
     shop: Path,  # noqa: F811
     environment: dict[str, str],  # noqa: F811
+    tmp_path_factory: pytest.TempPathFactory,
 ) -> None:
     recipe = (ROOT / "book/recipes" / name).read_text()
-    script = "\n".join(re.findall(r"^ +- (?!uses:)(?:run: )?(.*)", recipe, re.MULTILINE))
+    recipe = recipe.replace("/tmp/pytest", str(tmp_path_factory.mktemp("job")))
+    *steps, collect_reports = [block or line for _, block, line in COMMAND.findall(recipe)]
+    script = "\n".join(steps)
     variables = {**environment, "SPLITBRAIN_URL": "url", "SPLITBRAIN_COMMIT": "commit"}
 
     def run_job() -> tuple[int, bool]:
@@ -40,5 +47,7 @@ def test_the_job_fails_on_a_race_and_passes_on_its_repair(
         return code, "stock is 1 instead of 0" in report
 
     assert run_job() == (1, True)
+    subprocess.run(["bash", "-ec", collect_reports], cwd=shop, check=True)
+    assert list(shop.glob("reports/**/finding-1.html"))
     edit(shop / "shop/views.py", *REPAIRS)
     assert run_job() == (0, False)
