@@ -1,4 +1,4 @@
-//! The items that a protocol, its checker and its workload need.
+//! The items that a protocol, its invariants, its checker and its workload need.
 //!
 //! ```
 //! use splitbrain::prelude::*;
@@ -33,10 +33,12 @@ pub use crate::{
             declarations::Declarations,
             files::SyncFailureAction,
             guarantees::{Exception, Guarantees},
+            invariants::{Cluster, Invariant, ensure_distinct, ensure_equal},
             protocol::{Alternative, FaultTolerance, LivenessQuorum, Logged, NodeSpec, Protocol},
             random::NodeRng,
             replayable::Replayable,
             test_bench::Bench,
+            unused::{NoRecords, NoSettings, NoSteps, NoTimers},
         },
         clients::{ClientRequest, NextTiming, OperationRng, RequestTarget, Workload},
         events::{

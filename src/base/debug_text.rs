@@ -58,6 +58,12 @@ pub(crate) fn is_marking() -> bool {
 /// Formats a value with marks.
 #[cold]
 pub(crate) fn marked(value: &dyn Debug) -> String {
+    POSITION_NAMES.with_borrow_mut(Vec::clear);
+    with_marks(|| format!("{value:?}"))
+}
+
+/// Calls `work`, in which values are formatted with marks.
+pub(crate) fn with_marks<T>(work: impl FnOnce() -> T) -> T {
     /// Restores the flag even if a protocol's `Debug` panics.
     struct Restore(bool);
     impl Drop for Restore {
@@ -65,9 +71,8 @@ pub(crate) fn marked(value: &dyn Debug) -> String {
             IS_MARKING.set(self.0);
         }
     }
-    POSITION_NAMES.with_borrow_mut(Vec::clear);
     let _restore = Restore(IS_MARKING.replace(true));
-    format!("{value:?}")
+    work()
 }
 
 /// Returns a user's text, with marks if the caller is being formatted by [`marked`].

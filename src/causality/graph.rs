@@ -43,6 +43,8 @@ pub(crate) enum Vertex {
     /// The receipt of a message, with its send.
     Message(EventId),
     Timer(EventId),
+    /// A handler of a user's protocol with all that it did, by the event of its input.
+    Turn(EventId),
     /// A protocol step that the scenario omits.
     Omitted(EventId),
     /// The arrival of a job at a worker, and its return to the queue.

@@ -7,11 +7,14 @@
 //!      └─▶ `interruptions`   the faults and omitted steps that hit them
 //! ```
 //!
-//! Limits: a node's memory is not recorded, so a step depends on it only through a common subject.
+//! A user's protocol may report no facts. `states` then follows its handlers and their changes instead.
+//!
+//! Limits: otherwise a step depends on a node's memory only through a common subject.
 
 mod dependencies;
 mod interruptions;
 mod roots;
+pub(crate) mod states;
 pub(crate) mod subjects;
 pub(crate) mod turns;
 
@@ -41,6 +44,8 @@ pub(crate) struct ProtocolGraph<'a> {
     pub(crate) witness: &'a Witness,
     /// Whether the violation is that something came late or never.
     is_waiting: bool,
+    /// Whether the property is one of the protocol's own invariants.
+    is_invariant: bool,
     /// Nothing after this time is a cause.
     horizon: Time,
 }
@@ -65,6 +70,7 @@ impl<'a> ProtocolGraph<'a> {
             subjects: Set::new(),
             witness,
             is_waiting: kind != FindingKind::Occurred,
+            is_invariant: run.catalog.invariants.iter().any(|it| it.name == property),
             horizon: horizon.unwrap_or(Time::MAX),
         };
 
@@ -84,6 +90,9 @@ impl<'a> ProtocolGraph<'a> {
     }
 
     pub(crate) fn slice(&self) -> Slice {
+        if self.follows_states() {
+            return self.state_slice();
+        }
         let mut roots = self.roots();
         roots.extend(self.interruptions());
         Slice::of(roots, &|path| self.edges(path))
@@ -91,6 +100,9 @@ impl<'a> ProtocolGraph<'a> {
 
     fn cited_vertex(&self, index: usize, citation: &Citation) -> Option<Vertex> {
         let run = self.run;
+        if self.is_invariant {
+            return Some(Vertex::Citation(index));
+        }
         // A rule cites an event that is derived from a signal.
         let derived_from = || {
             let mut own =

@@ -8,7 +8,8 @@
 //! There are four verdicts: a property holds, is violated (with a witness), is unknown (with a
 //! reason), or was not exercised. The last is not a pass: a durability check without a crash proves
 //! nothing. A boolean verdict would force a checker that reaches a limit to guess. A witness cites
-//! events of the run, and an independently written recheck validates it against the signals alone.
+//! events of the run. Each built-in checker has an independently written recheck, which validates its
+//! witness against the signals alone.
 //!
 //! During exhaustive exploration a checker acts as an automaton: it is forked at each branch,
 //! hashed into the state key, and polled for violations. Liveness and time-dependent properties
@@ -63,7 +64,7 @@ use crate::{
         time::Time,
     },
     engine::{
-        events::{operations::HistoryEntry, signal::Signal},
+        events::{invariants::InvariantStatus, operations::HistoryEntry, signal::Signal},
         sim::runner::{Catalog, RunSummary},
     },
 };
@@ -78,8 +79,12 @@ pub trait Checker: Send {
     /// Clears all state for a new run.
     fn reset(&mut self);
 
-    /// Processes the next checker event.
-    fn on_signal(&mut self, signal: &Signal);
+    /// Processes the next checker event. A checker that reads only the [`EndOfRun`] needs none.
+    fn on_signal(&mut self, _signal: &Signal) {}
+
+    /// Takes what the run has shown about the protocol's invariants, before [`Self::finish`].
+    #[doc(hidden)]
+    fn on_invariants(&mut self, _statuses: &[InvariantStatus]) {}
 
     /// Processes a stated custom value: its first checker event and its continuations. An override
     /// must have the effect of passing each to [`Self::on_signal`].
@@ -93,11 +98,13 @@ pub trait Checker: Send {
     fn finish(&mut self, finish: &EndOfRun<'_>) -> Vec<CheckResult>;
 
     /// Validates a witness for `property` against all signals of the run, independently of the main
-    /// checking logic.
+    /// checking logic. The default accepts every witness; a sweep still repeats each failing seed.
     ///
     /// # Errors
     /// Describes the part of the witness that the signals do not support.
-    fn recheck(&self, property: &str, witness: &Witness, signals: &[Signal]) -> Result<(), String>;
+    fn recheck(&self, _property: &str, _: &Witness, _signals: &[Signal]) -> Result<(), String> {
+        Ok(())
+    }
 
     /// Returns the properties, if the check's settings define them. They replace those of its
     /// [`CheckEntry`].

@@ -100,9 +100,10 @@ pub(crate) fn is_rule(property: &str) -> bool {
     property.starts_with(PREFIX)
 }
 
-/// Returns whether a property is a `Sometimes` rule, which one seed of a sweep must reach.
+/// Returns whether a property is a `Sometimes` rule or invariant, which one seed must reach.
 pub(crate) fn is_reachability(property: &PropertyInfo) -> bool {
     is_rule(property.name) && property.exercised_by == Kind::Sometimes.exercised_by()
+        || property.exercised_by == super::support::invariants::REACHED
 }
 
 /// Returns the time from which a run is free of faults, or `None` if they never ended.

@@ -6,6 +6,7 @@ pub(super) mod commit_lookup;
 pub(super) mod deadline;
 pub mod evidence;
 pub(super) mod grace_period;
+pub(crate) mod invariants;
 pub(super) mod lineage;
 #[cfg(test)]
 pub(super) mod litmus;

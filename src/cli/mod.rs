@@ -386,6 +386,11 @@ impl Environment<'_> {
         choice.write_global();
     }
 
+    /// Rewrites the commands in the text of a file, so that they name this program.
+    fn with_own_name(&self, text: &str) -> String {
+        support::shell::with_program_name(&self.program, text).into_owned()
+    }
+
     /// Writes a result to stdout, escaping CI workflow commands if necessary.
     fn print(&self, text: &str) {
         let text = support::shell::with_program_name(&self.program, text);

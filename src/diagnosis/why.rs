@@ -31,8 +31,8 @@ use crate::{
         shrink::CapturedRun,
         why::{
             self, Baseline, CounterfactualKind, CounterfactualOutcome, Evidence, Experiment,
-            Experimenter, Explanation, FailingRun, FixStatus, FixValidation, Involved, RateEffect,
-            Rates, Seeds,
+            Experimenter, Explanation, FAILURES_MIN, FailingRun, FixStatus, FixValidation,
+            Involved, RateEffect, Rates, Seeds,
         },
     },
 };
@@ -92,9 +92,12 @@ impl Report<'_> {
         for line in story.into_iter().chain(panic) {
             text += &format!("  {line}\n");
         }
-        text += &match self.surface {
-            Surface::Terminal { is_verbose: false } => self.brief_causes() + &self.brief_fixes(),
-            _ => self.all_causes() + &self.all_fixes(),
+        let is_brief = matches!(self.surface, Surface::Terminal { is_verbose: false });
+        text += &if is_brief { self.brief_causes() } else { self.all_causes() };
+        text += &match self.explanation.too_rare() {
+            Some(baseline) => self.untestable_fixes(baseline),
+            None if is_brief => self.brief_fixes(),
+            None => self.all_fixes(),
         };
         text + &self.advice()
     }
@@ -182,6 +185,26 @@ impl Report<'_> {
         self.cause_sections(&self.shown_causes(), &entry)
     }
 
+    /// Says that no fix can be tested. Almost any setting moves a rare failure out of its seed, so only
+    /// the steps that the scenario omits are named.
+    fn untestable_fixes(&self, Baseline { seeds, failing, .. }: &Baseline) -> String {
+        let count = match failing.len() {
+            0 => "none fails".to_owned(),
+            1 => "1 fails".to_owned(),
+            count => format!("{count} fail"),
+        };
+        let mut text = format!(
+            "\nThis failure is too rare to test a fix: of the seeds 1 to {seeds}, {count}, and a test \
+             needs {FAILURES_MIN}.\n"
+        );
+        for (candidate, confirmation) in self.shown_candidates() {
+            if candidate.change.kind == CounterfactualKind::Restored {
+                text += &self.fix_entry(candidate, confirmation);
+            }
+        }
+        text
+    }
+
     /// Shows the best fix, or else the changes that come closest.
     fn brief_fixes(&self) -> String {
         if let Some((fix, confirmation)) = self.explanation.best_repair() {
@@ -246,7 +269,8 @@ impl Report<'_> {
         };
         let can_save = has_fix && matches!(self.surface, Surface::Terminal { .. });
         text += if can_save { " `-o FILE` saves the repaired scenario.\n" } else { "\n" };
-        let is_open = self.shown_candidates().iter().any(|(_, it)| it.needs_budget);
+        let is_open = self.explanation.too_rare().is_some()
+            || self.shown_candidates().iter().any(|(_, it)| it.needs_budget);
         if has_fix || *untried == 0 && !is_open {
             return text;
         }

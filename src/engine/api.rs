@@ -1,7 +1,7 @@
 //! The interface for protocol authors.
 //!
 //! A protocol implements [`protocol::Protocol`]. Its handlers act through [`context::Ctx`], and it
-//! declares its [`guarantees`]. The [`test_bench`] runs one handler at a time. [`replayable`] and
+//! declares its [`invariants`] and [`guarantees`]. The [`test_bench`] runs one handler at a time. [`replayable`] and
 //! [`random`] connect an existing library.
 
 pub mod card;
@@ -11,8 +11,10 @@ mod events;
 pub(crate) mod fault_hints;
 pub mod files;
 pub mod guarantees;
+pub mod invariants;
 pub(crate) mod program;
 pub mod protocol;
 pub mod random;
 pub mod replayable;
 pub mod test_bench;
+pub mod unused;

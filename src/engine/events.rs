@@ -8,6 +8,7 @@ pub(crate) mod decoder;
 pub(crate) mod derived;
 pub mod facts;
 pub mod format;
+pub(crate) mod invariants;
 pub mod named;
 pub mod operations;
 pub mod request_kinds;

@@ -16,6 +16,7 @@ pub(crate) mod chaos;
 mod decision_log;
 mod exit;
 pub(super) mod injection;
+mod lost_records;
 pub(super) mod pending;
 mod random;
 pub mod script;

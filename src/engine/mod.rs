@@ -6,6 +6,7 @@
 //!   network    links, partitions, latency, message loss       storage   logs, files, torn writes
 //!   faults     fault rules, injection, scripts                clients   requests and retries
 //!   events     what checkers see                              observe   trace, counters, snapshots
+//!   invariants what a protocol's own invariants see, and when
 //! ```
 //!
 //! The engine is single-threaded and processes discrete events in virtual time. A handler is a pure
@@ -20,6 +21,7 @@ pub mod clients;
 mod compat;
 pub mod events;
 pub mod faults;
+pub(crate) mod invariants;
 pub mod network;
 pub mod observe;
 pub mod sim;

@@ -4,6 +4,7 @@
 //! None of them affects what the run does.
 
 pub(crate) mod activity;
+pub(crate) mod changes;
 pub(crate) mod contention;
 pub mod counters;
 pub mod inspect;
@@ -12,4 +13,5 @@ pub(crate) mod outline;
 pub(crate) mod readable;
 pub(crate) mod tally;
 pub mod trace;
+pub(crate) mod watch;
 pub(crate) mod work;

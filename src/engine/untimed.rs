@@ -29,6 +29,7 @@ mod clock_bounds;
 use super::{
     events::{
         custom::CustomValue,
+        invariants::InvariantInfo,
         operations::{Answer, HistoryEntry},
         signal::SignalKind,
     },
@@ -44,7 +45,8 @@ use std::{collections::BTreeMap, collections::BTreeSet, ops::Range, sync::Arc};
 mod stepper;
 pub(super) use stepper::NodeStepper;
 
-mod erased_world;
+pub(super) mod erased_world;
+pub(super) mod invariant_world;
 
 mod state_key;
 
@@ -67,6 +69,24 @@ pub struct MessageId(pub u32);
 /// The id of a transition, in order of discovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TransitionId(pub u32);
+
+/// The id of what invariants see of one node, in order of discovery.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ViewId(pub(crate) u32);
+
+/// The results of checking the invariants on one view of each node.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct InvariantCheck {
+    /// The id and the digest of the invariants' memories after the check.
+    pub(crate) memory: u32,
+    pub(crate) memory_key: u128,
+    /// Whether any invariant has read the state of a node, as opposed to its records.
+    pub(crate) reads_states: bool,
+    /// An invariant that has read a clock has no result.
+    pub(crate) results: Vec<(InvariantInfo, Option<Result<(), String>>)>,
+}
 
 /// The constraint on the order in which timers fire.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -284,6 +304,45 @@ pub trait UntimedDriver {
         input: NodeInput,
         transition: TransitionId,
     ) -> Vec<TraceEntry>;
+
+    /// Chooses the invariants that transitions list their views for. It precedes all other calls.
+    #[doc(hidden)]
+    fn select_invariants(&mut self, _names: &[&str]) {}
+
+    /// Returns what invariants see of a local state.
+    #[doc(hidden)]
+    fn view(&self, _at: LocalStateId) -> ViewId {
+        ViewId::default()
+    }
+
+    /// Returns the views that a transition's node passes through, after that of its first state.
+    #[doc(hidden)]
+    fn views(&self, _transition: TransitionId) -> &[ViewId] {
+        &[]
+    }
+
+    /// Returns the first view that has the same node and the same records.
+    #[doc(hidden)]
+    fn records_view(&self, view: ViewId) -> ViewId {
+        view
+    }
+
+    /// Returns whether a transition sets a timer, whose deadline depends on when it happens.
+    #[doc(hidden)]
+    fn sets_timer(&self, _transition: TransitionId) -> bool {
+        true
+    }
+
+    /// Checks the selected invariants on one view of each node. Their first memories have the id 0.
+    #[doc(hidden)]
+    fn check_invariants(&mut self, _memory: u32, _views: &[ViewId]) -> InvariantCheck {
+        InvariantCheck::default()
+    }
+
+    /// Merges crashed states that differ only in whether records without facts were reported. This
+    /// changes their keys, so it precedes the first state.
+    #[doc(hidden)]
+    fn ignore_silent_records(&mut self) {}
 
     /// Returns the coverage so far.
     fn coverage(&self) -> &Coverage;

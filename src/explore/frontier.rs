@@ -50,6 +50,8 @@ const PREFETCH_COUNT: usize = 32;
 pub struct Frontier {
     visited: VisitedSet,
     depth_max: u32,
+    /// Whether the states are those of [`WorldModel::reduced`].
+    is_reduced: bool,
     /// The cumulative number of states at the end of each complete level.
     level_ends: Vec<u32>,
     /// The id of the next state to dispatch.
@@ -87,6 +89,7 @@ pub struct Batch {
     edges: Vec<Edge>,
     /// The size of the visited set when the batch was dispatched.
     distinct: u32,
+    is_reduced: bool,
 }
 
 /// A transition from the most recent state at `depth - 1`. At depth 0, it selects an initial state.
@@ -101,7 +104,7 @@ struct Edge {
 impl Frontier {
     /// Starts an exploration from the initial states. Only the bounds in `options` are used.
     pub fn new(model: &WorldModel, options: &SearchOptions) -> Self {
-        let mut frontier = Self::empty(options);
+        let mut frontier = Self::empty(options, model.is_reduced());
         model.initial(&mut |state| {
             if frontier.end.is_none() {
                 let nth = frontier.merged.generated as u32;
@@ -113,10 +116,11 @@ impl Frontier {
         frontier
     }
 
-    fn empty(options: &SearchOptions) -> Self {
+    fn empty(options: &SearchOptions, is_reduced: bool) -> Self {
         Self {
             visited: VisitedSet::new(options.states_max),
             depth_max: options.depth_max,
+            is_reduced,
             level_ends: Vec::new(),
             dispatched: 0,
             merged: SearchTotals::default(),
@@ -125,6 +129,11 @@ impl Frontier {
             out_of_order: Table::new(),
             end: None,
         }
+    }
+
+    /// Whether the search needs the model [`WorldModel::reduced`].
+    pub fn is_reduced(&self) -> bool {
+        self.is_reduced
     }
 
     /// Whether the search has ended.
@@ -184,7 +193,13 @@ impl Frontier {
             edges[shared..].reverse();
         }
         let depth = path.len() as u32 - 1;
-        Some(Batch { first: states.start, depth, edges, distinct: self.visited.len() })
+        Some(Batch {
+            first: states.start,
+            depth,
+            edges,
+            distinct: self.visited.len(),
+            is_reduced: self.is_reduced,
+        })
     }
 
     /// Accepts the result of a batch, and merges it once all earlier batches have been merged.

@@ -22,6 +22,7 @@ pub mod frontier;
 
 pub mod visited;
 
+mod invariants;
 mod monitors;
 pub mod world;
 

@@ -166,6 +166,10 @@ impl Monitors {
         id
     }
 
+    pub(super) fn has_checkers(&self) -> bool {
+        !self.all[0].checkers.is_empty()
+    }
+
     /// Returns the digest of the checker states.
     pub(super) fn key(&self, id: MonitorId) -> u128 {
         self.all[id.0 as usize].key

@@ -17,10 +17,15 @@
 //! A state's key hashes the sum of the node keys, the sum of the message keys and the other fields,
 //! including the remaining budgets. It is independent of the order of past events.
 //!
+//! [`WorldModel::reduced`] merges and omits steps that no checker can tell apart; `compound.rs`,
+//! `postponement.rs` and `successors/reduced.rs` give the reasons. This file is long because it has the
+//! model's types.
+//!
 //! Limits: a scenario's partitions, pauses and slowdowns are ignored. Client requests and responses
 //! arrive at most once, and responses to a completed operation are dropped.
 
 use super::{
+    invariants::{Invariants, InvariantsId},
     model::{Model, Ordinal, Violation},
     monitors::{MonitorId, Monitors},
 };
@@ -34,6 +39,7 @@ use crate::{
     engine::{
         events::{
             custom::{CustomValue, ValueRole},
+            invariants::InvariantKind,
             operations::{Answer, HistoryEntry, OpOutcome},
             signal::SignalKind,
         },
@@ -47,13 +53,21 @@ use crate::{
     scenario::plan::Plan,
     vocabulary::sentences::{describe_request, describe_value},
 };
-use std::{cell::RefCell, sync::Arc};
+use compound::{Compounds, NodeStep};
+use postponement::{Postponement, Unobserved};
+use std::{
+    cell::{Cell, RefCell},
+    sync::Arc,
+};
 use successors::SuccessorGenerator;
 
 pub mod actions;
+mod compound;
 mod describe;
 mod exercised;
 mod key;
+mod path;
+mod postponement;
 mod successors;
 pub mod witness;
 
@@ -200,6 +214,8 @@ pub struct WorldState {
     operations: Vec<OperationState>,
     budgets_left: Budgets,
     monitor: MonitorId,
+    /// `None` without invariants, and until every node has booted.
+    invariants: Option<InvariantsId>,
     /// A lower bound on the current time. Zero until a node reads a clock.
     time_lower_bound: Time,
     /// The sum of the nodes' state hashes; the next field sums those of the messages.
@@ -223,6 +239,7 @@ impl Clone for WorldState {
             operations,
             budgets_left,
             monitor,
+            invariants,
             time_lower_bound,
             nodes_sum,
             messages_sum,
@@ -233,6 +250,7 @@ impl Clone for WorldState {
         (self.key, self.budgets_left, self.monitor, self.time_lower_bound) =
             (*key, *budgets_left, *monitor, *time_lower_bound);
         (self.nodes_sum, self.messages_sum) = (*nodes_sum, *messages_sum);
+        self.invariants = *invariants;
     }
 }
 
@@ -243,6 +261,12 @@ enum WorldTransition {
         node: NodeId,
         stimulus: NodeInput,
         outcome_id: TransitionId,
+    },
+    /// Several steps of one node, in a reduced search.
+    Compound {
+        node: NodeId,
+        compound: u32,
+        restart: Option<NodeStep>,
     },
     Invoke(OpId),
     Respond(OpId, u8),
@@ -267,12 +291,20 @@ pub struct WorldModel {
     /// The properties that the exploration checks.
     judged: Vec<PropertyInfo>,
     not_judged: Vec<PropertyInfo>,
+    is_reduced: bool,
+    /// Whether the search is reduced, and no checker sees the clients' steps.
+    ignores_clients: bool,
+    /// Whether a node's message to itself precedes every other step; see [`Self::complete`].
+    delivers_local_first: Cell<bool>,
     cache: RefCell<ModelCache>,
 }
 
 struct ModelCache {
     untimed: Box<dyn UntimedDriver>,
     monitors: Monitors,
+    invariants: Option<Invariants>,
+    compounds: Compounds,
+    postponement: Postponement,
     /// Every distinct response so far, with its digest.
     responses: Vec<(Answer, u128)>,
     imported_coverage: ExplorationCoverage,
@@ -282,6 +314,16 @@ struct ModelCache {
 impl WorldModel {
     /// Creates the model of a scenario. The scenario's fault rules are ignored.
     pub fn new(plan: &Plan, options: WorldOptions) -> Self {
+        Self::build(plan, options, false)
+    }
+
+    /// Creates a model that has the same violations in fewer states. Its paths have other lengths,
+    /// so the first that a search finds need not be the shortest. Pass it to [`Self::complete`].
+    pub fn reduced(plan: &Plan, options: WorldOptions) -> Self {
+        Self::build(plan, options, true)
+    }
+
+    pub(crate) fn build(plan: &Plan, options: WorldOptions, is_reduced: bool) -> Self {
         let catalog = plan.catalog.clone();
         let asked = first_operations(&plan.setup, &catalog, options.seed, options.operations);
         let operations = asked.iter().map(|asked| asked.entry).collect();
@@ -291,18 +333,34 @@ impl WorldModel {
         let mut untimed = plan.configured.untimed(&plan.setup, untimed_options);
         let payloads = custom_requests(&plan.setup, options.seed, &asked);
         untimed.learn(&payloads);
+        if is_reduced {
+            untimed.ignore_silent_records();
+        }
         let checkers = match options.checks {
             Checks::Explorable => plan.applicable_checkers(),
             Checks::Off => Vec::new(),
         };
-        let explorable: Vec<_> = checkers.iter().flat_map(|one| one.explorable()).collect();
+        let mut explorable = untimed_invariants(plan, options.checks);
+        let invariants = Invariants::select(untimed.as_mut(), &explorable);
+        explorable.extend(checkers.iter().flat_map(|one| one.explorable()));
         let properties = plan.checks.iter().flat_map(|check| check.properties);
         let (checked, unchecked) =
-            properties.copied().partition(|property| explorable.contains(&&property.name));
+            properties.copied().partition(|property| explorable.contains(&property.name));
         let monitors = Monitors::new(checkers);
+        let ignores_clients = is_reduced && !monitors.has_checkers();
+        let compounds = Compounds::new(invariants.as_ref().is_some_and(|it| it.has_memory));
+        let is_awaited = asked.iter().any(|operation| operation.waits_for.is_some());
+        let postponement = Postponement::new(Unobserved {
+            signals: ignores_clients,
+            answers: ignores_clients && !(is_awaited && timeouts == ClientTimeouts::OutlastsTheRun),
+            deliveries: options.network == Network::Set,
+        });
         let cache = ModelCache {
             untimed,
             monitors,
+            invariants,
+            compounds,
+            postponement,
             responses: Vec::new(),
             imported_coverage: ExplorationCoverage::default(),
             error: None,
@@ -319,6 +377,9 @@ impl WorldModel {
             expected,
             judged: checked,
             not_judged: unchecked,
+            is_reduced,
+            ignores_clients,
+            delivers_local_first: Cell::new(false),
             cache,
         }
     }
@@ -335,9 +396,24 @@ impl WorldModel {
 
     /// Returns whether any path explored so far exercised the property.
     pub fn is_tested(&self, property: &str) -> bool {
-        let cache = self.cache.borrow();
-        cache.monitors.exercised().contains(property)
-            || cache.imported_coverage.exercised.contains(property)
+        let coverage = self.exploration_coverage();
+        coverage.exercised.contains(property) && !coverage.reading_clocks.contains(property)
+    }
+
+    /// Returns whether the property is an invariant that has read a clock, which withholds its verdict.
+    pub(crate) fn reads_clock(&self, property: &str) -> bool {
+        self.exploration_coverage().reading_clocks.contains(property)
+    }
+
+    pub(crate) fn is_reduced(&self) -> bool {
+        self.is_reduced
+    }
+
+    /// Returns whether a client must receive the responses to an operation, or anything sees them.
+    fn tracks_responses(&self, op: OpId) -> bool {
+        !self.ignores_clients
+            || self.patience == ClientTimeouts::OutlastsTheRun
+                && self.asked.iter().any(|later| later.waits_for == Some(op))
     }
 
     /// Returns the properties that are not checked, because they need time or a completed run.
@@ -395,7 +471,9 @@ impl WorldModel {
     /// Estimates the size of the model's caches, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         let cache = self.cache.borrow();
-        cache.untimed.bytes() + cache.monitors.bytes()
+        let invariants = cache.invariants.as_ref().map_or(0, Invariants::bytes);
+        let reductions = cache.compounds.bytes() + cache.postponement.bytes();
+        cache.untimed.bytes() + cache.monitors.bytes() + reductions + invariants
     }
 
     /// Calls `found` for every step from a state, with its successor.
@@ -423,6 +501,15 @@ impl WorldModel {
         next.key = 0;
         SuccessorGenerator::new(self, state, next, &mut |_, _, _| {}).only(ordinal);
     }
+}
+
+/// Returns the scenario's invariants that need no end of the run.
+fn untimed_invariants(plan: &Plan, checks: Checks) -> Vec<&'static str> {
+    let of_invariants = plan.checks.iter().filter(|check| check.is_of_invariants(&plan.catalog));
+    let listed: Vec<_> = of_invariants.flat_map(|it| it.properties).map(|it| it.name).collect();
+    let untimed = plan.catalog.invariants.iter().filter(|it| it.kind != InvariantKind::Eventually);
+    let names = untimed.map(|invariant| invariant.name);
+    names.filter(|name| checks == Checks::Explorable && listed.contains(name)).collect()
 }
 
 /// Returns the index of an operation in the workload.
@@ -455,6 +542,7 @@ impl Model for WorldModel {
                 operations: vec![not_invoked; self.asked.len()],
                 budgets_left: self.options.budgets,
                 monitor: MonitorId::default(),
+                invariants: None,
                 time_lower_bound: Time::ZERO,
             }
         };
@@ -467,6 +555,13 @@ impl Model for WorldModel {
                     .stimulate(NodeId(node), NodeInput::Boot);
             }
             states = booted;
+        }
+        for state in &mut states {
+            let cache = &mut *self.cache.borrow_mut();
+            if let Some(invariants) = &mut cache.invariants {
+                state.invariants = Some(invariants.start(cache.untimed.as_mut(), &state.nodes));
+                state.update_key(cache);
+            }
         }
         states.iter().for_each(found);
     }
@@ -481,12 +576,22 @@ impl Model for WorldModel {
 
     fn violated(&self, state: &WorldState) -> Option<Violation> {
         let cache = self.cache.borrow();
-        let violated = cache.monitors.violated(state.monitor);
-        let expected = violated.iter().find(|one| self.expected.iter().any(|name| name == *one));
-        let violated = *expected.or(violated.first())?;
-        let property = self.judged.iter().find(|property| property.name == violated);
-        let definition = property.map_or("", |property| property.demands);
-        Some(Violation::new(violated, format!("the property requires: {definition}")))
+        let invariants = cache.invariants.as_ref().zip(state.invariants);
+        let of_invariants = invariants.map_or(&[][..], |(all, id)| all.violations(id));
+        let of_checkers = cache.monitors.violated(state.monitor).iter().copied();
+        let mut violated = of_checkers.chain(of_invariants.iter().map(|(name, _)| *name));
+        let expected = violated.clone().find(|one| self.expected.iter().any(|name| name == one));
+        let violated = expected.or_else(|| violated.next())?;
+
+        let witness = match of_invariants.iter().find(|(name, _)| *name == violated) {
+            Some((_, message)) if message.is_empty() => "the invariant is false".to_owned(),
+            Some((_, message)) => message.clone(),
+            None => {
+                let property = self.judged.iter().find(|property| property.name == violated);
+                format!("the property requires: {}", property.map_or("", |it| it.demands))
+            }
+        };
+        Some(Violation::new(violated, witness))
     }
 
     fn describe(&self, state: &WorldState, ordinal: Ordinal) -> String {

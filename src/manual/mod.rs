@@ -33,7 +33,7 @@ use crate::{
         },
     },
     blocks,
-    checkers::{self, CheckEntry, PropertyInfo},
+    checkers::{self, CheckEntry, PropertyInfo, support::invariants},
     engine::{
         api::{guarantees::GuaranteeInfo, protocol::StepInfo},
         clients::retry_policy::ServerSelection,
@@ -62,6 +62,7 @@ pub(crate) fn page(registry: &Registry, topic: &str) -> Option<String> {
             let pages = pages.chain(setting_index::variant_page(registry, topic));
             Some(pages.collect::<Vec<_>>().join("\n"))
         })
+        .or_else(|| invariant_page(registry, topic))
         .or_else(|| check_page(registry, topic))
         .or_else(|| workload_page(registry, topic))
         .or_else(|| choice_pages(synonym(topic).unwrap_or(topic), "a fault", &fault_choices()))
@@ -188,11 +189,13 @@ fn protocol_page(registry: &Registry, topic: &str) -> Option<String> {
         true => {
             "The program declares the steps. `splitbrain new node NAME` writes one in Python.\n"
         }
+        false if protocol.steps().is_empty() => "",
         false => "Required steps:\n",
     });
     for step in protocol.steps() {
         page.push_str(&step_lines(step));
     }
+    page.push_str(&format_invariants(protocol));
     page.push_str(&format_guarantees(&protocol.promises()));
     let default_text = protocol.default_settings();
     let settings = match protocol.settings() {
@@ -206,6 +209,22 @@ fn protocol_page(registry: &Registry, topic: &str) -> Option<String> {
     page.push_str(&indent(&settings));
     page.push_str(&preset::protocol_presets(protocol.name()));
     Some(page)
+}
+
+fn format_invariants(protocol: &dyn ProtocolFactory) -> String {
+    let properties = protocol.invariants().into_iter().map(|it| invariants::property(&it));
+    let lines: String = properties.map(|it| format!("  {}: {}\n", it.name, it.demands)).collect();
+    if lines.is_empty() {
+        lines
+    } else {
+        format!("\nInvariants, checked in every scenario:\n{lines}")
+    }
+}
+
+fn invariant_page(registry: &Registry, topic: &str) -> Option<String> {
+    let mut all = registry.protocols().flat_map(ProtocolFactory::invariants);
+    let invariant = all.find(|invariant| names_match(invariant.name, topic))?;
+    Some(property_page(&invariants::ENTRY, &invariants::property(&invariant)))
 }
 
 /// Formats a protocol's guarantees, followed by the settings and faults that void them.

@@ -10,7 +10,7 @@
 
 use super::text::{clip, sanitize};
 use crate::{
-    base::ids::OpId,
+    base::{ids::OpId, text::plural::join_with_and},
     engine::{
         events::{
             custom::FactDecoder,
@@ -19,6 +19,7 @@ use crate::{
         },
         faults::fault_name,
         network::{Endpoint, LossReason},
+        observe::trace::details::LostRecord,
         sim::runner::Catalog,
     },
     report::prelude::*,
@@ -33,6 +34,21 @@ pub(super) fn describe_heal(entry: &TraceEntry) -> String {
         "" => "fault injection ends; all faults are repaired".to_owned(),
         left => format!("fault injection ends; all faults are repaired, except those on {left}"),
     }
+}
+
+/// Names the records that a crash has lost, as in `its unsynced record Voted(term 1)`.
+pub(super) fn describe_lost_records(lost: &[LostRecord]) -> Option<String> {
+    const LISTED_MAX: usize = 3;
+    const RECORD_CHARS_MAX: usize = 72;
+    let state = match lost.first()?.was_acknowledged {
+        true => "falsely synced",
+        false => "unsynced",
+    };
+    let listed = lost.iter().take(LISTED_MAX);
+    let mut texts: Vec<_> = listed.map(|it| clip(&sanitize(&it.text), RECORD_CHARS_MAX)).collect();
+    texts.extend((LISTED_MAX < lost.len()).then(|| format!("{} more", lost.len() - LISTED_MAX)));
+    let noun = if lost.len() == 1 { "record" } else { "records" };
+    Some(format!("its {state} {noun} {}", join_with_and(&texts)))
 }
 
 /// Names a fault by its class and its fault rule.
@@ -246,8 +262,14 @@ impl<'a> EventFormatter<'a> {
             }
             TraceKind::Step => format!("step {}", step_title(&self.run.catalog, entry.label)),
             TraceKind::Timer => format!("timer {text}"),
-            TraceKind::Crash if text.is_empty() => "crashes".to_owned(),
-            TraceKind::Crash => format!("crashes, {text}"),
+            TraceKind::Crash => {
+                let lost = describe_lost_records(self.run.details().lost_in(entry.event));
+                match lost {
+                    Some(lost) => format!("crashes, losing {lost}"),
+                    None if text.is_empty() => "crashes".to_owned(),
+                    None => format!("crashes, {text}"),
+                }
+            }
             TraceKind::Boot if entry.at.as_nanos() == 0 => "starts".to_owned(),
             TraceKind::Boot if text.is_empty() => "restarts and replays its log".to_owned(),
             TraceKind::Boot => format!("restarts and {text}"),

@@ -19,6 +19,7 @@ mod key;
 mod lines;
 mod needed;
 mod protocol;
+mod protocol_turns;
 mod selection;
 pub(super) mod sequence;
 mod setup;
@@ -61,7 +62,7 @@ use crate::{
 };
 use events::Wording;
 use protocol::ProtocolSlice;
-use selection::Candidate;
+use selection::{Candidate, ROOM, STATE_ROOM};
 use setup::Circumstances;
 use system::SystemSlice;
 
@@ -93,6 +94,8 @@ pub(crate) enum Faults<'a> {
 pub(crate) struct Draft {
     pub(crate) slice: Slice,
     pub(crate) candidates: Vec<Candidate>,
+    /// For each distance, the number of steps up to which a story takes one at that distance.
+    room: &'static [usize],
     keys: Vec<Key>,
     circumstances: Circumstances,
 }
@@ -144,13 +147,14 @@ impl Draft {
             let candidates = SystemSlice { graph, slice: &slice, wording, witness }.candidates();
             let keys = graph.key.iter().map(|(name, it)| Key::new(name.as_str(), &it.to_string()));
             let circumstances = Circumstances::of(graph, &slice);
-            return Self { slice, candidates, keys: keys.collect(), circumstances };
+            return Self { slice, candidates, room: &ROOM, keys: keys.collect(), circumstances };
         }
 
         let graph = &ProtocolGraph::of(run, faults, property, witness);
         let slice = graph.slice();
         let candidates = ProtocolSlice::new(graph, &slice, wording, property).candidates();
-        Self { slice, candidates, keys: Vec::new(), circumstances: Circumstances::default() }
+        let room = if graph.follows_states() { &STATE_ROOM[..] } else { &ROOM };
+        Self { slice, candidates, room, keys: Vec::new(), circumstances: Circumstances::default() }
     }
 }
 
@@ -168,7 +172,7 @@ impl Story {
         let draft = Draft::of(run, &faults, property, witness);
         let setup = setup::of(run, property, &draft.slice, &draft.circumstances);
 
-        let mut told = selection::select(run, draft.candidates);
+        let mut told = selection::select(run, draft.candidates, draft.room);
         let wording = Wording::of(run, &faults);
         let is_scripted = run.details().is_scripted;
         match wanted {

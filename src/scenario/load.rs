@@ -13,6 +13,7 @@
 
 mod machines;
 mod network;
+mod own_protocol;
 
 use self::{
     machines::{budget, clocks, geometry},
@@ -20,7 +21,7 @@ use self::{
 };
 use super::{
     accounting::{self, CheckGaps},
-    chaos, missing_program,
+    chaos, invariants, missing_program,
     model::{Clients, Order, Scenario, public_sections},
     plan::{ConfiguredCheck, Plan, count_fault_free_messages},
     presets,
@@ -199,14 +200,15 @@ struct Loader<'a> {
 impl Loader<'_> {
     fn plan(&mut self, name: &str, scenario: Option<Scenario>) -> Option<Plan> {
         let protocol = self.protocol();
-        let mut workload = self.workload();
+        let mut workload = self.workload(protocol.as_deref());
         let protocol = protocol.filter(|_| self.may_start_application(scenario.as_ref()));
         let mut warnings = Vec::new();
         let mut salvaged = Attachment::default();
         let protocol = protocol
             .and_then(|parsed| self.bind(parsed, &mut workload, &mut warnings, &mut salvaged));
         let catalog = protocol.as_ref().map(|protocol| protocol.catalog());
-        let checks = self.checks(catalog.as_ref(), &salvaged);
+        let mut checks = self.checks(catalog.as_ref(), &salvaged);
+        self.add_invariants(&mut checks, catalog.as_deref(), scenario.as_ref());
         let scenario = scenario?;
         self.check_expectation(&scenario, &checks);
         self.check_sweep(&scenario);
@@ -217,6 +219,7 @@ impl Loader<'_> {
         let protocol = protocol?;
         let catalog = catalog?;
         self.check_requests(&catalog, workload.as_deref());
+        self.check_servers(&catalog, workload.as_deref());
         self.errors.extend(server_faults::refused(self.text, self.root, &catalog));
         let clients = workload.as_ref().map_or(0, |workload| workload.clients());
         self.check_endpoint_count(catalog.nodes.len(), clients)?;
@@ -472,7 +475,7 @@ impl Loader<'_> {
         None
     }
 
-    fn workload(&mut self) -> Option<Arc<dyn Workload>> {
+    fn workload(&mut self, protocol: Option<&dyn ConfiguredProtocol>) -> Option<Arc<dyn Workload>> {
         if let Some(draft) = self.draft {
             return requests::from_list(
                 draft.operations.iter().map(|request| (request, draft.custom_request(request))),
@@ -480,7 +483,9 @@ impl Loader<'_> {
         }
         let text = self.text;
         let Some(node) = self.root.field(text, "workload") else {
-            self.errors.extend(missing_workload(text, self.root));
+            if !self.runs_without_clients(protocol) {
+                self.errors.extend(missing_workload(text, self.root));
+            }
             return requests::from_list(std::iter::empty());
         };
         let named = self.collect_errors(decode_named(text, node).map_err(|error| vec![error]))?;
@@ -521,8 +526,9 @@ impl Loader<'_> {
         for node in nodes {
             let named = self.collect_errors(decode_named(text, node).map_err(|error| vec![error]));
             let Some(named) = named else { continue };
-            let Some(entry) = registry.checks().iter().find(|known| known.name == named.name)
-            else {
+            let mut known =
+                registry.checks().iter().chain(invariants::entry(catalog.map(AsRef::as_ref)));
+            let Some(entry) = known.find(|known| known.name == named.name) else {
                 let known = registry.checks().iter().map(|known| known.name);
                 self.report_unknown(Code::UnknownCheck, &named, "check", known);
                 continue;

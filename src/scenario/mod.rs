@@ -45,6 +45,8 @@ pub mod plan;
 
 mod exceptions;
 mod expectation;
+mod explanation;
+mod invariants;
 
 pub mod run;
 pub(crate) mod schema_files;

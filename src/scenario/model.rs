@@ -61,7 +61,7 @@ crate::settings! {
         /// The service times of nodes.
         #[serde(default)]
         pub service: Vec<Service>,
-        /// The client workload and its settings. A `System` whose services only run workers needs none.
+        /// The client workload and its settings. A protocol without clients needs none, and neither does a `System` whose services only run workers.
         #[serde(default = "no_workload")]
         pub workload: DeferredValue,
         /// The total time that a client waits for an operation, including retries.
@@ -91,7 +91,8 @@ crate::settings! {
         /// The names of the protocol steps to skip.
         #[serde(default)]
         pub ablate: Vec<String>,
-        /// The checks to run.
+        /// The checks to run. A protocol's own invariants are checked without being listed.
+        #[serde(default)]
         pub checks: Vec<DeferredValue>,
         /// The expected result of the checks.
         #[serde(default)]

@@ -11,7 +11,7 @@
 
 use super::{
     accounting::{self, CheckGaps, FinishedRun},
-    findings,
+    explanation, findings,
     model::{Expect, Sweep},
     run::{PANIC, RuleReport, Run},
 };
@@ -20,7 +20,7 @@ use crate::{
     blueprint::server::independently,
     checkers::{
         CheckEntry, EndOfRun, PropertyInfo, UnmetObligations, selection, serial,
-        support::verdicts::assert_valid_witness,
+        support::{invariants, verdicts::assert_valid_witness},
     },
     engine::{
         clients::RequestStream,
@@ -96,9 +96,10 @@ impl ConfiguredCheck {
 }
 
 impl Plan {
-    /// Returns the source text of each check, such as `NoBlocking(limit: "1s")`.
+    /// Returns the source text of each listed check, such as `NoBlocking(limit: "1s")`.
     pub fn written_checks(&self) -> Vec<&str> {
-        self.checks.iter().map(|check| check.span().of(&self.text)).collect()
+        let listed = self.checks.iter().filter(|check| check.is_listed());
+        listed.map(|check| check.span().of(&self.text)).collect()
     }
 
     /// Creates a runner for this plan.
@@ -132,6 +133,9 @@ impl Plan {
     }
 
     fn checker(&self, check: &ConfiguredCheck) -> Box<dyn Checker> {
+        if !check.is_listed() {
+            return selection::restrict(invariants::checker(&self.catalog), check.properties);
+        }
         let named = decode_named(&self.text, &check.node).expect("the loader parsed this check");
         let built = check.entry.checker(&self.text, &named, &self.catalog);
         built.expect("the loader built this check")
@@ -326,6 +330,11 @@ impl Runner<'_> {
     fn recheck_and_build(&mut self, seed: Seed, (end, waiting, mut results): RunOutput) -> Run {
         let signals = self.checks.signals.take();
         let mut details = self.simulation.trace().details().clone();
+        details.leading = self.plan.leading_violation(&results);
+        if self.plan.catalog.is_users && self.simulation.trace().is_recording_all() {
+            let simulation = self.simulation.as_ref();
+            details.changes = explanation::explain(simulation, seed, details.leading, &mut results);
+        }
         if let Some(signals) = &signals {
             self.recheck(&results, signals);
             for result in &mut results {
@@ -341,7 +350,6 @@ impl Runner<'_> {
                 }
             }
         }
-        details.leading = self.plan.leading_violation(&results);
         details.is_scripted = self.plan.setup.script.otherwise == ScriptFallback::Calm;
         self.build_run(seed, (end, waiting, results), signals.unwrap_or_default(), details)
     }
@@ -459,6 +467,9 @@ impl Runner<'_> {
 
     fn finish(&mut self, end: RunSummary) -> RunOutput {
         let (checkers, strict) = self.checks.checkers.split_at_mut(self.plan.checks.len());
+        if let statuses @ [_, ..] = self.simulation.invariants() {
+            checkers.iter_mut().for_each(|checker| checker.on_invariants(statuses));
+        }
         let waiting = self.simulation.waiting();
         let finish = EndOfRun { end: &end, waiting: &waiting, history: self.simulation.history() };
         let results_of = |checkers: &mut [Box<dyn Checker>]| -> Vec<CheckResult> {

@@ -13,9 +13,13 @@
 //!
 //! This file is long because it schedules every kind of action.
 //!
-//! Limits: a path cannot be exported if it needs a late timer, conflicting client timeouts, or an
+//! If that fails, a second attempt also scripts the random durations of timers (`timers.rs`).
+//!
+//! Limits: a path cannot be exported if it needs a timer of a fixed duration to be late, conflicting client timeouts, or an
 //! event between a sync and the following local call or between two reads. Every export is verified
 //! by running it.
+
+mod timers;
 
 use super::{
     fingerprint::normalize_witness,
@@ -99,16 +103,17 @@ pub fn export(
     model: &WorldModel,
     counterexample: &Counterexample,
 ) -> Result<Draft, ExportError> {
-    let actions = model.acts(&counterexample.path);
-    let mut exporter = Exporter::new(registry, plan, model);
-    for (index, action) in actions.iter().enumerate() {
-        let happened = exporter.add_action(action)?;
-        if !happened {
-            let description = counterexample.story[index].clone();
-            return Err(ExportError::DoesNotHappen { step: index + 1, what: description });
+    let attempt = |scripts_timers| {
+        let mut exporter = Exporter { scripts_timers, ..Exporter::new(registry, plan, model) };
+        for (index, action) in model.acts(&counterexample.path).iter().enumerate() {
+            if !exporter.add_action(action)? {
+                let description = counterexample.story.get(index).cloned().unwrap_or_default();
+                return Err(ExportError::DoesNotHappen { step: index + 1, what: description });
+            }
         }
-    }
-    exporter.finish(plan, model, counterexample)
+        exporter.finish(plan, model, counterexample)
+    };
+    attempt(false).or_else(|error| attempt(true).map_err(|_| error))
 }
 
 struct Exporter<'a> {
@@ -125,6 +130,9 @@ struct Exporter<'a> {
     /// The crashes so far: node, fault index and time.
     crashed: Vec<(NodeId, usize, Duration)>,
     choices_made: usize,
+    scripts_timers: bool,
+    /// The timer of each line of the script's `timers`.
+    held_timers: Vec<DelayKey>,
 }
 
 impl<'a> Exporter<'a> {
@@ -152,6 +160,8 @@ impl<'a> Exporter<'a> {
             invoked: Vec::new(),
             crashed: Vec::new(),
             choices_made: 0,
+            scripts_timers: false,
+            held_timers: Vec::new(),
         }
     }
 
@@ -174,14 +184,18 @@ impl<'a> Exporter<'a> {
     }
 
     fn add_action(&mut self, action: &PathAction) -> Result<bool, ExportError> {
+        if self.scripts_timers {
+            self.hold_new_timers()?;
+        }
         let PathEvent::Timer(node, text) = &action.what else {
             self.now += ACTION_INTERVAL;
             let happened = self.schedule_now(action)?;
             self.script_choices(action)?;
             return Ok(happened);
         };
-        let (_, run) = self.run_draft(TIMER_LOOKAHEAD)?;
         let now = Time::ZERO + self.now;
+        let is_released = self.release_timer(*node, text)?;
+        let (_, run) = self.run_draft(if is_released { INSTANT } else { TIMER_LOOKAHEAD })?;
         let fires = run.entries.iter().find(|entry| {
             let is_match = entry.kind == TraceKind::Timer && entry.who == Endpoint::from(*node);
             is_match && entry.at > now && entry.text == *text

@@ -200,9 +200,11 @@ pub(crate) fn panic_or_nondeterminism(
 ///
 /// Every location in this crate is internal, except the built-in protocols and the public blocks:
 /// a scenario can omit a step that their assertions rely on, and a user's protocol can misuse a
-/// block. The methods of `Ctx` that reject their arguments report the location of their caller.
+/// block. The methods of `Ctx` that reject their arguments report the location of their caller, and
+/// the defaults of `Protocol` panic only if a protocol lacks a method that it needs.
 pub fn is_internal_panic(panic: &str) -> bool {
-    let is_in_design = is_located_in(panic, &["src/protocols/", "src/blocks/"]);
+    let is_in_design =
+        is_located_in(panic, &["src/protocols/", "src/blocks/", "src/engine/api/protocol.rs"]);
     // These only host a user's program, whose own failures are not Rust panics.
     let is_in_host = is_located_in(panic, &["src/protocols/process", "src/blocks/program"]);
     is_in_host || is_located_in(panic, &["src/"]) && !is_in_design

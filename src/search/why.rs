@@ -36,7 +36,7 @@ pub(crate) use self::{
     change::Change,
     confirm::{Baseline, FixStatus, FixValidation},
     experimenter::{CommandResult, Evidence, Experimenter, FailingRun, Observation, Seeds},
-    rates::{RateEffect, Rates},
+    rates::{FAILURES_MIN, RateEffect, Rates},
 };
 pub use script::{Counterfactual, CounterfactualKind, CounterfactualOutcome, counterfactuals};
 
@@ -99,6 +99,11 @@ pub(crate) struct Explanation {
 }
 
 impl Explanation {
+    /// Returns the baseline, if too few of its seeds fail to tell a fix from chance.
+    pub(crate) fn too_rare(&self) -> Option<&Baseline> {
+        self.baseline.as_ref().filter(|it| (it.failing.len() as u64) < FAILURES_MIN)
+    }
+
     /// Returns the change that removes most failures, among those that leave some.
     pub(crate) fn best_partial_fix(&self) -> Option<(&Experiment, &FixValidation)> {
         let measured = self.candidates.iter().filter_map(|it| Some((it, it.rates?.changed)));

@@ -1,113 +1,38 @@
-//! An external crate: `new protocol` writes it, cargo builds it, and its own command line finds its
-//! planted bug.
+//! Programs that extend the library: the starter, four small protocols, and the box office.
 //!
 //! ```text
-//!   splitbrain new protocol box_office ──▶ = tests/outside/ ──example of this crate──▶ box_office
+//!   tests/outside/ ──example of this crate──▶ box_office
 //!     run · sweep · ablate · explore · shrink · why · reports · check, with its own protocol
 //! ```
 //!
-//! This tests the extension API: a protocol, a check and a workload that the library does not know
-//! are run, suggested, explored and shrunk like the built-in ones. The sources are built as an
-//! example, against the existing library. A separate test builds them as a crate with its own
-//! manifest, because that compiles the library again.
+//! This file tests the box office: a protocol, a check and a workload that the library does not know
+//! are run, suggested, explored and shrunk like the built-in ones.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+mod example;
+mod protocols;
+mod starter;
+
+use crate::repository::read_file;
+use example::{Example, Output, copy_of, folder};
 use serde_json::Value;
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-    sync::OnceLock,
-};
+use std::{fs, path::Path, process::Command, sync::LazyLock};
 
 const UNDER_FAULTS: &str = "scenarios/box_office/under_faults.ron";
 const PLANTED: &str = "scenarios/planted/silence_is_no_answer.ron";
 
-struct CommandOutput {
-    code: Option<i32>,
-    stdout: String,
-    stderr: String,
-}
+static BOX_OFFICE: LazyLock<Example> =
+    LazyLock::new(|| Example::build("box_office", copy_of("tests/outside")));
 
-fn capture(command: &mut Command) -> CommandOutput {
-    let output = command.output().unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    let (stdout, stderr) = (text(output.stdout), text(output.stderr));
-    CommandOutput { code: output.status.code(), stdout, stderr }
-}
-
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-}
-
-/// A new and empty folder.
-fn folder(name: &str) -> PathBuf {
-    let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("outside").join(name);
-    if folder.exists() {
-        fs::remove_dir_all(&folder).unwrap();
-    }
-    fs::create_dir_all(&folder).unwrap();
-    folder
-}
-
-fn new_protocol(path: &Path) -> CommandOutput {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    capture(command.args(["new", "protocol"]).arg(path).arg("--source").arg(root()))
-}
-
-/// Generates a protocol crate with `splitbrain new protocol`, and returns its path.
-fn generate_crate(name: &str) -> PathBuf {
-    let home = folder(name).join("box_office");
-    let written = new_protocol(&home);
-    assert_eq!(written.code, Some(0), "{}", written.stderr);
-    home
-}
-
-/// Builds the crate offline, into the target directory of this crate. Returns cargo's output.
-fn build(home: &Path, arguments: &[&str]) -> String {
-    let program = Path::new(env!("CARGO_BIN_EXE_splitbrain"));
-    let target = program.parent().unwrap().parent().unwrap();
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["build", "--offline"]).args(arguments).arg("--target-dir").arg(target);
-    let built = capture(cargo.current_dir(home));
-    assert_eq!(built.code, Some(0), "{}", built.stderr);
-    built.stderr
-}
-
-/// Generates and builds the crate once. Returns the paths of the crate and of its binary.
-fn crate_and_binary() -> &'static (PathBuf, PathBuf) {
-    static BUILT: OnceLock<(PathBuf, PathBuf)> = OnceLock::new();
-    BUILT.get_or_init(|| {
-        let folder = Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap();
-        // Each profile has a folder of its name, except for `dev`.
-        let profile = folder.file_name().unwrap().to_str().unwrap().replace("debug", "dev");
-        build(root(), &["--example", "box_office", "--profile", &profile]);
-        let program = format!("box_office{}", std::env::consts::EXE_SUFFIX);
-        (generate_crate("built"), folder.join("examples").join(program))
-    })
-}
-
-#[test]
-#[ignore = "slow"]
-fn the_generated_crate_builds_standalone_without_warnings() {
-    let home = generate_crate("alone");
-    fs::copy(root().join("Cargo.lock"), home.join("Cargo.lock")).unwrap();
-    let printed = build(&home, &["--config", "profile.dev.package.splitbrain.opt-level=0"]);
-    assert!(!printed.contains("warning"), "{printed}");
-}
-
-/// Runs the generated crate's binary in that crate's folder.
-fn call(arguments: &[&str]) -> CommandOutput {
-    let (home, program) = crate_and_binary();
-    capture(Command::new(program).current_dir(home).args(arguments))
+fn call(arguments: &[&str]) -> Output {
+    BOX_OFFICE.call(arguments)
 }
 
 /// Runs a command, asserts that it succeeds, and returns its stdout.
+#[track_caller]
 fn succeeds(arguments: &[&str]) -> String {
-    let output = call(arguments);
-    assert_eq!(output.code, Some(0), "{arguments:?}: {}{}", output.stdout, output.stderr);
-    output.stdout
+    call(arguments).expect_code(0)
 }
 
 /// Runs 1,000 seeds, and returns the smallest that triggers the example's deliberate bug.
@@ -119,55 +44,6 @@ fn planted_bug_seed() -> String {
     assert_eq!(failures.len(), 1, "all failing seeds must share one fingerprint: {failures:?}");
     assert!(failures[0]["fingerprint"].as_str().unwrap().starts_with("seats.refused_unsold/"));
     failures[0]["smallest_seed"].as_str().unwrap().to_owned()
-}
-
-#[test]
-fn new_protocol_generates_the_checked_in_example_crate() {
-    let home = folder("written").join("box_office");
-    assert_eq!(new_protocol(&home).code, Some(0));
-    let mut files = Vec::new();
-    collect_files(&home, &mut files);
-    let mut kept = Vec::new();
-    collect_files(&root().join("tests/outside"), &mut kept);
-    // A nested `Cargo.toml` would make the folder a separate package, so it is stored as `.txt`.
-    let relative = |files: &[PathBuf], from: &Path| -> Vec<PathBuf> {
-        let files = files.iter().map(|file| file.strip_prefix(from).unwrap());
-        files.map(|file| file.to_str().unwrap().trim_end_matches(".txt").into()).collect()
-    };
-    assert_eq!(relative(&files, &home), relative(&kept, &root().join("tests/outside")));
-    for (file, kept) in files.iter().zip(&kept) {
-        let here = format!("path = {:?}", root().display().to_string());
-        let text = fs::read_to_string(file).unwrap().replace(&here, "path = \"../..\"");
-        assert_eq!(text, fs::read_to_string(kept).unwrap(), "{}", kept.display());
-    }
-    let again = new_protocol(&home);
-    assert_eq!(again.code, Some(2));
-    assert!(again.stderr.contains("already exists and was not changed"), "{}", again.stderr);
-}
-
-fn collect_files(folder: &Path, files: &mut Vec<PathBuf>) {
-    let mut entries: Vec<_> = fs::read_dir(folder).unwrap().map(|e| e.unwrap().path()).collect();
-    entries.sort();
-    for path in entries {
-        if path.is_dir() && !path.ends_with("target") {
-            collect_files(&path, files);
-        } else if path.is_file() && !path.ends_with("Cargo.lock") {
-            files.push(path);
-        }
-    }
-}
-
-#[test]
-fn new_protocol_rejects_an_invalid_crate_name() {
-    let home = folder("refused");
-    for (name, printed) in
-        [("quorum", "already"), ("7up", "must start with a letter"), ("std", "is reserved")]
-    {
-        let output = new_protocol(&home.join(name));
-        assert_eq!(output.code, Some(2), "{name}");
-        assert!(output.stderr.contains(printed), "{}", output.stderr);
-        assert!(!home.join(name).exists(), "{name} was left behind");
-    }
 }
 
 #[test]
@@ -192,7 +68,7 @@ fn a_custom_protocol_check_and_workload_appear_in_list_explain_and_suggestions()
 #[test]
 #[ignore = "slow"]
 fn a_custom_protocol_runs_in_the_playground() {
-    let (home, program) = crate_and_binary();
+    let Example { home, program } = &*BOX_OFFICE;
     let mut command = Command::new(program);
     let server =
         crate::playground::Server::of(command.current_dir(home).args(["play", UNDER_FAULTS]));
@@ -206,7 +82,7 @@ fn a_custom_protocol_runs_in_the_playground() {
 fn the_example_protocol_writes_reports_and_passes_under_faults() {
     let out = folder("reports").to_str().unwrap().to_owned();
     let screen =
-        succeeds(&["run", UNDER_FAULTS, "--report", "--out", &out, "--verify-determinism"]);
+        succeeds(&["run", UNDER_FAULTS, "--report", "--out", &out, "--verify-determinism", "-v"]);
     assert!(screen.contains("seats.sold_once"), "{screen}");
     let picture = Path::new(&out).join("under_faults/1/space_time.svg");
     assert!(fs::read_to_string(picture).unwrap().contains("office"));
@@ -258,12 +134,14 @@ fn explore_finds_the_example_bug_and_no_violation_after_the_fix() {
 
 #[test]
 #[ignore = "slow"]
-fn the_commands_in_the_extending_chapter_find_the_example_bug_and_its_fix() {
-    let page = fs::read_to_string(root().join("book/src/extending.md")).unwrap();
+fn the_commands_in_the_readme_find_the_example_bug_and_its_fix() {
+    let page = read_file("tests/outside/README.md");
     let (_, commands) = page.split_once("```sh\n").unwrap();
     let (commands, _) = commands.split_once("```").unwrap();
     let (seed, mut last) = (planted_bug_seed(), String::new());
-    for line in commands.lines().filter_map(|line| line.strip_prefix("cargo run -- ")) {
+    for line in
+        commands.lines().filter_map(|line| line.strip_prefix("cargo run --example box_office -- "))
+    {
         let line = line.replace("SEED", &seed);
         let output = call(&line.split(' ').collect::<Vec<_>>());
         let finds = line.starts_with("sweep");

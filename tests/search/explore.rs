@@ -7,7 +7,9 @@
 mod command;
 mod differential;
 mod frontier;
+mod generated;
 mod known_answers;
+mod reductions;
 mod shipped;
 mod toy;
 

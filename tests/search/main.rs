@@ -14,6 +14,7 @@ mod explorer;
 #[allow(dead_code, reason = "this binary uses only some of the protocols")]
 mod faulty;
 mod fingerprints;
+mod invariants;
 mod matrix;
 mod model;
 mod panics;

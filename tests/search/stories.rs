@@ -179,7 +179,7 @@ fn plan(name: &str, text: &str, sets: &[(String, String)]) -> Plan {
 }
 
 /// Returns the name and the text of each shipped scenario.
-fn shipped() -> Vec<(String, String)> {
+pub(crate) fn shipped() -> Vec<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
     let list = |folder: &Path| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let folders = list(&root).filter(|folder| folder.is_dir() && !folder.ends_with("studies"));

@@ -11,8 +11,15 @@ use crate::source::Source;
 use std::{fs, path::Path, sync::LazyLock};
 
 /// Generated files, which are not checked.
-const GENERATED: [&str; 6] =
-    [".git", "book/book", "reports", "target", "tests/raft/reports", "tests/raft/target"];
+const GENERATED: [&str; 7] = [
+    ".git",
+    "book/book",
+    "reports",
+    "target",
+    "tests/paxos/target",
+    "tests/raft/reports",
+    "tests/raft/target",
+];
 
 /// Returns every Rust file under `src`.
 pub(crate) fn src() -> Vec<Source> {

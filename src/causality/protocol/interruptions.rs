@@ -195,8 +195,21 @@ impl<'a> ProtocolGraph<'a> {
                     && it.entry.is_some_and(|own| own.who == crash.who && own.event < crash.event)
             });
             edges.extend(sync.map(|sync| EdgeKind::ReadFrom.to(Vertex::Fact(sync.signal))));
+            edges.extend(self.restart_with_loss(crash));
         }
         edges
+    }
+
+    /// Returns the restart after a crash of a user's node that lost records, unless a fact about the
+    /// witness's subjects tells that loss.
+    fn restart_with_loss(&self, crash: &TraceEntry) -> Option<Edge> {
+        let lost = self.run.details().lost_in(crash.event);
+        let mut reported = self.own_statements().filter_map(|statement| statement.entry);
+        let is_told = reported.any(|entry| lost.iter().any(|record| record.written == entry.event));
+        let is_users = self.run.catalog.is_users || self.run.catalog.runs_program;
+        let boot =
+            self.restart_after(crash).filter(|_| is_users && !lost.is_empty() && !is_told)?;
+        Some(EdgeKind::InterruptedBy.to(Vertex::Turn(boot.event)))
     }
 
     /// Returns the next crash of the node that stated a fact.

@@ -54,6 +54,8 @@ pub(crate) struct Turns<'a> {
     pub(crate) statements: Vec<Statement<'a>>,
     /// The facts, notes and records of each turn.
     steps: BTreeMap<EventId, Vec<Vertex>>,
+    /// The other entries of each turn of a user's protocol.
+    effects: BTreeMap<EventId, Vec<&'a TraceEntry>>,
     late_from: Duration,
 }
 
@@ -65,6 +67,7 @@ impl<'a> Turns<'a> {
             subjects: Vec::new(),
             statements: Vec::new(),
             steps: BTreeMap::new(),
+            effects: BTreeMap::new(),
             late_from: LONG,
         };
         turns.link_inputs();
@@ -93,6 +96,11 @@ impl<'a> Turns<'a> {
                 _ => self.input(entry.cause).filter(|input| input.who == entry.who),
             };
             self.inputs.push(input);
+            if let Some(input) =
+                input.filter(|it| self.run.catalog.is_users && it.event < entry.event)
+            {
+                self.effects.entry(input.event).or_default().push(entry);
+            }
         }
     }
 
@@ -191,6 +199,11 @@ impl<'a> Turns<'a> {
     pub(crate) fn steps(&self, event: EventId) -> &[Vertex] {
         let steps = self.input(event).and_then(|input| self.steps.get(&input.event));
         steps.map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the records, sends and responses in the turn of an input of a user's protocol.
+    pub(crate) fn effects(&self, input: &TraceEntry) -> &[&'a TraceEntry] {
+        self.effects.get(&input.event).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn subjects(&self, event: EventId) -> &[Subject] {

@@ -20,6 +20,7 @@ use crate::{
         },
     },
     checkers::{Finding, UnmetObligations, prelude::*},
+    engine::events::invariants::InvariantStatus,
 };
 use std::{any::Any, sync::Arc};
 
@@ -142,6 +143,10 @@ impl Checker for Restricted {
 
     fn on_value_parts(&mut self, first: &Signal, rest: &[Signal]) {
         self.checker.on_value_parts(first, rest);
+    }
+
+    fn on_invariants(&mut self, statuses: &[InvariantStatus]) {
+        self.checker.on_invariants(statuses);
     }
 
     fn finish(&mut self, finish: &EndOfRun<'_>) -> Vec<CheckResult> {

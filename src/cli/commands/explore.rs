@@ -8,7 +8,10 @@
 //! The explorer runs the protocol's real handlers and the engine's real effects under every
 //! interleaving, message loss and crash within the budgets. The search is bounded by state count,
 //! depth and memory, and the output always says whether it hit a bound. Progress goes to stderr.
+//!
+//! This file is long because of its many flags.
 
+mod deepening;
 mod memory;
 mod output;
 mod panics;
@@ -32,7 +35,7 @@ use crate::{
     explore::{
         breadth_first::{Progress, SearchEnd, SearchOptions, Symmetry},
         models::{self, Crashes, ModelParams},
-        world::{Budgets, Checks, ExploreError, Network, WorldModel, WorldOptions},
+        world::{Budgets, Checks, ExploreError, Network, WorldOptions},
     },
     scenario::{
         script::{DeliverySpec, MessageLine},
@@ -41,6 +44,7 @@ use crate::{
     search::export::{ExportError, export},
 };
 use clap::ValueEnum;
+use deepening::Round;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use output::ExplorationView;
 use resumable::{SearchError, SearchResult};
@@ -50,7 +54,7 @@ use std::{io::IsTerminal, ops::ControlFlow, path::PathBuf};
 const STATES_MAX: u32 = 20_000_000;
 
 /// Arguments of `explore`.
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// Scenario files, or folders of them.
     #[arg(required_unless_present = "model", conflicts_with = "model", value_name = "SCENARIO")]
@@ -63,6 +67,12 @@ pub(crate) struct Arguments {
     /// The size of the specification: resource managers, participants, messages.
     #[arg(long, requires = "model", value_name = "N")]
     size: Option<u32>,
+
+    /// Raise the budgets in turn, up to what the scenario's workload and faults allow.
+    #[arg(long, help_heading = "Budgets", conflicts_with_all = [
+        "model", "loss", "duplicate", "crashes", "firings", "operations", "depth", "checkpoint",
+    ])]
+    deepen: bool,
 
     /// Maximum message losses per path; unlimited with `--network set`.
     #[arg(long, default_value_t = 0, value_name = "K", help_heading = "Budgets")]
@@ -111,7 +121,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "SIZE", value_parser = memory::parse_size, help_heading = "Bounds")]
     max_memory: Option<u64>,
 
-    /// Stop at this depth; an initial state has depth 1.
+    /// Stop at this depth; an initial state has depth 1. Turns the reductions off.
     #[arg(long, value_name = "N", help_heading = "Bounds")]
     depth: Option<u32>,
 
@@ -132,7 +142,7 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with = "model")]
     no_checks: bool,
 
-    /// Write the shortest counterexample as a scenario that `run` reproduces.
+    /// Write the counterexample as a scenario that `run` reproduces.
     #[arg(long, short, conflicts_with = "model", value_name = "FILE")]
     output: Option<PathBuf>,
 
@@ -194,6 +204,15 @@ impl Arguments {
         let multiset = self.network == Some(NetworkMode::Multiset);
         let (losses, duplicates) = if multiset { (self.loss, self.duplicate) } else { (0, 0) };
         Budgets { crashes, losses, duplicates, firings }
+    }
+
+    fn round(&self) -> Round {
+        Round { operations: self.operations, crashes: self.crashes, firings: self.firings }
+    }
+
+    /// Returns these arguments with the budgets of another round.
+    fn in_round(&self, Round { operations, crashes, firings }: Round) -> Self {
+        Self { operations, crashes, firings, deepen: false, checkpoint: None, ..self.clone() }
     }
 
     /// Returns the command line that repeats this exploration of `file`.
@@ -281,9 +300,13 @@ fn explore_file(
     objects: &mut Vec<serde_json::Value>,
 ) -> Code {
     let plan = &file.plan;
-    let model = WorldModel::new(plan, arguments.world_options());
-    let searched = resumable::explore_scenario(environment, arguments, plan, &model);
-    let SearchResult { explored, memory_limit_hit, saved } = match searched {
+    let last_round = Round::last(plan, Seed(arguments.seed));
+    let (arguments, searched) = match arguments.deepen {
+        true => deepen(environment, arguments, plan, last_round),
+        false => (arguments.clone(), resumable::explore_scenario(environment, arguments, plan)),
+    };
+    let arguments = &arguments;
+    let SearchResult { model, explored, memory_limit_hit, saved } = match searched {
         Ok(searched) => searched,
         Err(SearchError::Panic(panic)) => {
             return panics::report_panic(environment, arguments, file, &panic);
@@ -305,6 +328,8 @@ fn explore_file(
         options: arguments.world_options(),
         requested_budgets: (arguments.loss, arguments.duplicate),
         command: arguments.command(file),
+        next: (arguments.round().suggested_after(last_round))
+            .map(|round| arguments.in_round(round).command(file)),
         memory_limit_hit,
     };
     match environment.format {
@@ -330,6 +355,33 @@ fn explore_file(
     }
 }
 
+/// Explores with growing budgets. Returns the first search that does not pass, or else the last, with
+/// the arguments that repeat it.
+fn deepen(
+    environment: &Environment<'_>,
+    arguments: &Arguments,
+    plan: &Plan,
+    last: Round,
+) -> (Arguments, Result<SearchResult, SearchError>) {
+    let mut current = arguments.in_round(Round::FIRST);
+    current.network.get_or_insert(match deepening::may_duplicate(plan) {
+        true => NetworkMode::Set,
+        false => NetworkMode::Multiset,
+    });
+    loop {
+        let searched = resumable::explore_scenario(environment, &current, plan);
+        let report = searched.as_ref().ok().map(|result| &result.explored.report);
+        let passed = report.filter(|report| report.is_exhausted());
+        let (Some(report), Some(next)) = (passed, current.round().next(last)) else {
+            return (current, searched);
+        };
+        if environment.format == Format::Human {
+            environment.print(&output::round_line(&current.round().describe(last), report));
+        }
+        current = current.in_round(next);
+    }
+}
+
 /// Writes a counterexample as a scenario, or reports why no timed run reproduces it.
 fn write_counterexample(
     environment: &Environment<'_>,
@@ -352,6 +404,10 @@ fn write_counterexample(
         return environment.usage_error(&error);
     }
     environment.eprint(&format!("written to {name}; see it with: splitbrain run {name} --trace\n"));
+    if !draft.script.timers.is_empty() {
+        environment
+            .eprint("note: its timers take what the path needs, even outside their ranges\n");
+    }
     if let Some(note) = latency_note(plan, &draft) {
         environment.eprint(&format!("note: {note}\n"));
     }

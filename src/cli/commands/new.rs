@@ -9,7 +9,7 @@
 //!   service:   template ──▶ the same for a service of a `System`, with a test for pytest
 //!   app:       template ──▶ the same for a Django project
 //!   exercise:  template ──▶ a folder of a course, with a task, a scenario and its requirements
-//!   protocol:  template ──▶ a crate that adds a protocol, a check and a workload
+//!   protocol:  template ──▶ a crate with a small protocol, its invariants and a test
 //! ```
 //!
 //! A generated scenario passes unmodified. Its comments show how to extend it and how to violate a
@@ -86,7 +86,7 @@ enum Template {
         #[arg(value_name = "NAME")]
         path: PathBuf,
     },
-    /// A crate with its own protocol, check and workload, and a planted bug to find.
+    /// A crate with a small protocol, its invariants, a test and a planted bug to find.
     Protocol(protocol_crate::Arguments),
     /// An exercise for your own course: a task, questions, a scenario and its requirements.
     Exercise(exercise::Arguments),

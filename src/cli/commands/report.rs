@@ -81,9 +81,9 @@ pub(crate) fn report(environment: &Environment<'_>, arguments: &Arguments) -> Co
         return Code::Diverged;
     }
     let met = plan.expectation_of(&run);
+    let address = resolved.full_address(run.hash);
     let options = PageOptions {
-        command: format!("splitbrain report {}", resolved.full_address(run.hash))
-            + &program_flags(),
+        command: format!("{} report {address}{}", environment.program, program_flags()),
         expected: expectation(plan, &met).text,
         events_max: arguments.events_max as usize,
     };

@@ -488,7 +488,7 @@ impl ScenarioRunner<'_> {
         if let Some(requested) = &self.arguments.report {
             ensure_repeatable(&self.file.plan, run)?;
             let expected = expectation(&self.file.plan, met).text;
-            let command = self.reproduce();
+            let command = self.environment.with_own_name(&self.reproduce());
             let options = PageOptions { command, expected, ..PageOptions::default() };
             let page = page(run, &self.file.plan, &options);
             match requested {

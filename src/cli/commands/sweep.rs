@@ -227,7 +227,7 @@ fn load_cases(
                     (true, false) => Seeds::List(failed),
                 };
                 let head = SweepHeader {
-                    sets: arguments.sets.clone(),
+                    sets: arguments.sets.to_vec(),
                     variation: variation.clone(),
                     floors: [options.floors.clone(), CoverageFloor::implied_by(&file.plan)]
                         .concat(),

@@ -17,7 +17,7 @@ use std::{ops::Deref, path::Path};
 type Override = (String, String);
 
 /// The overrides of a command, with `--chaos` first and rules files last.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Overrides(pub(crate) Vec<Override>);
 
 #[derive(Args)]

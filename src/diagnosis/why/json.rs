@@ -34,6 +34,7 @@ impl Report<'_> {
             "fingerprint": self.failing.target.to_string(),
             "causes": experiments.collect::<Vec<_>>(),
             "baseline": baseline,
+            "too_rare": self.explanation.too_rare().is_some(),
             "untried": untried,
             "spent": spent,
             "repair": repair,

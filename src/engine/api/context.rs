@@ -23,6 +23,7 @@
 //!
 //! This file is long because it holds the handler API in one place.
 
+mod ending;
 mod schedule;
 
 use super::protocol::{Logged, Step as _};
@@ -40,10 +41,9 @@ use crate::{
         observe::{tally::Tally, work::Work},
         prelude::*,
         sim::{
-            deferred_effect::{CustomReply, ParkedHandler, WaitScope},
-            effects::HandlerFlow,
+            deferred_effect::{CustomReply, WaitScope},
+            effects::{HandlerFlow, UNNAMED_STEP},
             limits::MemoryLimit,
-            node::FORCING,
             payloads::{MessageSlot, PayloadStore, RecordSlot},
         },
         storage::{
@@ -150,6 +150,16 @@ impl<'a, P: Protocol> Ctx<'a, P> {
         self.me
     }
 
+    /// Returns all nodes, including this one. A set holds at most 64.
+    pub fn nodes(&self) -> NodeSet {
+        (0..self.core.runtimes.len() as u16).map(NodeId).collect()
+    }
+
+    /// Returns all other nodes.
+    pub fn peers(&self) -> NodeSet {
+        self.nodes().minus(NodeSet::of(self.me))
+    }
+
     /// Returns the protocol's settings.
     pub fn config(&self) -> &'a P::Config {
         self.config
@@ -246,6 +256,14 @@ impl<'a, P: Protocol> Ctx<'a, P> {
         self.force_with_scope(step, record, WaitScope::Node)
     }
 
+    /// Like [`Ctx::force`], for a sync that is no named step, so that a scenario cannot omit it.
+    #[must_use = "pass the record to `apply` to update the state"]
+    pub fn write_synced<R: Clone + Into<P::Record>>(&mut self, record: R) -> Logged<R> {
+        let slot = self.store(record.clone().into());
+        self.force_stored(UNNAMED_STEP, slot, WaitScope::Node);
+        Logged::new(record)
+    }
+
     /// Like [`Ctx::force`], but with group commit: the node keeps handling events, and waiting
     /// forces share the next flush.
     #[must_use = "pass the record to `apply` to update the state"]
@@ -264,7 +282,7 @@ impl<'a, P: Protocol> Ctx<'a, P> {
         scope: WaitScope,
     ) -> Logged<R> {
         let slot = self.store(record.clone().into());
-        self.force_stored(step, slot, scope);
+        self.force_stored(step.index() as u16, slot, scope);
         Logged::new(record)
     }
 
@@ -272,10 +290,9 @@ impl<'a, P: Protocol> Ctx<'a, P> {
         RecordSlot(self.core.payloads.records.put(record))
     }
 
-    fn force_stored(&mut self, step: P::Step, record: RecordSlot, scope: WaitScope) {
-        let index = step.index() as u16;
+    fn force_stored(&mut self, index: u16, record: RecordSlot, scope: WaitScope) {
         if self.core.setup.is_ablated(index) {
-            self.step(step);
+            self.step_at(index);
             return self.write_stored(record);
         }
         if self.mode == EffectMode::BehindForce || self.begin_effect() {
@@ -744,48 +761,6 @@ impl<'a, P: Protocol> Ctx<'a, P> {
             && let Some(interrupted) = self.core.interruption.take()
         {
             self.defer(interrupted);
-        }
-    }
-
-    /// Ends the handler: suspends it if it has to wait, or carries out its pending crash.
-    #[inline(always)]
-    pub(crate) fn finish(&mut self) {
-        if self.mode != EffectMode::Live || self.core.runtime(self.me).has_pending_crash() {
-            self.park_or_crash();
-        }
-    }
-
-    #[inline(never)]
-    fn park_or_crash(&mut self) {
-        let Self {
-            me, ref mut core, mode, effects_left, deferred_count, force, wait_scope, ..
-        } = *self;
-        let runtime = core.runtime(me);
-        if let Some(crash) = runtime.pending_crash() {
-            crash.effects_left = effects_left;
-        }
-        match mode {
-            EffectMode::Crashed => core.crash_in_handler(me),
-            EffectMode::Live => core.end_handler(me),
-            // A pending crash may belong to the handler that is still parked.
-            EffectMode::BehindForce | EffectMode::Overtaking => {}
-            EffectMode::Parked => {
-                if let Some(AwaitedJob { job, step, label }) = force {
-                    runtime.parked.push_back(ParkedHandler {
-                        waits_for: job,
-                        effect_count: deferred_count,
-                        step,
-                        label,
-                    });
-                    if wait_scope == WaitScope::Node {
-                        runtime.status |= FORCING;
-                    }
-                } else {
-                    let last = runtime.parked.back_mut();
-                    last.expect("effects wait only for an unfinished force").effect_count +=
-                        deferred_count;
-                }
-            }
         }
     }
 }

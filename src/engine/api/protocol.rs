@@ -20,6 +20,7 @@ use super::{
     declarations::{Declarations, LoadContext},
     files::SyncFailureAction,
     guarantees::{Guarantees, ScenarioInputs, UnreachableProperty},
+    invariants::Invariant,
 };
 use crate::{
     base::settings::SettingsSchema,
@@ -37,11 +38,15 @@ use std::fmt::Debug;
 pub use crate::base::settings::{BadSetting, UnusedSetting};
 
 /// A distributed protocol: one value of this type is one node's state.
+///
+/// A protocol needs a name, its five types, [`topology`](Self::topology), [`new`](Self::new) and
+/// [`on_message`](Self::on_message). [`Invariant`] has a complete example, and
+/// [`unused`](super::unused) has types for a protocol without settings, records, timers or steps.
 pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
     /// The protocol's name in scenario files, such as `TwoPhaseCommit`.
     const NAME: &'static str;
     /// One line for `list protocols`.
-    const SUMMARY: &'static str;
+    const SUMMARY: &'static str = "";
     /// A supported workload in scenario syntax, used by `new scenario`.
     const EXAMPLE_WORKLOAD: &'static str = r#"Appends(rate: "20/s", until: "2s")"#;
     /// The checks for the protocol's guarantees, in scenario syntax.
@@ -136,16 +141,25 @@ pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
     fn new(config: &Self::Config, me: NodeId) -> Self;
 
     /// Runs after log replay on every boot, including the first.
-    fn on_boot(&mut self, ctx: &mut Ctx<'_, Self>);
+    fn on_boot(&mut self, _ctx: &mut Ctx<'_, Self>) {}
 
-    /// Handles a client request.
-    fn on_request(&mut self, op: OpId, operation: Operation, ctx: &mut Ctx<'_, Self>);
+    /// Handles a client request. Required if a node serves clients.
+    fn on_request(&mut self, _op: OpId, _operation: Operation, _ctx: &mut Ctx<'_, Self>) {
+        missing_method(Self::NAME, "received a request", "on_request");
+    }
 
     /// Handles a message from a node.
     fn on_message(&mut self, from: NodeId, message: Self::Message, ctx: &mut Ctx<'_, Self>);
 
-    /// Handles an expired timer.
-    fn on_timer(&mut self, timer: Self::Timer, ctx: &mut Ctx<'_, Self>);
+    /// Handles an expired timer. Required if a node sets one.
+    fn on_timer(&mut self, _timer: Self::Timer, _ctx: &mut Ctx<'_, Self>) {
+        missing_method(Self::NAME, "set a timer", "on_timer");
+    }
+
+    /// Returns the properties of the nodes' states. Every scenario of the protocol checks them.
+    fn invariants() -> Vec<Invariant<Self>> {
+        Vec::new()
+    }
 
     /// Handles a failed file or directory sync. Its effects bypass all deferred effects.
     fn on_failed_sync(&mut self, _ctx: &mut Ctx<'_, Self>) -> SyncFailureAction {
@@ -153,8 +167,10 @@ pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
     }
 
     /// Applies a logged record. Durable state changes only here, both in normal operation and in
-    /// recovery.
-    fn apply(&mut self, record: Logged<Self::Record>);
+    /// recovery. Required if a node logs a record.
+    fn apply(&mut self, _record: Logged<Self::Record>) {
+        missing_method(Self::NAME, "logged a record", "apply");
+    }
 
     /// Lets a node that has replayed its log take caches from its crashed process, which saves the
     /// simulator from computing them again, and what outlives that process.
@@ -172,7 +188,7 @@ pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
 
     /// Translates a log record into the protocol-independent events (`Fact`) that checkers
     /// consume.
-    fn facts(record: &Self::Record, facts: &mut Facts);
+    fn facts(_record: &Self::Record, _facts: &mut Facts) {}
 
     /// Reports the node's state at the end of a timed run, if [`Protocol::HAS_FINAL_FACTS`] is set.
     /// A node that is down reports the state that its log restores, or its initial state if it
@@ -243,6 +259,11 @@ pub trait Protocol: Clone + Debug + Serialize + Sized + 'static {
     }
 }
 
+/// Fails the run. `search::verdict` counts a panic in this file as a bug in the protocol.
+fn missing_method(protocol: &str, occasion: &str, method: &str) -> ! {
+    panic!("{protocol} has {occasion}, but does not implement `Protocol::{method}`")
+}
+
 /// The state of a circuit breaker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CircuitState {
@@ -269,6 +290,11 @@ impl NodeSpec {
     /// Creates a node that does not serve clients.
     pub fn new(name: impl Into<String>, role: &'static str) -> Self {
         Self { name: name.into(), role, serves_clients: false }
+    }
+
+    /// Creates `count` nodes of one role, named `n1`, `n2`, … for the prefix `n`.
+    pub fn numbered(prefix: &str, count: u16, role: &'static str) -> Vec<Self> {
+        (1..=count).map(|number| Self::new(format!("{prefix}{number}"), role)).collect()
     }
 
     /// Marks the node as serving clients.

@@ -157,8 +157,8 @@ impl<P: Protocol> Bench<P> {
     }
 
     fn describe(&mut self, effect: Effect) -> EffectOf<P> {
-        let PayloadStore { messages, records, timers } = &mut self.core.payloads;
-        let name = |step: u16| self.catalog.steps[usize::from(step)].name;
+        let PayloadStore { messages, records, timers, .. } = &mut self.core.payloads;
+        let name = |step: u16| self.catalog.steps.get(usize::from(step)).map_or("", |it| it.name);
         match effect {
             Effect::Send(to, message) => {
                 BenchEffect::Send(self.catalog.node(to).to_owned(), messages.take(message.0))

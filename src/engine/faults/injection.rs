@@ -28,7 +28,7 @@ use crate::{
             facts::LeftFaulty,
         },
         network::ActivePartition,
-        observe::trace::details::EntryDetails,
+        observe::{trace::details::EntryDetails, watch::Progress},
         prelude::*,
         sim::{
             effects::HandlerFlow,
@@ -478,6 +478,7 @@ impl Core {
     /// Crashes a node. It loses its memory and timers; messages already sent stay in flight.
     pub(crate) fn crash(&mut self, node: NodeId, crash: PendingCrash) {
         let forcing = !self.runtime(node).parked.is_empty();
+        let unsynced = self.describe_unsynced_records(node);
         self.drop_volatile_state(node);
         let survived = match crash.mode {
             CrashMode::KeepCache => {
@@ -514,8 +515,12 @@ impl Core {
             description,
         );
         self.trace_details(|| EntryDetails::Fault(crash.rule));
+        if crash.mode != CrashMode::Wipe {
+            self.record_lost_records(node, unsynced);
+        }
         self.count_fault_effect(crash.rule);
         self.signal(self.cause, SignalKind::Crashed(node));
+        self.watch(Progress::Crashed(node));
         let permanently_down = crash.downtime.is_none()
             && self.setup.rules[usize::from(crash.rule)].what.is_permanent_crash();
         let runtime = self.runtime(node);
@@ -759,7 +764,7 @@ impl Core {
             || self.network.has_link_fault_at(node)
     }
 
-    fn is_up_but_faulty(&self, node: NodeId) -> bool {
+    pub(crate) fn is_up_but_faulty(&self, node: NodeId) -> bool {
         let runtime = &self.runtimes[usize::from(node.0)];
         let is_blocked = |from, to| self.network.partition_between(from, to).is_some();
         let mut peers = (0..self.runtimes.len() as u16).map(Endpoint);

@@ -154,6 +154,7 @@ impl Core {
         topic: Topic,
         faults: &MessageFaults,
     ) {
+        self.has_sent = true;
         let (sent, key, attempt) = self.trace_send(envelope, topic);
         if !(self.capture.is_some() && self.capture_message(&envelope)) {
             self.schedule_deliveries(envelope, sent, topic, key, attempt, faults);

@@ -235,7 +235,7 @@ impl Core {
         readable(&marked(value), &self.catalog.nodes)
     }
 
-    fn format_state(&self, state: &dyn Debug) -> Vec<(String, String)> {
+    pub(super) fn format_state(&self, state: &dyn Debug) -> Vec<(String, String)> {
         if self.catalog.is_all_users_text {
             return debug_fields(&format!("{state:?}"));
         }

@@ -56,6 +56,27 @@ pub(crate) fn readable(text: &str, nodes: &[String]) -> String {
     rewriter.out
 }
 
+/// Replaces the marked nodes in a user's message by their names, and leaves the rest as it is.
+pub(crate) fn with_node_names(message: String, nodes: &[String]) -> String {
+    if !message.contains([NODE_MARK, VERBATIM_MARK]) {
+        return message;
+    }
+    let mut parts = message.split(NODE_MARK);
+    let mut named = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (name, rest) = split_node(part, nodes);
+        named.extend([name, rest]);
+    }
+    named.replace(VERBATIM_MARK, "")
+}
+
+/// Returns the name of the node whose index begins `text`, and the rest of the text.
+fn split_node<'n, 't>(text: &'t str, nodes: &'n [String]) -> (&'n str, &'t str) {
+    let rest = text.trim_start_matches(|char: char| char.is_ascii_digit());
+    let index = text[..text.len() - rest.len()].parse().ok();
+    (index.and_then(|index: usize| nodes.get(index)).map_or("none", String::as_str), rest)
+}
+
 /// Returns the length of the literal or the user's text that `text` starts with, if it does.
 pub(crate) fn literal_length(text: &str) -> Option<usize> {
     let mut chars = text.char_indices();
@@ -103,10 +124,8 @@ impl Rewriter {
         let bracket = self.open.last().map(|group| group.bracket);
         match char {
             NODE_MARK => {
-                let after = rest.trim_start_matches(|char: char| char.is_ascii_digit());
-                let index = &rest[..rest.len() - after.len()];
-                let name = index.parse().ok().and_then(|index: usize| nodes.get(index));
-                self.out.push_str(name.map_or("none", String::as_str));
+                let (name, after) = split_node(rest, nodes);
+                self.out.push_str(name);
                 return after;
             }
             '(' if self.last_name() == "Some" => {

@@ -18,7 +18,7 @@
 pub(crate) mod details;
 pub(crate) mod finding;
 
-use self::details::{EntryDetails, RunDetails};
+use self::details::{EntryDetails, LostRecord, RunDetails};
 use super::outline::Outline;
 use crate::{
     base::digest::StableHasher,
@@ -267,6 +267,10 @@ impl Trace {
 
     pub(super) fn add_injection(&mut self, injection: &Injection) {
         self.details.injections.push(injection.clone());
+    }
+
+    pub(crate) fn add_lost_record(&mut self, record: LostRecord) {
+        self.details.lost_records.push(record);
     }
 
     /// Marks the latest entry as a checkpoint.

@@ -38,8 +38,10 @@ use crate::{
         },
         network::Network,
         observe::{
+            changes::ChangeRecorder,
             observer::Observer,
             trace::{Recording, TraceEntry, details::EntryDetails},
+            watch::Progress,
             work::{Work, WorkNote},
         },
         prelude::*,
@@ -75,8 +77,13 @@ pub(crate) struct Core<S: ?Sized = dyn Payloads> {
     pub(crate) end: Time,
     /// See [`Ctx::run_state`](crate::engine::api::context::Ctx::run_state).
     pub(crate) run_state: Attachment,
-    /// Whether sends may take the fast path: no script, recording or capture inspects them.
+    /// Whether sends may take the fast path: no script, recording, capture or invariant inspects them.
     is_unobserved: bool,
+    /// Whether invariants or `changes` observe the nodes' states; see `observe/watch.rs`.
+    pub(crate) is_watched: bool,
+    /// Whether a message or response has left since those were last told. Valid only if watched.
+    pub(crate) has_sent: bool,
+    pub(crate) changes: Option<Box<ChangeRecorder>>,
     /// See [`Protocol::TIMERS_SCANNED_MAX`].
     pub(crate) timers_scanned_max: usize,
     /// The protocol's messages, records and timers. `World` knows their types; the methods of
@@ -119,6 +126,9 @@ impl<P: Protocol> Core<PayloadStore<P>> {
             cause: EventId(0),
             clock_origin: Time::ZERO,
             is_unobserved: false,
+            is_watched: false,
+            has_sent: false,
+            changes: None,
             timers_scanned_max: P::TIMERS_SCANNED_MAX,
             setup,
             catalog,
@@ -158,7 +168,9 @@ impl Core {
         self.cause = EventId(0);
         self.is_unobserved = !self.observer.is_recording()
             && !self.setup.script.has_messages()
-            && self.capture.is_none();
+            && self.capture.is_none()
+            && !self.is_watched;
+        self.has_sent = false;
         for node in (0..self.runtimes.len() as u16).map(NodeId) {
             let clock = self.initial_clock(node.into(), self.setup.clocks);
             self.runtime(node).reset(clock);
@@ -166,6 +178,7 @@ impl Core {
         if recording == Recording::Full {
             self.log_clocks();
         }
+        self.watch(Progress::Reset);
     }
 
     /// Returns an endpoint's initial clock, taken from the replay script or chosen at random.

@@ -24,11 +24,14 @@ use crate::{
             injection::{FaultTriggerPoint, MessageFaults, TriggerPhase},
             script::{DelaySource, TrafficKind},
         },
-        observe::trace::details::EntryDetails,
+        observe::{trace::details::EntryDetails, watch::Progress},
         prelude::*,
         storage::{log::WriteMode, node_storage::ForcedRecord},
     },
 };
+
+/// The step of a force that the protocol has not named.
+pub(crate) const UNNAMED_STEP: u16 = u16::MAX;
 
 /// The way a handler proceeds after an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +53,11 @@ impl Core {
         record: RecordSlot,
         scope: WaitScope,
     ) -> HandlerFlow {
-        match self.reach_step(node, step) {
+        let flow = match step {
+            UNNAMED_STEP => HandlerFlow::Continue,
+            _ => self.reach_step(node, step),
+        };
+        match flow {
             HandlerFlow::Continue => {}
             HandlerFlow::Crash => return self.crash_before(Payload::Record(record)),
             HandlerFlow::Wait(..) => {
@@ -275,6 +282,7 @@ impl Core {
                     break;
                 }
             }
+            self.watch(Progress::Resumed(node));
             match self.perform_deferred(node, parked.effect_count) {
                 HandlerFlow::Continue => _ = self.runtime(node).parked.pop_front(),
                 HandlerFlow::Wait(..) => break,
@@ -290,7 +298,8 @@ impl Core {
         if matches!(parked.waits_for, AsyncJob::Read(_) | AsyncJob::Resume | AsyncJob::Handler(_)) {
             return HandlerFlow::Continue; // These jobs have no step.
         }
-        let by_step = self.faults.may_trigger(TriggerEvent::Step, parked.step);
+        let by_step =
+            self.faults.may_trigger(TriggerEvent::Step, parked.step) && parked.step != UNNAMED_STEP;
         if by_step
             && self.run_triggers(
                 TriggerPhase::After,
@@ -350,6 +359,9 @@ impl Core {
             let effect = effect.expect("parked handlers count their deferred effects");
             runtime.deferred_writes -= u32::from(effect.modifies_storage());
             let (flow, step) = self.perform(node, effect);
+            if self.is_watched {
+                self.watch_effect(node, flow);
+            }
             match flow {
                 HandlerFlow::Continue => {}
                 HandlerFlow::Crash => return HandlerFlow::Crash,
@@ -487,6 +499,9 @@ impl Core {
             Delay::Exactly(duration) => duration,
             Delay::Between(min, max) => self.jitter(node, min, max, timer),
         };
+        if self.is_watched {
+            self.record_timer(timer, local_delay);
+        }
         let at = self.now() + self.runtime(node).clock.true_duration(local_delay);
         let queued = QueuedEvent { cause: self.cause, event: Event::Timer { node, timer } };
         let slot = self.enqueue(at, EventClass::Timer, queued);
@@ -562,6 +577,7 @@ impl Core {
         // A response to an operation that was never invoked is ignored.
         let entry = self.clients.history().get(op)?;
         let client = self.catalog.client_end(entry.client);
+        self.has_sent = true;
         let endpoints = (Endpoint::from(node), client);
         let text = || describe_answer(op, answer, remark());
         let sent = self.trace_event(TraceKind::Reply, endpoints, 0, u64::from(op.0), text);

@@ -56,6 +56,10 @@ impl Interruption {
         self.stashed = Some(Box::new(InterruptedEffect { effect, triggers_passed, faults }));
     }
 
+    pub(crate) fn has_stashed(&self) -> bool {
+        self.stashed.is_some()
+    }
+
     /// Takes the interrupted effect, for the caller to queue.
     pub(crate) fn take(&mut self) -> Option<Effect> {
         self.stashed.take().map(Effect::Interrupted)

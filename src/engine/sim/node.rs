@@ -27,6 +27,10 @@ pub(crate) const SERVING: u8 = 8;
 /// A pause interrupted an event just before its handler.
 pub(crate) const INTERRUPTED: u8 = 16;
 
+/// Bits of `NodeRuntime::epilogue`.
+const HAS_PENDING_CRASH: u8 = 1;
+const IS_WATCHED: u8 = 2;
+
 /// The engine's data for one node. The fields that every event reads come first and fill one cache
 /// line: with ten thousand nodes, each further line costs a cache miss per message.
 #[derive(Clone, Debug)]
@@ -34,8 +38,8 @@ pub(crate) const INTERRUPTED: u8 = 16;
 pub(crate) struct NodeRuntime {
     /// Status bits: `DOWN`, `FORCING`, `PAUSED`, `SERVING` and `INTERRUPTED`. Zero if free.
     pub(crate) status: u8,
-    /// Mirrors `pending_crash.is_some()`, which is in another cache line.
-    has_pending_crash: bool,
+    /// What must follow a handler, as bits. One mirrors `pending_crash`, which is in another cache line.
+    epilogue: u8,
     /// Incremented by each crash, which invalidates the events scheduled before it.
     pub(crate) incarnation: u16,
     /// The number of deferred effects that modify the log or files.
@@ -78,7 +82,7 @@ impl NodeRuntime {
     pub(crate) fn new() -> Self {
         Self {
             status: 0,
-            has_pending_crash: false,
+            epilogue: 0,
             incarnation: 0,
             pause_generation: 0,
             slowdown_generation: 0,
@@ -130,7 +134,7 @@ impl NodeRuntime {
 
     pub(crate) fn assert_invariants(&self) {
         self.storage.assert_invariants();
-        assert_eq!(self.has_pending_crash, self.pending_crash.is_some());
+        assert_eq!(self.has_pending_crash(), self.pending_crash.is_some());
         let writes = self.deferred.iter().filter(|effect| effect.modifies_storage()).count();
         assert_eq!(self.deferred_writes as usize, writes, "deferred writes are counted");
         let has_work =
@@ -156,23 +160,42 @@ impl NodeRuntime {
 
     #[inline]
     pub(crate) fn has_pending_crash(&self) -> bool {
-        self.has_pending_crash
+        self.epilogue & HAS_PENDING_CRASH != 0
+    }
+
+    pub(crate) fn is_watched(&self) -> bool {
+        self.epilogue & IS_WATCHED != 0
+    }
+
+    pub(crate) fn start_watching(&mut self) {
+        self.epilogue |= IS_WATCHED;
+    }
+
+    /// Returns whether the node has a pending crash or is watched.
+    #[inline]
+    pub(crate) fn has_epilogue(&self) -> bool {
+        self.epilogue != 0
     }
 
     #[inline]
     pub(crate) fn pending_crash(&mut self) -> Option<&mut PendingCrash> {
-        if self.has_pending_crash { self.pending_crash.as_mut() } else { None }
+        if self.has_pending_crash() { self.pending_crash.as_mut() } else { None }
     }
 
     pub(crate) fn set_pending_crash(&mut self, crash: Option<PendingCrash>) {
-        (self.has_pending_crash, self.pending_crash) = (crash.is_some(), crash);
+        self.epilogue &= !HAS_PENDING_CRASH;
+        if crash.is_some() {
+            self.epilogue |= HAS_PENDING_CRASH;
+        }
+        self.pending_crash = crash;
     }
 
     #[inline]
     pub(crate) fn take_pending_crash(&mut self) -> Option<PendingCrash> {
-        if !std::mem::take(&mut self.has_pending_crash) {
+        if !self.has_pending_crash() {
             return None;
         }
+        self.epilogue &= !HAS_PENDING_CRASH;
         self.pending_crash.take()
     }
 }

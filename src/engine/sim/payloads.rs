@@ -18,7 +18,13 @@ use crate::{
         digest::{Digest, StableHasher, digest_after},
         payload_fields::PayloadFields,
     },
-    engine::{events::facts::Facts, network::tcp::Segment, prelude::*},
+    engine::{
+        events::facts::Facts,
+        invariants::monitor::{Monitor, Notice},
+        network::tcp::Segment,
+        observe::watch::{Progress, Surroundings},
+        prelude::*,
+    },
 };
 use serde::Serialize;
 use std::fmt::Debug;
@@ -63,6 +69,8 @@ pub(crate) trait Payloads {
     fn facts(&self, record: RecordSlot, facts: &mut Facts);
     /// Returns the index of an equal timer in `timers`.
     fn find_timer(&self, timer: TimerSlot, timers: &[TimerEntry]) -> Option<usize>;
+    /// Tells the protocol's invariants, if it has any.
+    fn watch(&mut self, progress: Progress, run: &Surroundings<'_>);
     fn slot_counts(&self) -> SlotCounts;
     /// Drops all slots beyond the given counts.
     fn truncate(&mut self, extent: SlotCounts);
@@ -90,6 +98,8 @@ pub(crate) struct PayloadStore<P: Protocol> {
     pub(crate) messages: Slab<P::Message>,
     pub(crate) records: Slab<P::Record>,
     pub(crate) timers: Slab<P::Timer>,
+    /// The protocol's invariants. They are here because they read its records.
+    pub(crate) monitor: Option<Box<Monitor<P>>>,
 }
 
 /// A slab of values indexed by slot.
@@ -157,7 +167,18 @@ impl<T: Clone> Slab<T> {
 
 impl<P: Protocol> PayloadStore<P> {
     pub(crate) fn new(policy: SlotPolicy) -> Self {
-        Self { messages: Slab::new(policy), records: Slab::new(policy), timers: Slab::new(policy) }
+        Self {
+            messages: Slab::new(policy),
+            records: Slab::new(policy),
+            timers: Slab::new(policy),
+            monitor: None,
+        }
+    }
+
+    pub(crate) fn notify(&mut self, notice: Notice<'_, P>, run: &Surroundings<'_>) {
+        if let Some(monitor) = &mut self.monitor {
+            (monitor.hooks.notify)(monitor, notice, &self.records, run);
+        }
     }
 
     /// Returns the index of an equal timer in `timers`.
@@ -222,6 +243,10 @@ impl<P: Protocol> Payloads for PayloadStore<P> {
 
     fn find_timer(&self, timer: TimerSlot, timers: &[TimerEntry]) -> Option<usize> {
         self.position(self.timers.get(timer.0), timers)
+    }
+
+    fn watch(&mut self, progress: Progress, run: &Surroundings<'_>) {
+        self.notify(Notice::Progress(progress), run);
     }
 
     fn slot_counts(&self) -> SlotCounts {

@@ -38,12 +38,14 @@ use crate::{
             derived::DerivedEvent,
             facts::Placement,
             format::DynamicValue,
+            invariants::{InvariantInfo, InvariantStatus},
             named::{EVENT, EventSchema},
             operations::HistoryEntry,
             request_kinds::RequestKind,
         },
         faults::RuleCounts,
         observe::{
+            changes::{ChangeRecorder, Changes},
             counters::Counters,
             inspect::{InFlightMessage, NodeGauges, NodeView},
             trace::{Recording, Trace, TraceEntry},
@@ -52,7 +54,7 @@ use crate::{
         untimed::{NodeStepper, UntimedDriver, UntimedOptions},
     },
 };
-use std::{fmt::Debug, marker::PhantomData, sync::Arc};
+use std::{fmt::Debug, marker::PhantomData, ops::RangeInclusive, sync::Arc};
 
 /// A type-erased protocol that can be described and configured.
 pub trait ProtocolFactory: Send + Sync {
@@ -81,6 +83,11 @@ pub trait ProtocolFactory: Send + Sync {
     /// Returns the schema of the settings, if declared.
     fn settings(&self) -> Option<SettingsSchema> {
         None
+    }
+    /// Returns the names and kinds of the protocol's invariants.
+    #[doc(hidden)]
+    fn invariants(&self) -> Vec<InvariantInfo> {
+        Vec::new()
     }
     /// Returns a workload and checks for a starter scenario.
     fn example(&self) -> ExampleScenario;
@@ -219,6 +226,20 @@ pub trait Simulation {
     fn rules(&self) -> Vec<RuleCounts>;
     /// Describes each node's unfinished work.
     fn waiting(&self) -> Vec<(NodeId, String)>;
+    /// Returns what the run has shown about each of the protocol's invariants.
+    #[doc(hidden)]
+    fn invariants(&self) -> &[InvariantStatus] {
+        &[]
+    }
+    /// Prepares a repetition of the finished run that finds the origins of its violated invariants,
+    /// and records the changes of the handlers among these events.
+    #[doc(hidden)]
+    fn prepare_explanation(&mut self, _events: RangeInclusive<EventId>) {}
+    /// Returns the changes that such a repetition has recorded.
+    #[doc(hidden)]
+    fn take_changes(&mut self) -> Changes {
+        Changes::default()
+    }
     /// Returns the digest of the current state.
     fn digest(&self) -> u128;
 }
@@ -275,6 +296,9 @@ pub struct Catalog {
     pub requests: &'static [RequestKind],
     /// The custom request, response and fact types.
     pub words: Vec<&'static CustomTypeInfo>,
+    pub(crate) invariants: Vec<InvariantInfo>,
+    /// Whether the protocol is written in another crate.
+    pub(crate) is_users: bool,
     /// The named events that the protocol declares.
     pub(crate) events: Vec<EventSchema>,
     /// Whether any node runs in the user's program.
@@ -317,6 +341,8 @@ impl Catalog {
             steps: &[],
             requests: &[],
             words: Vec::new(),
+            invariants: Vec::new(),
+            is_users: false,
             events: Vec::new(),
             runs_program: false,
             is_all_users_text: false,
@@ -342,7 +368,15 @@ impl Catalog {
         let mut words = custom_types(P::UNDERSTANDS, P::WORDS);
         words.retain(|info| !declared.unused_types.contains(info));
         let catalog = Self::new(P::topology(config), labels, P::Step::ALL, declared);
-        Self { requests: P::UNDERSTANDS, words, ..catalog }
+        let is_users =
+            !std::any::type_name::<P>().starts_with(concat!(env!("CARGO_CRATE_NAME"), "::"));
+        Self {
+            requests: P::UNDERSTANDS,
+            words,
+            invariants: invariants_of::<P>(),
+            is_users,
+            ..catalog
+        }
     }
 
     fn new(
@@ -382,6 +416,8 @@ impl Catalog {
             steps,
             requests: &[],
             words: Vec::new(),
+            invariants: Vec::new(),
+            is_users: false,
             events: declared.events,
             runs_program: declared.runs_program,
             is_all_users_text: declared.is_all_users_text,
@@ -479,6 +515,14 @@ impl Catalog {
     }
 }
 
+fn invariants_of<P: Protocol>() -> Vec<InvariantInfo> {
+    let mut infos = Vec::new();
+    for invariant in &P::invariants() {
+        infos.push(invariant.info);
+    }
+    infos
+}
+
 /// Collects a protocol's custom types. Panics on a reserved name or a tag collision.
 fn custom_types(
     requests: &'static [RequestKind],
@@ -554,7 +598,14 @@ impl<P: Protocol> ProtocolFactory for FactoryOf<P> {
     fn settings(&self) -> Option<SettingsSchema> {
         P::settings()
     }
+    fn invariants(&self) -> Vec<InvariantInfo> {
+        invariants_of::<P>()
+    }
     fn example(&self) -> ExampleScenario {
+        let has_clients = || P::topology(&P::Config::default()).iter().any(|it| it.serves_clients);
+        if !self.invariants().is_empty() && !has_clients() {
+            return ExampleScenario { workload: "", checks: "" };
+        }
         ExampleScenario { workload: P::EXAMPLE_WORKLOAD, checks: P::EXAMPLE_CHECKS }
     }
     fn configure(
@@ -706,6 +757,19 @@ impl<P: Protocol> Simulation for World<P> {
     }
     fn waiting(&self) -> Vec<(NodeId, String)> {
         Self::waiting(self)
+    }
+    fn invariants(&self) -> &[InvariantStatus] {
+        self.core.payloads.monitor.as_ref().map_or(&[], |monitor| &monitor.checks.statuses)
+    }
+    fn prepare_explanation(&mut self, events: RangeInclusive<EventId>) {
+        if let Some(monitor) = &mut self.core.payloads.monitor {
+            monitor.checks.repeats_run = true;
+        }
+        self.core.changes = Some(Box::new(ChangeRecorder::new(self.states.len(), events)));
+        self.core.start_watching();
+    }
+    fn take_changes(&mut self) -> Changes {
+        self.core.changes.take().map(|recorder| recorder.changes).unwrap_or_default()
     }
     fn digest(&self) -> u128 {
         Self::digest(self)

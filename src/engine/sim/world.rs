@@ -33,9 +33,11 @@ use crate::engine::{
     api::{context::Ctx, files::SyncFailureAction},
     events::signal::Signal,
     faults::{injection::MessageFaults, pending::PendingSyncFailure},
+    invariants::monitor::Monitor,
     observe::{
         counters::Counters,
         trace::{Recording, Trace},
+        watch::{HandlerEnd, Progress},
     },
     prelude::*,
 };
@@ -85,13 +87,13 @@ impl<P: Protocol> World<P> {
         for node in 0..catalog.nodes.len() as u16 {
             states.push(P::new(&config, NodeId(node)));
         }
-        Self {
-            states,
-            has_concurrent_nodes: has_concurrent_nodes(&setup),
-            events_max: EVENTS_MAX,
-            core: Core::new(setup, catalog, policy),
-            config,
+        let has_concurrent_nodes = has_concurrent_nodes(&setup);
+        let mut core = Core::new(setup, catalog, policy);
+        if let Some(monitor) = Monitor::new(&config, P::invariants()) {
+            core.payloads.monitor = Some(Box::new(monitor));
+            core.start_watching();
         }
+        Self { config, states, core, has_concurrent_nodes, events_max: EVENTS_MAX }
     }
 
     /// Restarts at time zero with this seed, keeping allocations.
@@ -110,6 +112,7 @@ impl<P: Protocol> World<P> {
         for node in 0..nodes {
             self.boot(NodeId(node));
         }
+        self.core.watch(Progress::Started);
     }
 
     /// Runs to the end, passing every checker event to `sink`.
@@ -156,6 +159,7 @@ impl<P: Protocol> World<P> {
         let end = self.core.end;
         if until >= end {
             self.core.signal_active_outage();
+            self.core.watch(Progress::Ended);
             if P::HAS_FINAL_FACTS {
                 self.report_final_facts();
             }
@@ -377,7 +381,11 @@ impl<P: Protocol> World<P> {
             });
         let step = step.map_or(0, |parked| parked.step);
         let mut ctx = Ctx::bypassing_deferred(node, self.config.as_ref(), &mut self.core);
-        let action = self.states[usize::from(node.0)].on_failed_sync(&mut ctx);
+        let state = &mut self.states[usize::from(node.0)];
+        let action = state.on_failed_sync(&mut ctx);
+        if self.core.is_watched {
+            self.core.watch_handler(node, state, HandlerEnd::default());
+        }
         match action {
             SyncFailureAction::Stop => return self.core.fail_force(node, job, failure),
             SyncFailureAction::Retry => self.core.start_sync(node, job, step),
@@ -480,8 +488,9 @@ impl<P: Protocol> World<P> {
         if let Some(job) = waits_for {
             ctx.defer_until(job);
         }
-        handler(&mut self.states[usize::from(node.0)], &mut ctx);
-        ctx.finish();
+        let state = &mut self.states[usize::from(node.0)];
+        handler(state, &mut ctx);
+        ctx.finish(state);
     }
 
     /// Starts the final fault-free period: repairs a random set of nodes that suffices for

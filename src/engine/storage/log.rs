@@ -167,6 +167,15 @@ impl<R> Log<R> {
         })
     }
 
+    /// Marks the next records as reported while they are `silent`: they have nothing to report.
+    pub(crate) fn skip_silent(&mut self, mut is_silent: impl FnMut(&R) -> bool) {
+        while let Some(entry) = self.entries.get((self.emitted.0 - self.base.0) as usize)
+            && is_silent(&entry.record)
+        {
+            self.emitted = self.emitted.next();
+        }
+    }
+
     /// Returns the number of records that a crash could lose.
     pub(crate) fn unsynced_len(&self) -> u32 {
         self.end().0 - self.stable.0

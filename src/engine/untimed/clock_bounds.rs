@@ -33,22 +33,25 @@ pub(crate) struct TimeBound {
     pub(crate) at: Time,
     /// Whether the current transition read or advanced this lower bound on the time.
     pub(crate) was_used: bool,
+    /// Whether the current transition has set a timer.
+    pub(crate) has_deadline: bool,
 }
 
 impl TimeBound {
     pub(crate) fn from(at: Time) -> Self {
-        Self { at, was_used: false }
+        Self { at, was_used: false, has_deadline: false }
     }
 
     /// Advances by at least one tick, so that causally ordered reads differ.
     fn advance(&mut self, not_before: Time) {
         if self.at > Time::ZERO {
-            *self = Self { at: (self.at + TICK).max(not_before), was_used: true };
+            *self = Self { at: (self.at + TICK).max(not_before), was_used: true, ..*self };
         }
     }
 
     /// Returns the earliest deadline of a timer that is set now.
     fn deadline(&mut self, delay_min: Duration) -> Time {
+        self.has_deadline = true;
         if self.at == Time::ZERO {
             return Time::ZERO;
         }
@@ -91,7 +94,8 @@ impl Core {
             candidates[1..].iter().filter(|later| **later <= now).count() as u64
         });
         let at = candidates[index as usize];
-        *self.time_bound() = TimeBound { at, was_used: true };
+        let bound = self.time_bound();
+        *bound = TimeBound { at, was_used: true, ..*bound };
         let (offset, margin) = self.choose_clock_offset(node);
         offset.shift(at + margin)
     }

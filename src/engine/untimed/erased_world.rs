@@ -4,23 +4,30 @@
 //!   NodeStepper (compiled once) ──▶ ErasedWorld ──▶ World<P>, and a snapshot per local state
 //! ```
 
-use super::LocalStateId;
+use super::{LocalStateId, invariant_world::WorldInvariants};
 use crate::{base::digest::digest, engine::prelude::*};
 
 /// A type-erased simulation that can save and load node states.
-pub(super) trait ErasedWorld {
+pub(crate) trait ErasedWorld {
     fn core(&self) -> &Core;
     fn core_mut(&mut self) -> &mut Core;
     /// Saves a node's state under the next id. Returns its shallow size in bytes.
     fn save(&mut self, node: NodeId) -> usize;
     fn load(&mut self, node: NodeId, at: LocalStateId);
     fn state_key(&self, node: NodeId) -> u128;
+    /// Returns the digest of what invariants see of a node and will see, unless its state implies that.
+    fn visibility_key(&self, _node: NodeId) -> Option<u128> {
+        None
+    }
     fn boot(&mut self, node: NodeId);
     fn handle(&mut self, node: NodeId, queued: QueuedEvent);
     fn complete_disk_job(&mut self, node: NodeId, job: AsyncJob);
+    fn invariants(&mut self) -> Option<&mut dyn WorldInvariants> {
+        None
+    }
 }
 
-pub(super) struct TypedWorld<P: Protocol> {
+pub(crate) struct TypedWorld<P: Protocol> {
     pub(super) world: World<P>,
     pub(super) snapshots: Vec<P>,
 }

@@ -12,18 +12,19 @@
 //! This file is long because loading and capturing a state must mirror each other.
 
 use super::{
-    Coverage, DiskActivity, HandlerCrashPoint, HandlerKey, LocalState, LocalStateId, MessageId,
-    MessageInfo, NodeInput, NodeTransition, NotExplorable, TimerOrder, TransitionId, UntimedDriver,
-    UntimedOptions,
-    capture::{ActiveTimer, EffectCapture, UntimedCapture},
+    Coverage, DiskActivity, HandlerCrashPoint, HandlerKey, InvariantCheck, LocalState,
+    LocalStateId, MessageId, MessageInfo, NodeInput, NodeTransition, NotExplorable, TimerOrder,
+    TransitionId, UntimedDriver, UntimedOptions, ViewId,
+    capture::{ActiveTimer, EffectCapture, UntimedCapture, hash_u128},
     clock_bounds::TimeBound,
     erased_world::{ErasedWorld, TypedWorld},
     state_key::{StateKeyInputs, always_fires_first, timers_key},
 };
 use crate::{
-    base::{order::Order as _, table::Table},
+    base::{digest::StableHasher, order::Order as _, table::Table},
     engine::{
         clients::retry_policy::ClientPolicy,
+        events::facts::Facts,
         faults::{
             CrashPoint, FaultDuration, FaultRule, FaultTarget, SurvivingData,
             pending::PendingCrash, script::Script,
@@ -31,6 +32,7 @@ use crate::{
         observe::trace::{Recording, TraceEntry},
         prelude::*,
         sim::{
+            effects::UNNAMED_STEP,
             event::Envelope,
             node::{DOWN, FORCING, NodeRuntime},
             payloads::SlotPolicy,
@@ -53,6 +55,12 @@ pub(crate) struct NodeStepper {
     messages: Vec<MessageInfo>,
     message_ids: BTreeMap<u128, MessageId>,
     transitions: Vec<NodeTransition>,
+    /// For each transition, the views that invariants see, and whether it sets a timer.
+    views: Vec<Vec<ViewId>>,
+    sets_timer: Vec<bool>,
+    /// For each view, the first with the same records.
+    records_views: Vec<ViewId>,
+    ignores_silent_records: bool,
     coverage: Coverage,
     custom_requests: Vec<(OpId, CustomValue)>,
     time_bound: Time,
@@ -69,6 +77,7 @@ type TimeBoundDependency = Option<Time>;
 /// A local state and its memoized transitions.
 struct StateEntry {
     summary: LocalState,
+    view: ViewId,
     /// Boxed, because a vector of aligned items is copied when it grows.
     runtime: Box<NodeRuntime>,
     jobs: VecDeque<AsyncJob>,
@@ -81,6 +90,17 @@ struct StateEntry {
 struct HandlerRun {
     crashed: bool,
     transition: NodeTransition,
+    views: Vec<ViewId>,
+    sets_timer: bool,
+}
+
+impl HandlerRun {
+    /// Returns whether the rest of the system cannot tell the two runs apart.
+    fn is_equivalent(&self, other: &Self) -> bool {
+        let [one, two] = [&self.transition, &other.transition];
+        (one.next, &one.sent, &one.answers, &one.signals, one.earliest, &self.views)
+            == (two.next, &two.sent, &two.answers, &two.signals, two.earliest, &other.views)
+    }
 }
 
 impl NodeStepper {
@@ -94,7 +114,13 @@ impl NodeStepper {
     ) -> Self {
         let world =
             World::<P>::with_slots(config, without_time(setup), catalog, SlotPolicy::Retained);
-        Self::from_world(Box::new(TypedWorld { world, snapshots: Vec::new() }), options)
+        let hooks = world.core.payloads.monitor.as_ref().map(|monitor| monitor.hooks);
+        let typed = TypedWorld { world, snapshots: Vec::new() };
+        let erased = match hooks {
+            Some(hooks) => (hooks.explore)(typed),
+            None => Box::new(typed),
+        };
+        Self::from_world(erased, options)
     }
 
     fn from_world(mut world: Box<dyn ErasedWorld>, options: UntimedOptions) -> Self {
@@ -111,6 +137,10 @@ impl NodeStepper {
             messages: Vec::new(),
             message_ids: BTreeMap::new(),
             transitions: Vec::new(),
+            views: Vec::new(),
+            sets_timer: Vec::new(),
+            records_views: Vec::new(),
+            ignores_silent_records: false,
             coverage: Coverage::default(),
             custom_requests: Vec::new(),
             time_bound: Time::ZERO,
@@ -213,14 +243,20 @@ impl NodeStepper {
         let lost = counts.records_lost as u32;
         let files = self.untimed_capture().surviving_files.take();
         let readings = std::mem::take(&mut self.untimed_capture().clock_branches);
-        let TimeBound { at: earliest, was_used } = self.untimed_capture().time_bound;
+        let TimeBound { at: earliest, was_used, has_deadline } = self.untimed_capture().time_bound;
         let earliest = was_used.then_some(earliest);
+        let views = self.world.invariants().map_or_else(Vec::new, |it| it.take_views(at));
+        if crashed && self.ignores_silent_records {
+            self.skip_silent_records(node);
+        }
         let next = self.intern_state(node);
         if interned == self.interned_count() {
             self.world.core_mut().payloads.truncate(slot_counts); // The new payloads are unreferenced.
         }
         HandlerRun {
             crashed,
+            views,
+            sets_timer: has_deadline,
             transition: NodeTransition {
                 next,
                 sent,
@@ -235,6 +271,15 @@ impl NodeStepper {
                 earliest,
             },
         }
+    }
+
+    fn skip_silent_records(&mut self, node: NodeId) {
+        let core = self.world.core_mut();
+        core.runtimes[usize::from(node.0)].storage.log_mut().skip_silent(|record| {
+            let mut facts = Facts::default();
+            core.payloads.facts(*record, &mut facts);
+            facts.as_slice().is_empty()
+        });
     }
 
     fn interned_count(&self) -> usize {
@@ -281,7 +326,14 @@ impl NodeStepper {
         let core = self.world.core();
         let state = self.world.state_key(node);
         let timers = timers_key(core, &active, self.options.timers);
-        let key = StateKeyInputs { node, state, core, jobs: &jobs, timers, local: local_key }.key();
+        let mut key =
+            StateKeyInputs { node, state, core, jobs: &jobs, timers, local: local_key }.key();
+        if let Some(visibility) = self.world.visibility_key(node) {
+            let mut fold = StableHasher::NEW;
+            hash_u128(&mut fold, key);
+            hash_u128(&mut fold, visibility);
+            key = fold.end();
+        }
         if let Some(&known) = self.state_ids.get(&key) {
             return known;
         }
@@ -304,10 +356,12 @@ impl NodeStepper {
         self.state_bytes += size_of::<(StateEntry, NodeRuntime)>()
             + 2 * self.world.save(node)
             + records * RECORD_BYTES;
+        let view = self.world.invariants().map_or_else(ViewId::default, |it| it.view_of(id));
         let uninterrupted = Table::new();
         let interrupted = Table::new();
         self.states.push(StateEntry {
             summary,
+            view,
             runtime,
             jobs,
             timers: active,
@@ -376,12 +430,17 @@ impl NodeStepper {
         timer.not_before > self.world.core().setup.end
     }
 
-    fn store_transitions(
-        &mut self,
-        outcomes: impl IntoIterator<Item = NodeTransition>,
-    ) -> Range<u32> {
+    fn store_transitions(&mut self, runs: Vec<HandlerRun>) -> Range<u32> {
         let start = self.transitions.len() as u32;
-        self.transitions.extend(outcomes);
+        for HandlerRun { transition, views, sets_timer, .. } in runs {
+            self.transitions.push(transition);
+            self.views.push(views);
+            self.sets_timer.push(sets_timer);
+        }
+        if let Some(invariants) = self.world.invariants() {
+            let known = self.records_views.len();
+            self.records_views.extend(&invariants.records_views()[known..]);
+        }
         start..self.transitions.len() as u32
     }
 
@@ -424,7 +483,8 @@ impl NodeStepper {
                 catalog.timers.name(label).to_owned()
             }
             NodeInput::Durable => match state.runtime.parked.front() {
-                Some(parked) => format!("after {}", catalog.steps[usize::from(parked.step)].name),
+                Some(parked) if parked.step == UNNAMED_STEP => "after a sync".to_owned(),
+                Some(parked) => format!("after {}", catalog.step(parked.step)),
                 None => "durable".to_owned(),
             },
             NodeInput::Crash => "crash".to_owned(),
@@ -519,7 +579,7 @@ impl UntimedDriver for NodeStepper {
         }
         let transitions = self.run_all(at, input, HandlerCrashPoint::Nowhere)?;
         let when = self.bound_dependency(transitions.iter().map(|run| &run.transition));
-        let range = self.store_transitions(transitions.into_iter().map(|run| run.transition));
+        let range = self.store_transitions(transitions);
         self.states[at.0 as usize].uninterrupted.insert((input, when), range.clone());
         Ok(range)
     }
@@ -531,31 +591,21 @@ impl UntimedDriver for NodeStepper {
         if self.is_due_after_end(at, input) {
             return Ok(0..0);
         }
-        let mut found: Vec<NodeTransition> = Vec::new();
+        let mut found: Vec<HandlerRun> = Vec::new();
         for effects in 0.. {
             let transitions = self.run_all(at, input, HandlerCrashPoint::After(effects))?;
             let mut any_crashed = false;
-            for HandlerRun { crashed, transition: outcome } in transitions {
-                any_crashed |= crashed;
-                let known = |other: &NodeTransition| {
-                    (other.next, &other.sent, &other.answers, &other.signals, other.earliest)
-                        == (
-                            outcome.next,
-                            &outcome.sent,
-                            &outcome.answers,
-                            &outcome.signals,
-                            outcome.earliest,
-                        )
-                };
-                if crashed && !found.iter().any(known) {
-                    found.push(outcome);
+            for run in transitions.into_iter().filter(|run| run.crashed) {
+                any_crashed = true;
+                if !found.iter().any(|known| known.is_equivalent(&run)) {
+                    found.push(run);
                 }
             }
             if !any_crashed {
                 break;
             }
         }
-        let when = self.bound_dependency(found.iter());
+        let when = self.bound_dependency(found.iter().map(|run| &run.transition));
         let range = self.store_transitions(found);
         self.states[at.0 as usize].interrupted.insert((input, when), range.clone());
         Ok(range)
@@ -602,6 +652,35 @@ impl UntimedDriver for NodeStepper {
         let entries = self.world.core_mut().observer.trace_mut().take_entries();
         self.world.core_mut().observer.trace_mut().reset(Seed(0), Recording::HashOnly);
         entries
+    }
+
+    fn select_invariants(&mut self, names: &[&str]) {
+        self.world.invariants().expect("the protocol has invariants").select(names);
+    }
+
+    fn view(&self, at: LocalStateId) -> ViewId {
+        self.states[at.0 as usize].view
+    }
+
+    fn views(&self, transition: TransitionId) -> &[ViewId] {
+        &self.views[transition.0 as usize]
+    }
+
+    fn records_view(&self, view: ViewId) -> ViewId {
+        self.records_views.get(view.0 as usize).copied().unwrap_or(view)
+    }
+
+    fn sets_timer(&self, transition: TransitionId) -> bool {
+        self.sets_timer[transition.0 as usize]
+    }
+
+    fn check_invariants(&mut self, memory: u32, views: &[ViewId]) -> InvariantCheck {
+        self.world.invariants().expect("the protocol has invariants").check(memory, views)
+    }
+
+    fn ignore_silent_records(&mut self) {
+        assert!(self.states.is_empty(), "all keys are computed in one way");
+        self.ignores_silent_records = true;
     }
 
     fn coverage(&self) -> &Coverage {

@@ -30,7 +30,9 @@ use crc32c::{Crc32cReader, Crc32cWriter};
 use serde::{Deserialize, Serialize};
 use std::io::{self, Read, Write};
 
-const FORMAT: u32 = 1;
+/// Format 1 holds the states of the unreduced search, and format 2 those of the reduced one.
+const FORMAT_UNREDUCED: u32 = 1;
+const FORMAT: u32 = 2;
 const NO_PARENT: u32 = u32::MAX;
 /// The maximum length of the header line, in bytes.
 const HEADER_MAX: usize = 1 << 24;
@@ -43,7 +45,7 @@ pub enum ResumeError {
     #[error("it is damaged, or is not a checkpoint of `explore`")]
     Damaged,
     /// The file has a newer format version.
-    #[error("it has format {0}, and this version reads format {FORMAT}")]
+    #[error("it has format {0}, and this version reads formats up to {FORMAT}")]
     Format(u32),
     /// The checkpoint belongs to a different exploration.
     #[error("it was written for a different scenario text, budget or engine epoch")]
@@ -67,6 +69,8 @@ struct Header {
     steps: Vec<usize>,
     reads_clocks: bool,
     exercised: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    reading_clocks: Vec<String>,
 }
 
 impl Frontier {
@@ -78,13 +82,13 @@ impl Frontier {
 
     /// Writes a checkpoint.
     pub fn save(&self, plan: &Plan, world: &WorldOptions, to: &mut dyn Write) -> io::Result<()> {
-        let ExplorationCoverage { coverage, exercised, .. } = &self.coverage;
+        let ExplorationCoverage { coverage, exercised, reading_clocks, .. } = &self.coverage;
         let handlers = coverage.handlers.iter().map(|(HandlerKey { role, event }, tested)| {
             let crash_points = tested.cuts.iter().copied().collect();
             ((*role).to_owned(), event.clone(), tested.effects_max, crash_points)
         });
         let header = Header {
-            format: FORMAT,
+            format: if self.is_reduced { FORMAT } else { FORMAT_UNREDUCED },
             exploration: exploration_id(&plan.text, world),
             distinct: self.visited.len(),
             expanded: self.merged.expanded,
@@ -95,6 +99,7 @@ impl Frontier {
             steps: coverage.steps.iter().copied().collect(),
             reads_clocks: coverage.reads_clocks,
             exercised: exercised.iter().map(|name| (*name).to_owned()).collect(),
+            reading_clocks: reading_clocks.iter().map(|name| (*name).to_owned()).collect(),
         };
         let mut to = Crc32cWriter::new(to);
         writeln!(to, "{}", serde_json::to_string(&header)?)?;
@@ -124,7 +129,7 @@ impl Frontier {
         if header.distinct > options.states_max {
             return Err(ResumeError::TooLarge(header.distinct));
         }
-        let mut frontier = Self::empty(options);
+        let mut frontier = Self::empty(options, header.format != FORMAT_UNREDUCED);
         for id in 0..header.distinct {
             let key = u128::from_le_bytes(read_bytes(&mut from)?);
             let origin = u64::from_le_bytes(read_bytes(&mut from)?);
@@ -170,9 +175,12 @@ impl Header {
         }
         reached.coverage.steps.extend(&self.steps);
         reached.coverage.reads_clocks = self.reads_clocks;
+        let properties = || plan.checks.iter().flat_map(|check| check.properties).map(|it| it.name);
         for name in &self.exercised {
-            let mut properties = plan.checks.iter().flat_map(|check| check.properties);
-            reached.exercised.insert(properties.find(|property| property.name == name)?.name);
+            reached.exercised.insert(properties().find(|known| known == name)?);
+        }
+        for name in &self.reading_clocks {
+            reached.reading_clocks.insert(properties().find(|known| known == name)?);
         }
         Some(reached)
     }

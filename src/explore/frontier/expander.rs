@@ -121,6 +121,9 @@ impl<'p> Expander<'p> {
         batch: &Batch,
         result: &mut BatchResult,
     ) -> Result<(), ReplayDiverged> {
+        if batch.is_reduced != self.model.is_reduced() {
+            self.replace_model(batch.is_reduced)?;
+        }
         let cache_bytes = self
             .cache_bytes_min
             .saturating_mul((1 + batch.distinct / STATES_PER_CACHE_INCREMENT).into());
@@ -130,7 +133,7 @@ impl<'p> Expander<'p> {
                 self.list_successors(result);
                 if self.model.bytes() > cache_bytes {
                     result.coverage.merge(self.model.exploration_coverage());
-                    self.reset_model()?;
+                    self.replace_model(batch.is_reduced)?;
                 }
             }
         }
@@ -180,8 +183,8 @@ impl<'p> Expander<'p> {
     }
 
     #[cold]
-    fn reset_model(&mut self) -> Result<(), ReplayDiverged> {
-        self.model = WorldModel::new(self.plan, self.options.clone());
+    fn replace_model(&mut self, is_reduced: bool) -> Result<(), ReplayDiverged> {
+        self.model = WorldModel::build(self.plan, self.options.clone(), is_reduced);
         self.initial.clear();
         std::mem::take(&mut self.edges).into_iter().try_for_each(|edge| self.follow(edge))
     }

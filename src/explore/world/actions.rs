@@ -14,10 +14,7 @@ use crate::{
         events::operations::{Answer, HistoryEntry},
         untimed::{DiskActivity, HandlerCrashPoint, NodeInput, SurvivingFiles},
     },
-    explore::{
-        model::{Path, replay},
-        prelude::*,
-    },
+    explore::{model::Path, prelude::*},
 };
 
 /// One step of a path found by model checking, in a form that a timed run can reproduce.
@@ -70,16 +67,12 @@ pub enum PathEvent {
 }
 
 impl WorldModel {
-    /// Returns the actions of a path.
+    /// Returns the actions of a path. A transition of a reduced model can have several.
     ///
     /// # Panics
     /// If the path is invalid for this model.
     pub fn acts(&self, path: &Path) -> Vec<PathAction> {
-        let states = replay(self, path).expect("the path is valid for this model");
-        let steps = states.iter().zip(&path.steps);
-        steps
-            .map(|(state, &ordinal)| self.action(state, self.transition_at(state, ordinal)))
-            .collect()
+        self.steps(path).iter().map(|(state, step)| self.action(state, *step)).collect()
     }
 
     /// Returns the step with this ordinal.
@@ -98,6 +91,7 @@ impl WorldModel {
             WorldTransition::Node { node, stimulus, outcome_id } => {
                 return self.node_action(state, node, stimulus, outcome_id);
             }
+            WorldTransition::Compound { .. } => unreachable!("a path is split into single steps"),
             WorldTransition::Invoke(op) => {
                 let request = self.asked.iter().find(|request| request.entry.op == op);
                 PathEvent::Invoke(request.expect("the operation is in the workload").entry)

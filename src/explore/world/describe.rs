@@ -32,6 +32,12 @@ impl WorldModel {
             WorldTransition::Node { node, stimulus, outcome_id } => {
                 self.describe_node_step(state, node, stimulus, outcome_id)
             }
+            WorldTransition::Compound { .. } => {
+                let steps = self.single_steps(state.clone(), step);
+                let parts =
+                    steps.iter().map(|(state, step)| self.describe_transition(state, *step));
+                parts.collect::<Vec<_>>().join("; then ")
+            }
             WorldTransition::Invoke(op) => {
                 let entry = self.asked[operation_index(&self.asked, op)].entry;
                 let node = self.catalog.node(entry.node);

@@ -19,6 +19,8 @@ use std::collections::BTreeSet;
 pub(crate) struct ExplorationCoverage {
     pub(crate) coverage: Coverage,
     pub(crate) exercised: BTreeSet<&'static str>,
+    /// The invariants that have read a clock.
+    pub(crate) reading_clocks: BTreeSet<&'static str>,
     error: Option<ExploreError>,
 }
 
@@ -32,6 +34,7 @@ impl ExplorationCoverage {
         self.coverage.steps.extend(other.coverage.steps);
         self.coverage.reads_clocks |= other.coverage.reads_clocks;
         self.exercised.extend(other.exercised);
+        self.reading_clocks.extend(other.reading_clocks);
         self.error = self.error.or(other.error);
     }
 
@@ -44,11 +47,16 @@ impl WorldModel {
     /// Returns this model's coverage, including coverage imported from other models.
     pub(crate) fn exploration_coverage(&self) -> ExplorationCoverage {
         let cache = self.cache.borrow();
-        let coverage = cache.untimed.coverage();
-        let exercised = cache.monitors.exercised();
-        let coverage = coverage.clone();
-        let exercised = exercised.clone();
-        let mut total = ExplorationCoverage { coverage, exercised, error: cache.error };
+        let mut total = ExplorationCoverage {
+            coverage: cache.untimed.coverage().clone(),
+            exercised: cache.monitors.exercised().clone(),
+            reading_clocks: BTreeSet::new(),
+            error: cache.error,
+        };
+        if let Some(invariants) = &cache.invariants {
+            total.exercised.extend(&invariants.exercised);
+            total.reading_clocks.extend(&invariants.reading_clocks);
+        }
         total.merge(cache.imported_coverage.clone());
         total
     }

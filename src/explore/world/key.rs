@@ -2,7 +2,7 @@
 //! order.
 //!
 //! ```text
-//!   Σ nodes ‖ Σ messages ‖ remaining budgets ‖ operations ‖ checker states ‖ lower bound on time
+//!   Σ nodes ‖ Σ messages ‖ remaining budgets ‖ operations ‖ checker states ‖ time ‖ invariants
 //! ```
 //!
 //! The explorer and the comparison with timed runs share these functions, so they agree on state
@@ -21,13 +21,16 @@ impl WorldModel {
     /// the run has exceeded the budgets.
     ///
     /// # Panics
-    /// If the network is a multiset, which timed runs do not track.
+    /// If the network is a multiset, the model is reduced or it checks invariants. Timed runs track
+    /// none of these.
     pub fn observed_key(
         &self,
         observed: &ObservedState,
         checkers: &[Box<dyn Checker>],
     ) -> Option<u128> {
         assert_eq!(self.options.network, Network::Set, "timed runs track only a message set");
+        let has_invariants = self.cache.borrow().invariants.is_some();
+        assert!(!self.is_reduced && !has_invariants, "use `WorldModel::new` and `Checks::Off`");
         let crashes = u16::try_from(observed.crashes).ok()?;
         let crashes = self.options.budgets.crashes.checked_sub(crashes)?;
         let firings = match self.options.budgets.firings {
@@ -80,6 +83,9 @@ impl WorldState {
         }
         fold_u128(&mut fold, cache.monitors.key(self.monitor));
         fold_time_lower_bound(&mut fold, self.time_lower_bound);
+        if let Some((invariants, id)) = cache.invariants.as_ref().zip(self.invariants) {
+            fold_u128(&mut fold, invariants.key(id));
+        }
         self.key = fold.end();
     }
 }

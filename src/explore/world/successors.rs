@@ -10,9 +10,11 @@
 //! bits, so one step can be replayed without running the other handlers. Events are sorted by key,
 //! so all models of a scenario number them identically.
 
+mod reduced;
+
 use super::{
     ClientTimeouts, ExploreError, InFlightMessage, ModelCache, Network, OperationStage,
-    OperationState, WorldTransition, operation_index,
+    OperationState, WorldTransition, compound::NodeStep, operation_index,
 };
 use crate::{
     base::{
@@ -63,15 +65,32 @@ impl<'a> SuccessorGenerator<'a> {
         if self.model.refused().is_some() {
             return;
         }
+        if self.model.ignores_clients && self.eager_client_step() {
+            return;
+        }
+        if self.model.delivers_local_first.get() && self.eager_local_step() {
+            return;
+        }
+        let postpones = self.may_postpone();
+        self.for_each_node(if postpones { Self::postponing_steps } else { Self::node_steps });
+        if !self.model.ignores_clients {
+            self.client_steps();
+        }
+        if self.model.options.network == Network::Multiset {
+            self.network_fault_steps();
+        }
+        // An invariant that reads states after one of these steps must also see the quiet deliveries.
+        if postpones && (self.only.is_some() || self.has_read_states()) {
+            self.for_each_node(Self::node_steps);
+        }
+    }
+
+    fn for_each_node(&mut self, steps: fn(&mut Self, NodeId)) {
         for node in 0..self.state.nodes.len() {
-            self.node_steps(NodeId(node as u16));
             if self.only.is_some_and(|only| only.0 >> OUTCOME_BITS <= self.event) {
                 return;
             }
-        }
-        self.client_steps();
-        if self.model.options.network == Network::Multiset {
-            self.network_fault_steps();
+            steps(self, NodeId(node as u16));
         }
     }
 
@@ -117,7 +136,7 @@ impl<'a> SuccessorGenerator<'a> {
             self.stimulate(node, NodeInput::Durable);
         }
         if self.state.budgets_left.crashes > 0 {
-            self.outcome_steps(node, NodeInput::Crash, false);
+            self.stimulate(node, NodeInput::Crash);
         }
     }
 
@@ -128,14 +147,7 @@ impl<'a> SuccessorGenerator<'a> {
         let cache = &self.model.cache;
         let situation = || Ref::map(cache.borrow(), |cache| cache.untimed.situation(at));
         let timers = situation().timers.len();
-        let local = situation().local.len();
-        let mut latest = None;
-        for index in 0..local {
-            let message = situation().local[index];
-            if latest.replace(message) != Some(message) {
-                self.stimulate(node, NodeInput::Local(message));
-            }
-        }
+        self.local_steps(node, at);
         for (request, operation) in self.model.asked.iter().zip(&self.state.operations) {
             if request.entry.node == node && operation.request_in_flight {
                 self.stimulate(node, NodeInput::Request(request.entry.op));
@@ -155,11 +167,26 @@ impl<'a> SuccessorGenerator<'a> {
         }
     }
 
+    /// Delivers each distinct message that a node has sent to itself.
+    fn local_steps(&mut self, node: NodeId, at: LocalStateId) {
+        let cache = &self.model.cache;
+        let local = |index: usize| cache.borrow().untimed.situation(at).local.get(index).copied();
+        let mut latest = None;
+        for message in (0..).map_while(local) {
+            if latest.replace(message) != Some(message) {
+                self.stimulate(node, NodeInput::Local(message));
+            }
+        }
+    }
+
     /// Generates all outcomes of delivering an input to a node, including mid-handler crashes if
     /// the budget allows.
     pub(super) fn stimulate(&mut self, node: NodeId, stimulus: NodeInput) {
+        if self.model.is_reduced {
+            return self.compound_steps(node, stimulus);
+        }
         self.outcome_steps(node, stimulus, false);
-        if self.state.budgets_left.crashes > 0 {
+        if self.state.budgets_left.crashes > 0 && stimulus != NodeInput::Crash {
             self.outcome_steps(node, stimulus, true);
         }
     }
@@ -187,23 +214,16 @@ impl<'a> SuccessorGenerator<'a> {
                 continue;
             }
             self.next.clone_from(self.state);
-            let crashes = crash_mid_handler || stimulus == NodeInput::Crash;
-            self.next.apply(
-                self.model,
-                &mut self.model.cache.borrow_mut(),
-                node,
-                stimulus,
-                outcome_id,
-                crashes,
-            );
+            let step = NodeStep { input: stimulus, transition: outcome_id };
+            self.next.apply(self.model, &mut self.model.cache.borrow_mut(), node, step);
             self.emit_as(ordinal, WorldTransition::Node { node, stimulus, outcome_id });
         }
     }
 
-    /// Drops messages to a node that is down. With `Network::Set` they stay available for later
-    /// delivery.
+    /// Drops messages to a node that is down. With `Network::Set` and in a reduced search, they
+    /// stay available for later delivery.
     fn drop_steps(&mut self, node: NodeId) {
-        if self.model.options.network == Network::Set {
+        if self.model.options.network == Network::Set || self.model.is_reduced {
             return;
         }
         for InFlightMessage { to, message, .. } in self.messages_in_flight() {
@@ -215,8 +235,10 @@ impl<'a> SuccessorGenerator<'a> {
     }
 
     fn network_fault_steps(&mut self) {
+        // To a safety property, a lost message is one that has not arrived yet.
+        let may_lose = self.state.budgets_left.losses > 0 && !self.model.is_reduced;
         for InFlightMessage { message, .. } in self.messages_in_flight() {
-            if self.state.budgets_left.losses > 0 && self.next_event() {
+            if may_lose && self.next_event() {
                 self.remove_message(message);
                 self.next.budgets_left.losses -= 1;
                 self.emit(WorldTransition::Lose(message));
@@ -327,15 +349,15 @@ impl<'a> SuccessorGenerator<'a> {
 
 impl WorldState {
     /// Applies a node's transition to the global state.
-    fn apply(
+    pub(super) fn apply(
         &mut self,
-        WorldModel { options, asked: requests, .. }: &WorldModel,
+        model: &WorldModel,
         cache: &mut ModelCache,
         node: NodeId,
-        stimulus: NodeInput,
-        outcome_id: TransitionId,
-        crashes: bool,
+        step: NodeStep,
     ) {
+        let WorldModel { options, asked: requests, .. } = model;
+        let NodeStep { input: stimulus, transition: outcome_id } = step;
         match stimulus {
             NodeInput::Deliver(message) if options.network == Network::Multiset => {
                 self.remove_message(message, cache);
@@ -348,8 +370,11 @@ impl WorldState {
             }
             _ => {}
         }
-        self.budgets_left.crashes -= u16::from(crashes);
-        let ModelCache { untimed, monitors, responses, error: refused, .. } = cache;
+        let ModelCache { untimed, monitors, invariants, responses, error: refused, .. } = cache;
+        self.budgets_left.crashes -= u16::from(step.crashes(untimed.as_ref()));
+        if let (Some(invariants), Some(id)) = (invariants, &mut self.invariants) {
+            *id = invariants.advance(untimed.as_mut(), *id, &self.nodes, node, outcome_id);
+        }
         let NodeTransition { next, sent, answers: replies, signals, earliest, .. } =
             untimed.outcome(outcome_id);
         self.time_lower_bound = earliest.unwrap_or(self.time_lower_bound);
@@ -361,7 +386,7 @@ impl WorldState {
         for &message in sent {
             self.add_message(message, untimed.as_ref(), options.network);
         }
-        for &(op, response) in replies {
+        for &(op, response) in replies.iter().filter(|(op, _)| model.tracks_responses(*op)) {
             let operation = &mut self.operations[operation_index(requests, op)];
             let known = responses.iter().position(|known| known.0 == response);
             let number = known.unwrap_or_else(|| {

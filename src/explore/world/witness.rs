@@ -15,7 +15,7 @@ use crate::{
         operations::OpOutcome,
         signal::{Signal, SignalKind},
     },
-    explore::{breadth_first::Counterexample, model::replay, monitors::PATH_END, prelude::*},
+    explore::{breadth_first::Counterexample, monitors::PATH_END, prelude::*},
     scenario::{custom_history::expand_citations, plan::Plan},
 };
 
@@ -79,27 +79,25 @@ impl WorldModel {
 
     /// Returns the checker events along a counterexample's path, with step numbers as event ids.
     fn signals(&self, counterexample: &Counterexample) -> Vec<Signal> {
-        let states = replay(self, &counterexample.path).expect("the path is valid for this model");
         let mut signals = Vec::new();
-        for (index, (state, &ordinal)) in states.iter().zip(&counterexample.path.steps).enumerate()
-        {
+        for (index, (_, step)) in self.steps(&counterexample.path).into_iter().enumerate() {
             let event = EventId(index as u32 + 1);
             // Give each step its own timestamp, since simultaneous events would count as
             // concurrent.
             let at = Time::from_nanos(u64::from(event.0));
-            let emitted = self.step_signals(state, ordinal);
+            let emitted = self.step_signals(step);
             signals.extend(emitted.into_iter().map(|what| Signal { at, event, what }));
         }
         signals
     }
 
-    fn step_signals(&self, state: &WorldState, ordinal: Ordinal) -> Vec<SignalKind> {
-        let step = self.transition_at(state, ordinal);
+    fn step_signals(&self, step: WorldTransition) -> Vec<SignalKind> {
         let cache = self.cache.borrow();
         match step {
             WorldTransition::Node { outcome_id, .. } => {
                 cache.untimed.outcome(outcome_id).signals.clone()
             }
+            WorldTransition::Compound { .. } => unreachable!("a path is split into single steps"),
             WorldTransition::Invoke(op) => {
                 let request = self.asked.iter().find(|request| request.entry.op == op);
                 self.invocation_signals(&request.expect("the operation is in the workload").entry)

@@ -46,7 +46,7 @@ function showEvent() {
   const cones = [["past", `Past: ${count[1]}`, "Events that happen before this one"], ["future", `Future: ${count[2]}`, "Events that this one happens before"], ["concurrent", `Concurrent: ${count[0]}`, "Events with no causal order to this one"]];
   parts.push(element("h3", {}, "Happens-before relation"), element("p", { class: "bar", role: "group" }, ...cones.map(([name, text, title]) =>
     element("button", { type: "button", title, "data-cone": name, "aria-pressed": view.cone === name ? "true" : "false", on: { click: () => change({ cone: view.cone === name ? "" : name }) } }, text))));
-  parts.push(element("p", { class: "bar" }, copyButton("Copy link", () => location.href), copyButton("Copy replay command", () => `splitbrain replay ${data.about.name}@${data.about.seed} --to ${numberOf(i)}`)));
+  parts.push(element("p", { class: "bar" }, copyButton("Copy link", () => location.href), copyButton("Copy replay command", () => `${data.about.command.split(" ")[0] || "splitbrain"} replay ${data.about.name}@${data.about.seed} --to ${numberOf(i)}`)));
   panel.replaceChildren(...parts);
 }
 

@@ -63,14 +63,18 @@ impl<'a> Wording<'a> {
         name.unwrap_or_else(|| request.to_string())
     }
 
+    /// Describes a request, followed by its name.
+    pub(super) fn request_text(&self, call: &HistoryEntry) -> String {
+        format!("{} ({})", self.operations.format_request(call), self.request_name(call.op))
+    }
+
     /// Describes a client's call together with its outcome.
     pub(super) fn call_step(&self, call: &HistoryEntry) -> Step {
         let run = self.run;
         let reply = reply_to(run, call);
         let server = reply.map_or(call.node, |reply| NodeId(reply.who.0));
         let client = Endpoint(run.catalog.nodes.len() as u16 + call.client.0);
-        let request =
-            format!("{} ({})", self.operations.format_request(call), self.request_name(call.op));
+        let request = self.request_text(call);
 
         let ending = call.ending.map(|(at, outcome)| {
             let shape = match reply {

@@ -31,9 +31,9 @@ use crate::{
 use std::collections::BTreeMap;
 
 pub(super) struct ProtocolSlice<'a> {
-    graph: &'a ProtocolGraph<'a>,
-    slice: &'a Slice,
-    wording: &'a Wording<'a>,
+    pub(super) graph: &'a ProtocolGraph<'a>,
+    pub(super) slice: &'a Slice,
+    pub(super) wording: &'a Wording<'a>,
     property: &'a str,
     /// The receipts of the slice's messages, by the turn that sent them.
     outputs: BTreeMap<EventId, Vec<&'a TraceEntry>>,
@@ -93,6 +93,10 @@ impl<'a> ProtocolSlice<'a> {
             Vertex::Citation(index) => told(self.cited_step(&graph.witness.citations[index])),
             Vertex::Record(event) => told(self.record_step(graph.entry(event))).in_form(Form::Act),
             Vertex::Timer(event) => self.timer(path, graph.entry(event))?,
+            Vertex::Turn(event) => {
+                let step = self.turn_step(graph.entry(event), path.edge.kind == EdgeKind::Cited)?;
+                told(step).alone_if(!run.details().changed_by(event).is_empty())
+            }
             Vertex::Omitted(event) => {
                 let request = match *graph.turns.subjects(event) {
                     [Subject::Request(number), ..] => u32::try_from(number).ok().map(OpId),
@@ -207,7 +211,7 @@ impl<'a> ProtocolSlice<'a> {
     }
 
     /// A message is drawn at its send, unless it was late or its receiver was down then.
-    fn message_mark(&self, receipt: &TraceEntry) -> Mark {
+    pub(super) fn message_mark(&self, receipt: &TraceEntry) -> Mark {
         let turns = &self.graph.turns;
         let shape = ArrowStyle::Message.between(receipt.peer, receipt.who);
         let content = self.content(receipt);

@@ -12,13 +12,17 @@ use crate::{
     causality::{
         faults::node_at,
         graph::{DISTANCE_MAX, Path, Vertex},
+        protocol::states::STATE_DISTANCE_MAX,
     },
     report::{prelude::*, text::sanitize},
 };
 use std::collections::BTreeMap;
 
 /// For each distance, the number of steps up to which a story takes one at that distance.
-const ROOM: [usize; DISTANCE_MAX as usize + 1] = [14, 14, 14, 12, 9];
+pub(super) const ROOM: [usize; DISTANCE_MAX as usize + 1] = [14, 14, 14, 12, 9];
+/// The same for a story of handlers, in which no line stands for several nodes.
+pub(super) const STATE_ROOM: [usize; STATE_DISTANCE_MAX as usize + 1] =
+    [16, 16, 16, 16, 14, 12, 10, 10];
 /// The distance that an ordinary step gains if another line implies it.
 const IMPLIED: u32 = 2;
 /// The numbers of faults of nodes and links, and of different faults of messages.
@@ -40,6 +44,8 @@ pub(crate) struct Candidate {
     pub(super) form: Form,
     /// The number of times that the step happened.
     count: usize,
+    /// Whether an equal step is no repetition of it, because something has undone it in between.
+    is_alone: bool,
 }
 
 /// How the sentence of a step follows from its marks, so that several nodes can share it.
@@ -94,6 +100,7 @@ impl Candidate {
             is_anomaly: false,
             form: Form::Fixed,
             count: 1,
+            is_alone: false,
         }
     }
 
@@ -107,6 +114,10 @@ impl Candidate {
             is_anomaly: path.edge.kind.is_anomaly(),
             ..Self::new(Some(path.edge.to), step)
         }
+    }
+
+    pub(super) fn alone_if(self, is_alone: bool) -> Self {
+        Self { is_alone, ..self }
     }
 
     pub(super) fn implied_if(self, is_implied: bool) -> Self {
@@ -132,7 +143,7 @@ pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
         let first = if step.is_lasting_fault() {
             open.clear();
             folded.last_mut().filter(|last| last.step.text == step.text)
-        } else if step.kind == StepKind::Evidence {
+        } else if step.kind == StepKind::Evidence || candidate.is_alone {
             None
         } else {
             let key = (candidate.vertices.first().and_then(|it| it.execution()), step.text.clone());
@@ -161,7 +172,7 @@ pub(super) fn fold(candidates: Vec<Candidate>) -> Vec<Candidate> {
 }
 
 /// Returns the nearest steps that fit, in the order of time.
-pub(super) fn select(run: &Run, candidates: Vec<Candidate>) -> Vec<Candidate> {
+pub(super) fn select(run: &Run, candidates: Vec<Candidate>, rooms: &[usize]) -> Vec<Candidate> {
     let candidates = fold(candidates);
     let last_cited = candidates.iter().rfind(|it| it.step.kind == StepKind::Evidence);
     let violated_at = last_cited.map_or(Time::MAX, |cited| cited.step.at);
@@ -188,7 +199,7 @@ pub(super) fn select(run: &Run, candidates: Vec<Candidate>) -> Vec<Candidate> {
         let lasting = faults().filter(|fault| fault.is_lasting_fault()).count();
         // A fault is seldom incidental, so it has the room of the nearest steps.
         let Candidate { step, distance, .. } = &candidates[index];
-        let room = ROOM.get(if step.is_lasting_fault() { 0 } else { *distance as usize });
+        let room = rooms.get(if step.is_lasting_fault() { 0 } else { *distance as usize });
         // A step that joins a line needs no room.
         let room = room.map_or(length, |room| length.max(*room));
         if room < lines.len()

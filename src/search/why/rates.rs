@@ -15,7 +15,7 @@ use std::ops::ControlFlow;
 
 /// The number of seeds that must fail to say anything about a rate. An ineffective change then
 /// passes all seeds by chance with a probability below 1 %.
-pub(super) const FAILURES_MIN: u64 = 5;
+pub(crate) const FAILURES_MIN: u64 = 5;
 /// The standard deviations that a difference must exceed. A sweep that ends early needs more,
 /// because it has had a chance to end after every seed.
 const DEVIATIONS: u64 = 2;

@@ -4,7 +4,7 @@
 //!   Registry::built_in() + BoxOffice + Seats + Visitors ──▶ run, sweep, ablate, explore, shrink, …
 //! ```
 //!
-//! Begin with `cargo run -- run scenarios/box_office/under_faults.ron`.
+//! `README.md` has the commands to begin with.
 
 pub mod checker;
 pub mod protocol;

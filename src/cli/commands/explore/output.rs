@@ -1,4 +1,4 @@
-//! Formats an exploration's bounds, completeness and shortest counterexample.
+//! Formats an exploration's bounds, completeness and counterexample.
 //!
 //! ```text
 //!   explored   2PC: one transaction
@@ -11,11 +11,14 @@
 //! A state count is meaningless without its bounds, so both are shown, and a truncated search is
 //! always marked as such. Properties that no path exercised are listed apart from those that hold.
 //! If none was exercised, the result is inconclusive.
+//!
+//! This file is long because the text and the JSON share the verdict and its parts.
 
 use super::memory::format_size;
 use crate::{
+    base::ids::NodeId,
     base::text::{plural::plural, sanitize::sanitize, wrap::paragraph},
-    checkers::PropertyInfo,
+    checkers::{PropertyInfo, rules::is_reachability},
     cli::prelude::*,
     engine::{
         faults::{FaultAction, FaultRule},
@@ -41,6 +44,8 @@ pub(super) struct ExplorationView<'a> {
     /// The limits on lost and duplicated messages from `--loss` and `--duplicate`.
     pub(super) requested_budgets: (u16, u16),
     pub(super) command: String,
+    /// The command with the next larger budgets, if the scenario allows any.
+    pub(super) next: Option<String>,
     /// The memory limit in bytes, if reaching it ended the search.
     pub(super) memory_limit_hit: Option<u64>,
 }
@@ -80,8 +85,10 @@ impl ExplorationView<'_> {
     pub(super) fn verdict(&self) -> Verdict {
         let expected = self.plan.expect.violations();
         let unmet = |reason: &str| self.plan.expect.describe_unmet(reason);
-        let is_checked =
-            |property: &str| self.model.judged().iter().any(|one| one.name == property);
+        let is_checked = |property: &str| {
+            self.model.judged().iter().any(|one| one.name == property)
+                && !self.model.reads_clock(property)
+        };
         let report = self.report();
         if let Some(found) = report.violations.first() {
             let property: &str = &found.violation.property;
@@ -112,7 +119,8 @@ impl ExplorationView<'_> {
     fn verdict_without_violations(&self) -> Verdict {
         let tested = |property: &PropertyInfo| self.model.is_tested(property.name);
         let all = self.model.judged();
-        if !all.iter().any(tested) {
+        // A `sometimes` invariant cannot fail, so reaching it proves nothing.
+        if !all.iter().filter(|property| !is_reachability(property)).any(tested) {
             return Verdict::Inconclusive(self.plan.expect.describe_unmet("nothing was exercised"));
         }
         if !all.iter().all(tested) {
@@ -140,7 +148,7 @@ impl ExplorationView<'_> {
         line("budgets", &self.budgets());
         line("left out", &self.ignored_parts());
         text.push('\n');
-        text += &format_end(report, self.memory_limit_hit);
+        text += &format_end(report, self.memory_limit_hit, self.model.is_reduced());
         text += &format_counts(report);
         self.write_properties(&mut text);
         self.write_coverage(&mut text);
@@ -149,10 +157,34 @@ impl ExplorationView<'_> {
             for citation in self.model.witness(self.plan, found) {
                 _ = writeln!(text, "witness    {} (step {})", citation.what, citation.step);
             }
+            for note in self.notes_on_order(found) {
+                _ = writeln!(text, "note       {note}");
+            }
         }
         _ = writeln!(text, "\nexpected   {}", self.verdict().text());
         _ = writeln!(text, "again      {}", self.command);
+        if let Some(next) = self.next.as_ref().filter(|_| report.is_exhausted()) {
+            _ = writeln!(text, "next       {next}");
+        }
         text
+    }
+
+    /// Says where a counterexample orders messages in a way that the scenario's runs do not.
+    fn notes_on_order(&self, found: &Counterexample) -> Vec<String> {
+        let setup = &self.plan.setup;
+        let is_fifo = |from: NodeId, to: NodeId| {
+            let own = setup.links.iter().rfind(|(ends, _)| *ends == (from.into(), to.into()));
+            own.map_or(&setup.link, |(_, link)| link).order == LinkOrder::Fifo
+        };
+        let mut notes = Vec::new();
+        if let Some(step) = self.model.first_reordering(&found.path, &is_fifo) {
+            notes.push(format!("step {step} breaks the FIFO order of the scenario's links"));
+        }
+        if self.model.is_reduced() && self.model.delays_local_message(&found.path) {
+            notes
+                .push("a node's message to itself waits, as it can only at a busy node".to_owned());
+        }
+        notes
     }
 
     /// Lists the parts of the scenario that the exploration ignores.
@@ -235,18 +267,26 @@ impl ExplorationView<'_> {
         let report = self.report();
         let is_violated =
             |name: &str| report.violations.iter().any(|v| v.violation.property == name);
-        let not_violated = |tested: bool| {
-            let all = self.model.judged().iter().map(|property| property.name);
-            let listed =
-                all.filter(|name| !is_violated(name) && self.model.is_tested(name) == tested);
-            listed.collect::<Vec<_>>().join(", ")
+        let holds = if report.is_exhausted() { "holds" } else { "unbroken" };
+        let label_of = |property: &PropertyInfo| match (
+            is_reachability(property),
+            self.model.is_tested(property.name),
+        ) {
+            _ if self.model.reads_clock(property.name) => "not judged, as it reads a clock:",
+            (false, true) => holds,
+            (false, false) => "not exercised:",
+            (true, true) => "reached",
+            (true, false) => "not reached:",
         };
-        let label = if report.is_exhausted() { "holds" } else { "unbroken" };
-        for (label, names) in [(label, not_violated(true)), ("not exercised:", not_violated(false))]
-        {
-            if !names.is_empty() {
-                _ = writeln!(text, "{label:<10} {names}");
+        let mut lines: Vec<(&str, Vec<&str>)> = vec![(holds, Vec::new())];
+        for property in self.model.judged().iter().filter(|it| !is_violated(it.name)) {
+            match lines.iter_mut().find(|(label, _)| *label == label_of(property)) {
+                Some((_, names)) => names.push(property.name),
+                None => lines.push((label_of(property), vec![property.name])),
             }
+        }
+        for (label, names) in lines.iter().filter(|(_, names)| !names.is_empty()) {
+            _ = writeln!(text, "{label:<10} {}", names.join(", "));
         }
         let others: Vec<_> = self.model.not_judged().iter().map(|one| one.name).collect();
         if self.options.checks == Checks::Off {
@@ -271,8 +311,10 @@ impl ExplorationView<'_> {
         if self.options.budgets.crashes > 0 {
             _ = write!(probes, ", {cuts} tried inside them", cuts = plural(cuts, "crash point"));
         }
-        let passed = steps.len() - never.len();
-        _ = write!(probes, ", {passed} of {} reached", plural(steps.len(), "step"));
+        if !steps.is_empty() {
+            let passed = steps.len() - never.len();
+            _ = write!(probes, ", {passed} of {} reached", plural(steps.len(), "step"));
+        }
         if !never.is_empty() {
             _ = write!(probes, " (never: {})", never.join(", "));
         }
@@ -333,6 +375,10 @@ impl ExplorationView<'_> {
             Verdict::Inconclusive(_) => serde_json::Value::Null,
         };
         object["command"] = self.command.clone().into();
+        object["next"] = self.next.clone().filter(|_| self.report().is_exhausted()).into();
+        object["reduced"] = self.model.is_reduced().into();
+        let notes = self.report().violations.iter().flat_map(|found| self.notes_on_order(found));
+        object["notes"] = notes.collect::<Vec<_>>().into();
         object
     }
 }
@@ -342,7 +388,7 @@ fn sets_clock(rule: &FaultRule) -> bool {
 }
 
 /// Describes why the search ended and whether it was exhaustive.
-fn format_end(report: &SearchReport, memory_limit_hit: Option<u64>) -> String {
+fn format_end(report: &SearchReport, memory_limit_hit: Option<u64>, is_reduced: bool) -> String {
     match report.end {
         SearchEnd::Exhausted => {
             "exhausted: every interleaving within these budgets was checked\n".to_owned()
@@ -353,6 +399,7 @@ fn format_end(report: &SearchReport, memory_limit_hit: Option<u64>) -> String {
         SearchEnd::Cut(SearchBound::Depth) => {
             "stopped by --depth: deeper states were not visited\n".to_owned()
         }
+        SearchEnd::Violated if is_reduced => "stopped at the first violation\n".to_owned(),
         SearchEnd::Violated => {
             "stopped at the first violation: its path is the shortest\n".to_owned()
         }
@@ -362,6 +409,13 @@ fn format_end(report: &SearchReport, memory_limit_hit: Option<u64>) -> String {
         ),
         SearchEnd::Interrupted => "interrupted: some states were not visited\n".to_owned(),
     }
+}
+
+/// Describes a round of `--deepen` that has found no violation.
+pub(super) fn round_line(budgets: &str, report: &SearchReport) -> String {
+    let states = with_separators(report.distinct.into());
+    let noun = if report.distinct == 1 { "state" } else { "states" };
+    format!("passed     {budgets}: {states} {noun}\n")
 }
 
 fn format_counts(report: &SearchReport) -> String {
@@ -435,7 +489,7 @@ pub(super) fn model_text(
     let report = &explored.report;
     let mut text = format!("explored   {}: {}\n", entry.name, entry.summary);
     _ = writeln!(text, "source     {}", entry.source);
-    text += &format_end(report, memory_limit_hit).replace(" within these budgets", "");
+    text += &format_end(report, memory_limit_hit, false).replace(" within these budgets", "");
     text += &format_counts(report);
     report.violations.iter().for_each(|found| text += &format_counterexample(found));
     text

@@ -29,6 +29,7 @@ use std::{
 
 /// The result of exploring one scenario.
 pub(super) struct SearchResult {
+    pub(super) model: WorldModel,
     pub(super) explored: ExploreResult,
     /// The memory limit in bytes, if reaching it ended the search.
     pub(super) memory_limit_hit: Option<u64>,
@@ -46,10 +47,30 @@ pub(super) fn explore_scenario(
     environment: &Environment<'_>,
     arguments: &Arguments,
     plan: &Plan,
-    model: &WorldModel,
+) -> Result<SearchResult, SearchError> {
+    let mut result = search(environment, arguments, plan)?;
+    for found in &mut result.explored.report.violations {
+        catch_panic(|| result.model.complete(found)).map_err(SearchError::Panic)?;
+    }
+    Ok(result)
+}
+
+fn search(
+    environment: &Environment<'_>,
+    arguments: &Arguments,
+    plan: &Plan,
 ) -> Result<SearchResult, SearchError> {
     let world = arguments.world_options();
-    let mut frontier = match resume(arguments, plan).map_err(SearchError::Checkpoint)? {
+    let resumed = resume(arguments, plan).map_err(SearchError::Checkpoint)?;
+    // A depth counts single steps, which only the unreduced search has.
+    let is_reduced = resumed.as_ref().map_or(arguments.depth.is_none(), Frontier::is_reduced);
+    if is_reduced && arguments.depth.is_some() {
+        let why =
+            "--depth needs a checkpoint that was started with it: omit it, or name another file";
+        return Err(SearchError::Checkpoint(why.to_owned()));
+    }
+    let model = WorldModel::build(plan, world.clone(), is_reduced);
+    let mut frontier = match resumed {
         Some(frontier) => {
             let states = frontier.progress().distinct;
             environment.eprint(&format!(
@@ -58,7 +79,7 @@ pub(super) fn explore_scenario(
             ));
             frontier
         }
-        None => catch_panic(|| Frontier::new(model, &arguments.options()))
+        None => catch_panic(|| Frontier::new(&model, &arguments.options()))
             .map_err(SearchError::Panic)?,
     };
     let (ran, memory_limit_hit) = search_with_progress(environment, arguments, |_, watch| {
@@ -66,8 +87,8 @@ pub(super) fn explore_scenario(
     });
     let path = arguments.checkpoint.as_ref().filter(|_| ran.is_ok() && frontier.is_resumable());
     let saved = path.map(|path| file_io::write_with(path, &|to| frontier.save(plan, &world, to)));
-    match ran.and_then(|()| catch_panic(|| frontier.finish(model))) {
-        Ok(Ok(explored)) => return Ok(SearchResult { explored, memory_limit_hit, saved }),
+    match ran.and_then(|()| catch_panic(|| frontier.finish(&model))) {
+        Ok(Ok(explored)) => return Ok(SearchResult { model, explored, memory_limit_hit, saved }),
         Ok(Err(why)) => environment.eprint(&format!(
             "note: replaying a path gave a different state: {why}, or has changed since the \
              checkpoint\nnote: restarting on one thread, with full states in memory and no \
@@ -78,9 +99,9 @@ pub(super) fn explore_scenario(
         Err(_) => {}
     }
     let (explored, memory_limit_hit) =
-        catch_panic(|| explore_sequentially(environment, arguments, model))
+        catch_panic(|| explore_sequentially(environment, arguments, &model))
             .map_err(SearchError::Panic)?;
-    Ok(SearchResult { explored, memory_limit_hit, saved: None })
+    Ok(SearchResult { model, explored, memory_limit_hit, saved: None })
 }
 
 fn explore_sequentially(

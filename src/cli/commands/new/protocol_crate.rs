@@ -1,11 +1,11 @@
-//! `new protocol`: generates a crate that adds a protocol, a check and a workload.
+//! `new protocol`: generates a crate with a small protocol, its scenario, a test and a CI recipe.
 //!
 //! ```text
-//!   starter/*.txt ──{{Name}}, {{name}}, {{splitbrain}}──▶ NAME/{Cargo.toml, src, scenarios, README.md}
+//!   starter/*.txt ──the name, the dependency──▶ NAME/{Cargo.toml, src, scenarios, README.md, .github}
 //! ```
 //!
-//! The template is a complete protocol with a planted bug, because working code is easier to adapt
-//! than empty handlers. A test builds and runs it.
+//! The template is a complete election with a planted bug, because working code is easier to adapt
+//! than empty handlers. It compiles as it stands, as the example `election`.
 //!
 //! The crate depends on `--source`, or on the sources that this binary was built from, unless those
 //! are in Cargo's cache, which may be cleaned.
@@ -33,19 +33,14 @@ pub(super) struct Arguments {
 }
 
 /// The destination path and contents of each template file.
-const FILES: [(&str, &str); 7] = [
+const FILES: [(&str, &str); 6] = [
     ("Cargo.toml", include_str!("starter/Cargo.toml.txt")),
     ("README.md", include_str!("starter/README.md.txt")),
+    (".gitignore", "/reports\n/target\n"),
+    (".github/workflows/simulate.yml", include_str!("starter/simulate.yml.txt")),
     ("src/main.rs", include_str!("starter/main.rs.txt")),
-    ("src/protocol.rs", include_str!("starter/protocol.rs.txt")),
-    ("src/checker.rs", include_str!("starter/checker.rs.txt")),
-    ("src/workload.rs", include_str!("starter/workload.rs.txt")),
-    ("scenarios/{{name}}/under_faults.ron", include_str!("starter/under_faults.ron.txt")),
+    ("scenarios/election/under_faults.ron", include_str!("starter/under_faults.ron.txt")),
 ];
-const PLANTED_BUG_SCENARIO: (&str, &str) = (
-    "scenarios/planted/silence_is_no_answer.ron",
-    include_str!("starter/silence_is_no_answer.ron.txt"),
-);
 
 pub(super) fn write(environment: &Environment<'_>, arguments: &Arguments) -> Code {
     let path = &arguments.path;
@@ -68,20 +63,23 @@ pub(super) fn write(environment: &Environment<'_>, arguments: &Arguments) -> Cod
         Ok(library) => library,
         Err(why) => return environment.usage_error(&why),
     };
-    for (file, text) in FILES.into_iter().chain([PLANTED_BUG_SCENARIO]) {
+    for (file, text) in FILES {
         let fill = |text: &str| name.fill(text).replace("{{splitbrain}}", &library);
         let file = path.join(fill(file));
         if let Err(error) = file_io::write(&file, &fill(text)) {
             return environment.usage_error(&error);
         }
     }
+    if library.contains(" path = ") {
+        environment.eprint(LOCAL_SOURCE_NOTE);
+    }
     let path = shell_path(path);
-    let snake = &name.snake;
-    environment.print(&format!(
-        "wrote {path}\nnext  cd {path} && cargo run -- run scenarios/{snake}/under_faults.ron\n"
-    ));
+    environment.print(&format!("wrote {path}\nnext  cd {path} && cargo test\n"));
     Code::AsExpected
 }
+
+const LOCAL_SOURCE_NOTE: &str = "note: the crate depends on a folder of this machine; to build it in \
+    CI, pass --source URL, or write `git = \"URL\"` in its Cargo.toml\n";
 
 /// The hint shown when splitbrain's sources cannot be found.
 const SOURCE_HINT: &str = "name a folder or a git repository with --source FOLDER|URL, such as the address that \
@@ -92,7 +90,7 @@ fn dependency(source: Option<&Path>) -> Result<String, String> {
     let Some(source) = source else {
         return default_dependency(Path::new(env!("CARGO_MANIFEST_DIR")));
     };
-    match source.to_str().filter(|text| is_url(text)) {
+    match source.to_str().and_then(git_url) {
         Some(url) => Ok(format!("splitbrain = {{ git = {url:?} }}")),
         None if source.join("Cargo.toml").exists() => path_dependency(source),
         None => Err(format!("there is no Cargo.toml in {}: {SOURCE_HINT}", source.display())),
@@ -117,8 +115,13 @@ fn path_dependency(folder: &Path) -> Result<String, String> {
     Ok(format!("splitbrain = {{ path = {:?} }}", folder.display().to_string()))
 }
 
-fn is_url(text: &str) -> bool {
-    text.contains("://")
+/// Returns the URL of a repository. Cargo does not accept git's short form `user@host:path`.
+fn git_url(text: &str) -> Option<String> {
+    if text.contains("://") {
+        return Some(text.to_owned());
+    }
+    let (login, path) = text.split_once(':')?;
+    (login.contains('@') && !login.contains('/')).then(|| format!("ssh://{login}/{path}"))
 }
 
 /// Returns whether `folder` is in Cargo's cache of git checkouts or registry sources.
@@ -130,13 +133,13 @@ fn is_in_cache(folder: &Path) -> bool {
 /// A protocol name in camel case and snake case.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ProtocolName {
-    /// The type name, such as `BoxOffice`.
+    /// The name in scenarios, such as `BoxOffice`.
     camel: String,
     /// The crate and file name, such as `box_office`.
     snake: String,
 }
 
-/// Names that a crate or a type cannot have.
+/// Names that the crate cannot have.
 const RESERVED_NAMES: [&str; 12] = [
     "self",
     "super",
@@ -192,7 +195,9 @@ impl ProtocolName {
     }
 
     fn fill(&self, text: &str) -> String {
-        text.replace("{{Name}}", &self.camel).replace("{{name}}", &self.snake)
+        let text = text.replace("Election", &self.camel);
+        let text = text.replace("scenarios/election/", "scenarios/{{name}}/");
+        text.replace("{{name}}", &self.snake)
     }
 }
 
@@ -216,6 +221,8 @@ mod tests {
         let source = |text: &str| dependency(Some(Path::new(text)));
         let url = "https://example.org/splitbrain";
         assert_eq!(source(url), Ok(format!("splitbrain = {{ git = \"{url}\" }}")));
+        let short = source("git@example.org:team/splitbrain.git");
+        assert_eq!(short, source("ssh://git@example.org/team/splitbrain.git"));
         assert!(source("no/such/folder").expect_err("the folder is missing").contains("--source"));
         assert!(source(".").expect("tests run in a crate").contains("path = "));
     }
@@ -235,9 +242,10 @@ mod tests {
     #[test]
     fn all_placeholders_are_filled() {
         let name = ProtocolName::parse("box_office").expect("the name is valid");
-        for (file, text) in FILES.into_iter().chain([PLANTED_BUG_SCENARIO]) {
+        for (file, text) in FILES {
             let text = name.fill(text).replace("{{splitbrain}}", "");
-            assert!(!text.contains("{{"), "{file}");
+            assert!(!text.replace("${{", "").contains("{{"), "{file}");
+            assert!(!text.contains("Election") && !text.contains("/election"), "{file}");
         }
     }
 }

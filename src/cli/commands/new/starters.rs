@@ -273,7 +273,16 @@ pub(super) fn starter(protocol: &dyn ProtocolFactory) -> String {
              that this violation is expected.\n    // expect: {violates},\n"
         )
     });
-    let summary = paragraph(&format!("{name}: {}", protocol.summary()), "// ");
+    let summary = match protocol.summary() {
+        "" => format!("// {name}"),
+        summary => paragraph(&format!("{name}: {summary}"), "// "),
+    };
+    let workload =
+        if workload.is_empty() { String::new() } else { format!("    workload: {workload},\n") };
+    let trigger = match steps.is_empty() {
+        true => r#"At("1s"), do: Crash(node: Any"#.to_owned(),
+        false => format!(r#"Before(event: Step("{step}"), nth: 1), do: Crash(node: Actor"#),
+    };
     let settings = settings_comment(protocol);
     format!(
         r#"{summary}
@@ -282,9 +291,8 @@ Scenario(
     // Its settings and their defaults; `splitbrain explain {name}` lists the allowed values:
 {settings}    protocol: {name}({given}),
     network: (latency: {latency}, loss: "0.1%"),
-    workload: {workload},
-    faults: [
-{faults}        // (id: "first", when: Before(event: Step("{step}"), nth: 1), do: Crash(node: Actor, down: "1s")),
+{workload}    faults: [
+{faults}        // (id: "first", when: {trigger}, down: "1s")),
         // (id: "pauses", when: Times(count: (0, 2), within: ("0s", "2s")), do: Pause(node: Any, for: "50ms..500ms")),
     ],
     // chaos: (mode: Aimed), // Each seed adds faults of its own, as with `--chaos=aimed`.

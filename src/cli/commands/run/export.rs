@@ -38,8 +38,12 @@ impl ExportFormat {
     }
 }
 
-/// Returns the checks that can be applied to a log of facts. Rules need the export of events.
+/// Returns the checks that can be applied to a log of facts. Rules need the export of events, and
+/// invariants the nodes' states.
 fn fact_checks(plan: &Plan) -> Vec<&str> {
-    let checks = plan.checks.iter().filter(|check| check.name != "Rules");
+    let checks = plan
+        .checks
+        .iter()
+        .filter(|check| check.name != "Rules" && !check.is_of_invariants(&plan.catalog));
     checks.map(|check| check.span().of(&plan.text)).collect()
 }

@@ -115,7 +115,8 @@ impl SweepSession<'_> {
         let run = &displayed(shrunk.seen.clone());
         let scenario = regression::scenario_text(&shrunk.draft, &fingerprint.property);
         let address = folder.join(format!("scenario.ron@{}", run.seed));
-        let command = format!("splitbrain run {}", shell_path(&address)) + &program_flags();
+        let program = &self.environment.program;
+        let command = format!("{program} run {}{}", shell_path(&address), program_flags());
         let footer =
             SummaryContext { expected: None, reproduce: command.clone(), reports: Vec::new() };
 

@@ -167,7 +167,7 @@ impl Search<'_> {
         let LoadedScenario { path, mut plan, .. } = loaded.expect("a file path loads one scenario");
         plan.expect = Expect::Holds;
         let head = SweepHeader {
-            sets: arguments.sets.clone(),
+            sets: arguments.sets.to_vec(),
             variation,
             floors: [options.floors.clone(), CoverageFloor::implied_by(&plan)].concat(),
             known: options.quarantined(&path),

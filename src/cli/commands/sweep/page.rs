@@ -201,7 +201,7 @@ impl SweepSession<'_> {
 
     /// Returns the command that regenerates the report.
     fn command(&self, page: &Path) -> String {
-        let mut command = "splitbrain sweep".to_owned();
+        let mut command = format!("{} sweep", self.environment.program);
         for path in &self.arguments.paths {
             _ = write!(command, " {}", shell_path(path));
         }

@@ -81,18 +81,19 @@ impl Environment<'_> {
         if suites.is_empty() {
             return code;
         }
-        let report = junit.map(|path| file_io::write(path, &junit::report(&suites)));
+        let text = || self.with_own_name(&junit::report(&suites));
+        let report = junit.map(|path| file_io::write(path, &text()));
         let annotations = self.annotates.then(|| self.annotate(&suites));
         let errors = [report, annotations].into_iter().filter_map(|written| written?.err());
         errors.fold(code, |code, error| code.or_secondary(self.usage_error(&error)))
     }
 
     fn annotate(&self, suites: &[CiSuite]) -> Result<(), String> {
-        self.write(&github::annotations(suites, &repository_path));
+        self.write(&self.with_own_name(&github::annotations(suites, &repository_path)));
         let Some(path) = provider::variable(github::SUMMARY_VARIABLE) else { return Ok(()) };
         let path = Path::new(&path);
         let written = std::fs::metadata(path).map_or(0, |file| file.len() as usize);
-        github::append(path, &github::summary(suites, written))
+        github::append(path, &self.with_own_name(&github::summary(suites, written)))
             .map_err(|error| format!("failed to write {}: {error}", path.display()))
     }
 }

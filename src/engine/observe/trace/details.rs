@@ -12,7 +12,11 @@
 use super::{TraceEntry, finding::Finding};
 use crate::{
     base::payload_fields::PayloadFields,
-    engine::{faults::script::Injection, prelude::*},
+    engine::{
+        faults::script::Injection,
+        observe::changes::{Changes, FieldChange, StateChange},
+        prelude::*,
+    },
 };
 
 /// The typed content of a trace entry.
@@ -28,6 +32,17 @@ pub(crate) enum EntryDetails {
     Fault(u16),
 }
 
+/// A log record that a crash has lost.
+#[derive(Clone, Debug)]
+pub(crate) struct LostRecord {
+    pub(crate) crash: EventId,
+    /// The entry that appended it.
+    pub(crate) written: EventId,
+    pub(crate) text: String,
+    /// Whether the disk had falsely reported it as synced.
+    pub(crate) was_acknowledged: bool,
+}
+
 /// The details of a recorded run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunDetails {
@@ -37,6 +52,11 @@ pub(crate) struct RunDetails {
     pub(super) injections: Vec<Injection>,
     /// The entries that replace a node's log by one durable record, in order.
     pub(super) checkpoints: Vec<EventId>,
+    /// In the order of their crashes. A wipe lists none.
+    pub(super) lost_records: Vec<LostRecord>,
+    /// What the last handlers before a violation changed, in order. `None` unless the protocol is a
+    /// user's and the run is recorded in full.
+    pub(crate) changes: Option<Changes>,
     /// The finding of each violated property. It needs only the signals of the run, not its trace.
     pub(crate) findings: Vec<(&'static str, Finding)>,
     /// The violated property that every report of the run leads with.
@@ -83,6 +103,28 @@ impl RunDetails {
         self.injections[..earlier].iter().rfind(|injection| injection.rule == rule)
     }
 
+    /// Returns the unsynced records that a crash has lost, oldest first.
+    pub(crate) fn lost_in(&self, crash: EventId) -> &[LostRecord] {
+        let later = &self.lost_records[self.lost_records.partition_point(|it| it.crash < crash)..];
+        &later[..later.partition_point(|it| it.crash == crash)]
+    }
+
+    /// Returns whether a crash has lost the record that an entry appended.
+    pub(crate) fn is_lost(&self, written: EventId) -> bool {
+        self.lost_records.iter().any(|record| record.written == written)
+    }
+
+    pub(crate) fn state_changes(&self) -> &[StateChange] {
+        self.changes.as_ref().map_or(&[], |changes| &changes.states)
+    }
+
+    /// Returns the fields that the handler of a message, request, timer or boot has changed.
+    pub(crate) fn changed_by(&self, input: EventId) -> &[FieldChange] {
+        let changes = self.state_changes();
+        let index = changes.binary_search_by_key(&input, |change| change.input);
+        index.map_or(&[], |index| &changes[index].fields)
+    }
+
     pub(crate) fn is_checkpoint(&self, event: EventId) -> bool {
         self.checkpoints.binary_search(&event).is_ok()
     }
@@ -107,5 +149,6 @@ impl RunDetails {
         self.entries.clear();
         self.injections.clear();
         self.checkpoints.clear();
+        self.lost_records.clear();
     }
 }

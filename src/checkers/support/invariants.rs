@@ -1,0 +1,166 @@
+//! The check `Invariants`, which turns a protocol's own invariants into verdicts.
+//!
+//! ```text
+//!   engine: InvariantStatus ──always──────▶ violated at its first failure
+//!                           ──eventually──▶ violated if false at the end, after faults have ended
+//!                           ──sometimes───▶ holds once true, and is otherwise not exercised
+//! ```
+//!
+//! The engine evaluates the invariants, because only it has the nodes' states. The loader adds this
+//! check to each scenario of such a protocol, so it is not in the registry.
+//!
+//! Limits: signals do not show states, so there is no independent `recheck`. A sweep repeats each
+//! failing seed instead.
+
+use super::{
+    verdicts::{check_result, liveness_result, pluralize},
+    wording::round_times,
+};
+use crate::{
+    base::symbol::intern_list,
+    checkers::{Citation, prelude::*, rules::faults_end},
+    engine::events::invariants::{InvariantFailure, InvariantInfo, InvariantKind, InvariantStatus},
+};
+
+pub(crate) const ENTRY: CheckEntry = CheckEntry {
+    name: "Invariants",
+    properties: &[],
+    build: |text, named, catalog| {
+        let NoSettings {} = named.decode(text)?;
+        Ok(checker(catalog))
+    },
+};
+
+/// The `exercised_by` of a `sometimes` invariant, which marks it as one.
+pub(crate) const REACHED: &str = "a state in which it is true; one seed of a sweep must reach it";
+
+/// An `eventually` invariant that was true within this last part of the fault-free period has had
+/// too little time to become true again.
+const RECENT_DIVISOR: u64 = 10;
+
+/// Describes an invariant as a property.
+pub(crate) fn property(invariant: &InvariantInfo) -> PropertyInfo {
+    let (demands, exercised_by) = match invariant.kind {
+        InvariantKind::Always => {
+            ("the invariant is true after every change of a node", "a handler or a crash")
+        }
+        InvariantKind::Eventually => (
+            "the invariant is true at the end of the run",
+            "a run without faults, or with a fault-free period at its end",
+        ),
+        InvariantKind::Sometimes => ("the invariant is true at some point of some run", REACHED),
+    };
+    PropertyInfo { name: invariant.name, demands, exercised_by, source: "the protocol's code" }
+}
+
+pub(crate) fn checker(catalog: &Catalog) -> Box<dyn Checker> {
+    let liveness = catalog.invariants.iter().filter(|it| it.kind == InvariantKind::Eventually);
+    Box::new(Invariants {
+        properties: intern_list(catalog.invariants.iter().map(property).collect()),
+        eventual: intern_list(liveness.map(|invariant| invariant.name).collect()),
+        faults: FaultStatus::default(),
+        statuses: Vec::new(),
+    })
+}
+
+struct Invariants {
+    properties: &'static [PropertyInfo],
+    eventual: &'static [&'static str],
+    faults: FaultStatus,
+    statuses: Vec<InvariantStatus>,
+}
+
+impl Checker for Invariants {
+    fn reset(&mut self) {
+        self.faults = FaultStatus::default();
+        self.statuses.clear();
+    }
+
+    fn on_signal(&mut self, signal: &Signal) {
+        self.faults.on_signal(signal);
+    }
+
+    fn on_invariants(&mut self, statuses: &[InvariantStatus]) {
+        self.statuses = statuses.to_vec();
+    }
+
+    fn finish(&mut self, finish: &EndOfRun<'_>) -> Vec<CheckResult> {
+        let mut results = Vec::new();
+        for status in &self.statuses {
+            let result = match status.info.kind {
+                InvariantKind::Always => always(status),
+                InvariantKind::Eventually => self.eventually(status, finish),
+                InvariantKind::Sometimes => sometimes(status),
+            };
+            // One fingerprint per invariant, so that its message can be reworded.
+            results.push(result.with_failure_kind("invariant"));
+        }
+        results
+    }
+
+    fn configured_properties(&self) -> Option<&'static [PropertyInfo]> {
+        Some(self.properties)
+    }
+
+    fn eventual(&self) -> &'static [&'static str] {
+        self.eventual
+    }
+}
+
+impl Invariants {
+    fn eventually(&self, status: &InvariantStatus, finish: &EndOfRun<'_>) -> CheckResult {
+        let name = status.info.name;
+        let end = finish.end.end;
+        let settled = end.saturating_since(faults_end(&self.faults).unwrap_or(Time::ZERO));
+        let Some(failure) = &status.failure else {
+            let note = "true at the end".to_owned();
+            return liveness_result(name, (&self.faults, finish), None, (1, note));
+        };
+        if status.has_held && end.saturating_since(failure.since) < settled / RECENT_DIVISOR {
+            let note = format!("true until {}, too close to the end to judge", failure.since);
+            return check_result(name, None, 0, round_times(note));
+        }
+
+        let history = match status.has_held {
+            true => format!("false from {} to the end", failure.since),
+            false => "never true".to_owned(),
+        };
+        let period = match self.faults.is_disturbed() {
+            true => format!("although faults ended {settled} before the end"),
+            false => format!("in a run of {settled} without faults"),
+        };
+        let mut sentence = round_times(format!("{history}, {period}"));
+        if !failure.message.is_empty() {
+            sentence = format!("{sentence}: {}", failure.message);
+        }
+        let violation = Some(witness(sentence, failure));
+        liveness_result(name, (&self.faults, finish), violation, (1, "false at the end".to_owned()))
+    }
+}
+
+fn always(status: &InvariantStatus) -> CheckResult {
+    let violation = status.failure.as_ref().map(|failure| {
+        let message = match failure.message.as_str() {
+            "" => "the invariant is false",
+            message => message,
+        };
+        witness(format!("at {}, {message}", failure.since.as_seconds_text(3)), failure)
+    });
+    let note = pluralize(status.checks, "change", "changes");
+    check_result(status.info.name, violation, status.checks, note)
+}
+
+fn sometimes(status: &InvariantStatus) -> CheckResult {
+    let note = if status.has_held { "reached" } else { "never true in this run" };
+    check_result(status.info.name, None, status.has_held.into(), note.to_owned())
+}
+
+fn witness(sentence: String, failure: &InvariantFailure) -> Witness {
+    let citations = failure.changes.iter().map(|change| Citation {
+        event: change.event,
+        at: change.at,
+        node: Some(change.node),
+        says: "changed its state".to_owned(),
+    });
+    Witness { sentence, citations: citations.collect() }
+}

@@ -1,0 +1,55 @@
+//! What a run reports about a protocol's invariants.
+//!
+//! The engine evaluates them, because only it has the nodes' states. These types carry the results to
+//! the checkers, without the protocol's types.
+
+use crate::base::{
+    ids::{EventId, NodeId},
+    time::Time,
+};
+
+/// The name and kind of an invariant.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct InvariantInfo {
+    pub(crate) name: &'static str,
+    pub(crate) kind: InvariantKind,
+    pub(crate) has_memory: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum InvariantKind {
+    Always,
+    Eventually,
+    Sometimes,
+}
+
+/// A change of a node that invariants can see.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Change {
+    pub(crate) node: NodeId,
+    /// The input of the handler, or the crash.
+    pub(crate) event: EventId,
+    /// The time at which it became visible.
+    pub(crate) at: Time,
+}
+
+/// What a run has shown about one invariant.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct InvariantStatus {
+    pub(crate) info: InvariantInfo,
+    /// The number of changes after which it was checked.
+    pub(crate) checks: u64,
+    pub(crate) has_held: bool,
+    pub(crate) failure: Option<InvariantFailure>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct InvariantFailure {
+    /// Empty if the function returned `false`.
+    pub(crate) message: String,
+    pub(crate) since: Time,
+    /// The change that made it false, and after a rerun the earlier ones that it needed, in order.
+    pub(crate) changes: Vec<Change>,
+}

@@ -1,0 +1,167 @@
+//! Checks the invariants after each change of a timed run.
+//!
+//! ```text
+//!   change ──▶ always: keep the first failure · eventually: keep the current one · sometimes: until true
+//! ```
+//!
+//! The result is a plain [`InvariantStatus`], which the check `Invariants` turns into a verdict.
+
+use super::{
+    origins::{Counterexample, OriginSearch},
+    visibility::NodeVisibility,
+};
+use crate::engine::{
+    api::invariants::{Cluster, Invariant},
+    events::invariants::{Change, InvariantFailure, InvariantKind, InvariantStatus},
+    observe::watch::Surroundings,
+    prelude::*,
+};
+
+#[derive(Clone)]
+pub(crate) struct TimedChecks<P: Protocol> {
+    /// The invariants with their initial memories.
+    pub(crate) initial: Vec<Invariant<P>>,
+    current: Vec<Invariant<P>>,
+    pub(crate) statuses: Vec<InvariantStatus>,
+    /// The nodes boot one after the other, and checks begin when all have.
+    has_started: bool,
+    /// For each violated invariant of the latest run, the cluster that violated it.
+    counterexamples: Vec<Counterexample<P>>,
+    searches: Vec<OriginSearch<P>>,
+    /// Whether the next run repeats the latest one, to find the origins of its violations.
+    pub(crate) repeats_run: bool,
+}
+
+impl<P: Protocol> TimedChecks<P> {
+    pub(super) fn new(invariants: Vec<Invariant<P>>) -> Self {
+        Self {
+            initial: invariants,
+            current: Vec::new(),
+            statuses: Vec::new(),
+            has_started: false,
+            counterexamples: Vec::new(),
+            searches: Vec::new(),
+            repeats_run: false,
+        }
+    }
+
+    pub(super) fn reset(&mut self) {
+        self.current.clone_from(&self.initial);
+        self.statuses.clear();
+        for Invariant { info, .. } in &self.initial {
+            let status = InvariantStatus { info: *info, checks: 0, has_held: false, failure: None };
+            self.statuses.push(status);
+        }
+        self.has_started = false;
+
+        let counterexamples = std::mem::take(&mut self.counterexamples);
+        self.searches.clear();
+        if std::mem::take(&mut self.repeats_run) {
+            self.searches.extend(counterexamples.into_iter().map(OriginSearch::new));
+        }
+    }
+
+    pub(super) fn start(
+        &mut self,
+        config: &P::Config,
+        nodes: &[NodeVisibility<P>],
+        run: &Surroundings<'_>,
+    ) {
+        self.has_started = true;
+        for index in 0..self.current.len() {
+            self.check(index, None, config, nodes, run);
+        }
+        for search in &mut self.searches {
+            search.start(&mut self.current[search.invariant()], config, nodes, run);
+        }
+    }
+
+    pub(super) fn on_change(
+        &mut self,
+        change: Change,
+        config: &P::Config,
+        nodes: &[NodeVisibility<P>],
+        run: &Surroundings<'_>,
+    ) {
+        if !self.has_started {
+            return;
+        }
+        for index in 0..self.current.len() {
+            let status = &mut self.statuses[index];
+            let is_decided = match status.info.kind {
+                InvariantKind::Always => status.failure.is_some(),
+                InvariantKind::Eventually => false,
+                InvariantKind::Sometimes => status.has_held,
+            };
+            if is_decided {
+                continue;
+            }
+            status.checks += 1;
+            self.check(index, Some(change), config, nodes, run);
+            if let Some(search) = self.searches.iter_mut().find(|it| it.invariant() == index) {
+                search.on_change(change, &mut self.current[index], config, nodes, run);
+            }
+        }
+    }
+
+    pub(super) fn end(
+        &mut self,
+        config: &P::Config,
+        nodes: &[NodeVisibility<P>],
+        run: &Surroundings<'_>,
+    ) {
+        for index in 0..self.current.len() {
+            if self.statuses[index].info.kind == InvariantKind::Eventually {
+                self.check(index, None, config, nodes, run);
+                if self.statuses[index].failure.is_some() {
+                    let omitted = run.left_faulty;
+                    self.counterexamples.push(Counterexample::of(index, omitted, nodes, run));
+                }
+            }
+        }
+        for search in self.searches.drain(..) {
+            if let Some(failure) = &mut self.statuses[search.invariant()].failure {
+                search.add_origins_to(&mut failure.changes);
+            }
+        }
+    }
+
+    fn check(
+        &mut self,
+        index: usize,
+        change: Option<Change>,
+        config: &P::Config,
+        nodes: &[NodeVisibility<P>],
+        run: &Surroundings<'_>,
+    ) {
+        let status = &mut self.statuses[index];
+        let kind = status.info.kind;
+        let omitted =
+            if kind == InvariantKind::Eventually { run.left_faulty } else { NodeSet::default() };
+        let cluster = Cluster {
+            config,
+            names: &run.catalog.nodes,
+            visible: &|node| &nodes[usize::from(node.0)].visible,
+            clock: &|node| run.clock(node),
+            omitted,
+            has_read_states: false.into(),
+        };
+        let Err(message) = self.current[index].check(&cluster) else {
+            status.has_held = true;
+            status.failure = None;
+            return;
+        };
+
+        match (kind, &mut status.failure) {
+            (InvariantKind::Sometimes, _) => {}
+            (_, Some(failure)) => failure.message = message,
+            (_, None) => {
+                let changes = Vec::from_iter(change);
+                status.failure = Some(InvariantFailure { message, since: run.now, changes });
+            }
+        }
+        if kind == InvariantKind::Always {
+            self.counterexamples.push(Counterexample::of(index, omitted, nodes, run));
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! The single steps of an explored path, and what they say about timed runs.
+//!
+//! ```text
+//!   path of compounds ──▶ one step per handler, sync, crash and boot ──▶ story · witness · actions
+//! ```
+//!
+//! The model lets any message wait. A timed run delivers a node's message to itself at once, and keeps
+//! the order of a FIFO link. This module prefers counterexamples that respect the first, and finds the
+//! step that breaks the second.
+
+use super::{WorldTransition, compound::NodeStep};
+use crate::{
+    base::{ids::NodeId, table::Table},
+    engine::untimed::{MessageId, NodeInput},
+    explore::{
+        breadth_first::{Counterexample, SearchOptions, breadth_first},
+        model::{Path, nth_initial, replay},
+        prelude::*,
+    },
+};
+use std::ops::ControlFlow;
+
+/// The bound on the second search for a counterexample, which keeps its states in memory.
+const SECOND_SEARCH_STATES_MAX: u32 = 1_000_000;
+
+/// The messages of one link in the order of their sends, and the position of the latest delivered.
+#[derive(Default)]
+struct Link {
+    sent: Vec<MessageId>,
+    delivered: usize,
+}
+
+impl WorldModel {
+    /// Returns each single step of a path, with the state before it.
+    ///
+    /// # Panics
+    /// If the path is invalid for this model.
+    pub(super) fn steps(&self, path: &Path) -> Vec<(WorldState, WorldTransition)> {
+        let states = replay(self, path).expect("the path is valid for this model");
+        let mut steps = Vec::new();
+        for (state, &ordinal) in states.into_iter().zip(&path.steps) {
+            let transition = self.transition_at(&state, ordinal);
+            steps.extend(self.single_steps(state, transition));
+        }
+        steps
+    }
+
+    /// Splits a compound into its steps.
+    pub(super) fn single_steps(
+        &self,
+        mut state: WorldState,
+        transition: WorldTransition,
+    ) -> Vec<(WorldState, WorldTransition)> {
+        let WorldTransition::Compound { node, compound, restart } = transition else {
+            return vec![(state, transition)];
+        };
+        let cache = &mut *self.cache.borrow_mut();
+        let parts = cache.compounds.steps(compound).to_vec();
+        let mut steps = Vec::new();
+        for step @ NodeStep { input, transition } in parts.into_iter().chain(restart) {
+            let single = WorldTransition::Node { node, stimulus: input, outcome_id: transition };
+            steps.push((state.clone(), single));
+            state.apply(self, cache, node, step);
+        }
+        steps
+    }
+
+    /// Completes a counterexample that a search of this model has found: its story gets one line for
+    /// each of [`Self::acts`].
+    ///
+    /// If a reduced path lets a node's message to itself wait, a path without that is searched for, and
+    /// replaces it. The model then keeps to such paths.
+    pub fn complete(&self, found: &mut Counterexample) {
+        if self.is_reduced && self.delays_local_message(&found.path) {
+            self.delivers_local_first.set(true);
+            let options =
+                SearchOptions { states_max: SECOND_SEARCH_STATES_MAX, ..SearchOptions::default() };
+            let mut report =
+                breadth_first(self, &options, &mut |_| ControlFlow::Continue(())).report;
+            match report.violations.pop() {
+                Some(other) if other.violation.property == found.violation.property => {
+                    *found = other;
+                }
+                _ => self.delivers_local_first.set(false),
+            }
+        }
+        let steps = self.steps(&found.path);
+        found.story =
+            steps.iter().map(|(state, it)| self.describe_transition(state, *it)).collect();
+    }
+
+    /// Returns whether another step precedes the delivery of a node's message to itself.
+    pub(crate) fn delays_local_message(&self, path: &Path) -> bool {
+        self.steps(path).iter().any(|(state, step)| {
+            let is_local =
+                matches!(step, WorldTransition::Node { stimulus: NodeInput::Local(_), .. });
+            let is_own_sync =
+                matches!(step, WorldTransition::Node { stimulus: NodeInput::Durable, .. });
+            !is_local && !is_own_sync && self.node_with_local_message(state).is_some()
+        })
+    }
+
+    /// Returns the first node that could handle a message from itself.
+    pub(super) fn node_with_local_message(&self, state: &WorldState) -> Option<NodeId> {
+        let cache = self.cache.borrow();
+        let nodes = state.nodes.iter().map(|at| cache.untimed.situation(*at));
+        nodes.filter(|it| it.takes_input && !it.local.is_empty()).map(|it| it.node).next()
+    }
+
+    /// Returns the number of the first step that delivers a message after a later one of its link,
+    /// among the links for which `is_fifo` holds.
+    pub(crate) fn first_reordering(
+        &self,
+        path: &Path,
+        is_fifo: &dyn Fn(NodeId, NodeId) -> bool,
+    ) -> Option<usize> {
+        let steps = self.steps(path);
+        let start = nth_initial(self, path.start)?;
+        let cache = self.cache.borrow();
+        let ends = |message| {
+            let info = cache.untimed.message(message);
+            (info.from, info.to)
+        };
+        let mut links = Table::<(NodeId, NodeId), Link>::new();
+        // The order of the messages of the first boots is not recorded, so any is accepted.
+        let unordered: Vec<MessageId> = start.messages.iter().map(|it| it.message).collect();
+
+        for (number, (_, step)) in (1..).zip(steps) {
+            let WorldTransition::Node { stimulus, outcome_id, .. } = step else { continue };
+            if let NodeInput::Deliver(message) = stimulus
+                && !unordered.contains(&message)
+            {
+                let (from, to) = ends(message);
+                let link = links.entry_or_default((from, to));
+                match link.sent[link.delivered..].iter().position(|sent| *sent == message) {
+                    Some(skipped) => link.delivered += skipped,
+                    None if is_fifo(from, to) => return Some(number),
+                    None => {}
+                }
+            }
+            for &message in &cache.untimed.outcome(outcome_id).sent {
+                links.entry_or_default(ends(message)).sent.push(message);
+            }
+        }
+        None
+    }
+}

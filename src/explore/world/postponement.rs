@@ -1,0 +1,243 @@
+//! Postpones the deliveries that nothing outside their node can see, until a step depends on them.
+//!
+//! ```text
+//!   state ──quiet──▶ · ──quiet──▶ · ──visible──▶      one transition, such as a quorum and its effect
+//!   state ──quiet──▶ · ──visible──▶                   omitted, if the two steps commute
+//! ```
+//!
+//! A *quiet* delivery sends, states and syncs nothing, and sets no timer. It commutes with the steps
+//! of other nodes, and its message stays in flight, so it can wait until its own node's next visible
+//! step. If it also commutes with that step, it can wait longer.
+//!
+//! Limits: an invariant that reads the nodes' states sees every delivery, so nothing is postponed
+//! where one does. One that reads only their records does not.
+
+use super::compound::{Compounds, Effects, NodeStep, Query};
+use crate::{
+    base::time::Time,
+    engine::untimed::{DiskActivity, LocalStateId, NodeInput, NotExplorable, UntimedDriver},
+};
+use std::{collections::BTreeMap, ops::Range};
+
+/// The number of combinations of quiet deliveries above which they are taken one by one instead.
+const POINTS_MAX: usize = 256;
+/// The estimated size of a cached result, in bytes.
+const ENTRY_BYTES: usize = 192;
+
+/// All that the steps of one node depend on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Situation {
+    pub(super) at: LocalStateId,
+    /// The messages and requests in flight to the node, with their copies.
+    pub(super) offered: Vec<NodeInput>,
+    pub(super) may_crash: bool,
+    pub(super) may_fire: bool,
+    /// Whether a message of the node to itself precedes all other inputs.
+    pub(super) is_local_first: bool,
+    pub(super) time_lower_bound: Time,
+}
+
+/// What a model ignores.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Unobserved {
+    pub(super) signals: bool,
+    pub(super) answers: bool,
+    /// Whether a delivered message stays in flight.
+    pub(super) deliveries: bool,
+}
+
+pub(super) struct Postponement {
+    unobserved: Unobserved,
+    known: BTreeMap<Situation, Option<Range<u32>>>,
+    /// The argument of the next call of [`Self::compounds`], which keeps its allocation.
+    pub(super) situation: Situation,
+}
+
+impl Postponement {
+    pub(super) fn new(unobserved: Unobserved) -> Self {
+        Self { unobserved, known: BTreeMap::new(), situation: Situation::default() }
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        (self.known.len() * ENTRY_BYTES) as u64
+    }
+
+    /// Returns the ids of the compounds of some quiet deliveries and one visible step, or `None` if
+    /// there are too many.
+    pub(super) fn compounds(
+        &mut self,
+        untimed: &mut dyn UntimedDriver,
+        compounds: &mut Compounds,
+    ) -> Result<Option<Range<u32>>, NotExplorable> {
+        if let Some(known) = self.known.get(&self.situation) {
+            return Ok(known.clone());
+        }
+        let Self { unobserved, ref situation, .. } = *self;
+        let mut search = Search { untimed, compounds, unobserved, situation };
+        let ids = search.run()?.map(|found| compounds.add(found));
+        self.known.insert(self.situation.clone(), ids.clone());
+        Ok(ids)
+    }
+}
+
+/// A state of the node after some quiet deliveries.
+struct Point {
+    at: LocalStateId,
+    offered: Vec<NodeInput>,
+    steps: Vec<NodeStep>,
+    /// The earlier points from which one quiet delivery leads here, each with that delivery.
+    sources: Vec<(usize, NodeInput)>,
+}
+
+struct Search<'a> {
+    untimed: &'a mut dyn UntimedDriver,
+    compounds: &'a mut Compounds,
+    unobserved: Unobserved,
+    situation: &'a Situation,
+}
+
+impl Search<'_> {
+    fn run(&mut self) -> Result<Option<Vec<Vec<NodeStep>>>, NotExplorable> {
+        let at = self.situation.at;
+        let offered = self.situation.offered.clone();
+        let mut points = vec![Point { at, offered, steps: Vec::new(), sources: Vec::new() }];
+        let mut found = Vec::new();
+        for index in 0..POINTS_MAX {
+            let Some(point) = points.get(index) else { return Ok(Some(found)) };
+            let at = point.at;
+            for input in self.inputs(at, &point.offered) {
+                for id in self.compounds_of(at, input)? {
+                    let steps = [&points[index].steps, self.compounds.steps(id)].concat();
+                    let effects = self.observed(at, id);
+                    if self.is_quiet(input, id, &effects) {
+                        self.add_point(&mut points, (index, input), effects.next, steps);
+                    } else if !self.can_come_first(&points, index, input, &effects)? {
+                        found.push(steps);
+                    }
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn add_point(
+        &self,
+        points: &mut Vec<Point>,
+        source @ (index, input): (usize, NodeInput),
+        at: LocalStateId,
+        steps: Vec<NodeStep>,
+    ) {
+        let mut offered = points[index].offered.clone();
+        let position = offered.iter().position(|other| *other == input);
+        if let Some(position) = position.filter(|_| !self.unobserved.deliveries) {
+            offered.remove(position);
+        }
+        match points.iter().position(|point| point.at == at && point.offered == offered) {
+            Some(known) if index < known => points[known].sources.push(source),
+            Some(_) => {}
+            None => points.push(Point { at, offered, steps, sources: vec![source] }),
+        }
+    }
+
+    /// Lists the distinct inputs that a running node can take, in an order that all models share.
+    fn inputs(&self, at: LocalStateId, offered: &[NodeInput]) -> Vec<NodeInput> {
+        let state = self.untimed.situation(at);
+        let mut inputs = Vec::new();
+        if state.takes_input {
+            inputs.extend(offered);
+            inputs.extend(state.local.iter().copied().map(NodeInput::Local));
+            if self.situation.may_fire {
+                inputs.extend(state.timers.iter().copied().map(NodeInput::Timer));
+            }
+        }
+        inputs.extend((state.disk != DiskActivity::Idle).then_some(NodeInput::Durable));
+        inputs.extend(self.situation.may_crash.then_some(NodeInput::Crash));
+        inputs.dedup();
+        inputs
+    }
+
+    fn compounds_of(
+        &mut self,
+        at: LocalStateId,
+        input: NodeInput,
+    ) -> Result<Range<u32>, NotExplorable> {
+        let Situation { may_crash, time_lower_bound, .. } = *self.situation;
+        self.compounds.of(self.untimed, at, Query { input, may_crash, time_lower_bound })
+    }
+
+    /// Returns the effects of a compound that the model can see.
+    fn observed(&self, at: LocalStateId, compound: u32) -> Effects {
+        let mut effects = Effects::of(self.untimed, at, self.compounds.steps(compound));
+        if self.unobserved.signals {
+            effects.signals.clear();
+        }
+        if self.unobserved.answers {
+            effects.answers.clear();
+        }
+        let mut records = self.untimed.records_view(self.untimed.view(at));
+        effects.views.retain_mut(|view| {
+            *view = self.untimed.records_view(*view);
+            std::mem::replace(&mut records, *view) != *view
+        });
+        effects
+    }
+
+    fn is_quiet(&self, input: NodeInput, compound: u32, effects: &Effects) -> bool {
+        let mut steps = self.compounds.steps(compound).iter();
+        matches!(input, NodeInput::Deliver(_) | NodeInput::Local(_))
+            && *effects == Effects::none(effects.next)
+            && self.untimed.situation(effects.next).is_up
+            && !steps.any(|step| self.untimed.sets_timer(step.transition))
+            && !self.awaits_local(effects.next)
+    }
+
+    fn awaits_local(&self, at: LocalStateId) -> bool {
+        self.situation.is_local_first && !self.untimed.situation(at).local.is_empty()
+    }
+
+    /// Returns whether a visible step has the same result before one of the point's last deliveries.
+    fn can_come_first(
+        &mut self,
+        points: &[Point],
+        index: usize,
+        input: NodeInput,
+        effects: &Effects,
+    ) -> Result<bool, NotExplorable> {
+        for &(source, delivery) in &points[index].sources {
+            let Point { at, ref offered, .. } = points[source];
+            if !self.inputs(at, offered).contains(&input) {
+                continue;
+            }
+            for id in self.compounds_of(at, input)? {
+                let earlier = self.observed(at, id);
+                let between = earlier.next;
+                if (Effects { next: effects.next, ..earlier }) == *effects
+                    && self.leads_quietly(between, delivery, effects.next)?
+                {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns whether a delivery, or leaving its message in flight, leads from one state to another.
+    fn leads_quietly(
+        &mut self,
+        from: LocalStateId,
+        delivery: NodeInput,
+        to: LocalStateId,
+    ) -> Result<bool, NotExplorable> {
+        if from == to {
+            return Ok(true);
+        }
+        let offered = Vec::from_iter(matches!(delivery, NodeInput::Deliver(_)).then_some(delivery));
+        if self.awaits_local(from) || !self.inputs(from, &offered).contains(&delivery) {
+            return Ok(false);
+        }
+        Ok(self.compounds_of(from, delivery)?.any(|id| {
+            let effects = self.observed(from, id);
+            effects.next == to && self.is_quiet(delivery, id, &effects)
+        }))
+    }
+}

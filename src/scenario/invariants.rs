@@ -1,0 +1,108 @@
+//! Adds a protocol's own invariants to the checks of its scenarios.
+//!
+//! ```text
+//!   no entry in `checks` ─────────────▶ all invariants, after the listed checks
+//!   Invariants(only: ["a_leader"]) ───▶ only these
+//! ```
+//!
+//! A saved script is one fixed run, so it gets no `sometimes` invariants: they guard the reach of a
+//! search, and would make every sweep of a shrunk run inconclusive.
+
+use super::plan::ConfiguredCheck;
+use crate::{
+    base::{symbol::intern_list, text::source::SyntaxKind},
+    checkers::{CheckEntry, rules::is_reachability, rules::is_rule, support::invariants},
+    scenario::{prelude::*, run::PANIC},
+};
+use std::sync::OnceLock;
+
+/// The names under which a sweep reports failures that no property covers.
+const RESERVED_NAMES: [&str; 2] = [PANIC, "nondeterminism"];
+
+/// Returns the entry of the check `Invariants`, if the protocol has any or is unknown.
+pub(super) fn entry(catalog: Option<&Catalog>) -> Option<&'static CheckEntry> {
+    catalog.is_none_or(|it| !it.invariants.is_empty()).then_some(&invariants::ENTRY)
+}
+
+/// Appends the check unless `checks` has it, and returns the errors in the invariants' names.
+/// `protocol` is the position of the protocol's name.
+pub(super) fn add_check(
+    checks: &mut Vec<ConfiguredCheck>,
+    catalog: &Catalog,
+    protocol: Span,
+    is_saved_script: bool,
+) -> Vec<Diagnostic> {
+    let is_own = |check: &ConfiguredCheck| check.is_of_invariants(catalog);
+    let mut taken: Vec<(&str, String)> = Vec::new();
+    for check in checks.iter().filter(|check| !is_own(check)) {
+        let owner = format!("the check `{}`", check.name);
+        taken.extend(check.properties.iter().map(|property| (property.name, owner.clone())));
+    }
+    let mut errors = Vec::new();
+    for invariant in &catalog.invariants {
+        if let Some(problem) = name_problem(invariant.name, &taken) {
+            let message = format!("the invariant {:?} {problem}", invariant.name);
+            let error = Diagnostic::error(Code::BadSetting, protocol, message);
+            errors.push(error.label("its protocol").help("rename it in `fn invariants`"));
+        }
+        taken.push((invariant.name, "another invariant".to_owned()));
+    }
+
+    let mut properties: Vec<_> = catalog.invariants.iter().map(invariants::property).collect();
+    properties.retain(|property| !(is_saved_script && is_reachability(property)));
+    if !properties.is_empty() && !checks.iter().any(is_own) {
+        checks.push(ConfiguredCheck {
+            name: invariants::ENTRY.name,
+            properties: intern_list(properties),
+            entry: CheckEntry { ..invariants::ENTRY },
+            node: SyntaxNode { span: protocol, name: None, body: None, kind: SyntaxKind::Scalar },
+            gaps: super::accounting::CheckGaps::default(),
+            references: OnceLock::new(),
+        });
+    }
+    errors
+}
+
+/// A name appears in fingerprints, file names and command lines.
+fn name_problem(name: &str, taken: &[(&str, String)]) -> Option<String> {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '_' | '.');
+    if !name.starts_with(|letter: char| letter.is_ascii_alphabetic()) || !name.chars().all(is_plain)
+    {
+        return Some(
+            "needs a name of letters, digits, `_` and `.`, such as `one_leader`".to_owned(),
+        );
+    }
+    if RESERVED_NAMES.contains(&name) || is_rule(name) {
+        return Some("has a name that splitbrain reserves".to_owned());
+    }
+    let (_, owner) = taken.iter().find(|(known, _)| *known == name)?;
+    Some(format!("has the name of a property of {owner}"))
+}
+
+/// Returns the error for a scenario that has no `checks`, unless its protocol has invariants.
+pub(super) fn missing_checks(
+    text: &str,
+    root: &SyntaxNode,
+    has_invariants: bool,
+) -> Option<Diagnostic> {
+    (root.field(text, "checks").is_none() && !has_invariants).then(|| {
+        let message = "missing field `checks` in `Scenario`";
+        let error = Diagnostic::error(Code::MissingField, root.anchor(), message);
+        error.label("incomplete").help("add `checks: …` between its parentheses")
+    })
+}
+
+impl ConfiguredCheck {
+    /// Returns whether the scenario's text lists the check. That of the invariants need not be.
+    pub(crate) fn is_listed(&self) -> bool {
+        self.node.name.is_some()
+    }
+
+    /// Returns whether this checks the protocol's invariants.
+    pub(crate) fn is_of_invariants(&self, catalog: &Catalog) -> bool {
+        // A user's own check of this name has properties in its entry.
+        self.name == invariants::ENTRY.name
+            && self.entry.properties.is_empty()
+            && !catalog.invariants.is_empty()
+    }
+}

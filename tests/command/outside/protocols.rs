@@ -1,0 +1,103 @@
+//! Four protocols that report nothing but their invariants: their bugs are found, and told.
+//!
+//! ```text
+//!   tests/protocols ──sweep──▶ holds        with a planted bug ──▶ its story shows the step to repair
+//! ```
+
+use super::example::{Example, copy_of, unwrapped};
+use crate::amount::amount;
+use std::sync::LazyLock;
+
+static PROTOCOLS: LazyLock<Example> =
+    LazyLock::new(|| Example::build("protocols", copy_of("tests/protocols/scenarios")));
+
+const PAXOS_BUG: &str = "--set protocol.bug=UnsyncedPromise";
+/// The smallest seed on which that bug shows.
+const PAXOS_SEED: u64 = 1582;
+const ONE_CRASH: &str = "--operations 2 --crashes 1 --firings 0 --network multiset";
+
+/// Each scenario with a bug, its smallest failing seed, and the step that is wrong.
+const BUGS: [(&str, &str, u64, &str); 9] = [
+    ("chain_replication", "IgnoresOrder", 1, "s3 received Update(index 8, value 108) from s2"),
+    ("chain_replication", "EarlyAck", 1, "acknowledged 0 → 1; sent Update to s3; sent Ack to s1"),
+    ("chain_replication", "NoResend", 10, "s1 received Reconfigure(chain {s1, s3})"),
+    ("three_phase_commit", "UnsyncedVote", 17, "wrote Ready without a sync"),
+    ("three_phase_commit", "SilenceIsYes", 22, "c handled its timer Timeout: phase Ready → Pre"),
+    ("three_phase_commit", "RecoversAlone", 777, "c restarted: phase Precommitted → Committed"),
+    ("lease", "TermFromGrant", 2, "holds false → true; set its timer Expiry to 100ms"),
+    ("lease", "NoWaitAfterBoot", 20, "server restarted: is free false → true"),
+    (
+        "lease",
+        "StaleGrant",
+        17,
+        "13 → 14, is waiting false → true 1.555s h2 received Grant(attempt 13)",
+    ),
+];
+
+#[test]
+fn the_protocols_hold_without_their_bugs() {
+    for name in ["chain_replication", "three_phase_commit", "lease", "paxos"] {
+        PROTOCOLS.run(&format!("sweep {name}.ron -n {}", amount(50, 100_000)), 0);
+    }
+}
+
+#[test]
+fn the_story_of_each_planted_bug_shows_the_step_to_repair() {
+    for (name, bug, seed, step) in BUGS {
+        let story = PROTOCOLS.run(&format!("run {name}.ron@{seed} --set protocol.bug={bug}"), 1);
+        assert!(unwrapped(&story).contains(step), "{bug}:\n{story}");
+    }
+}
+
+#[test]
+fn the_stories_and_the_trace_of_paxos_name_the_lost_promise() {
+    let run = format!("paxos.ron@{PAXOS_SEED} {PAXOS_BUG}");
+    PROTOCOLS.run(&format!("shrink {run} --guard -o shrunk.ron"), 0);
+    for command in [format!("run {run}"), "run shrunk.ron".to_owned()] {
+        let story = unwrapped(&PROTOCOLS.run(&command, 1));
+        let (_, lost) = story.split_once("n2 restarted without its unsynced record").expect(&story);
+        assert!(
+            lost.split(": promised").next().unwrap().contains("Promised(ballot 21)"),
+            "{story}"
+        );
+    }
+    let trace = PROTOCOLS.run("run shrunk.ron --trace", 1);
+    assert!(trace.contains("losing its unsynced record"), "{trace}");
+    PROTOCOLS.run("run shrunk.ron --set protocol.bug=None", 0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn why_offers_no_setting_for_a_failure_that_is_too_rare_to_test() {
+    let why = PROTOCOLS.run(&format!("why paxos.ron@{PAXOS_SEED} {PAXOS_BUG} --budget 500"), 0);
+    assert!(why.contains("too rare to test a fix"), "{why}");
+    assert!(!why.contains("protocol.nodes") && !why.contains("protocol.quorum"), "{why}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn one_flag_finds_the_bug_of_paxos_and_run_reproduces_it() {
+    let found = PROTOCOLS.run(&format!("explore paxos.ron --deepen {PAXOS_BUG} -o path.ron"), 1);
+    assert!(found.contains("violated   paxos.one_value: ballot"), "{found}");
+    assert!(PROTOCOLS.run("run path.ron", 0).contains("VIOLATED  paxos.one_value"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn repaired_paxos_is_exhausted_with_the_same_counts_on_any_number_of_threads() {
+    let [one, two] = [1, 2].map(|threads| {
+        let screen = PROTOCOLS.run(&format!("explore paxos.ron {ONE_CRASH} -j {threads}"), 0);
+        assert!(screen.contains("exhausted") && screen.contains("--firings 1"), "{screen}");
+        screen.lines().find(|line| line.starts_with("states")).unwrap().to_owned()
+    });
+    assert_eq!(one, two);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_sweep_finds_the_bug_of_paxos_and_ablate_finds_each_omitted_step() {
+    let sweep = PROTOCOLS.run(&format!("sweep paxos.ron -n 2000 {PAXOS_BUG}"), 1);
+    assert!(sweep.contains(&format!("smallest seed {PAXOS_SEED}")), "{sweep}");
+    let ablated = PROTOCOLS.run("ablate paxos.ron -n 5000", 0);
+    assert!(ablated.contains("ForcePromise") && ablated.contains("AdoptHighest"), "{ablated}");
+}

@@ -1,0 +1,169 @@
+//! The crate that `new protocol` writes, and the tutorial that follows it from its bug to its proof.
+//!
+//! ```text
+//!   new protocol ──▶ the example `election` ──▶ the tutorial's commands, up to the repair
+//!                └─▶ a package of its own ──▶ `cargo test` fails ──the repair──▶ the rest
+//! ```
+
+use super::example::{Example, Output, cargo, folder, root, unwrapped};
+use crate::repository::read_file;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    sync::LazyLock,
+};
+
+const SCENARIO: &str = "scenarios/election/under_faults.ron";
+const REPAIR_HEADING: &str = "## The repair";
+
+static ELECTION: LazyLock<Example> =
+    LazyLock::new(|| Example::build("election", generate("starter")));
+
+fn new_protocol(path: &Path, source: &Path) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    Output::of(command.args(["new", "protocol"]).arg(path).arg("--source").arg(source))
+}
+
+fn generate(name: &str) -> PathBuf {
+    let home = folder(name).join("election");
+    new_protocol(&home, root()).expect_code(0);
+    home
+}
+
+/// Returns the code blocks of a language in a part of the tutorial.
+fn blocks<'t>(text: &'t str, language: &str) -> Vec<&'t str> {
+    let fenced = text.split("```").skip(1).step_by(2);
+    fenced.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
+}
+
+/// Runs each `$ cargo run` of a part of the tutorial, and asserts that it prints the lines shown.
+fn follow(example: &Example, text: &str) {
+    let sessions = blocks(text, "text").into_iter().flat_map(|block| block.split("$ ").skip(1));
+    let commands: Vec<_> = sessions.filter_map(|it| it.strip_prefix("cargo run -- ")).collect();
+    assert!(!commands.is_empty());
+    for session in commands {
+        let (line, shown) = session.split_once('\n').unwrap();
+        let output = example.call(&line.split(' ').collect::<Vec<_>>());
+        let printed = unwrapped(&(output.stdout + &output.stderr));
+        for part in shown.split("…\n") {
+            assert!(printed.contains(&unwrapped(part)), "`{line}` lacks\n{part}\nin\n{printed}");
+        }
+    }
+}
+
+#[test]
+fn the_tutorial_shows_the_code_of_the_starter() {
+    let source = unwrapped(&fs::read_to_string(ELECTION.home.join("src/main.rs")).unwrap());
+    let scenario = unwrapped(&fs::read_to_string(ELECTION.home.join(SCENARIO)).unwrap());
+    let page = read_file("book/src/extending.md");
+    for (language, file) in [("rust", &source), ("ron", &scenario)] {
+        for part in blocks(&page, language).iter().flat_map(|block| block.split("\n\n")) {
+            assert!(file.contains(&unwrapped(part)), "the starter lacks\n{part}");
+        }
+    }
+}
+
+#[test]
+fn the_commands_of_the_tutorial_find_the_planted_bug() {
+    follow(&ELECTION, read_file("book/src/extending.md").split_once(REPAIR_HEADING).unwrap().0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_starter_builds_alone_and_its_test_fails_until_the_repair() {
+    let home = generate("alone");
+    fs::copy(root().join("Cargo.lock"), home.join("Cargo.lock")).unwrap();
+    let failing = cargo(&home, &["test"]);
+    assert!(!failing.stderr.contains("warning"), "{}", failing.stderr);
+    assert!(failing.expect_code(101).contains("both lead term"));
+
+    let page = read_file("book/src/extending.md");
+    let (_, rest) = page.split_once(REPAIR_HEADING).unwrap();
+    let line = |sign| blocks(rest, "diff")[0].lines().find_map(|it| it.strip_prefix(sign)).unwrap();
+    let file = home.join("src/main.rs");
+    let source = fs::read_to_string(&file).unwrap();
+    fs::write(file, source.replace(line('-').trim(), line('+').trim())).unwrap();
+    cargo(&home, &["test"]).expect_code(0);
+
+    cargo(&home, &["build"]).expect_code(0);
+    let target = Path::new(env!("CARGO_BIN_EXE_splitbrain")).ancestors().nth(2).unwrap();
+    let program = target.join(format!("debug/election{}", std::env::consts::EXE_SUFFIX));
+    follow(&Example { home, program }, rest);
+}
+
+#[test]
+fn a_crate_from_a_git_url_names_no_folder_of_this_machine() {
+    let home = folder("from_git").join("my_lock");
+    let written = new_protocol(&home, Path::new("https://example.org/splitbrain"));
+    assert_eq!((written.code, written.stderr.as_str()), (Some(0), ""));
+    let read = |file| fs::read_to_string(home.join(file)).unwrap();
+    assert!(read("Cargo.toml").contains(r#"git = "https://example.org/splitbrain""#));
+    assert!(read("scenarios/my_lock/under_faults.ron").contains("protocol: MyLock()"));
+    assert!(read("src/main.rs").contains("scenarios/my_lock/under_faults.ron"));
+
+    let again = new_protocol(&home, root());
+    assert!(again.stderr.contains("already exists and was not changed"), "{}", again.stderr);
+    again.expect_code(2);
+}
+
+#[test]
+fn new_protocol_rejects_an_invalid_crate_name() {
+    let home = folder("refused");
+    for (name, printed) in
+        [("quorum", "already"), ("7up", "must start with a letter"), ("std", "is reserved")]
+    {
+        let output = new_protocol(&home.join(name), root());
+        assert!(output.stderr.contains(printed), "{}", output.stderr);
+        output.expect_code(2);
+        assert!(!home.join(name).exists(), "{name} was left behind");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_sweep_of_the_ci_recipe_saves_the_failure_with_commands_of_its_own_program() {
+    let example = Example { home: generate("recipe"), program: ELECTION.program.clone() };
+    let read = |file: &Path| fs::read_to_string(example.home.join(file)).unwrap();
+    let recipe = read(".github/workflows/simulate.yml".as_ref());
+    serde_yaml_ng::from_str::<serde_yaml_ng::Value>(&recipe).unwrap();
+    let sweep = recipe.lines().find_map(|line| line.split_once("cargo run -- ")).unwrap().1;
+    example.run(&sweep.replace("10000", "100"), 1);
+    example.run(&format!("run {SCENARIO} --seed 44 --report=run.html"), 1);
+
+    for file in ["reports/splitbrain.xml", "run.html"] {
+        let text = read(file.as_ref());
+        assert!(text.contains("election run ") && !text.contains("splitbrain run "), "{file}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn invariants_are_ordinary_properties_in_the_other_commands() {
+    let seed = format!("{SCENARIO}@44");
+    let why = ELECTION.run(&format!("why {seed} --budget 300"), 0);
+    assert!(why.contains("one_leader_per_term"), "{why}");
+    assert!(ELECTION.run("explain one_leader_per_term", 0).contains("after every change"));
+    let expected = r#"expect=Violates("one_leader_per_term")"#;
+    ELECTION.run(&format!("run {seed} --set {expected}"), 0);
+    let misspelled = ELECTION.call(&["run", &seed, "--set", &expected.replace("term", "trm")]);
+    assert!(misspelled.stderr.contains("one_leader_per_term"), "{}", misspelled.stderr);
+
+    ELECTION.run("new scenario new.ron --protocol Election", 0);
+    assert!(ELECTION.run("run new.ron --verbose", 0).contains("one_leader_per_term"));
+}
+
+#[test]
+fn one_flag_finds_the_planted_bug_and_run_reproduces_it() {
+    let found = ELECTION.run(&format!("explore {SCENARIO} --deepen -o path.ron"), 1);
+    assert!(found.contains("--crashes 1 --firings 2"), "{found}");
+    assert!(ELECTION.run("run path.ron", 0).contains("both lead term 1"));
+}
+
+#[test]
+fn the_playground_judges_invariants() {
+    let mut command = Command::new(&ELECTION.program);
+    let play = command.current_dir(&ELECTION.home).args(["play", SCENARIO]);
+    let run = crate::playground::Server::of(play).run_initial();
+    assert!(run.to_string().contains("one_leader_per_term"), "{run}");
+}

@@ -1,0 +1,151 @@
+//! A protocol whose behaviour a seed decides, with invariants that record all that they see.
+//!
+//! ```text
+//!   (seed, node, state, input) ──▶ up to three actions: change, write, sync, send, set a timer
+//!   cluster ──▶ its text ──▶ SEEN          one text is forbidden, if the settings name it
+//! ```
+//!
+//! Each message has a hop count, so the state space is finite.
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
+use splitbrain::prelude::*;
+use std::{cell::RefCell, collections::BTreeSet};
+
+const HOPS: u8 = 2;
+
+thread_local! {
+    /// The clusters that the invariants have seen, or pairs of successive ones.
+    pub(super) static SEEN: RefCell<BTreeSet<String>> = RefCell::default();
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Config {
+    seed: u64,
+    forbidden: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Input {
+    hops: u8,
+    value: u8,
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub(super) struct Generated {
+    logged: u8,
+    volatile: u8,
+}
+
+impl Generated {
+    fn act(&mut self, Input { hops, value }: Input, ctx: &mut Ctx<'_, Self>) {
+        let Config { seed, .. } = *ctx.config();
+        let situation = [ctx.me().0 as u8, self.logged, self.volatile, hops, value, 0, 0, 0];
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        rng.set_stream(u64::from_le_bytes(situation));
+
+        let at_least = u8::from(hops == HOPS);
+        for _ in 0..rng.random_range(at_least..4) {
+            let value = rng.random_range(0..3);
+            let next = Input { hops: hops.saturating_sub(1), value };
+            match rng.random_range(0..11) {
+                0 | 1 => self.volatile = value,
+                2 => self.apply(ctx.write(value)),
+                3 | 4 => self.apply(ctx.write_synced(value)),
+                5 => self.apply(ctx.force_grouped(Step::Sync, value)),
+                6 if hops == HOPS => ctx.set_timer(Duration::from_secs(1), next),
+                7 if hops > 0 && seed % 4 == 0 => ctx.send(ctx.me(), next),
+                _ if hops > 0 => {
+                    let peers: Vec<NodeId> = ctx.peers().iter().collect();
+                    ctx.send(peers[rng.random_range(0..peers.len())], next);
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+splitbrain::steps! {
+    /// A grouped sync needs a step.
+    pub enum Step {
+        /// Syncs a record.
+        Sync => "state",
+    }
+}
+
+impl Protocol for Generated {
+    const NAME: &'static str = "Generated";
+    type Config = Config;
+    type Message = Input;
+    type Record = u8;
+    type Timer = Input;
+    type Step = Step;
+
+    fn topology(config: &Config) -> Vec<NodeSpec> {
+        let nodes = NodeSpec::numbered("n", if config.seed % 3 == 0 { 3 } else { 2 }, "peer");
+        nodes.into_iter().map(NodeSpec::serving_clients).collect()
+    }
+
+    fn new(_: &Config, _: NodeId) -> Self {
+        Self::default()
+    }
+
+    fn on_boot(&mut self, ctx: &mut Ctx<'_, Self>) {
+        if self.logged > 0 {
+            self.act(Input { hops: 1, value: 3 }, ctx);
+        }
+    }
+
+    fn on_request(&mut self, op: OpId, _: Operation, ctx: &mut Ctx<'_, Self>) {
+        self.act(Input { hops: HOPS, value: op.0 as u8 }, ctx);
+        ctx.reply(op, Answer::Done);
+    }
+
+    fn on_message(&mut self, _: NodeId, input: Input, ctx: &mut Ctx<'_, Self>) {
+        self.act(input, ctx);
+    }
+
+    fn on_timer(&mut self, input: Input, ctx: &mut Ctx<'_, Self>) {
+        self.act(input, ctx);
+    }
+
+    fn apply(&mut self, record: Logged<u8>) {
+        self.logged = record.into_inner();
+    }
+
+    fn invariants() -> Vec<Invariant<Self>> {
+        vec![
+            Invariant::always("state", |cluster| is_allowed(cluster, describe(cluster))),
+            Invariant::always("records", |cluster| is_allowed(cluster, describe_records(cluster))),
+            Invariant::always("late_state", |cluster| match cluster.records().count() {
+                2 => is_allowed(cluster, describe(cluster)),
+                _ => is_allowed(cluster, describe_records(cluster)),
+            }),
+            Invariant::always_with("step", String::new(), |before, cluster| {
+                let now = describe(cluster);
+                let before = std::mem::replace(before, now.clone());
+                before == now || is_allowed(cluster, format!("{before} to {now}"))
+            }),
+        ]
+    }
+}
+
+fn describe(cluster: &Cluster<'_, Generated>) -> String {
+    let describe_node = |id| match cluster.node(id) {
+        Some(node) => format!("{}/{} {:?}", node.logged, node.volatile, cluster.records_of(id)),
+        None => format!("down {:?}", cluster.records_of(id)),
+    };
+    cluster.ids().map(describe_node).collect::<Vec<_>>().join("; ")
+}
+
+fn describe_records(cluster: &Cluster<'_, Generated>) -> String {
+    format!("{:?}", cluster.ids().map(|id| cluster.records_of(id)).collect::<Vec<_>>())
+}
+
+fn is_allowed(cluster: &Cluster<'_, Generated>, text: String) -> bool {
+    let is_allowed = text != cluster.config().forbidden;
+    SEEN.with_borrow_mut(|seen| seen.insert(text));
+    is_allowed
+}
