@@ -12,6 +12,8 @@
 //!
 //! Limits: a schema does not say which fields have defaults, so an example may set more than needed.
 
+mod names;
+
 use super::{chaos, model::Scenario};
 use crate::{
     base::{
@@ -33,6 +35,9 @@ const EXAMPLE_DEPTH_MAX: usize = 4;
 /// An example of a struct with more fields than this sets only the first.
 const EXAMPLE_FIELDS_MAX: usize = 4;
 
+/// Stands for a text in an example.
+const EXAMPLE_TEXT: &str = "\"name\"";
+
 /// The number of variants that the help for an unknown one spells out.
 const VARIANT_EXAMPLES_MAX: usize = 3;
 
@@ -53,14 +58,43 @@ struct TypedValue<'a> {
 }
 
 /// Completes the help of each error about a value.
-pub(super) fn add(registry: &Registry, text: &str, root: &SyntaxNode, errors: &mut [Diagnostic]) {
+pub(super) fn add(
+    registry: &Registry,
+    text: &str,
+    root: &SyntaxNode,
+    errors: &mut Vec<Diagnostic>,
+) {
     let name = root.field(text, "protocol").and_then(|node| node.name(text));
     let protocol = registry.nameable_protocols().find(|known| Some(known.name()) == name);
+    let meant = name.map_or_else(Vec::new, |name| names::protocols_like(registry, name));
+
+    // A field with a wrong name is one mistake, although the right one is then missing too.
+    let mut renamed = Vec::new();
+    errors.retain(|error| {
+        let value = value_at(text, root, protocol, error.span.start);
+        let value = value.filter(|_| error.code == Code::MissingField);
+        let found = value.and_then(|value| value.renamed_field(error));
+        let is_kept = found.is_none();
+        renamed.extend(found);
+        is_kept
+    });
+
     for error in errors {
+        // A name that is only misspelt already has its correction, unless it is a workload: the
+        // nearest one may not suit the protocol.
+        let is_corrected = error.help.iter().any(|help| help.starts_with("did you mean"));
+        if !is_corrected || error.code == Code::UnknownWorkload {
+            let likeliest = protocol.or(meant.first().copied());
+            error.help.extend(help_with_unknown_section(error.code, likeliest, &meant));
+        }
         let Some(value) = value_at(text, root, protocol, error.span.start) else { continue };
         let is_choice = matches!(error.code, Code::WrongType | Code::UnknownVariant);
         match error.code {
             Code::MissingField => value.help_with_missing_fields(error, protocol),
+            Code::UnknownField => match renamed.iter().find(|(span, _)| *span == error.span) {
+                Some((_, help)) => error.help.push(help.clone()),
+                None => error.help.extend(value.help_with_unknown_field(error.span)),
+            },
             Code::UnknownVariant => error.help.extend(value.help_with_unknown_variant()),
             Code::WrongType if error.help.is_empty() || !value.converted().is_empty() => {
                 error.help = vec![value.replacement()];
@@ -71,6 +105,26 @@ pub(super) fn add(registry: &Registry, text: &str, root: &SyntaxNode, errors: &m
         if is_choice && value.field == "service" && name == Some("SagaOrchestration") {
             error.help.push(OWN_SERVICES.to_owned());
         }
+    }
+}
+
+/// Returns the help for an unknown protocol, workload or check. `meant` are the protocols that the
+/// scenario may name, and `protocol` is the likeliest.
+fn help_with_unknown_section(
+    code: Code,
+    protocol: Option<&dyn ProtocolFactory>,
+    meant: &[&dyn ProtocolFactory],
+) -> Option<String> {
+    let protocol = protocol?;
+    let usual = |text: &str| format!("with {}, write for example `{text}`", protocol.name());
+    match code {
+        Code::UnknownProtocol => {
+            let names: Vec<&str> = meant.iter().map(|protocol| protocol.name()).collect();
+            Some(format!("write {}", names.join(" or ")))
+        }
+        Code::UnknownWorkload => Some(usual(protocol.example().workload)),
+        Code::UnknownCheck => Some(usual(protocol.example().checks)),
+        _ => None,
     }
 }
 
@@ -167,16 +221,19 @@ impl<'a> TypedValue<'a> {
         }
     }
 
+    /// Returns whether `error` reports this field of the value as missing.
+    fn lacks(&self, field: &FieldSchema, error: &Diagnostic) -> bool {
+        self.node.field(self.text, field.name).is_none()
+            && error.message.contains(&format!("`{}`", field.name))
+    }
+
     fn help_with_missing_fields(
         &self,
         error: &mut Diagnostic,
         protocol: Option<&dyn ProtocolFactory>,
     ) {
         let Schema::Fields(fields) = self.layout() else { return };
-        let is_missing = |field: &&FieldSchema| {
-            self.node.field(self.text, field.name).is_none()
-                && error.message.contains(&format!("`{}`", field.name))
-        };
+        let is_missing = |field: &&FieldSchema| self.lacks(field, error);
         let examples = protocol.filter(|_| self.field.is_empty()).map(ProtocolFactory::example);
         let with_value = |field: &FieldSchema| {
             let value = match (field.name, &examples) {
@@ -207,6 +264,10 @@ impl<'a> TypedValue<'a> {
         if self.node.body.is_none() && choices.iter().any(|choice| choice.name == "Node") {
             return Some(format!("for a node, write \"{name}\""));
         }
+        let described = names::variants_like(choices, name);
+        if !described.is_empty() {
+            return Some(format!("perhaps {}", described.join(" or ")));
+        }
         let with_values = choices.iter().filter(|it| !matches!(it.holds, Schema::Tuple([])));
         let examples = with_values.take(VARIANT_EXAMPLES_MAX).map(|it| variant_example(it, 0));
         let examples: Vec<String> = examples.collect();
@@ -236,7 +297,10 @@ impl<'a> TypedValue<'a> {
             return format!("write it like {}", example(self.schema, 0));
         };
         if let Some(variant) = written_variant(choices, self.text, self.node) {
-            return format!("write it like {}", variant_example(variant, 0));
+            let example = variant_example(variant, 0);
+            let own_name = self.node.items().iter().find(|item| item.string(self.text).is_some());
+            let own_name = own_name.map_or(EXAMPLE_TEXT, |item| item.text(self.text));
+            return format!("write it like {}", example.replacen(EXAMPLE_TEXT, own_name, 1));
         }
         let examples: Vec<String> = choices.iter().map(|it| variant_example(it, 0)).collect();
         format!("write one of {}", examples.join(", "))
@@ -363,7 +427,7 @@ impl<'a> TypedValue<'a> {
             (Some(Quantity::Count), None) => self.written().parse::<u64>().is_ok(),
             (Some(Quantity::Amount), None) => self.written().parse::<i64>().is_ok(),
             (Some(Quantity::Text), Some(_)) => true,
-            (Some(Quantity::Duration | Quantity::PointInTime), Some(content)) => {
+            (Some(Quantity::Duration | Quantity::PointInTime | Quantity::Span), Some(content)) => {
                 content.parse::<Duration>().is_ok()
             }
             (Some(Quantity::Probability), Some(content)) => content.parse::<Probability>().is_ok(),
@@ -376,7 +440,7 @@ impl<'a> TypedValue<'a> {
 fn example(schema: Schema, depth: usize) -> String {
     let inner = |schema| example(schema, depth + 1);
     match unwrapped(schema) {
-        Schema::One(Quantity::Text) => "\"name\"".to_owned(),
+        Schema::One(Quantity::Text) => EXAMPLE_TEXT.to_owned(),
         Schema::One(quantity) => quantity.words().1.to_owned(),
         _ if EXAMPLE_DEPTH_MAX < depth => "…".to_owned(),
         Schema::Choices(choices) => {

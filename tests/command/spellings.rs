@@ -85,7 +85,7 @@ fn a_wrong_value_gets_one_error_whose_help_repairs_it() {
         (r#"within: ("0s", "1s")"#, r#"within: "1s""#, r#"("0s", "1s")"#),
         ("count: 3", "count: [1, 3]", "(1, 3)"),
         ("n: 5", r#"n: "5""#, "5"),
-        ("w: 3", "w: Majority", "Exactly(3)"),
+        ("w: 3", "w: Majority", "Quorum"),
         ("read_repair: On", "read_repair: true", "On"),
         (r#"Every("1s")"#, r#""1s""#, r#"Every("1s")"#),
         (r#"node: "r1""#, "node: r1", r#""r1""#),
@@ -100,6 +100,32 @@ fn a_wrong_value_gets_one_error_whose_help_repairs_it() {
         let pasted = [&text[..span.start], repair, &text[span.end..]].concat();
         assert!(loaded(&pasted).is_ok(), "{pasted}");
     }
+}
+
+#[test]
+fn an_unknown_name_gets_one_error_whose_help_has_the_text_that_was_meant() {
+    for (right, wrong) in [
+        ("n: 5", "replicas: 5"),
+        (r#"when: At("500ms")"#, r#"at: "500ms""#),
+        (r#"down: "50ms""#, r#"for: "50ms""#),
+        (r#"latency: "5ms""#, r#"delay: "5ms""#),
+        (r#"loss: "5%""#, r#"drop: "5%""#),
+    ] {
+        let errors = loaded(&replaced(right, wrong)).err().unwrap();
+        let [error] = &errors[..] else { panic!("{wrong}: {errors:?}") };
+        assert_contains(&error.help.join("\n"), &[&format!("`{right}`")]);
+    }
+}
+
+#[test]
+fn an_unknown_protocol_and_workload_are_both_repaired_in_one_round() {
+    let text = r#"Scenario(title: "t", protocol: WriteAheadLog(), workload: KeyValue(), checks: [],
+        run: (for: "1s"))"#;
+    let errors = loaded(text).err().unwrap();
+    let [protocol, workload] = &errors[..] else { panic!("{errors:?}") };
+    assert_eq!(protocol.help.last().unwrap(), "write Wal");
+    let workload = workload.help.last().unwrap().split('`').nth(1).unwrap();
+    assert!(loaded(&text.replace("WriteAheadLog", "Wal").replace("KeyValue()", workload)).is_ok());
 }
 
 #[test]
