@@ -149,7 +149,7 @@ from_wheel() {
         local status=0 result
         result=$(splitbrain sweep demo/register.ron -n 200 --program 'python3 demo/node.py') || status=$?
         printf '%s\n' "$result"
-        if [[ $status != 1 || $result != *linearizable*VIOLATED* ]]; then
+        if [[ $status != 1 || $result != *VIOLATED*linearizable* ]]; then
             echo "error: the sweep did not find the starter's bug (exit code $status)" >&2
             exit 1
         fi

@@ -174,8 +174,9 @@ fn a_scenario_can_expect_named_violations_and_allow_additional_ones() {
         assert_eq!(expecting(command, "Violates(\"linearizable\")").code, Some(1), "{command}");
         let output = expecting(command, "ViolatesAll([\"linearizable\", \"..\"])");
         assert_eq!(output.code, Some(0), "{command}: {}", output.stdout);
-        let expected = "a violation of linearizable (others are allowed)";
-        assert!(output.stdout.contains(expected), "{}", output.stdout);
+        for part in ["PASS", "linearizable", "staleness.versions"] {
+            assert!(output.stdout.contains(part), "{part} is not in\n{}", output.stdout);
+        }
     }
     let alone = expecting("run", "ViolatesAll([\"..\"])");
     assert!(
@@ -365,7 +366,7 @@ fn reports_are_written_to_the_requested_location() {
     let out = folder("reports");
     let stdout = succeeds(&["run", HAPPY, "--report", "--out", out.to_str().unwrap()]);
     let picture = out.join("happy_path/1/space_time.svg");
-    assert!(picture.exists() && stdout.contains("space_time.svg"), "{stdout}");
+    assert!(picture.exists() && stdout.contains("happy_path/1/report.html"), "{stdout}");
 }
 
 // Lists.
@@ -514,14 +515,15 @@ fn each_starter_scenario_fails_with_a_step_ablated_and_why_names_the_step() {
             (path.to_str().unwrap(), folder.join(format!("{protocol}_shrunk.ron")));
         succeeds(&["new", "scenario", path, "--protocol", &protocol]);
         let next = succeeds(&["run", path]);
-        assert!(next.ends_with(&format!("splitbrain sweep {path}\n")), "{next}");
-        succeeds(&["sweep", path, "-n", "60"]);
+        let name = next.trim_end().rsplit_once("splitbrain sweep ").unwrap().1;
+        assert!(path.ends_with(&format!("{name}.ron")), "{next}");
+        succeeds(&["sweep", name, "-n", "60"]);
         let text = fs::read_to_string(path).unwrap();
         fs::write(path, text.replace("// ablate:", "ablate:")).unwrap();
         let failed = splitbrain(&["run", path]);
         assert_eq!(failed.code, Some(1), "{protocol}: {}", failed.stdout);
         let next = failed.stdout.lines().last().unwrap();
-        let address = format!("{path}@1");
+        let address = format!("{name}@1");
         assert!(next.ends_with(&format!("splitbrain shrink {address}")), "{next}");
         let shrunk = shrunk.to_str().unwrap();
         succeeds(&["shrink", &address, "-o", shrunk]);

@@ -103,7 +103,7 @@ fn run_prints_an_identifier_that_reproduces_the_run_and_suggests_the_next_comman
     let address = address.split(' ').next().unwrap();
     assert_eq!(succeeds(&home, &format!("run {address}")), first);
     let next = last(&first);
-    assert_eq!(next, format!("next      splitbrain why scenarios/{WINDOW}.ron@2"));
+    assert_eq!(next, format!("next      splitbrain why {address}"));
     assert!(
         succeeds(&home, next.split_once("splitbrain ").unwrap().1).contains("without the crash")
     );
@@ -120,7 +120,7 @@ fn run_prints_an_identifier_that_reproduces_the_run_and_suggests_the_next_comman
     );
 
     let holds = last(&succeeds(&home, "run quorum/happy_path"));
-    assert_eq!(holds, "next      splitbrain sweep scenarios/quorum/happy_path.ron");
+    assert_eq!(holds, "next      splitbrain sweep quorum/happy_path");
     let failed = call(&home, "run quorum/happy_path --set expect=Violates(\"progress\")");
     assert_eq!((failed.0, last(&failed.1).contains("splitbrain sweep")), (1, true));
 

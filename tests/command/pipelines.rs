@@ -142,10 +142,8 @@ fn a_violation_is_a_junit_failure_with_a_trace_and_a_reproduce_command() {
         assert!(output.stdout.contains(name), "the output does not mention {name}");
         let failure = case.children().find(|child| child.has_tag_name("failure")).unwrap();
         let trace = failure.text().unwrap();
-        let property = name.split('/').next().unwrap();
-        let shown = |line: &&str| line.contains(property) && line.contains("VIOLATED");
-        assert!(trace.lines().any(|line| shown(&line)), "{name} has no trace:\n{trace}");
-        let command = format!("splitbrain run {SWARM} --seed ");
+        assert!(trace.contains(" asked c to transfer "), "{name} has no story:\n{trace}");
+        let command = format!("splitbrain run {SWARM}@");
         let again = trace.lines().find(|line| line.starts_with(&command)).unwrap();
         let seed = again[command.len()..].split(' ').next().unwrap();
         let run = ["run", SWARM, "--seed", seed, BROKEN[0], BROKEN[1]];
@@ -205,12 +203,13 @@ fn a_junit_report_has_a_failure_exactly_when_the_exit_code_is_nonzero() {
     let home = folder("red");
     let junit = path(&home, "report.xml");
     let unmet = ["--set", "expect=Violates(\"durability\")"];
-    let calls: [(&[&str], i32); 7] = [
+    let calls: [(&[&str], i32); 8] = [
         (&["run", HAPPY, WINDOW], 0),
         (&["sweep", WINDOW, "-n", "300"], 0),
         (&["run", HAPPY, unmet[0], unmet[1]], 1),
         (&["sweep", HAPPY, "-n", "50", unmet[0], unmet[1]], 1),
-        (&["sweep", HAPPY, "-n", "50"], 3),
+        (&["sweep", HAPPY, "-n", "50"], 0),
+        (&["sweep", HAPPY, "-n", "50", "--set", "checks=[AtomicCommit(only: [\"stability\"])]"], 3),
         (&["sweep", WINDOW, "-n", "50", "--require-exercised", "no_blocking=101"], 3),
         (&["run", SWARM, "--seed", "9", "--set", "ablate=[\"AwaitEveryVote\"]"], -1),
     ];
@@ -278,7 +277,7 @@ fn each_distinct_failure_gets_one_github_annotation_and_a_step_summary_entry() {
         assert!(line.contains("%0Asplitbrain run "), "{line}");
         assert!(page.contains(&format!("<b>{name}</b>")), "{page}");
     }
-    assert!(page.contains("VIOLATED"), "the summary contains the violation: {page}");
+    assert!(page.contains(" asked c to transfer "), "the summary contains the story: {page}");
 }
 
 #[test]
@@ -383,7 +382,10 @@ fn an_unwritable_output_file_does_not_hide_a_violation() {
     ] {
         let output = call(&home, &arguments);
         assert_eq!(output.code, Some(code), "{arguments:?}: {}", output.stderr);
-        assert!(output.stdout.contains("checks "), "{arguments:?}: the result is printed");
+        assert!(
+            output.stdout.contains(if code == 1 { "FAIL" } else { "PASS" }),
+            "{arguments:?}: the result is printed"
+        );
         assert!(output.stderr.contains("error: failed to"), "{arguments:?}: {}", output.stderr);
     }
 }

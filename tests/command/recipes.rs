@@ -114,7 +114,7 @@ fn the_slurm_recipe_merges_the_partial_results_of_killed_tasks() {
     {
         assert!(message.contains(printed), "{printed}: {message}");
     }
-    assert!(message.contains("no_blocking") && message.contains("VIOLATED"), "{message}");
+    assert!(message.contains("no_blocking/"), "{message}");
     let report = fs::read_to_string(home.join("parts/splitbrain.xml")).unwrap();
     assert!(report.contains("stopped before all seeds were run"), "{report}");
 }

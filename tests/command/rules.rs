@@ -167,7 +167,7 @@ fn suggested_commands_keep_the_rules_flag_from_sweep_to_shrink() {
     let run = folder.expect(1, next_command(&swept));
     assert!(next_command(&run).ends_with("--rules ci.ron"), "{run}");
     folder.expect(0, &format!("{} -o small.ron", next_command(&run)));
-    assert!(folder.expect(0, "run small.ron").contains("a violation of rules.one_each"));
+    assert!(folder.expect(0, "run small.ron").contains("VIOLATED  rules.one_each"));
     assert!(folder.expect(0, "why small.ron@1").contains("rules.one_each"));
     assert!(folder.expect(0, "explain rules.one_each").contains("Rules"));
 }

@@ -214,8 +214,8 @@ fn merge_rejects_shards_of_different_sweeps() {
     let whole = part("3", &["--partition", "slice:2/2"]);
     assert_eq!(
         call("strangers", &["merge", &one, &whole]).code,
-        Some(3),
-        "compatible shards must merge, with exit code 3 for missing seeds"
+        Some(0),
+        "compatible shards must merge"
     );
     let epoch = format!("\"epoch\":{}", splitbrain::engine::observe::trace::ENGINE_EPOCH);
     let old = altered("epoch", &epoch, "\"epoch\":999");
@@ -232,7 +232,7 @@ fn merge_rejects_shards_of_different_sweeps() {
     let patched = concat!(env!("CARGO_PKG_VERSION"), "99");
     let other = altered("patch", &version, &format!("\"version\":\"{patched}\""));
     let mixed = call("strangers", &["merge", &other, &whole]);
-    assert_eq!(mixed.code, Some(3), "another patch version merges: {}", mixed.stderr);
+    assert_eq!(mixed.code, Some(0), "another patch version merges: {}", mixed.stderr);
     assert!(
         mixed.stderr.contains(&format!("{patched}, whose models may differ")),
         "{}",

@@ -141,7 +141,7 @@ def test_celery(splitbrain, options, acknowledge, message):
     written = program(splitbrain, work, top=CELERY + "app.celery('__main__:queue', queue='jobs')")
     splitbrain.write("s.ron", celery_scenario(acknowledge))
     assert (message or "rules.runs holds") in splitbrain(
-        "run", "s.ron", program=written, code=int(bool(message))
+        "run", "s.ron", "--verbose", program=written, code=int(bool(message))
     )
 
 

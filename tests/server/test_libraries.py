@@ -66,5 +66,5 @@ def test_four_requests_claim_four_jobs(splitbrain, library):
     scenario = system(
         rows, actions, rule=unclaimed, clients=2, database='schema_files: ["schema.sql"],'
     )
-    output = splitbrain("sweep", splitbrain.write("s.ron", scenario), "-n", 10)
+    output = splitbrain("sweep", splitbrain.write("s.ron", scenario), "-n", 10, "--verbose")
     assert re.search(r"rules\.rule holds", output), output

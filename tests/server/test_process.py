@@ -62,7 +62,7 @@ def test_each_boot_of_each_instance_has_its_own_id(splitbrain):
         more='faults: [(id: "crash", when: At("200ms"), do: Crash(node: Node("worker1"), down: "100ms"))],',
         rules='"three": Finally(no_rows: "SELECT count(*) FROM t HAVING count(*) <> 2 + 3")',
     )
-    assert "rules.three holds" in output
+    assert "PASS 1 property holds" in output
 
 
 @pytest.mark.parametrize(

@@ -71,7 +71,7 @@ fn omitting_select_for_update_causes_a_lost_update() {
     let project = project("sql_lost_update", "statements");
     project.expect(0, "sweep s.ron -n 2");
     project.replace("id = 1 FOR UPDATE", "id = 1");
-    assert_contains(&project.expect(1, "sweep s.ron -n 2"), &["no_lost_update VIOLATED"]);
+    assert_contains(&project.expect(1, "sweep s.ron -n 2"), &["VIOLATED rules.no_lost_update"]);
 }
 
 #[test]
@@ -216,7 +216,10 @@ fn a_poller_restarts_after_a_crash_and_does_not_occupy_a_worker() {
         "Rules({",
         r#"Rules({"once": AtMostOnce(event: "shop.mailer.started"),"#,
     );
-    assert_contains(&project.expect(1, "run s.ron"), &["once VIOLATED", "shop.mailer.started"]);
+    assert_contains(
+        &project.expect(1, "run s.ron"),
+        &["VIOLATED rules.once", "shop.mailer.started"],
+    );
 }
 
 #[test]
@@ -267,7 +270,10 @@ fn a_lost_commit_makes_only_the_calls_of_the_same_polling_iteration_orphans() {
                 await ctx.execute('INSERT INTO t VALUES (1)'); await asyncio.sleep(6)";
     let write = "await ctx.execute('INSERT INTO t VALUES (2)')";
     write_handler(&project, &format!("{lose}\nawait ctx.call('psp.charge')"));
-    assert_contains(&project.expect(1, "run s.ron"), &["no_orphans VIOLATED", "psp.charge"]);
+    assert_contains(
+        &project.expect(1, "run s.ron"),
+        &["VIOLATED end_to_end.no_orphans", "psp.charge"],
+    );
     let probe = "await ctx.fetch('SELECT 1')";
     write_handler(&project, &format!("{lose}\n{probe}\n{write}\nawait ctx.call('psp.charge')"));
     project.expect(0, "run s.ron");
@@ -287,7 +293,7 @@ fn a_webhook_enqueues_a_delayed_job_which_is_retried() {
 fn a_duplicate_webhook_runs_its_job_twice_without_deduplication() {
     let project = project("python_webhooks", "jobs");
     project.replace(" AND paid_at IS NULL", "");
-    assert_contains(&project.expect(1, "run s.ron"), &["one_reminder VIOLATED"]);
+    assert_contains(&project.expect(1, "run s.ron"), &["VIOLATED rules.one_reminder"]);
 }
 
 #[test]
