@@ -40,6 +40,7 @@ impl<P: Protocol> Hooks<P> {
     }
 }
 
+#[expect(clippy::expl_impl_clone_on_copy, reason = "deriving both would require `P: Copy`")]
 impl<P: Protocol> Clone for Hooks<P> {
     fn clone(&self) -> Self {
         *self

@@ -100,7 +100,8 @@ impl Invariants {
             return true;
         }
         self.has_read_states = false;
-        self.start(untimed, nodes);
+        self.load_views(untimed, nodes);
+        self.check(untimed, 0);
         self.has_read_states
     }
 

@@ -183,7 +183,8 @@ pub(crate) fn names_match(name: &str, topic: &str) -> bool {
 
 fn protocol_page(registry: &Registry, topic: &str) -> Option<String> {
     let protocol = registry.nameable_protocols().find(|p| names_match(p.name(), topic))?;
-    let mut page = format!("{}: {}\n\n", protocol.name(), protocol.summary())
+    let separator = if protocol.summary().is_empty() { "" } else { ": " };
+    let mut page = format!("{}{separator}{}\n\n", protocol.name(), protocol.summary())
         + &requests::supported_requests(protocol);
     page.push_str(match protocol.name() == PROCESS.name() {
         true => {

@@ -248,12 +248,11 @@ impl<'a> EventFormatter<'a> {
                 format!("{text}  lost: {}", self.loss_reason(lost, entry.peer))
             }
             TraceKind::Write => format!("writes {text}"),
-            TraceKind::Force => format!("syncs {text}"),
+            TraceKind::Force | TraceKind::Sync => format!("syncs {text}"),
             TraceKind::Durable => match self.forced.get(&(entry.cause, entry.who)) {
                 Some(record) => format!("durable: {}", sanitize(record)),
                 None => "durable".to_owned(),
             },
-            TraceKind::Sync => format!("syncs {text}"),
             TraceKind::Synced => format!("synced: {text}"),
             TraceKind::SyncFailed => format!("the sync of {text} fails"),
             TraceKind::Read => format!("reads {text}"),

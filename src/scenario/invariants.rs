@@ -8,10 +8,11 @@
 //! A saved script is one fixed run, so it gets no `sometimes` invariants: they guard the reach of a
 //! search, and would make every sweep of a shrunk run inconclusive.
 
-use super::plan::ConfiguredCheck;
+use super::plan::{ConfiguredCheck, Plan};
 use crate::{
     base::{symbol::intern_list, text::source::SyntaxKind},
     checkers::{CheckEntry, rules::is_reachability, rules::is_rule, support::invariants},
+    engine::events::invariants::InvariantKind,
     scenario::{prelude::*, run::PANIC},
 };
 use std::sync::OnceLock;
@@ -90,6 +91,28 @@ pub(super) fn missing_checks(
         let error = Diagnostic::error(Code::MissingField, root.anchor(), message);
         error.label("incomplete").help("add `checks: …` between its parentheses")
     })
+}
+
+impl Plan {
+    /// Returns the value of `checks` for a run that ends in the middle of its work, and so can judge
+    /// only the `always` invariants. Returns `None` if the scenario checks no others.
+    pub(crate) fn checks_of_a_prefix(&self) -> Option<String> {
+        let own = self.checks.iter().find(|check| check.is_of_invariants(&self.catalog))?;
+        let is_always = |name| {
+            let mut invariants = self.catalog.invariants.iter();
+            invariants.any(|it| it.name == name && it.kind == InvariantKind::Always)
+        };
+        let mut names: Vec<&str> = own.properties.iter().map(|property| property.name).collect();
+        names.retain(|name| is_always(*name));
+        if names.is_empty() || names.len() == own.properties.len() {
+            return None;
+        }
+
+        let others = self.checks.iter().filter(|check| !check.is_of_invariants(&self.catalog));
+        let mut texts: Vec<String> = others.map(|it| it.span().of(&self.text).to_owned()).collect();
+        texts.push(format!("{}(only: {names:?})", own.name));
+        Some(format!("[{}]", texts.join(", ")))
+    }
 }
 
 impl ConfiguredCheck {

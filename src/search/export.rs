@@ -15,9 +15,9 @@
 //!
 //! If that fails, a second attempt also scripts the random durations of timers (`timers.rs`).
 //!
-//! Limits: a path cannot be exported if it needs a timer of a fixed duration to be late, conflicting client timeouts, or an
-//! event between a sync and the following local call or between two reads. Every export is verified
-//! by running it.
+//! Limits: a path cannot be exported if it needs a timer of a fixed duration to be late, conflicting
+//! client timeouts, or an event between a sync and the following local call or between two reads.
+//! Every export is verified by running it.
 
 mod timers;
 
@@ -113,7 +113,14 @@ pub fn export(
         }
         exporter.finish(plan, model, counterexample)
     };
-    attempt(false).or_else(|error| attempt(true).map_err(|_| error))
+    let exported = attempt(false).or_else(|error| attempt(true).map_err(|_| error));
+    exported.map_err(|error| match model.delayed_local_message(&counterexample.path) {
+        Some(step) => {
+            let what = "it precedes a node's message to itself".to_owned();
+            ExportError::DoesNotHappen { step, what }
+        }
+        None => error,
+    })
 }
 
 struct Exporter<'a> {
@@ -150,6 +157,7 @@ impl<'a> Exporter<'a> {
         draft.operations.clear();
         draft.faults.clear();
         draft.expect = Expect::Holds;
+        draft.checks = plan.checks_of_a_prefix().unwrap_or(draft.checks);
         Self {
             registry,
             draft,

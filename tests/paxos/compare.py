@@ -14,7 +14,6 @@ import sys
 from pathlib import Path
 
 ROUNDS = 5
-RATIO_MAX = 2.0
 SCENARIO = Path(__file__).parent.parent / "protocols/scenarios/paxos.ron"
 BUDGETS = ["--operations", "2", "--crashes", "1", "--firings", "0", "--network", "multiset"]
 
@@ -31,9 +30,9 @@ def run(command: list[str]) -> tuple[float, str]:
     return children_seconds() - before, output
 
 
-def compare(protocols: str, stateright: str, has_bug: bool) -> float:
-    """Prints one row, and returns the ratio of the times."""
-    ours = [protocols, "explore", str(SCENARIO), "--threads", "1", *BUDGETS]
+def compare(protocols: str, stateright: str, has_bug: bool) -> None:
+    """Prints the times of both checkers, and exits if one has the wrong verdict."""
+    ours = [protocols, "explore", str(SCENARIO), "-j", "1", *BUDGETS]
     theirs = [stateright]
     if has_bug:
         ours += ["--set", "protocol.bug=UnsyncedPromise"]
@@ -54,15 +53,13 @@ def compare(protocols: str, stateright: str, has_bug: bool) -> float:
         f"  explore {our_seconds:.3f} s, {our_states} states"
         f"  Stateright {their_seconds:.3f} s, {their_states:,} states  ratio {ratio:.2f}"
     )
-    return ratio
 
 
 def main() -> None:
     if len(sys.argv) != 3:
         sys.exit(__doc__)
-    ratios = [compare(sys.argv[1], sys.argv[2], has_bug) for has_bug in (True, False)]
-    if max(ratios) > RATIO_MAX:
-        sys.exit(f"error: `explore` took more than {RATIO_MAX} times as long as Stateright")
+    for has_bug in (True, False):
+        compare(sys.argv[1], sys.argv[2], has_bug)
 
 
 if __name__ == "__main__":

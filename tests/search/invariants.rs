@@ -39,6 +39,8 @@ splitbrain::steps! {
 
 #[derive(Clone, Debug, Default, Serialize)]
 struct Counter<const HAS_INVARIANTS: bool> {
+    /// Exploration must tell the counts of the follower apart all the same.
+    #[serde(skip)]
     count: u32,
 }
 
@@ -102,6 +104,9 @@ impl<const HAS_INVARIANTS: bool> Protocol for Counter<HAS_INVARIANTS> {
             Invariant::eventually("agreed", |cluster| {
                 ensure_equal("counts", cluster.nodes().map(|node| (node, node.count)))
             }),
+            Invariant::sometimes("followed", |cluster| {
+                cluster.node(FOLLOWER).is_some_and(|follower| follower.count == 2)
+            }),
             Invariant::sometimes("halfway", |cluster| cluster.nodes().any(|node| node.count == 50)),
         ]
     }
@@ -109,7 +114,7 @@ impl<const HAS_INVARIANTS: bool> Protocol for Counter<HAS_INVARIANTS> {
 
 const CRASH: &str = r#"
     faults: [(id: "crash", when: Times(count: (1, 1), within: ("20ms", "60ms")), do: Crash(node: Node("n1"), down: "5ms"))],
-    checks: [Invariants(only: ["durable", "follows", "never_falls", "agreed", "halfway"])],"#;
+    checks: [Invariants(only: ["durable", "follows", "never_falls", "agreed", "followed", "halfway"])],"#;
 
 fn registry() -> Registry {
     Registry::built_in().with_protocol::<Counter<true>>()
@@ -176,6 +181,20 @@ fn an_eventual_invariant_fails_if_it_is_false_at_the_end() {
 }
 
 #[test]
+fn an_eventual_invariant_is_unknown_while_it_flaps_or_without_a_quiet_tail() {
+    let registry = registry();
+    let slow = r#"network: (latency: Fixed("100us")), checks: [Invariants(only: ["agreed"])],"#;
+    for (path, value, reason) in [
+        ("run", r#"(for: "80ms", quiet_tail: "60ms")"#, "keeps turning false"),
+        ("network.loss", "100%", "quiet_tail"),
+    ] {
+        let sweep = Sweep::text(&registry, scenario(slow)).set("run", r#"(for: "1s")"#);
+        let error = sweep.set(path, value).seeds(1..=3).run().unwrap_err();
+        assert!(error.failures().is_empty() && error.to_string().contains(reason), "{error}");
+    }
+}
+
+#[test]
 fn a_sweep_that_never_reaches_a_sometimes_invariant_is_inconclusive() {
     let registry = registry();
     let sweep = Sweep::text(&registry, scenario("")).set("run", r#"(for: "30ms")"#);
@@ -208,6 +227,7 @@ fn exploration_judges_pending_syncs_as_a_timed_run_does() {
             let found = report.violations.first().map(|found| &*found.violation.property);
             assert_eq!(found, expected);
             assert!(model.is_tested("durable") && !model.is_tested("halfway"));
+            assert!(expected.is_some() || model.is_tested("followed"));
         }
     }
 }

@@ -17,6 +17,7 @@
 
 mod access;
 mod error;
+mod field_names;
 mod placeholder;
 mod reader;
 mod recovery;

@@ -176,6 +176,10 @@ impl<'a> ProtocolGraph<'a> {
         };
         let mut edges = vec![EdgeKind::InterruptedBy.to(vertex)];
         let details = self.run.details();
+        let mut interrupted = details.changes.iter().flat_map(|changes| &changes.interrupted);
+        if interrupted.any(|cause| *cause == crash.entry.cause) {
+            edges.extend(self.turn_of(crash.entry.cause).map(|turn| EdgeKind::RemovedBy.to(turn)));
+        }
         let writers = details.lost_in(crash.entry.event).iter().map(|record| record.written);
         let writers = writers.filter_map(|written| self.turn_of(written));
         edges.extend(writers.map(|turn| EdgeKind::RemovedBy.to(turn)));

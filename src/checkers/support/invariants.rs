@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   engine: InvariantStatus ──always──────▶ violated at its first failure
-//!                           ──eventually──▶ violated if false at the end, after faults have ended
+//!                           ──eventually──▶ violated if false at the end of a quiet tail
 //!                           ──sometimes───▶ holds once true, and is otherwise not exercised
 //! ```
 //!
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     base::symbol::intern_list,
-    checkers::{Citation, prelude::*, rules::faults_end},
+    checkers::{Citation, Verdict, prelude::*},
     engine::events::invariants::{InvariantFailure, InvariantInfo, InvariantKind, InvariantStatus},
 };
 
@@ -37,6 +37,9 @@ pub(crate) const REACHED: &str = "a state in which it is true; one seed of a swe
 /// An `eventually` invariant that was true within this last part of the fault-free period has had
 /// too little time to become true again.
 const RECENT_DIVISOR: u64 = 10;
+
+const NO_QUIET_TAIL: &str = "it is false at the end, but the run has had no time without faults and \
+    losses; give `run` a `quiet_tail`";
 
 /// Describes an invariant as a property.
 pub(crate) fn property(invariant: &InvariantInfo) -> PropertyInfo {
@@ -111,31 +114,54 @@ impl Invariants {
     fn eventually(&self, status: &InvariantStatus, finish: &EndOfRun<'_>) -> CheckResult {
         let name = status.info.name;
         let end = finish.end.end;
-        let settled = end.saturating_since(faults_end(&self.faults).unwrap_or(Time::ZERO));
-        let Some(failure) = &status.failure else {
-            let note = "true at the end".to_owned();
-            return liveness_result(name, (&self.faults, finish), None, (1, note));
+        let healed_at = self.faults.healed().map(|healed| healed.at).filter(|at| *at < end);
+        let tail = end.saturating_since(healed_at.unwrap_or(Time::ZERO));
+        let is_within = |span, time: Time| end.saturating_since(time) < span;
+        let is_recent = |failure: &InvariantFailure| {
+            status.has_held && is_within(tail / RECENT_DIVISOR, failure.since)
         };
-        if status.has_held && end.saturating_since(failure.since) < settled / RECENT_DIVISOR {
-            let note = format!("true until {}, too close to the end to judge", failure.since);
-            return check_result(name, None, 0, round_times(note));
+        let judged = |violation, note: &str| {
+            liveness_result(name, (&self.faults, finish), violation, (1, note.to_owned()))
+        };
+        let unknown = |reason: String| CheckResult {
+            verdict: Verdict::Unknown(round_times(reason)),
+            ..check_result(name, None, 1, "not settled".to_owned())
+        };
+        if !self.faults.is_settled() {
+            return judged(None, "");
         }
 
-        let history = match status.has_held {
-            true => format!("false from {} to the end", failure.since),
-            false => "never true".to_owned(),
-        };
-        let period = match self.faults.is_disturbed() {
-            true => format!("although faults ended {settled} before the end"),
-            false => format!("in a run of {settled} without faults"),
-        };
-        let mut sentence = round_times(format!("{history}, {period}"));
-        if !failure.message.is_empty() {
-            sentence = format!("{sentence}: {}", failure.message);
+        let is_flapping = status.lapses[0].is_some_and(|time| is_within(tail / 2, time));
+        match &status.failure {
+            Some(failure) if !is_recent(failure) => match healed_at {
+                Some(_) => judged(Some(stuck_witness(status, failure, tail)), "false at the end"),
+                None => unknown(NO_QUIET_TAIL.to_owned()),
+            },
+            _ if is_flapping => unknown(format!(
+                "it keeps turning false, at least three times in the last {}, but must stay true",
+                tail / 2
+            )),
+            Some(failure) => {
+                let note = format!("true until {}, too close to the end to judge", failure.since);
+                check_result(name, None, 0, round_times(note))
+            }
+            None => judged(None, "true at the end"),
         }
-        let violation = Some(witness(sentence, failure));
-        liveness_result(name, (&self.faults, finish), violation, (1, "false at the end".to_owned()))
     }
+}
+
+fn stuck_witness(status: &InvariantStatus, failure: &InvariantFailure, tail: Duration) -> Witness {
+    let history = if status.has_held {
+        format!("false from {} to the end", failure.since)
+    } else {
+        "never true".to_owned()
+    };
+    let mut sentence =
+        round_times(format!("{history}, although faults ended {tail} before the end"));
+    if !failure.message.is_empty() {
+        sentence = format!("{sentence}: {}", failure.message);
+    }
+    witness(sentence, failure)
 }
 
 fn always(status: &InvariantStatus) -> CheckResult {

@@ -39,6 +39,8 @@ pub use crate::base::settings::{BadSetting, UnusedSetting};
 
 /// A distributed protocol: one value of this type is one node's state.
 ///
+/// `explore` tells two states apart by what `Serialize` writes, and with invariants also by `Debug`.
+///
 /// A protocol needs a name, its five types, [`topology`](Self::topology), [`new`](Self::new) and
 /// [`on_message`](Self::on_message). [`Invariant`] has a complete example, and
 /// [`unused`](super::unused) has types for a protocol without settings, records, timers or steps.

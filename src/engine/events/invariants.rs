@@ -42,6 +42,8 @@ pub struct InvariantStatus {
     /// The number of changes after which it was checked.
     pub(crate) checks: u64,
     pub(crate) has_held: bool,
+    /// The last three times at which it turned false, the earliest first.
+    pub(crate) lapses: [Option<Time>; 3],
     pub(crate) failure: Option<InvariantFailure>,
 }
 

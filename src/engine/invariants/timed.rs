@@ -49,8 +49,13 @@ impl<P: Protocol> TimedChecks<P> {
         self.current.clone_from(&self.initial);
         self.statuses.clear();
         for Invariant { info, .. } in &self.initial {
-            let status = InvariantStatus { info: *info, checks: 0, has_held: false, failure: None };
-            self.statuses.push(status);
+            self.statuses.push(InvariantStatus {
+                info: *info,
+                checks: 0,
+                has_held: false,
+                lapses: [None; 3],
+                failure: None,
+            });
         }
         self.has_started = false;
 
@@ -156,6 +161,7 @@ impl<P: Protocol> TimedChecks<P> {
             (InvariantKind::Sometimes, _) => {}
             (_, Some(failure)) => failure.message = message,
             (_, None) => {
+                status.lapses = [status.lapses[1], status.lapses[2], Some(run.now)];
                 let changes = Vec::from_iter(change);
                 status.failure = Some(InvariantFailure { message, since: run.now, changes });
             }

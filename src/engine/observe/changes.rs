@@ -59,6 +59,8 @@ pub(crate) struct TimerStart {
 pub struct Changes {
     pub(crate) states: Vec<StateChange>,
     pub(crate) timers: Vec<TimerStart>,
+    /// The events in whose handling a crash has prevented further effects.
+    pub(crate) interrupted: Vec<EventId>,
 }
 
 #[derive(Clone, Debug)]
@@ -89,6 +91,12 @@ impl Core {
         *latest = Some(current);
         if !fields.is_empty() {
             recorder.changes.states.push(StateChange { input, node, fields });
+        }
+    }
+
+    pub(super) fn record_interruption(&mut self) {
+        if let Some(recorder) = &mut self.changes {
+            recorder.changes.interrupted.push(self.cause);
         }
     }
 

@@ -69,6 +69,9 @@ impl<P: Protocol> Core<PayloadStore<P>> {
         if has_sent || !end.has_crashed {
             self.record_changes(node, state);
         }
+        if end.has_crashed {
+            self.record_interruption();
+        }
         let surroundings = Surroundings {
             catalog: &self.catalog,
             runtimes: &self.runtimes,
@@ -100,6 +103,9 @@ impl Core {
         let has_sent = std::mem::take(&mut self.has_sent);
         // An effect that a crash has prevented is not done, and neither is one that a pause put back.
         let is_done = flow != HandlerFlow::Crash && !self.interruption.has_stashed();
+        if flow == HandlerFlow::Crash {
+            self.record_interruption();
+        }
         let is_waiting = matches!(flow, HandlerFlow::Wait(..));
         self.report_progress(Progress::Performed { node, has_sent, is_done, is_waiting });
     }

@@ -53,11 +53,7 @@ impl Core {
         record: RecordSlot,
         scope: WaitScope,
     ) -> HandlerFlow {
-        let flow = match step {
-            UNNAMED_STEP => HandlerFlow::Continue,
-            _ => self.reach_step(node, step),
-        };
-        match flow {
+        match self.reach_step(node, step) {
             HandlerFlow::Continue => {}
             HandlerFlow::Crash => return self.crash_before(Payload::Record(record)),
             HandlerFlow::Wait(..) => {
@@ -158,8 +154,10 @@ impl Core {
         let passes = !self.interruption.has_triggers_to_skip()
             && !self.faults.may_trigger(TriggerEvent::Step, step)
             && !self.observer.is_recording();
-        if passes {
-            self.observer.counters_mut().steps[usize::from(step)] += 1;
+        // `UNNAMED_STEP` has no counter.
+        if passes && let Some(count) = self.observer.counters_mut().steps.get_mut(usize::from(step))
+        {
+            *count += 1;
             self.observer.trace_mut().count();
         }
         passes
@@ -205,7 +203,7 @@ impl Core {
 
     #[inline(never)]
     fn reach_step_watched(&mut self, node: NodeId, step: u16) -> HandlerFlow {
-        if self.interruption.skip_triggers() {
+        if step == UNNAMED_STEP || self.interruption.skip_triggers() {
             return HandlerFlow::Continue;
         }
         self.observer.counters_mut().steps[usize::from(step)] += 1;
@@ -282,8 +280,11 @@ impl Core {
                     break;
                 }
             }
-            self.watch(Progress::Resumed(node));
-            match self.perform_deferred(node, parked.effect_count) {
+            let flow = match self.is_watched {
+                true => self.perform_watched(node, parked.effect_count),
+                false => self.perform_deferred::<false>(node, parked.effect_count),
+            };
+            match flow {
                 HandlerFlow::Continue => _ = self.runtime(node).parked.pop_front(),
                 HandlerFlow::Wait(..) => break,
                 HandlerFlow::Crash => return self.crash_in_handler(node),
@@ -348,8 +349,19 @@ impl Core {
         }
     }
 
+    #[cold]
+    #[inline(never)]
+    fn perform_watched(&mut self, node: NodeId, effects: u32) -> HandlerFlow {
+        self.watch(Progress::Resumed(node));
+        self.perform_deferred::<true>(node, effects)
+    }
+
     /// Performs deferred effects until one of them blocks.
-    fn perform_deferred(&mut self, node: NodeId, effects: u32) -> HandlerFlow {
+    fn perform_deferred<const IS_WATCHED: bool>(
+        &mut self,
+        node: NodeId,
+        effects: u32,
+    ) -> HandlerFlow {
         for performed in 1..=effects {
             if self.count_down_to_crash(node) {
                 return HandlerFlow::Crash;
@@ -359,7 +371,7 @@ impl Core {
             let effect = effect.expect("parked handlers count their deferred effects");
             runtime.deferred_writes -= u32::from(effect.modifies_storage());
             let (flow, step) = self.perform(node, effect);
-            if self.is_watched {
+            if IS_WATCHED {
                 self.watch_effect(node, flow);
             }
             match flow {

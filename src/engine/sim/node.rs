@@ -163,10 +163,6 @@ impl NodeRuntime {
         self.epilogue & HAS_PENDING_CRASH != 0
     }
 
-    pub(crate) fn is_watched(&self) -> bool {
-        self.epilogue & IS_WATCHED != 0
-    }
-
     pub(crate) fn start_watching(&mut self) {
         self.epilogue |= IS_WATCHED;
     }

@@ -275,6 +275,7 @@ pub(crate) const DOWN_REASON: &str = "it is down";
 /// The names of a configured protocol's nodes, roles, steps, and message, record and timer types,
 /// by index.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the protocol")]
 pub struct Catalog {
     /// Node names.
     pub nodes: Vec<String>,
@@ -613,7 +614,15 @@ impl<P: Protocol> ProtocolFactory for FactoryOf<P> {
         text: &str,
         settings: &NamedValue<'_>,
     ) -> Result<Box<dyn ConfiguredProtocol>, Vec<Diagnostic>> {
-        Ok(Box::new(TypedProtocol::<P>::new(settings.decode(text)?)))
+        let config = settings.decode(text)?;
+        // A protocol without invariants may have released scenarios with fields that it ignores.
+        if !self.invariants().is_empty() {
+            let unknown = settings.unknown_fields::<P::Config>(text);
+            if !unknown.is_empty() {
+                return Err(unknown);
+            }
+        }
+        Ok(Box::new(TypedProtocol::<P>::new(config)))
     }
 }
 

@@ -488,9 +488,11 @@ impl<P: Protocol> World<P> {
         if let Some(job) = waits_for {
             ctx.defer_until(job);
         }
-        let state = &mut self.states[usize::from(node.0)];
-        handler(state, &mut ctx);
-        ctx.finish(state);
+        handler(&mut self.states[usize::from(node.0)], &mut ctx);
+        if ctx.has_epilogue() {
+            ctx.show_state(&self.states);
+            ctx.park_or_crash();
+        }
     }
 
     /// Starts the final fault-free period: repairs a random set of nodes that suffices for

@@ -102,7 +102,12 @@ impl<P: Protocol> InvariantWorld<P> {
 }
 
 fn view_key<P: Protocol>(view: &VisibleNode<P>) -> u128 {
-    digest(&(&view.state, &view.records)).fold.end()
+    digest(&(view.state.as_ref().map(whole_key), &view.records)).fold.end()
+}
+
+/// Includes the `Debug` text, because an invariant can read a field that `Serialize` skips.
+fn whole_key<P: Protocol>(state: &P) -> u128 {
+    digest(&(state, format!("{state:?}"))).fold.end()
 }
 
 impl<P: Protocol> ErasedWorld for InvariantWorld<P> {
@@ -131,7 +136,10 @@ impl<P: Protocol> ErasedWorld for InvariantWorld<P> {
     }
 
     fn state_key(&self, node: NodeId) -> u128 {
-        self.inner.state_key(node)
+        let mut fold = StableHasher::NEW;
+        hash_u128(&mut fold, self.inner.state_key(node));
+        hash_u128(&mut fold, whole_key(&self.inner.world.states[usize::from(node.0)]));
+        fold.end()
     }
 
     fn visibility_key(&self, node: NodeId) -> Option<u128> {
@@ -147,7 +155,8 @@ impl<P: Protocol> ErasedWorld for InvariantWorld<P> {
         hash_u128(&mut fold, view_key(visible));
         for handler in pending {
             let records = handler.log_end.0.saturating_sub(base.0);
-            let parts = (&handler.state, handler.effects_left, handler.is_waiting, records);
+            let state = handler.state.as_ref().map(whole_key);
+            let parts = (state, handler.effects_left, handler.is_waiting, records);
             hash_u128(&mut fold, digest(&parts).fold.end());
         }
         Some(fold.end())

@@ -136,10 +136,9 @@ impl WorldModel {
             TraceKind::Send => {
                 Some(format!("sends {text} to {}", self.catalog.endpoint(entry.peer)))
             }
-            TraceKind::Force => Some(format!("syncs {text}")),
+            TraceKind::Force | TraceKind::Sync => Some(format!("syncs {text}")),
             TraceKind::Write => Some(format!("writes {text}")),
             TraceKind::FileWrite => Some(text.clone()),
-            TraceKind::Sync => Some(format!("syncs {text}")),
             TraceKind::Reply => Some(format!("replies that {text}")),
             _ => None,
         }

@@ -71,7 +71,7 @@ impl WorldModel {
     /// If a reduced path lets a node's message to itself wait, a path without that is searched for, and
     /// replaces it. The model then keeps to such paths.
     pub fn complete(&self, found: &mut Counterexample) {
-        if self.is_reduced && self.delays_local_message(&found.path) {
+        if self.is_reduced && self.delayed_local_message(&found.path).is_some() {
             self.delivers_local_first.set(true);
             let options =
                 SearchOptions { states_max: SECOND_SEARCH_STATES_MAX, ..SearchOptions::default() };
@@ -89,15 +89,16 @@ impl WorldModel {
             steps.iter().map(|(state, it)| self.describe_transition(state, *it)).collect();
     }
 
-    /// Returns whether another step precedes the delivery of a node's message to itself.
-    pub(crate) fn delays_local_message(&self, path: &Path) -> bool {
-        self.steps(path).iter().any(|(state, step)| {
+    /// Returns the number of the first step that precedes the delivery of a node's message to itself.
+    pub(crate) fn delayed_local_message(&self, path: &Path) -> Option<usize> {
+        let index = self.steps(path).iter().position(|(state, step)| {
             let is_local =
                 matches!(step, WorldTransition::Node { stimulus: NodeInput::Local(_), .. });
             let is_own_sync =
                 matches!(step, WorldTransition::Node { stimulus: NodeInput::Durable, .. });
             !is_local && !is_own_sync && self.node_with_local_message(state).is_some()
-        })
+        });
+        index.map(|index| index + 1)
     }
 
     /// Returns the first node that could handle a message from itself.

@@ -5,7 +5,7 @@
 //!   state ──quiet──▶ · ──visible──▶                   omitted, if the two steps commute
 //! ```
 //!
-//! A *quiet* delivery sends, states and syncs nothing, and sets no timer. It commutes with the steps
+//! A *quiet* delivery changes only its node's memory, and sets no timer. It commutes with the steps
 //! of other nodes, and its message stays in flight, so it can wait until its own node's next visible
 //! step. If it also commutes with that step, it can wait longer.
 //!
@@ -110,7 +110,7 @@ impl Search<'_> {
                     let steps = [&points[index].steps, self.compounds.steps(id)].concat();
                     let effects = self.observed(at, id);
                     if self.is_quiet(input, id, &effects) {
-                        self.add_point(&mut points, (index, input), effects.next, steps);
+                        self.add_point(&mut points, index, input, effects.next, steps);
                     } else if !self.can_come_first(&points, index, input, &effects)? {
                         found.push(steps);
                     }
@@ -123,10 +123,12 @@ impl Search<'_> {
     fn add_point(
         &self,
         points: &mut Vec<Point>,
-        source @ (index, input): (usize, NodeInput),
+        index: usize,
+        input: NodeInput,
         at: LocalStateId,
         steps: Vec<NodeStep>,
     ) {
+        let source = (index, input);
         let mut offered = points[index].offered.clone();
         let position = offered.iter().position(|other| *other == input);
         if let Some(position) = position.filter(|_| !self.unobserved.deliveries) {
@@ -150,8 +152,12 @@ impl Search<'_> {
                 inputs.extend(state.timers.iter().copied().map(NodeInput::Timer));
             }
         }
-        inputs.extend((state.disk != DiskActivity::Idle).then_some(NodeInput::Durable));
-        inputs.extend(self.situation.may_crash.then_some(NodeInput::Crash));
+        if state.disk != DiskActivity::Idle {
+            inputs.push(NodeInput::Durable);
+        }
+        if self.situation.may_crash {
+            inputs.push(NodeInput::Crash);
+        }
         inputs.dedup();
         inputs
     }
@@ -174,6 +180,7 @@ impl Search<'_> {
         if self.unobserved.answers {
             effects.answers.clear();
         }
+        // Only the records of a view can be seen, so one that leaves them as they were is dropped.
         let mut records = self.untimed.records_view(self.untimed.view(at));
         effects.views.retain_mut(|view| {
             *view = self.untimed.records_view(*view);
@@ -231,7 +238,10 @@ impl Search<'_> {
         if from == to {
             return Ok(true);
         }
-        let offered = Vec::from_iter(matches!(delivery, NodeInput::Deliver(_)).then_some(delivery));
+        let offered = match delivery {
+            NodeInput::Deliver(_) => vec![delivery],
+            _ => Vec::new(),
+        };
         if self.awaits_local(from) || !self.inputs(from, &offered).contains(&delivery) {
             return Ok(false);
         }

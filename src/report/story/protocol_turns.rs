@@ -116,13 +116,22 @@ impl ProtocolSlice<'_> {
             }
         }
         // A later step that receives one of its messages says enough about a turn that has changes.
-        if changes.is_empty() || !is_sending_told || receivers.len() > 1 {
+        let is_interrupted = self.is_interrupted(input);
+        if changes.is_empty() || !is_sending_told || receivers.len() > 1 || is_interrupted {
             for (label, names) in receivers {
                 let message = run.catalog.messages.name(label);
                 details.push(format!("sent {message} to {}", and_list(&names)));
             }
         }
+        if is_interrupted {
+            details.push("the crash cut this handler short".to_owned());
+        }
         details
+    }
+
+    fn is_interrupted(&self, input: &TraceEntry) -> bool {
+        let mut causes = self.graph.run.details().changes.iter().flat_map(|it| &it.interrupted);
+        causes.any(|cause| self.graph.turns.input(*cause).is_some_and(|it| it.event == input.event))
     }
 
     fn timers_set_by(&self, input: &TraceEntry) -> impl Iterator<Item = String> {

@@ -17,6 +17,7 @@ use crate::{
     base::{
         quantity::Probability,
         sampler::{Distribution, Sampler},
+        table::Set,
     },
     engine::{
         events::{custom::FactDecoder, named::EVENT},
@@ -27,6 +28,7 @@ use crate::{
         network::Link,
         sim::{
             clock::ClockSkew,
+            runner::Catalog,
             setup::{RunSetup, ServiceModel, TieBreak},
         },
     },
@@ -71,7 +73,7 @@ impl Baseline {
         draft.service = format_service(&fault_free);
         draft.expect = plan.expect.clone();
         draft.operations.truncate(operations);
-        if draft.operations.is_empty() {
+        if draft.operations.is_empty() && !has_no_clients(&plan.catalog) {
             return Err(MatrixError::NoOperations);
         }
         draft.script = ScriptText::default();
@@ -81,19 +83,20 @@ impl Baseline {
         let choices = recorded.script.choices;
         let otherwise = ScriptFallback::Calm;
         draft.script = ScriptText { otherwise, choices, ..ScriptText::default() };
+        if has_no_clients(&plan.catalog) {
+            // Only its random timers tell such a protocol's nodes apart.
+            draft.script.timers = recorded.script.timers;
+        }
         let run = run(registry, &draft, seed, Recording::Full)?;
         Ok(Self::new(draft, run))
     }
 
     /// A system polls and sends heartbeats until the run ends. Its trace is cut after the last client
-    /// or named event, so that faults are injected only while it works. Cells still run to the end.
+    /// or named event, so that faults are injected only while it works. That of a protocol without
+    /// clients is cut once it only repeats its handlers. Cells still run to the end.
     pub(super) fn new(draft: Draft, mut run: Run) -> Self {
-        if run.catalog.is_system() {
-            let named =
-                FactDecoder::all(&run.signals).filter(|value| value.said.kind == EVENT.kind);
-            let ends = run.entries.iter().filter(|entry| entry.kind == TraceKind::End);
-            let times = named.map(|value| value.signal.at).chain(ends.map(|entry| entry.at));
-            let end = times.max().unwrap_or(Time::ZERO);
+        if run.catalog.is_system() || has_no_clients(&run.catalog) {
+            let end = if run.catalog.is_system() { last_work(&run) } else { last_new_input(&run) };
             run.entries.retain(|entry| entry.at <= end);
             let last = run.entries.last().map(|entry| entry.event);
             run.decisions.retain(
@@ -123,6 +126,27 @@ impl Baseline {
         };
         self.run.entries.iter().rev().find(busy).map_or(Time::ZERO, |entry| entry.at)
     }
+}
+
+fn has_no_clients(catalog: &Catalog) -> bool {
+    catalog.is_users && catalog.serving.is_empty()
+}
+
+/// Returns the time of the last client or named event.
+fn last_work(run: &Run) -> Time {
+    let named = FactDecoder::all(&run.signals).filter(|value| value.said.kind == EVENT.kind);
+    let ends = run.entries.iter().filter(|entry| entry.kind == TraceKind::End);
+    let times = named.map(|value| value.signal.at).chain(ends.map(|entry| entry.at));
+    times.max().unwrap_or(Time::ZERO)
+}
+
+/// Returns the last time at which a node took a type of message or timer that it had not taken before.
+fn last_new_input(run: &Run) -> Time {
+    let inputs =
+        run.entries.iter().filter(|it| matches!(it.kind, TraceKind::Deliver | TraceKind::Timer));
+    let mut seen = Set::new();
+    let new = inputs.filter(|it| seen.insert((it.who, it.kind == TraceKind::Timer, it.label)));
+    new.map(|entry| entry.at).max().unwrap_or(Time::ZERO)
 }
 
 /// Loads and runs a generated scenario, with the same result as running its file.

@@ -149,6 +149,9 @@ fn invariants_are_ordinary_properties_in_the_other_commands() {
     let misspelled = ELECTION.call(&["run", &seed, "--set", &expected.replace("term", "trm")]);
     assert!(misspelled.stderr.contains("one_leader_per_term"), "{}", misspelled.stderr);
 
+    let matrix = ELECTION.run(&format!("matrix {SCENARIO}"), 0);
+    assert!(matrix.contains("crash"), "{matrix}");
+
     ELECTION.run("new scenario new.ron --protocol Election", 0);
     assert!(ELECTION.run("run new.ron --verbose", 0).contains("one_leader_per_term"));
 }
@@ -157,7 +160,8 @@ fn invariants_are_ordinary_properties_in_the_other_commands() {
 fn one_flag_finds_the_planted_bug_and_run_reproduces_it() {
     let found = ELECTION.run(&format!("explore {SCENARIO} --deepen -o path.ron"), 1);
     assert!(found.contains("--crashes 1 --firings 2"), "{found}");
-    assert!(ELECTION.run("run path.ron", 0).contains("both lead term 1"));
+    let run = ELECTION.run("run path.ron --verbose", 0);
+    assert!(run.contains("both lead term 1") && !run.contains("a_leader"), "{run}");
 }
 
 #[test]

@@ -134,6 +134,14 @@ fn generated_plan(registry: &Registry, seed: u64, forbidden: &str) -> Plan {
     loaded.unwrap_or_else(|error| panic!("{:?}", error.mistakes))
 }
 
+#[test]
+fn a_misspelled_setting_is_rejected_although_its_struct_ignores_it() {
+    let registry = Registry::built_in().with_protocol::<Generated>();
+    let text = r#"Scenario(title: "typo", protocol: Generated(sed: 1), run: (for: "1s"))"#;
+    let error = load(&registry, "typo", &EditedText::new(text)).err().expect("`sed` is unknown");
+    assert!(error.mistakes.iter().any(|it| it.message.contains("unknown field `sed`")));
+}
+
 /// Returns all that the invariants see in an exhaustive search, with its number of states.
 fn seen_by(model: &WorldModel) -> Option<(BTreeSet<String>, u32)> {
     SEEN.take();

@@ -73,7 +73,9 @@ impl Round {
     /// Lists the budgets that the scenario can use.
     pub(super) fn describe(self, last: Self) -> String {
         let mut parts = Vec::new();
-        parts.extend((last.operations > 0).then(|| plural(self.operations, "operation")));
+        if last.operations > 0 {
+            parts.push(plural(self.operations, "operation"));
+        }
         parts.push(match self.crashes {
             1 => "1 crash".to_owned(),
             crashes => format!("{crashes} crashes"),

@@ -180,7 +180,7 @@ impl ExplorationView<'_> {
         if let Some(step) = self.model.first_reordering(&found.path, &is_fifo) {
             notes.push(format!("step {step} breaks the FIFO order of the scenario's links"));
         }
-        if self.model.is_reduced() && self.model.delays_local_message(&found.path) {
+        if self.model.is_reduced() && self.model.delayed_local_message(&found.path).is_some() {
             notes
                 .push("a node's message to itself waits, as it can only at a busy node".to_owned());
         }

@@ -33,6 +33,7 @@ use crate::{
 };
 
 /// Prints the sweeps of one command, in its output format.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the command")]
 pub(crate) struct Screens<'a> {
     environment: &'a Environment<'a>,
     is_verbose: bool,

@@ -15,26 +15,37 @@ use crate::engine::{
 };
 
 impl<P: Protocol> Ctx<'_, P> {
-    /// Ends the handler, which has left its node in `state`: suspends it if it has to wait, or
-    /// carries out its pending crash.
+    /// Returns whether the handler has to wait, or its node is watched or has a pending crash.
     #[inline(always)]
-    pub(crate) fn finish(&mut self, state: &P) {
-        if self.mode != EffectMode::Live || self.core.runtime(self.me).has_epilogue() {
-            self.park_or_crash(state);
+    pub(crate) fn has_epilogue(&mut self) -> bool {
+        self.mode != EffectMode::Live || self.core.runtime(self.me).has_epilogue()
+    }
+
+    /// Shows the state that the handler has left, if the nodes are watched.
+    #[inline(always)]
+    pub(crate) fn show_state(&mut self, states: &[P]) {
+        if self.core.is_watched {
+            self.report_end(states);
         }
     }
 
+    #[cold]
     #[inline(never)]
-    fn park_or_crash(&mut self, state: &P) {
+    fn report_end(&mut self, states: &[P]) {
+        let end = HandlerEnd {
+            has_crashed: self.mode == EffectMode::Crashed,
+            is_waiting: self.force.is_some(),
+            deferred_count: self.deferred_count,
+        };
+        self.core.watch_handler(self.me, &states[usize::from(self.me.0)], end);
+    }
+
+    /// Suspends the handler if it has to wait, or carries out its pending crash.
+    #[inline(never)]
+    pub(crate) fn park_or_crash(&mut self) {
         let Self {
             me, ref mut core, mode, effects_left, deferred_count, force, wait_scope, ..
         } = *self;
-        if core.runtime(me).is_watched() {
-            let has_crashed = mode == EffectMode::Crashed;
-            let end = HandlerEnd { has_crashed, is_waiting: force.is_some(), deferred_count };
-            core.watch_handler(me, state, end);
-        }
-
         let runtime = core.runtime(me);
         if let Some(crash) = runtime.pending_crash() {
             crash.effects_left = effects_left;
