@@ -118,11 +118,11 @@ impl TypedValue<'_> {
         if nearest.is_some() && guesses.is_empty() {
             return Vec::new();
         }
+        let fits = |field: &&FieldSchema| self.fitted(&written.value, field).is_some();
         let is_named = |field: &&FieldSchema| mentions(field.name, name);
-        if let Some(field) = known.iter().filter(is_unset).find(is_named) {
+        if let Some(field) = known.iter().filter(is_unset).filter(fits).find(is_named) {
             guesses = vec![field];
         }
-        let fits = |field: &&FieldSchema| self.fitted(&written.value, field).is_some();
         if guesses.iter().any(fits) {
             guesses.retain(fits);
         }
