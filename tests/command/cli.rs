@@ -794,3 +794,11 @@ fn colours_are_used_only_when_requested() {
         assert_eq!(escaped(never.unwrap().into()), (false, false), "{path}");
     }
 }
+
+#[test]
+fn the_version_flag_prints_the_version_of_the_package() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let output = command.arg("--version").output().expect("the program starts");
+    let expected = concat!("splitbrain ", env!("CARGO_PKG_VERSION"));
+    assert_eq!(String::from_utf8_lossy(&output.stdout).trim_end(), expected);
+}
