@@ -28,14 +28,25 @@ pub(super) struct Exemptions {
 }
 
 /// The number of seeds in which `sweep` requires each property to be exercised.
+#[derive(Default)]
 pub(super) struct Requirements {
     general: u64,
     floors: Vec<CoverageFloor>,
+    /// The properties that need no seed, unless none of their group has one.
+    not_applicable: Vec<&'static str>,
+    groups: Vec<Vec<&'static str>>,
 }
 
 impl Requirements {
     pub(super) fn of(plan: &Plan) -> Self {
-        Self { general: plan.sweep.exercised, floors: CoverageFloor::implied_by(plan) }
+        let mut exemptions = plan.exemptions();
+        exemptions.retain(|exemption| !exemption.is_named);
+        Self {
+            general: plan.sweep.exercised,
+            floors: CoverageFloor::implied_by(plan),
+            not_applicable: exemptions.iter().map(|exemption| exemption.property).collect(),
+            groups: plan.wholly_exempt(&exemptions),
+        }
     }
 
     fn minimum(&self, property: &str, seeds: u64) -> u64 {
@@ -92,8 +103,11 @@ impl Totals {
 
     /// Returns the result of `sweep`.
     fn result(&self, required: &Requirements) -> CommandResult {
-        let mut unexercised = self.unexercised.iter();
+        let is_idle = |property: &&str| self.unexercised.get(*property) == Some(&self.seeds);
+        let is_excused = |property| is_idle(property) && required.not_applicable.contains(property);
+        let mut unexercised = self.unexercised.iter().filter(|(it, _)| !is_excused(*it));
         let is_untested = self.seeds < required.general
+            || required.groups.iter().any(|group| group.iter().all(is_idle))
             || unexercised.any(|(it, idle)| self.seeds - idle < required.minimum(it, self.seeds))
             || self.unfired.iter().any(|(_, seeds)| *seeds == self.seeds);
         match self.violations.is_empty() {
@@ -171,7 +185,7 @@ mod tests {
     #[test]
     fn a_fix_keeps_the_work_and_the_other_properties_and_needs_a_failing_baseline() {
         let baseline = totals(&[("p", 40), ("q", 10)], 1_000);
-        let required = Requirements { general: 1, floors: Vec::new() };
+        let required = Requirements { general: 1, ..Requirements::default() };
         let status = |changed: &Totals, baseline: &Totals| {
             compare(changed, baseline, &required, "p", Exemptions::default()).status
         };
