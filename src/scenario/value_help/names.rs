@@ -115,7 +115,8 @@ impl TypedValue<'_> {
         let mut guesses: Vec<&FieldSchema> =
             known.iter().filter(is_unset).filter(is_meant).collect();
         // A slip of the pen needs no more help than the right spelling.
-        if nearest.is_some() && guesses.is_empty() {
+        let is_nearest = |field: &&FieldSchema| Some(field.name) == nearest;
+        if nearest.is_some() && guesses.is_empty() || guesses.iter().any(is_nearest) {
             return Vec::new();
         }
         let fits = |field: &&FieldSchema| self.fitted(&written.value, field).is_some();
