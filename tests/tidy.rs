@@ -50,7 +50,8 @@ const WITHOUT_FLOATS: [&str; 9] = [
 
 /// The serde methods that name floats only to reject them, and the files exempt for that reason.
 const FLOAT_REFUSALS: [&str; 3] = ["fn serialize_f32(", "fn serialize_f64(", "fn visit_f64<"];
-const FLOAT_NAMES: [&str; 2] = ["src/base/labels.rs", "src/base/text/decode/access.rs"];
+const FLOAT_NAMES: [&str; 3] =
+    ["src/base/labels.rs", "src/base/text/decode/access.rs", "src/base/text/decode/field_names.rs"];
 
 /// Scenario folders that do not belong to one protocol.
 const CROSS_PROTOCOL_FOLDERS: [&str; 6] =

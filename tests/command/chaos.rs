@@ -102,7 +102,10 @@ fn run_reports_when_a_chaos_fault_is_outside_the_protocol_guarantees() {
     let dual_write = "protocol=Outbox(publish: DualWrite(order: DatabaseFirst))";
     let run = ["run", "outbox/swarm@2", "--chaos", "--set", "faults=[]", "--set", dual_write];
     let output = Folder::new("chaos_exception").expect(1, &run);
-    assert_contains(&output, &["Outbox does not guarantee publication.no_loss"]);
+    assert_contains(
+        &output,
+        &["setup     If the service crashes after the commit and before publishing"],
+    );
 }
 
 #[test]

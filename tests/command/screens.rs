@@ -2,8 +2,6 @@
 //!
 //! The help is a screen too: it shows a flag only where it acts.
 
-#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
-
 use crate::programs::{Folder, assert_contains};
 
 /// The quorums overlap, but the defaults let a later read return an older value.

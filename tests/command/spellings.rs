@@ -2,8 +2,6 @@
 //!
 //! A spelling only changes the text: both forms give the same run.
 
-#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
-
 use crate::programs::{Folder, assert_contains};
 use splitbrain::{
     base::{

@@ -200,13 +200,13 @@ fn each_step_of_the_tutorial_shows_the_result_that_its_text_describes() {
     let blocks = tutorial.split("```console\n").skip(1);
     let transcripts: Vec<&str> = blocks.map(|rest| rest.split("```").next().unwrap()).collect();
     let expected = [
-        "rules.within_capacity  holds",
+        "PASS      1 property holds",
         "seed 3\nVIOLATED  rules.within_capacity:",
         "FOR UPDATE\"),\n",
-        "rules.billed_once      holds",
+        "PASS      3 properties hold",
         "VIOLATED  rules.billed:",
         "VIOLATED  rules.billed_once:",
-        "no failure in 300 seeds",
+        "seeds 1 to 300\n\nPASS      3 properties hold",
     ];
     assert_eq!(transcripts.len(), expected.len());
     for (transcript, expected) in transcripts.into_iter().zip(expected) {

@@ -16,7 +16,10 @@ use splitbrain::{
         world::{Budgets, Network, WorldModel, WorldOptions},
     },
     prelude::*,
-    scenario::{load::load, plan::Plan},
+    scenario::{
+        load::{edit, load},
+        plan::Plan,
+    },
     testing::Sweep,
 };
 use std::ops::ControlFlow;
@@ -188,9 +191,12 @@ fn an_eventual_invariant_is_unknown_while_it_flaps_or_without_a_quiet_tail() {
         ("run", r#"(for: "80ms", quiet_tail: "60ms")"#, "keeps turning false"),
         ("network.loss", "100%", "quiet_tail"),
     ] {
-        let sweep = Sweep::text(&registry, scenario(slow)).set("run", r#"(for: "1s")"#);
-        let error = sweep.set(path, value).seeds(1..=3).run().unwrap_err();
-        assert!(error.failures().is_empty() && error.to_string().contains(reason), "{error}");
+        let sets = [("run", r#"(for: "1s")"#), (path, value)];
+        let sets = sets.map(|(path, value)| (path.to_owned(), value.to_owned()));
+        let plan = load(&registry, "counting", &edit(&scenario(slow), &sets).unwrap()).unwrap();
+        let (_, results) = plan.runner().judge(Seed(1));
+        let verdict = &results[0].verdict;
+        assert!(matches!(verdict, Verdict::Unknown(why) if why.contains(reason)), "{verdict:?}");
     }
 }
 

@@ -139,8 +139,9 @@ const MACROS: [(&str, &str); 5] = [
 ];
 
 /// What checkers may import from the engine: the output of runs, and none of its internals.
-const CHECKER_IMPORTS: [&str; 12] = [
+const CHECKER_IMPORTS: [&str; 13] = [
     "events::derived",
+    "events::invariants",
     "events::named",
     "events::request_kinds",
     "events::facts",

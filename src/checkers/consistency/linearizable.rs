@@ -263,8 +263,7 @@ mod tests {
         let message = illegal(LINEARIZABLE, &trace(5));
         assert_eq!(
             message,
-            "no order of the calls on key 7 explains the response `read -> 5` to client2 at 5ms; \
-             linearizability allows read -> 6"
+            "client2 read 5 from key 7 at 5ms, after client1 had written 6 at 3ms: a stale read"
         );
         illegal(LINEARIZABLE, &trace(0));
         illegal(LINEARIZABLE, &trace(9));

@@ -14,6 +14,8 @@ use splitbrain::prelude::*;
 use std::{cell::RefCell, collections::BTreeSet};
 
 const HOPS: u8 = 2;
+/// Random, so that a script can fire the timers in any order.
+const TIMEOUT: Delay = Delay::Between(Duration::from_secs(1), Duration::from_secs(2));
 
 thread_local! {
     /// The clusters that the invariants have seen, or pairs of successive ones.
@@ -55,8 +57,8 @@ impl Generated {
                 2 => self.apply(ctx.write(value)),
                 3 | 4 => self.apply(ctx.write_synced(value)),
                 5 => self.apply(ctx.force_grouped(Step::Sync, value)),
-                6 if hops == HOPS => ctx.set_timer(Duration::from_secs(1), next),
-                7 if hops > 0 && seed % 4 == 0 => ctx.send(ctx.me(), next),
+                6 if hops == HOPS => ctx.set_timer(TIMEOUT, next),
+                7 if hops > 0 && sends_to_itself(seed) => ctx.send(ctx.me(), next),
                 _ if hops > 0 => {
                     let peers: Vec<NodeId> = ctx.peers().iter().collect();
                     ctx.send(peers[rng.random_range(0..peers.len())], next);
@@ -84,7 +86,8 @@ impl Protocol for Generated {
     type Step = Step;
 
     fn topology(config: &Config) -> Vec<NodeSpec> {
-        let nodes = NodeSpec::numbered("n", if config.seed % 3 == 0 { 3 } else { 2 }, "peer");
+        let nodes =
+            NodeSpec::numbered("n", if config.seed.is_multiple_of(3) { 3 } else { 2 }, "peer");
         nodes.into_iter().map(NodeSpec::serving_clients).collect()
     }
 
@@ -130,6 +133,10 @@ impl Protocol for Generated {
             }),
         ]
     }
+}
+
+pub(super) fn sends_to_itself(seed: u64) -> bool {
+    seed.is_multiple_of(4)
 }
 
 fn describe(cluster: &Cluster<'_, Generated>) -> String {
