@@ -104,7 +104,7 @@ fn run_reports_when_a_chaos_fault_is_outside_the_protocol_guarantees() {
     let output = Folder::new("chaos_exception").expect(1, &run);
     assert_contains(
         &output,
-        &["setup     If the service crashes after the commit and before publishing"],
+        &["setup If the service crashes after the commit and before publishing"],
     );
 }
 

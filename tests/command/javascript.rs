@@ -24,5 +24,5 @@ fn the_example_register_written_in_javascript_is_linearizable() {
     folder.write("register.mjs", include_str!("../javascript/register.mjs"));
     let program = format!("{node} register.mjs");
     let swept = folder.expect(0, &["sweep", "register.ron", "-n", "30", "--program", &program]);
-    assert_contains(&swept, &["seeds 1 to 30", "PASS", "linearizable"]);
+    assert_contains(&swept, &["seeds 1 to 30", "PASS 1 property holds"]);
 }

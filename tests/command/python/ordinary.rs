@@ -111,7 +111,7 @@ fn the_monotonic_clock_of_a_service_counts_from_its_boot() {
     let crash = r#"faults=[(id:"f",when:At("1s"),do:Crash(node:Node("app1"),down:"100ms"))]"#;
     assert_contains(
         &project.expect(1, &format!("run s.ron --set {crash}")),
-        &["rules.large VIOLATED"],
+        &["VIOLATED rules.large"],
     );
 }
 

@@ -62,7 +62,7 @@ fn check(handler: &str) {
     let rule = format!(r#"LeadsTo(after: "bank.{handler}.started", any_of: "checked"), //"#);
     edit_scenario(&project, "Finally(", &rule);
     edit_scenario(&project, "services:", r#"intended: ["bank.errors.Program"], services:"#);
-    assert_contains(&project.expect(0, "run s.ron"), &["checked: 1 event"]);
+    assert_contains(&project.expect(0, "run s.ron -v"), &["checked: 1 event"]);
 }
 
 #[test]
@@ -113,7 +113,10 @@ async with ctx.transaction(standby=True):
     rows = await ctx.fetch('SELECT id FROM t ORDER BY id')
 assert [row['id'] for row in rows] == [1, 2, 4, 5], rows",
     );
-    assert_contains(&project.expect(0, "run s.ron --trace"), &["checked: 1 event", "app1 → db2"]);
+    assert_contains(
+        &project.expect(0, "run s.ron --trace -v"),
+        &["checked: 1 event", "app1 → db2"],
+    );
 }
 
 #[test]

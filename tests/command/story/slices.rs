@@ -113,7 +113,7 @@ fn a_column_named_request_stays_among_the_values_of_its_row() {
     let handler = r#"(on: Request("add"), do: [Sql("INSERT INTO t VALUES (1, 7)")])"#;
     let rest = requests(&[(10, "add")])
         + r#", checks: [Rules({"empty": Always(no_rows: "SELECT id FROM t")})]"#;
-    let story = story_of(&run_scenario_text(1, "column", &system(schema, "", handler, &rest)));
+    let story = story_of(&run_scenario_text(1, "rule_column", &system(schema, "", handler, &rest)));
     assert!(story.contains("db1 committed an insert into t (id 1, request 7)"), "{story}");
 }
 
